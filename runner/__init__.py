@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 TYPE_CHECKING = False
-if TYPE_CHECKING:  # a fault by hand is not to wait for an import
+if TYPE_CHECKING:  # importing typing would delay ``seatrial inject``
     from typing import Any
 
 __version__ = "0.1.0"
 
 
 def discover(discover_system: bool = True) -> dict[str, Any]:
-    """What Seatrial offers to Chaos Toolkit, which looks for it here: ``chaos discover seatrial``."""
+    """List Seatrial's actions and probes. ``chaos discover seatrial`` requires this entry point."""
     from runner.chaostoolkit import discover as found
 
-    return found(discover_system)
+    return found(discover_system, version=__version__)

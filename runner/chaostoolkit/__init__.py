@@ -11,14 +11,13 @@ from __future__ import annotations
 from typing import Any
 
 
-def discover(discover_system: bool = True) -> dict[str, Any]:
+def discover(discover_system: bool = True, *, version: str = "unknown") -> dict[str, Any]:
     """List this extension's actions (one per fault) and probes for ``chaos discover``."""
     from chaoslib.discovery.discover import discover_actions, discover_probes, initialize_discovery_result
 
-    from runner import __version__
     from runner.chaostoolkit.own import MODULES
 
-    found: dict[str, Any] = initialize_discovery_result("seatrial", __version__, "seatrial")
+    found: dict[str, Any] = initialize_discovery_result("seatrial", version, "seatrial")
     found["activities"] += discover_actions(f"{MODULES}.actions")
     found["activities"] += discover_probes(f"{MODULES}.probes")
     return found

@@ -21,17 +21,17 @@ from runner.scenario.steps import STEP_KEYS
 __all__ = ["heal", "wait", *steps.offered()]
 
 STEP = """
-A step of Seatrial's timeline. Without 'at' it begins now; 'at: 10s' counts from the beginning of the
-method, 'at: end of split + 5s' from another step. With the control runner.chaostoolkit.controls it begins
-exactly then, whatever the method is busy with.
+Adds a step to Seatrial's timeline. Without 'at', the fault starts immediately. 'at: 10s' is relative to the
+start of the method, and 'at: end of split + 5s' to another step. With the control
+runner.chaostoolkit.controls, the fault starts on time even while another activity is running.
 """
 HEAL = """
-Ends everything that is in force, and waits until that has been done. What is still to come comes; among the
-rollbacks nothing does, since the run is over.
+Heals all active faults and waits until they are removed. Faults scheduled for later still start, unless this
+action is a rollback, which ends the run.
 """
 WAIT = """
-Waits for a moment, written as that of a step ('at: end of split + 5s'), or until something holds ('when',
-at most 'within'). What comes next in the method comes then.
+Pauses the method until a scheduled time ('at: end of split + 5s'), or until the condition 'when' holds, with
+'within' as its timeout.
 """
 LASTING = ("for", "until", "flap", "heal")
 BY_UNITS = ("roll", "onset", "heal", "flap")

@@ -75,7 +75,7 @@ def before_experiment_control(
         probes = _probes(context, configuration, secrets)
         if scenario is None:
             found = LiveNetwork(network.running(configuration))
-            here.missing = "the experiment cannot be done"
+            here.missing = "the experiment cannot run"
             _refuse(assembling.scenario_of(found.scenario(), method, probes)[1])
             here.found = found.found
         else:
@@ -167,7 +167,7 @@ def after_experiment_control(context: Experiment, state: dict[str, Any] | None =
 
 def cleanup_control() -> None:
     """Tear down the network if no earlier hook did."""
-    _end("the experiment was broken off")
+    _end("the experiment ended prematurely")
 
 
 def _why() -> str:
@@ -186,7 +186,7 @@ def _end(why: str) -> dict[str, Any]:
     if here.child is None:
         here.leave()
     else:
-        why = why or ("" if here.begun else "the method was never begun")
+        why = why or ("" if here.begun else "the experiment's method never started")
         if not why:
             here.answer_rest()
         here.finish(why)

@@ -130,9 +130,17 @@ def _proved(
 def _lacks(fault: Mapping[str, Any]) -> str:
     """Describe the missing evidence for a fault, or return an empty string."""
     if fault.get("effective") is not True:
-        what = "it did not take effect" if fault.get("effective") is False else "no evidence of it"
+        what = (
+            "the fault did not take effect"
+            if fault.get("effective") is False
+            else "no evidence that the fault took effect"
+        )
     elif fault.get("healed") is not True and not fault.get("permanent"):
-        what = "it is not gone" if fault.get("healed") is False else "no evidence that it is gone"
+        what = (
+            "the fault was not removed"
+            if fault.get("healed") is False
+            else "no evidence that the fault was removed"
+        )
     else:
         return ""
     return f"{what} ({fault['reason']})" if fault.get("reason") else what
@@ -194,7 +202,11 @@ def _rollbacks(
     healed = next((e for e in events if e["event"] == "healed"), None)
     out = []
     if begun is not None:
-        left = [str(x) for x in healed.get("left") or ()] if healed else ["the run ended before it was done"]
+        left = (
+            [str(x) for x in healed.get("left") or ()]
+            if healed
+            else ["the run ended before healing finished"]
+        )
         over = healed["t"] if healed else events[-1]["t"]
         out.append(_entry(activities[0], clock.span(begun, over), {"left": left}, "; ".join(left)))
     named = {a["name"]: a for a in activities}

@@ -18,8 +18,8 @@ DRY = {"verdict": "not due", "reason": "it is a dry run: nothing was injected"}
 NOTHING = {"verdict": "unknown", "reason": "nothing was injected in this experiment"}
 UNTOLD = {
     "verdict": "unknown",
-    "reason": "nothing was injected so far, and only the control runner.chaostoolkit.controls would tell "
-    "whether the method is over",
+    "reason": "nothing was injected so far; add the control runner.chaostoolkit.controls "
+    "so that Seatrial can detect the end of the method",
 }
 """The results for cases with nothing to judge."""
 WELL = {"verdict": "held", "exit_code": HELD, "reasons": ()}
@@ -58,7 +58,10 @@ def proofs(verdict: Verdict) -> Answer:
         return dict(NOTHING)
     open_ = [f for f in faults if not is_proved(f)]
     told = {f.name: "proved" if is_proved(f) else f.reason or "not proved" for f in faults}
-    reason = "; ".join(f"'{f.name}': {told[f.name]}" for f in open_) or f"{len(faults)} proved and gone"
+    reason = (
+        "; ".join(f"'{f.name}': {told[f.name]}" for f in open_)
+        or f"{len(faults)} verified as injected and removed"
+    )
     stays = any(f.healed is False for f in faults)
     return {
         "verdict": "violated" if stays else "unknown" if open_ else "held",
@@ -70,7 +73,7 @@ def proofs(verdict: Verdict) -> Answer:
 def phrase(expectation: Mapping[str, Any] | None) -> str:
     """Return a short label for an expectation; None stands for the ``proved`` probe."""
     if expectation is None:
-        return "the proof of every fault"
+        return "fault verification"
     if "name" in expectation:
         return f"'{expectation['name']}'"
     phase = next(k for k in ("before", "during", "after", "always") if k in expectation)
@@ -85,7 +88,7 @@ def broken(activity: Mapping[str, Any], run: Mapping[str, Any]) -> str:
     kind, output = activity["provider"]["type"], run.get("output")
     status = output.get("status") if isinstance(output, Mapping) and activity["type"] == "action" else None
     if run["status"] != "succeeded":
-        why = (run.get("exception") or ["it did not say why"])[-1].strip().partition("ActivityFailed: ")
+        why = (run.get("exception") or ["no error message"])[-1].strip().partition("ActivityFailed: ")
         return f"the activity '{activity['name']}' failed: {why[2] or why[0]}"
     if isinstance(status, int) and kind != "python" and is_error(kind, status):
         return f"the activity '{activity['name']}' failed: it ended with status {status}"

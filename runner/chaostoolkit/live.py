@@ -74,7 +74,7 @@ class Child:
     def _last_words(self) -> str:
         self._said.seek(0)
         said = self._said.read().decode(errors="replace").strip().splitlines()
-        return said[-1] if said else "the network's program ended"
+        return said[-1] if said else "the process that runs the network exited"
 
     def await_steady(self) -> str:
         """Wait for the steady state; return an error message, or an empty string on success."""

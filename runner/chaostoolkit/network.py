@@ -160,10 +160,10 @@ class LiveNetwork:
         try:
             healed = presence.leave()["healed"]
         except ControlError as error:
-            logger.error(f"Seatrial: whether the experiment's faults are gone is not known: {error}")
+            logger.error(f"Seatrial: cannot confirm that the experiment's faults were removed: {error}")
         else:
             if healed:
-                logger.info(f"Seatrial: ended with the experiment: {', '.join(healed)}")
+                logger.info(f"Seatrial: healed at the end of the experiment: {', '.join(healed)}")
 
     @property
     def _whose(self) -> dict[str, Any]:
@@ -292,7 +292,11 @@ class LiveNetwork:
                     return early
                 look_at = time.monotonic() + LOOK_SHARE * (time.monotonic() - begun)
             if not is_said and (left is None or left > SAID_S):
-                until = "its end is known" if left is None else f"it is decided, {left:.0f} s at most"
+                until = (
+                    "the end of its window is known"
+                    if left is None
+                    else f"it is decided, {left:.0f} s at most"
+                )
                 logger.info(f"Seatrial: {judging.phrase(expectation)}: waiting until {until}")
                 is_said = True
             time.sleep(LOOK_S if left is None or left <= 0 else min(left, LOOK_S))
@@ -350,7 +354,7 @@ def running(configuration: Mapping[str, Any] | None) -> Path:
     if found is None:
         raise ActivityFailed(
             f"no live network in {Path('runs').absolute()}: start one with 'seatrial up FILE' in "
-            f"{Path.cwd()}, name the run directory of one as '{KEY}' in the experiment's configuration, "
+            f"{Path.cwd()}, set a live network's run directory as '{KEY}' in the experiment's configuration, "
             "or give the control runner.chaostoolkit.controls a scenario to start"
         )
     return Path(found)

@@ -1,4 +1,4 @@
-"""Expectations as probes of Chaos Toolkit, judged from the run's own journal by Seatrial's judge."""
+"""Chaos Toolkit probes that evaluate Seatrial expectations against the run's journal."""
 
 from __future__ import annotations
 
@@ -10,16 +10,17 @@ from runner.scenario.expectations import ExpectationFields
 __all__ = ["expect", "proved"]
 
 EXPECT = """
-Whether an expectation of Seatrial held, with the reason in words.
+Evaluates a Seatrial expectation, and returns its 'verdict' and 'reason'.
 
-Exactly one of 'before: faults', 'during: STEP', 'after: STEP' (or faults) and 'always: PREDICATES'; 'that'
-must hold, 'within' a time and for 'hold'. It waits until that can be judged. The 'verdict' is held, violated,
-unknown, or "not due" before the first fault; its tolerance is
+Specify exactly one of 'before: faults', 'during: STEP', 'after: STEP' (or faults) and 'always: PREDICATES'.
+'that' is the condition, 'within' its deadline, and 'hold' how long it must stay true. The probe waits for the
+result: held, violated, unknown, or "not due" before the first fault. Use the tolerance
 {type: regex, target: verdict, pattern: "^(held|not due)$"}.
 """
 PROVED = """
-Whether every fault took effect and is gone, as measured from inside the network. It waits until all are over.
-The 'verdict' is as that of 'expect'; 'faults' says it of each.
+Waits for all faults to end, then checks by measurement that each took effect and was removed.
+
+'verdict' has the same values as for 'expect'; 'faults' gives the result for each fault.
 """
 
 expect = function(

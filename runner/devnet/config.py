@@ -101,15 +101,15 @@ def read(given: Mapping[str, Any]) -> Config:
             max_peers=int(given.get("max_peers", 8)),
         )
     except KeyError as missing:
-        raise BadConfig(f"the node's configuration lacks {missing}") from None
+        raise BadConfig(f"the node's configuration lacks the key {missing}") from None
     except (TypeError, ValueError, AttributeError) as wrong:
         raise BadConfig(f"the node's configuration cannot be read: {wrong}") from None
     if name not in stakes:
         raise BadConfig(f"{name} is not among the nodes of the network")
     if not 0.05 <= config.layer_s < math.inf or not math.isfinite(config.genesis):
-        raise BadConfig("layer must be at least 0.05 seconds, genesis a time")
+        raise BadConfig("'layer' must be at least 0.05 seconds, and 'genesis' must be a Unix timestamp")
     if len(config.version) > 64 or not config.version.isprintable():
-        raise BadConfig("a version is a short name")
+        raise BadConfig("'version' must have at most 64 printable characters")
     if not all(0 < stake < math.inf for stake in stakes.values()):
-        raise BadConfig("every stake must be more than nothing")
+        raise BadConfig("every stake must be a positive, finite number")
     return config

@@ -286,7 +286,10 @@ class Consensus(Transactions):
             self.out.append(Log(f"finalized {final.height} {final.hash[:8]} of layer {final.layer}"))
         else:
             self.out.append(
-                Log(f"refused finality of {block.height} {block.hash[:8]}: it conflicts with what is final")
+                Log(
+                    f"refused finality of {block.height} {block.hash[:8]}: "
+                    "it conflicts with the finalized chain"
+                )
             )
 
     # -- time --

@@ -107,7 +107,7 @@ class Core(Consensus):
         elif isinstance(event, Closed):
             self.on_closed(link, now)
         elif event.frame is None:
-            self.drop(link, now, why="it sent something malformed")
+            self.drop(link, now, why="it sent a malformed frame")
         else:
             link.heard = now.mono
             self.on_frame(link, event.frame, now)
@@ -185,7 +185,7 @@ class Core(Consensus):
                 break
             taken += not known
         if taken:
-            self.out.append(Log(f"took {taken} blocks up to {blocks[-1].height} from {link.name}"))
+            self.out.append(Log(f"synced {taken} blocks up to height {blocks[-1].height} from {link.name}"))
         if fits:
             self.sync_from = blocks[-1].height + 1
         elif asked <= self.ledger.finalized.height + 1:

@@ -163,7 +163,7 @@ def _float(value: Any) -> float:
 
 def _text(value: Any) -> str:
     if type(value) is not str or not 0 < len(value) <= 128 or not value.isprintable():
-        raise Malformed("not a text")
+        raise Malformed("not a valid string")
     return value
 
 
@@ -280,7 +280,7 @@ class Splitter:
         while len(held) - at >= 4:
             (length,) = _LENGTH.unpack_from(held, at)
             if length > MAX_FRAME:
-                raise Malformed("a frame beyond all bounds")
+                raise Malformed("the frame exceeds the size limit")
             if len(held) - at - 4 < length:
                 break
             frames.append(decode(bytes(held[at + 4 : at + 4 + length])))

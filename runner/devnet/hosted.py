@@ -1,8 +1,8 @@
-"""A node that finds out by itself who it is, for places that give names and addresses: containers and pods.
+"""Runs a devnet node in a container or pod, deriving its identity from DNS.
 
-``python -m runner.devnet.hosted 'chain-validator-{1..5}'`` runs one of five. All are started with the same
-words, the host names of all nodes; a node is the one whose address is its own. One that comes later, or comes
-back with another address, tells the others itself.
+``python -m runner.devnet.hosted 'chain-validator-{1..5}'`` runs one of five nodes. Give every node the same
+list of host names; each takes the name that resolves to its own address. A node that starts late, or restarts
+with a new address, announces that address to its peers.
 """
 
 from __future__ import annotations
@@ -66,7 +66,9 @@ def look_around(hosts: Sequence[str]) -> tuple[str, dict[str, str]]:
         if own is not None and (len(found) == len(hosts) or waited > TOGETHER_S):
             return own, found
         if waited > OWN_S:
-            raise BadConfig(f"none of {', '.join(hosts[:5])}{' …' if len(hosts) > 5 else ''} is this host")
+            raise BadConfig(
+                f"none of {', '.join(hosts[:5])}{' …' if len(hosts) > 5 else ''} resolves to this host"
+            )
         time.sleep(PAUSE_S)
 
 
@@ -95,10 +97,12 @@ def main(argv: Sequence[str] | None = None) -> int:
     """Determine this node's identity and run it."""
     end_when_told()
     parser = argparse.ArgumentParser(prog="python -m runner.devnet.hosted", description=__doc__)
-    parser.add_argument("hosts", nargs="+", help="host names of all nodes, in one order for all")
-    parser.add_argument("--layer", type=float, default=1.0, help="seconds (1)")
+    parser.add_argument("hosts", nargs="+", help="host names of all nodes, in the same order on every node")
+    parser.add_argument(
+        "--layer", type=float, default=1.0, help="layer (slot) duration in seconds (default: 1)"
+    )
     parser.add_argument("--data", default="/var/lib/devnet", help="the data folder")
-    parser.add_argument("--bug", action="append", default=[], help="a known bug that this node has")
+    parser.add_argument("--bug", action="append", default=[], help="enable a deliberate bug (repeatable)")
     options = parser.parse_args(argv)
     try:
         config = configure(spread(options.hosts), options)

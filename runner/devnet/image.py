@@ -1,9 +1,8 @@
-"""A container image of the built-in network, made of this machine's own Python: no registry is asked, no
-Dockerfile and no other program is needed.
+"""Builds a container image of the devnet from the local Python, without a registry or Dockerfile.
 
-``python -m runner.devnet.image | docker load`` gives Docker the image ``localhost/seatrial:1``; containerd
-(``ctr images import -``), podman and kind read the same archive. It holds the interpreter with its library
-and this package: enough for a node (``runner.devnet.hosted``), and for anything else that needs a Python.
+``python -m runner.devnet.image | docker load`` creates the image ``localhost/seatrial:1``. containerd
+(``ctr images import -``), Podman and kind accept the same archive. The image contains the interpreter, the
+standard library and the devnet package, so it can run a node (``runner.devnet.hosted``) or a Python script.
 """
 
 from __future__ import annotations
@@ -134,10 +133,10 @@ def _settings(digest: str, command: Sequence[str]) -> Mapping[str, Any]:
 def main(argv: Sequence[str] | None = None) -> int:
     """Write the image to the standard output."""
     parser = argparse.ArgumentParser(prog="python -m runner.devnet.image", description=__doc__)
-    parser.add_argument("--name", default=NAME, help=f"what the image is called ({NAME})")
+    parser.add_argument("--name", default=NAME, help=f"image name and tag (default: {NAME})")
     options = parser.parse_args(argv)
     if sys.stdout.isatty():
-        parser.error("an image is no text: send it on, as in '… | docker load'")
+        parser.error("cannot write an image archive to a terminal: pipe the output to 'docker load'")
     write_image(sys.stdout.buffer, options.name)
     return 0
 

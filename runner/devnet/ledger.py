@@ -90,14 +90,14 @@ class Ledger:
         parent = self.get(block.parent)
         if parent is None:
             if block.height <= self.finalized.height:
-                raise BlockRefused("it leaves the finalized chain")
-            raise Orphan("its parent is not known")
+                raise BlockRefused("the block conflicts with the finalized chain")
+            raise Orphan("the parent block is unknown")
         if parent.height < self.finalized.height:
-            raise BlockRefused("it leaves the finalized chain")
+            raise BlockRefused("the block conflicts with the finalized chain")
         if block.height != parent.height + 1 or block.layer <= parent.layer:
-            raise BlockRefused("its height or layer does not follow its parent's")
+            raise BlockRefused("the block's height or layer does not follow its parent's")
         if self.rank(block) >= PROPOSERS:
-            raise BlockRefused("its proposer had no turn")
+            raise BlockRefused("the proposer is not eligible in this layer")
         self.live[block.hash] = block
         if self._key(block) > self._key(self.head) and self.descends(block, self.justified):
             self.head = block

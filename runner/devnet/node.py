@@ -1,9 +1,7 @@
-"""A node as a process: sockets, disk and clock around the core.
+"""Runs one devnet node as a process: ``python -m runner.devnet.node --config FILE``.
 
-``python -m runner.devnet.node --config FILE`` runs one.
-
-What comes from peers is dealt with at most once a tick (a twentieth of a layer), so that a hundred nodes fit
-on two cores; the status API is answered at once.
+Peer messages are processed at most once per tick (a twentieth of a layer), so that a hundred nodes fit on two
+cores. The status API responds immediately.
 """
 
 from __future__ import annotations
@@ -279,7 +277,7 @@ class Node:
         self._write_disk()  # never report state that a crash could lose
         facts = self.core.facts(read_clocks())
         if posted is not None:
-            return self._submit(posted) if path == "/transactions" else (405, {"error": "that is only read"})
+            return self._submit(posted) if path == "/transactions" else (405, {"error": "read-only path"})
         if path == "/status":
             return 200, facts
         if path == "/peers":
@@ -289,12 +287,12 @@ class Node:
         if path.startswith("/blocks/"):
             height = path.removeprefix("/blocks/")
             block = self.core.block_facts(int(height)) if re.fullmatch("[0-9]{1,15}", height) else None
-            return (200, block) if block else (404, {"error": "no block of that height is final"})
+            return (200, block) if block else (404, {"error": "no finalized block at that height"})
         if match := re.fullmatch("/chain/([0-9]{1,15})", path):
             found = [{"height": b.height, "hash": b.hash} for b in self.core.ledger.line(int(match[1]), 1)]
             return (200, found[0]) if found else (404, {"error": "no block at that height"})
         paths = "/status, /peers, /health, /blocks/HEIGHT and /chain/HEIGHT"
-        return 404, {"error": f"there is {paths}; post to /transactions"}
+        return 404, {"error": f"unknown path: GET {paths}, or POST /transactions"}
 
     def _submit(self, posted: bytes) -> tuple[int, Any]:
         try:

@@ -168,9 +168,9 @@ class Peering:
     def on_hello(self, link: PeerLink, hello: Hello, now: Now) -> bool:
         """Handle the peer's hello. Return False if the link was closed."""
         if hello.network != self.network or hello.name not in self.preferences:
-            return self.refuse(link, hello.name, "it is not of this network", now)
+            return self.refuse(link, hello.name, "it belongs to another network", now)
         if link.outbound and hello.name != link.name:
-            return self.refuse(link, hello.name, "somebody else answered", now)
+            return self.refuse(link, hello.name, "expected a different node at this address", now)
         twin = self.linked().get(hello.name)
         if twin is not None and twin is not link:
             if self._keeps(twin, link, now):
@@ -209,7 +209,7 @@ class Peering:
         worst = max(held, key=lambda link: self.preferences[link.name or ""])
         if self.preferences[worst.name or ""] <= self.preferences[name]:
             return False
-        self.drop(worst, now, why="a better neighbour is back")
+        self.drop(worst, now, why="replaced by a preferred peer")
         return True
 
     def refuse(self, link: PeerLink, name: str, why: str, now: Now) -> bool:
@@ -260,13 +260,15 @@ class Peering:
         link.offset = wall + trip / 2 - now.wall
         if self.clock_is_off(link.offset, trip):
             which = "ahead of" if link.offset > 0 else "behind"
-            self.refuse(link, link.name, f"its clock is {abs(link.offset):.2f} s {which} ours", now)
+            self.refuse(
+                link, link.name, f"its clock is {abs(link.offset):.2f} s {which} the local clock", now
+            )
             return
         if not link.up and link.greeted:
             link.up = True
             self.failures[link.name] = 0
             self.refused.discard(link.name)
-            self.out.append(Log(f"peer {link.name} up ({len(self.ups())} in all)"))
+            self.out.append(Log(f"peer {link.name} up ({len(self.ups())} connected)"))
             self.on_up(link, now)
 
     def clock_is_off(self, offset: float, trip: float) -> bool:
@@ -297,7 +299,7 @@ class Peering:
                 self.dial(name, now)
         while len(ups := self.ups()) > self.config.max_peers:
             worst = max(ups, key=lambda link: self.preferences[link.name or ""])
-            self.drop(worst, now, why="a better neighbour is back")
+            self.drop(worst, now, why="replaced by a preferred peer")
 
     def is_dead(self, link: PeerLink, now: Now) -> bool:
         """Return whether a link has been silent, or has failed to come up, for ``DEAD_S``."""

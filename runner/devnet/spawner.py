@@ -127,7 +127,7 @@ class Spawner:
             request = json.loads(line)
             name = str(request["name"])
             if len(fds) != 2:
-                raise ValueError("a request needs two descriptors: network namespace and gate")
+                raise ValueError("a request needs two descriptors: network namespace and start pipe")
             self._check(request)
             self._say({"name": name, "pid": self._fork(request, *fds)})
         except (ValueError, KeyError, TypeError, AttributeError, OSError) as why:
@@ -148,7 +148,7 @@ class Spawner:
             known = catalogue(config.bugs_path)
             for bug in config.bugs:
                 if bug not in known:
-                    raise BadConfig(f"there is no bug {bug!r}; known are {', '.join(known)}")
+                    raise BadConfig(f"unknown bug {bug!r}; expected one of {', '.join(known)}")
 
     def _fork(self, request: dict[str, Any], namespace: int, gate: int) -> int:
         pid = os.fork()

@@ -45,7 +45,7 @@ class Delivery:
                 self._waiting.append(event)
                 self._changed.notify()
             else:
-                self._why = self._why or "more came than it could take"
+                self._why = self._why or "the export queue was full"
 
     def finish(self) -> None:
         """Signal that no more events follow; call ``wait`` to drain the queue."""
@@ -59,9 +59,9 @@ class Delivery:
         self._given_up.set()
         with self._changed:
             lost = self._offered - self._arrived
-            why = self._why or "it took too long"
+            why = self._why or "delivery timed out"
             if not lost:
-                return "" if self._closed else f"{self.name} did not get the last of it: {why}"
+                return "" if self._closed else f"{self.name} did not receive the final update: {why}"
             return f"{lost} of {self._offered} events did not reach {self.name}: {why}"
 
     def _work(self) -> None:

@@ -91,7 +91,7 @@ class Elasticsearch:
         try:
             self._ask("PUT", f"/_index_template/{self._stream}", body, "application/json")
         except Refused as error:
-            self._no_template = f" (nor did it take our index template: {error})"
+            self._no_template = f" (the server also rejected the index template: {error})"
         self._has_template = True
 
     def _bulk(self, part: Sequence[tuple[str, bytes]]) -> tuple[list[tuple[str, bytes]], str]:
@@ -116,7 +116,9 @@ class Elasticsearch:
         except Declined as error:
             raise Refused(_said(error)) from None
         except ValueError as error:
-            raise Later(f"it does not answer as Elasticsearch does ({type(error).__name__})") from None
+            raise Later(
+                f"the server's response is not a valid Elasticsearch response ({type(error).__name__})"
+            ) from None
 
 
 def _first(documents: Sequence[tuple[str, bytes]]) -> Iterator[tuple[str, bytes]]:

@@ -43,7 +43,7 @@ class Exports:
     def to_leader(cls, descriptor: int) -> Exports:
         """Create exports that forward a trial's events to the parent, which owns the targets."""
         exports = cls(())
-        exports._deliveries = [Delivery("its leader", lambda: ToLeader(descriptor))]
+        exports._deliveries = [Delivery("the parent process", lambda: ToLeader(descriptor))]
         return exports
 
     def feed(self, event: Event) -> None:

@@ -88,7 +88,7 @@ def answered(
         cause = error.reason if isinstance(error, urllib.error.URLError) else error
         raise Later(redact(str(getattr(cause, "strerror", None) or cause))) from None
     except (HTTPException, ValueError) as error:
-        raise Later(f"it does not answer as a web server does ({type(error).__name__})") from None
+        raise Later(f"the server's response is not valid HTTP ({type(error).__name__})") from None
 
 
 def _redacted(body: bytes) -> bytes:
@@ -105,7 +105,9 @@ def server(text: str, expected: str, secrets: Iterable[str], *, asks: bool = Fal
     if url.scheme not in ("http", "https") or not url.hostname or url.fragment or (url.query and not asks):
         raise BadTarget(expected)
     if "@" in url.netloc + url.path:
-        raise BadTarget(f"credentials are for the environment, not for the address: {', '.join(secrets)}")
+        raise BadTarget(
+            f"the URL must not contain credentials; set them in the environment: {', '.join(secrets)}"
+        )
     return url
 
 

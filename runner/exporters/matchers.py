@@ -41,13 +41,15 @@ def matchers(text: str) -> tuple[Matcher, ...]:
         at = len(text) - len(rest)
         match = MATCHER.match(text, at)
         if not match:
-            raise BadTarget(f"'{rest}' is no matcher: expected LABEL=VALUE, or LABEL=~\"REGULAR EXPRESSION\"")
+            raise BadTarget(
+                f"invalid label matcher '{rest}': expected LABEL=VALUE, or LABEL=~\"REGULAR EXPRESSION\""
+            )
         found.append(_checked(Matcher(match["name"], match["how"], _value(match))))
         at = match.end()
     if not any(_chooses(matcher) for matcher in found):
         raise BadTarget(
-            "say which alerts are of the network that you break, such as testnet=alpha: "
-            "a silence over all others too would hide real ones"
+            "add a label matcher that selects the tested network's alerts, such as testnet=alpha: "
+            "a broader silence would hide unrelated alerts"
         )
     return tuple(found)
 
@@ -65,7 +67,7 @@ def _checked(matcher: Matcher) -> Matcher:
             re.compile(matcher.value)
         except re.error as error:
             if error.msg.startswith(SURELY_WRONG):
-                raise BadTarget(f"'{matcher.value}' is no regular expression: {error.msg}") from None
+                raise BadTarget(f"invalid regular expression '{matcher.value}': {error.msg}") from None
     return matcher
 
 

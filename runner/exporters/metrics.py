@@ -82,7 +82,7 @@ class Metrics:
         yield Family(
             "seatrial_verdicts_total",
             "counter",
-            "Trials of the scenario that the command has judged.",
+            "Number of finished trials, by scenario and verdict.",
             tuple(
                 ({"scenario": name, "verdict": word}, count[word])
                 for name, count in self._judged.items()
@@ -93,18 +93,18 @@ class Metrics:
         yield Family(
             "seatrial_gate_answer",
             "gauge",
-            "The answer of the gate once it is over: 1 for the one that it is.",
+            "Decision of the finished gate: 1 for the decision reached, 0 for the others.",
             tuple(({"gate": gate["gate"], "answer": a}, gate["answer"] == a) for a in ANSWERS if gate),
         )
         yield Family(
             "seatrial_waiting",
             "gauge",
-            "1 while no trial goes on, with the reason.",
+            "1 while waiting between trials, labelled with the reason.",
             (({"why": waits["why"]}, 1),) if waits else (),
         )
         yield _one(
             "seatrial_next_trial_timestamp_seconds",
-            "When the next trial begins; absent while one goes on.",
+            "Unix time at which the next trial starts; absent during a trial.",
             datetime.fromisoformat(waits["until"]).timestamp() if waits else None,
         )
 
@@ -173,25 +173,33 @@ class RunMetrics:
                 "seed": str(run.get("seed", "")),
                 "version": str(run.get("seatrial", "")),
             }
-            yield Family("seatrial_run_info", "gauge", "The run that these metrics are of.", ((labels, 1),))
-        yield _one("seatrial_run_start_timestamp_seconds", "When the run began.", self.began)
+            yield Family(
+                "seatrial_run_info", "gauge", "Always 1; the labels identify the run.", ((labels, 1),)
+            )
+        yield _one("seatrial_run_start_timestamp_seconds", "Unix time at which the run started.", self.began)
         yield _one(
-            "seatrial_run_end_timestamp_seconds", "When the run ended; absent while it goes on.", self.ended
+            "seatrial_run_end_timestamp_seconds",
+            "Unix time at which the run ended; absent until then.",
+            self.ended,
         )
-        yield _one("seatrial_left_behind", "What could not be undone at the end of the run.", self.left)
+        yield _one(
+            "seatrial_left_behind",
+            "Number of fault changes that could not be undone at the end of the run.",
+            self.left,
+        )
         loads: Counter[str] = Counter()
         for (load, _), sent in self.sent.items():
             loads[load] += sent
         yield Family(
             "seatrial_load_sent_total",
             "counter",
-            "Requests that the load has sent.",
+            "Number of requests sent by the workload.",
             tuple(({"load": load}, n) for load, n in loads.items()),
         )
         yield Family(
             "seatrial_load_answers_total",
             "counter",
-            "What became of the load's requests.",
+            "Number of workload requests, by outcome.",
             tuple(({"load": load, "outcome": outcome}, n) for (load, outcome), n in self.answers.items()),
         )
 
@@ -209,19 +217,19 @@ class RunMetrics:
         yield Family(
             "seatrial_fault_in_force",
             "gauge",
-            "Whether the fault is in force now: commanded, and done by the hosts.",
+            "1 while the fault is active (scheduled, and applied by the hosts), otherwise 0.",
             tuple(({"fault": step, "kind": kind}, step in now) for step, kind in kinds.items()),
         )
         yield Family(
             "seatrial_fault_nodes",
             "gauge",
-            "Nodes of a group that the fault concerns now.",
+            "Number of nodes that the fault currently affects, by group.",
             tuple(({"fault": step, "group": g}, len(nodes)) for (step, g), nodes in sorted(where.items())),
         )
         yield Family(
             "seatrial_fault_begun_total",
             "counter",
-            "How often the fault came into force; tells of those that are shorter than a scrape interval.",
+            "Number of fault activations, including those shorter than a scrape interval.",
             tuple(({"fault": step, "kind": kind}, self.begun[step]) for step, kind in kinds.items()),
         )
 
@@ -233,12 +241,10 @@ class RunMetrics:
         yield Family(
             "seatrial_verdict",
             "gauge",
-            "The verdict on the last run that was judged: 1 for the one that it is.",
+            "Verdict of the last judged run: 1 for the verdict reached, 0 for the others.",
             tuple(({"scenario": scenario, "verdict": w}, verdict["verdict"] == w) for w in VERDICTS),
         )
-        yield _one(
-            "seatrial_exit_code", "The exit code of the last run that was judged.", verdict["exit_code"]
-        )
+        yield _one("seatrial_exit_code", "The exit code of the last judged run.", verdict["exit_code"])
         yield from _of_expectations(verdict["expectations"])
         evidence: Counter[tuple[str, str]] = Counter()
         for fault in verdict["faults"]:
@@ -249,14 +255,14 @@ class RunMetrics:
         yield Family(
             "seatrial_fault_evidence",
             "gauge",
-            "Measurements of the fault in the last run that was judged, by whether they agree with it.",
+            "Measurements of the fault in the last judged run, by whether they confirm the fault.",
             tuple(({"fault": step, "agrees": word}, n) for (step, word), n in evidence.items()),
         )
         loads = (verdict.get("workload") or {}).items()
         yield Family(
             "seatrial_load_latency_seconds",
             "gauge",
-            "Latency of acknowledged requests in the last run that was judged, by when they were due.",
+            "Latency of acknowledged requests in the last judged run, before, during and after faults.",
             tuple(
                 ({"load": name, "phase": phase, "percentile": p}, latency[key] / 1000)
                 for name, load in loads
@@ -267,7 +273,7 @@ class RunMetrics:
         yield Family(
             "seatrial_load_lost",
             "gauge",
-            "Acknowledged requests that were lost in the last run that was judged; absent where not known.",
+            "Acknowledged requests that were lost in the last judged run; absent if unknown.",
             tuple(({"load": name}, load["lost"]) for name, load in loads if load["lost"] is not None),
         )
 
@@ -285,13 +291,13 @@ def _of_expectations(expectations: Iterable[Mapping[str, Any]]) -> Iterable[Fami
     yield Family(
         "seatrial_expectation_answers",
         "gauge",
-        "How often the expectation was answered so in the last run that was judged.",
+        "Number of evaluations of the expectation in the last judged run, by result.",
         tuple(({"expectation": name, "answer": word}, n) for (name, word), n in answers.items()),
     )
     yield Family(
         "seatrial_recovery_seconds",
         "gauge",
-        "The slowest recovery that the expectation saw in the last run that was judged.",
+        "Longest recovery time of the expectation in the last judged run.",
         tuple(({"expectation": name}, s) for name, s in slowest.items()),
     )
 

@@ -62,7 +62,11 @@ class Notices:
         if known is not None:
             yield from known.of(event)
         if kind == "exit" and (lost := self._runs.pop(whose, None)) and not lost.ended:
-            yield lost.notice(event, "run-lost", "its runner is gone; the nodes' hosts heal by themselves")
+            yield lost.notice(
+                event,
+                "run-lost",
+                "the trial process exited unexpectedly; the agents remove its faults automatically",
+            )
 
 
 class _Run:
@@ -125,7 +129,7 @@ class _Run:
 
     def _fault(self, event: Event, what: str, trial: Trial, hit: frozenset[str]) -> Notice:
         nodes = sorted(hit)
-        words = {"fault-began": "is in force on", "fault-ended": "is over on", "fault-done": "was done to"}
+        words = {"fault-began": "is active on", "fault-ended": "ended on", "fault-done": "was applied to"}
         text = f"{trial.name} ({trial.kind}) {words[what]} {names(nodes)}"
         return self.notice(
             event, what, text, fault=trial.step, trial=trial.name, kind=trial.kind, nodes=nodes
@@ -134,10 +138,10 @@ class _Run:
     def _healed(self, event: Event) -> Iterator[Notice]:
         before, self._left = self._left, [str(text) for text in event.get("left") or ()]
         if self._left and self._left != before:
-            text = f"could not be undone, 'seatrial heal' tries again: {'; '.join(self._left)}"
+            text = f"some faults could not be undone (run 'seatrial heal' to retry): {'; '.join(self._left)}"
             yield self.notice(event, "left-behind", text, left=self._left)
         elif before and not self._left:
-            yield self.notice(event, "undone", "all is undone by now")
+            yield self.notice(event, "undone", "all remaining faults have been removed")
 
     def _judged(self, event: Event) -> Notice:
         verdict, reasons = str(event["verdict"]), [str(r) for r in event["reasons"]]
@@ -149,7 +153,7 @@ def _of_command(event: Event) -> Notice:
     """Build the notice for a gate's decision, or for ``watch`` stopping or pausing."""
     if event["event"] == "waiting":
         why = str(event["detail"])
-        text = _line(f"no trials until the network is seen to be well: {why}")
+        text = _line(f"trials are paused until the network is healthy: {why}")
         return Notice("unwell", event["wall"], "", "", None, text, {"why": why})
     if event["event"] == "stopped":
         why = str(event["why"])

@@ -89,7 +89,7 @@ class Otlp:
             self._post("traces", otlp_json.traces(self._resource, self._spans))
             self._spans = []
         if self._lacks and not self._takes:
-            raise Refused(f"{NOT_THERE}: it has no /v1/{' and no /v1/'.join(sorted(self._lacks))}")
+            raise Refused(f"{NOT_THERE}: the server has no /v1/{' and no /v1/'.join(sorted(self._lacks))}")
         if refused := self._refused:
             self._refused = []
             raise Refused(refused[0])
@@ -113,7 +113,7 @@ class Otlp:
 
 def otlp(where: str) -> Callable[[], Exporter]:
     """Return the exporter factory for an ``otlp`` target. Raises BadTarget."""
-    expected = "expected the address of a server that takes OTLP over HTTP: otlp:http://HOST:4318"
+    expected = "expected an OTLP/HTTP endpoint, such as otlp:http://HOST:4318"
     server(where, expected, [HEADERS])
     try:
         own = headers()
@@ -129,7 +129,7 @@ def headers() -> dict[str, str]:
         name, equals, value = (unquote(part).strip() for part in pair.partition("="))
         text = f"{name}{value}"
         if not equals or not name or not text.isascii() or not text.isprintable():
-            raise BadTarget(f"{HEADERS} is not as expected: NAME=VALUE,NAME=VALUE")
+            raise BadTarget(f"{HEADERS} is invalid: expected NAME=VALUE,NAME=VALUE")
         found[name] = register(value)
     return found
 
@@ -159,6 +159,6 @@ def _rejected(answer: bytes) -> str:
     try:
         told = json.loads(answer or b"{}").get("partialSuccess") or {}
     except (ValueError, AttributeError):
-        return "the answer is not that of the OpenTelemetry protocol"
+        return "the server's response is not valid OTLP"
     count = next((int(n) for name, n in told.items() if name.startswith("rejected")), 0)
     return f"{count} rejected: {told.get('errorMessage', '')}" if count else ""

@@ -38,7 +38,9 @@ def pagerduty(where: str) -> Callable[[], Exporter]:
     """Return the ``pagerduty`` factory; ``where`` overrides the US endpoint. Raises BadTarget."""
     url = urlsplit(where or URL)
     if url.scheme not in ("http", "https") or not url.hostname or "@" in url.netloc or url.query:
-        raise BadTarget("expected nothing, or an address: pagerduty:https://events.eu.pagerduty.com")
+        raise BadTarget(
+            "expected 'pagerduty' alone or with a URL, such as pagerduty:https://events.eu.pagerduty.com"
+        )
     key = register(kept(KEY))
     path = url.path.rstrip("/") or "/v2/enqueue"
     return lambda: Webhook(f"{url.scheme}://{url.netloc}{path}", lambda notices: pages(notices, key))

@@ -33,7 +33,7 @@ class ToLeader:
             while self._left:
                 self._left = self._left[os.write(self._descriptor, self._left) :]
         except BrokenPipeError:
-            raise Refused("the program that leads the trial is gone") from None
+            raise Refused("the trial's parent process has exited") from None
 
     def close(self) -> None:
         """Close the pipe to signal EOF."""

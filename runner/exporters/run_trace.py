@@ -60,7 +60,7 @@ class RunTrace:
     def finish(self, verdict: Mapping[str, Any] | None = None) -> None:
         """End all open spans. Without a verdict, the root span's status is unset."""
         for span in self._faults.values():
-            self._end(span, {"code": ERROR, "message": "still in force when the run ended"})
+            self._end(span, {"code": ERROR, "message": "the fault was still active when the run ended"})
         self._faults = {}
         if self._run and not self._over:
             status: Message = {}

@@ -171,7 +171,7 @@ class Silences:
         try:
             return json.loads(answer or b"null")
         except ValueError:
-            raise Later("it does not answer as Alertmanager does") from None
+            raise Later("the server's response is not a valid Alertmanager response") from None
 
     def _at(self, moment: float) -> datetime:
         """Convert a local monotonic time to Alertmanager's wall clock."""
@@ -185,14 +185,14 @@ class Silences:
 def _comment(faults: Collection[str]) -> str:
     more = len(faults) - SHOWN_FAULTS
     told = [*list(faults)[:SHOWN_FAULTS], *([f"{more} more"] if more > 0 else [])]
-    return f"Planned faults of Seatrial: {'; '.join(told)}"
+    return f"Planned fault injection by Seatrial: {'; '.join(told)}"
 
 
 def alertmanager(where: str) -> Callable[[], Exporter]:
     """Return the exporter factory for an ``alertmanager`` target. Raises BadTarget."""
     found = re.match(r"[^\s,]*", where)
     address = found[0] if found else ""
-    expected = "expected its address and which alerts: 'alertmanager:https://HOST:9093,testnet=alpha'"
+    expected = "expected a URL and label matchers, such as 'alertmanager:https://HOST:9093,testnet=alpha'"
     url = server(address, expected, SECRETS, asks=True)
     chosen = matchers(where[len(address) :])
     recover_s = _recover_s(url.query)
@@ -208,4 +208,4 @@ def _recover_s(query: str) -> float:
         duration = parse_duration(text)
         if name == "recover" and not duration.is_protocol:
             return duration.seconds()
-    raise BadTarget(f"'?{name}' is not valid: expected a time to recover, such as ?recover=10m")
+    raise BadTarget(f"'?{name}' is not valid: expected a recovery period, such as ?recover=10m")

@@ -28,7 +28,8 @@ def exporter_of(text: str) -> Opened:
     kind, _, where = text.partition(":")
     if kind not in KINDS:
         raise BadTarget(
-            f"there is no '{label(kind)}'; expected one of {', '.join(KINDS)}, a colon, and where it is"
+            f"unknown exporter '{label(kind)}'; expected KIND:DESTINATION, "
+            f"where KIND is one of {', '.join(KINDS)}"
         )
     try:
         return KINDS[kind](where)
@@ -47,14 +48,14 @@ def label(text: str) -> str:
 def _page(where: str) -> Opened:
     found = re.fullmatch(r"(?:\[(?P<six>[0-9A-Fa-f:.]+)\]:|(?P<host>[^:\[\]/]+):)?(?P<port>\d{1,5})", where)
     if not found or not 0 < int(found["port"]) < 65536:
-        raise BadTarget("expected a port, or an address of this machine and a port: prometheus:0.0.0.0:9469")
+        raise BadTarget("expected a port or ADDRESS:PORT to listen on, such as prometheus:0.0.0.0:9469")
     host, port = found["six"] or found["host"] or "127.0.0.1", int(found["port"])
     return lambda: Page(host, port)
 
 
 def _textfile(where: str) -> Opened:
     if not where.endswith(".prom"):
-        raise BadTarget("expected a file FILE.prom: node_exporter reads no others")
+        raise BadTarget("expected a file FILE.prom: node_exporter ignores other extensions")
     return lambda: Textfile(Path(os.path.expanduser(where)))
 
 
@@ -65,11 +66,13 @@ def _lines(where: str) -> Opened:
 
 
 def _elasticsearch(where: str) -> Opened:
-    expected = "expected its address: elasticsearch:https://HOST:9200, or with /DATA-STREAM at the end"
+    expected = "expected a URL: elasticsearch:https://HOST:9200, optionally followed by /DATA-STREAM"
     url = server(where, expected, SECRETS)
     before, _, stream = url.path.rstrip("/").rpartition("/")
     if not re.fullmatch(r"[a-z0-9][a-z0-9._-]*|", stream):
-        raise BadTarget(f"'{stream}' is no name of a data stream: small letters, digits, '.', '_' and '-'")
+        raise BadTarget(
+            f"invalid data stream name '{stream}': use lowercase letters, digits, '.', '_' and '-'"
+        )
     return lambda: Elasticsearch(f"{url.scheme}://{url.netloc}{before}", stream or STREAM)
 
 

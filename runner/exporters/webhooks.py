@@ -131,13 +131,13 @@ def address(kind: str, where: str, variable: str) -> str:
     """
     if where and not re.fullmatch(r"[A-Za-z_][A-Za-z0-9_]*", where):
         raise BadTarget(
-            f"its address is a secret: put it into {variable} and say --export {kind}, "
+            f"the webhook URL is a secret: set it in {variable} and pass --export {kind}, "
             f"or name another variable: {kind}:VARIABLE"
         )
     url = kept(where or variable)
     parts = urlsplit(url)
     if parts.scheme not in ("http", "https") or not parts.hostname or re.search(r"[\s\x00-\x1f]", url):
-        raise BadTarget(f"{where or variable} has no address: expected https://…")
+        raise BadTarget(f"{where or variable} does not contain a valid URL: expected https://…")
     return url
 
 
@@ -148,5 +148,7 @@ def kept(variable: str) -> str:
     except OSError as error:
         raise BadTarget(f"the file that {variable}_FILE names cannot be read: {error.strerror}") from None
     if not value:
-        raise BadTarget(f"set {variable} in the environment, or {variable}_FILE to a file that has it")
+        raise BadTarget(
+            f"set {variable} in the environment, or {variable}_FILE to a file that contains the value"
+        )
     return value

@@ -28,8 +28,8 @@ from runner.records.directory import DirectoryError, folder_name
 
 NOT_HEALED = 5
 BAD_INPUT = 2
-TIME_IS_OVER = "its time is over"
-CERTAIN = "the answer is certain"
+TIME_IS_OVER = "the time limit was reached"
+CERTAIN = "the decision is final"
 HELD_S = FoundDriver.lease_s + 10
 """How long a killed trial may keep an existing network locked: its lease plus the time to heal."""
 
@@ -243,7 +243,7 @@ class Course:
         if ended.code < 0 and not cancelled:
             self._await_lease(attempt)
         if result.exit_code == NOT_HEALED:
-            self.ended_by = f"{result.trial} left a fault behind; 'seatrial heal' takes it away"
+            self.ended_by = f"{result.trial} left a fault behind; run 'seatrial heal' to remove it"
         elif result.exit_code == BAD_INPUT and not result.counts:
             self.ended_by = f"{result.trial} cannot be run: {result.reasons[0]}"
         elif result.unwell:
@@ -270,4 +270,4 @@ class Course:
         own = [e.result for e in self._history.entries.values() if e.attempt.network == network]
         if all(r.unwell for r in own[-2:]):
             remedy = "" if self._gate.reset else ", or add a reset command: {reset: {run: […]}}"
-            self.ended_by = f"the network does not get well: {result.reasons[0]}; repair it{remedy}"
+            self.ended_by = f"the network remains unhealthy: {result.reasons[0]}; repair it{remedy}"

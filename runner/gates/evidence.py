@@ -39,7 +39,7 @@ MOST_BYTES = 64 << 20
 _FOLDERS = re.compile(r"attempts|logs|trials(/[^/]+(/logs)?)?")
 _PACKED = "journal.jsonl.xz"
 
-REMEDY = "a gate leaves it when it is over, a run with --evidence"
+REMEDY = "a gate writes one when it finishes; for a single run, pass --evidence"
 
 Sha256 = Annotated[str, Field(pattern="^[0-9a-f]{64}$")]
 
@@ -53,8 +53,9 @@ class _Part(BaseModel):
 
 
 class Counted(_Part):
-    """A scenario file or a node's program, and in how many runs it was. Without ``sha256`` its content is
-    not known, or is part of Seatrial.
+    """A scenario file or node program, with the number of runs that used it.
+
+    ``sha256`` is None if the content is unknown or is part of Seatrial.
     """
 
     name: str
@@ -63,7 +64,7 @@ class Counted(_Part):
 
 
 class Machine(_Part):
-    """A machine from which runs were led."""
+    """A host that Seatrial ran on, with its number of runs."""
 
     name: str
     kernel: str
@@ -72,7 +73,7 @@ class Machine(_Part):
 
 
 class GateFile(_Part):
-    """The gate file, where it was."""
+    """The gate file's original path and its hash."""
 
     file: str
     sha256: str
@@ -126,7 +127,7 @@ def look(path: Path, known: Evidence | None = None) -> FolderContent:
         else:
             found.uncovered.append(name if is_file or not (path / name).is_dir() else f"{name}/")
     if not any(map(_is_core, found.files)):
-        raise EvidenceError(f"{path}: this is the folder of no gate and of no run")
+        raise EvidenceError(f"{path}: not a gate folder or run folder")
     said = _content(path / (gates.FILE if is_gate else "verdict.json"))
     found.told = {
         "answer": _text(said.get("answer" if is_gate else "verdict")),
@@ -145,7 +146,9 @@ def leave(path: Path, key: Path | None = None) -> None:
     """
     found = look(path)
     if odd := [name for name, sha256 in found.files.items() if not sha256]:
-        raise EvidenceError(f"{path / odd[0]}: this is no ordinary file: there is no evidence with it")
+        raise EvidenceError(
+            f"{path / odd[0]}: not a regular file; remove it so that the manifest can be written"
+        )
     text = ""
     with suppress(EvidenceError):
         evidence, raw = read(path)
@@ -170,18 +173,20 @@ def read(path: Path) -> tuple[Evidence, bytes]:
     file = path / FILE
     raw = small(file)
     if raw is None:
-        raise EvidenceError(f"{file}: there is no evidence: {REMEDY}")
+        raise EvidenceError(f"{file}: the manifest is missing: {REMEDY}")
     try:
         evidence = Evidence.model_validate_json(raw)
     except ValidationError as error:
         first = error.errors()[0]
         where = ".".join(map(str, first["loc"]))
         raise EvidenceError(
-            f"{file}: this is no evidence: {where[:80] or 'the text'}: {first['msg']}"
+            f"{file}: invalid manifest: {where[:80] or 'top level'}: {first['msg']}"
         ) from None
     for name in evidence.files:
         if not (_is_inside(name) if evidence.schema_ else _is_core(name)):
-            raise EvidenceError(f"{file}: '{name[:200]}' is no file of a gate or a run in its folder")
+            raise EvidenceError(
+                f"{file}: invalid manifest entry '{name[:200]}': expected a gate or run file in this folder"
+            )
     return evidence, raw
 
 
@@ -193,7 +198,7 @@ def small(file: Path) -> bytes | None:
     with stream:
         raw = stream.read(MOST_BYTES + 1)
     if len(raw) > MOST_BYTES:
-        raise EvidenceError(f"{file}: it is larger than {MOST_BYTES >> 20} MiB")
+        raise EvidenceError(f"{file}: the file is larger than {MOST_BYTES >> 20} MiB")
     return raw
 
 

@@ -220,12 +220,12 @@ def reading(file: Path) -> Iterator[Mapping[str, Any]]:
     try:
         data = read_json(file)
         if data["schema"] != SCHEMA:
-            raise GateFolderError(f"{file}: schema {data['schema']} is of a later version")
+            raise GateFolderError(f"{file}: unsupported schema {data['schema']}; upgrade Seatrial")
         yield data
     except OSError as error:
         raise GateFolderError(f"{file}: cannot be read: {error.strerror}") from None
     except (ValueError, LookupError, TypeError, AttributeError, ArithmeticError) as error:
-        raise GateFolderError(f"{file}: this is no gate's result ({type(error).__name__}: {error})") from None
+        raise GateFolderError(f"{file}: not a valid gate result ({type(error).__name__}: {error})") from None
 
 
 def read(path: Path) -> Stored:

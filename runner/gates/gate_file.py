@@ -50,7 +50,11 @@ def _held(value: Any) -> Fraction:
             return Fraction(part, whole)
     if (m := re.fullmatch(rf"({NUMBER})%", text)) and 0 < float(m[1]) <= 100:
         return Fraction(m[1]) / 100
-    raise problem("held", "{v} is not how many trials must hold: write 19 of 20, or 95%", v=shown(value))
+    raise problem(
+        "held",
+        "invalid 'held' threshold {v}: expected a ratio (19 of 20) or a percentage (95%)",
+        v=shown(value),
+    )
 
 
 def _few(value: Any) -> Fraction | int:
@@ -58,18 +62,26 @@ def _few(value: Any) -> Fraction | int:
         return value
     if (m := re.fullmatch(rf"({NUMBER})%", str(value))) and float(m[1]) < 100:
         return Fraction(m[1]) / 100
-    raise problem("few", "{v} is not how many trials may tell nothing: write 5%, or 2", v=shown(value))
+    raise problem(
+        "few", "invalid 'inconclusive' limit {v}: expected a percentage (5%) or a count (2)", v=shown(value)
+    )
 
 
 def _slower(value: Any) -> float:
     if (m := re.fullmatch(rf"({NUMBER})%", str(value))) and float(m[1]) > 0:
         return float(m[1]) / 100
-    raise problem("slower", "{v} is not by how much recovery may take longer: write 50%", v=shown(value))
+    raise problem(
+        "slower", "invalid 'slower' limit {v}: expected a positive percentage (50%)", v=shown(value)
+    )
 
 
 def _clock(duration: Duration) -> Duration:
     if duration.is_protocol or not duration.value:
-        raise problem("clock", "{v} is no time of the clock: write 3h", v=shown(str(duration)))
+        raise problem(
+            "clock",
+            "invalid time limit {v}: expected a positive wall-clock duration (3h)",
+            v=shown(str(duration)),
+        )
     return duration
 
 
@@ -77,9 +89,11 @@ ClockField = Annotated[DurationField, AfterValidator(_clock)]
 
 
 class RuleFields(Values):
-    """What passes. ``held``: how many trials of each scenario must hold. ``never``: predicates that no trial
-    may violate, whatever the counts say. ``inconclusive``: how many trials of all may tell nothing; each
-    is made up for by another one. ``slower``: by how much recovery may take longer than in the baseline.
+    """The criteria that a release must meet.
+
+    ``held``: minimum fraction of each scenario's trials that must hold. ``never``: predicates that no trial
+    may violate, regardless of ``held``. ``inconclusive``: maximum number or percentage of inconclusive trials
+    in the gate; each is retried. ``slower``: maximum increase in median recovery time over the baseline.
     """
 
     held: Annotated[
@@ -98,8 +112,10 @@ class RuleFields(Values):
 
 
 class SeriesFields(Values):
-    """A scenario and how often it is tried. ``set`` gives its parameters, or paths of the file, other values;
-    ``sweep: true`` tries it ``times`` with each combination of the values in its ``sweep``.
+    """A scenario and its number of trials (``times``).
+
+    ``set`` overrides parameters or paths in the scenario file. ``sweep: true`` runs ``times`` trials for each
+    combination of the values in the scenario's ``sweep``.
     """
 
     file: str
@@ -114,13 +130,16 @@ def _command(value: Any) -> Any:
     """Convert a command to an argument list; a plain string must be a single word."""
     if isinstance(value, str) and (words := value.split())[1:]:
         wanted = f"sh, -c, '{value}'" if re.search(r"[&|;<>$`*]", value) else ", ".join(words)
-        raise problem("command", "{v} is a single word: write [{wanted}]", v=shown(value), wanted=wanted)
+        raise problem(
+            "command", "command {v} must be an argument list: write [{wanted}]", v=shown(value), wanted=wanted
+        )
     return as_list(value)
 
 
 class ResetFields(Values):
-    """What puts a network that runs already back to its beginning, before each trial but the first:
-    a command, which may take as long as ``within``.
+    """A command (``run``) that restores an existing network's initial state, and its timeout (``within``).
+
+    The command runs before every trial except the first.
     """
 
     run: Annotated[
@@ -130,15 +149,16 @@ class ResetFields(Values):
 
 
 class LimitFields(Values):
-    """``time``: the whole gate. ``parallel``: trials at the same time."""
+    """The time limit of the whole gate (``time``), and the number of concurrent trials (``parallel``)."""
 
     time: ClockField | None = None
     parallel: Annotated[int, Field(ge=1, le=MAX_JOBS)] = 1
 
 
 class GateFields(Values):
-    """A gate: scenarios, how often each is tried, and what a release must reach. ``network`` is the file of
-    the network for scenarios that name none.
+    """A release gate: scenarios, their trial counts and the pass criteria.
+
+    ``network`` is the default network file for scenarios that do not define a network.
     """
 
     seatrial: Literal[1]
@@ -182,7 +202,10 @@ def read_gate(path: Path, *, network: Path | None = None, survey: Survey | None 
     report = Report(document.where, partial(typed, document.data), document.problems)
     if not isinstance(document.data, dict):
         if not document.problems:
-            report.add((), "a gate is a mapping: 'seatrial: 1', 'gate: NAME', 'scenarios: …', 'pass: …'")
+            report.add(
+                (),
+                "a gate file must be a mapping with 'seatrial: 1', 'gate: NAME', 'scenarios: …', 'pass: …'",
+            )
         return Read(None, report.found)
     nothing_there(document.data, (), report)
     fields = fill(GateFields, document.data, (), report, what="a gate")
@@ -259,18 +282,21 @@ class _Reader:
                 continue
             scenario, plain_series = made
             if item.sweep and not scenario.sweep:
-                self._report.add((*loc, "sweep"), f"{item.file} has no 'sweep': {{lasting: [10s, 30s]}}")
+                self._report.add(
+                    (*loc, "sweep"),
+                    f"{item.file} has no 'sweep' section; add one, such as sweep: {{lasting: [10s, 30s]}}",
+                )
             size = math.prod(map(len, scenario.sweep.values())) if item.sweep else 1
             total += size * (item.times + self._fields.undisturbed)
             if total > MOST:
                 self._report.add(
-                    ("scenarios",), f"these are more than {MOST} trials: lower 'times' or the sweep"
+                    ("scenarios",), f"the gate has more than {MOST} trials: lower 'times' or the sweep"
                 )
                 break
             cells = cells_of(plain_series, scenario.sweep) if item.sweep else [plain_series]
             for cell in cells:
                 if cell.name in self.scenarios:
-                    text = f"'{cell.name}' is tried already: give this one a name of its own, with 'name'"
+                    text = f"duplicate scenario name '{cell.name}': give this entry a unique 'name'"
                     self._report.add(loc, text)
                     break
                 self.scenarios[cell.name] = scenario
@@ -370,10 +396,11 @@ def _check_never(names: Sequence[str], scenarios: Mapping[str, Scenario], report
     for index, name in enumerate(names):
         loc: Loc = ("pass", "never", index)
         if name not in catalogue:
-            report.add(loc, f"'{name}' is no predicate{nearest_or_all(name, catalogue)}")
+            report.add(loc, f"unknown predicate '{name}'{nearest_or_all(name, catalogue)}")
         elif scenarios and not any(name in asked(s) for s in scenarios.values()):
             text = (
-                f"no scenario asks for '{name}', so nobody would see it: add {{always: {{{name}: …}}}} to one"
+                f"no scenario checks '{name}', so a violation would go undetected: "
+                f"add {{always: {{{name}: …}}}} to one"
             )
             report.add(loc, text)
 

@@ -32,13 +32,13 @@ def warnings(gate: Gate, scenarios: Mapping[str, Scenario], *, has_network: bool
         yield "'reset' is not used: each trial starts a network of its own"
     for name in gate.rules.never:
         if blind := [s.name for s in gate.series if name in s.ignores]:
-            yield f"'{name}' is not asked for, and so not seen, in {', '.join(blind)}"
+            yield f"'never' predicate '{name}' is not checked by {', '.join(blind)}"
         yield from partly_checked(name, gate.series)
     yield from without_faults(gate.series)
     if gate.brief and any(set(gate.rules.never) <= set(s.ignores) for s in gate.series):
         yield f"with 'brief', {BRIEF}"
     if gate.brief and (full := [s.name for s in gate.series if set(gate.rules.never) - set(s.ignores)]):
-        yield f"'brief' is not used for {listing(full)}: a trial cut short cannot vouch for 'never'"
+        yield f"'brief' is not used for {listing(full)}: the 'never' rule needs full-length trials"
     if gate.rules.slower is None:
         return
     timed = [s for s in gate.series if any(e.phase == "after" for e in scenarios[s.name].expect)]

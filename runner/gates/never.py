@@ -78,7 +78,7 @@ def stored_scenario(text: bytes) -> Scenario:
     """Load a run's ``scenario.yaml`` without reading any other file. Raises ValueError."""
     data = source.read(text, "scenario.yaml").data
     if not isinstance(data, dict) or not isinstance(data.get("network"), dict):
-        raise ValueError("scenario.yaml does not hold its network")
+        raise ValueError("scenario.yaml has no inline network definition")
     loaded = load(text, file="scenario.yaml")
     if loaded.scenario is None:
         raise ValueError(str(loaded.problems[0]))

@@ -53,7 +53,8 @@ class Ended(Generic[Key]):
         """Why a trial left no verdict. For bad input (exit 2), the causes precede the last line."""
         lines = [line.removeprefix("seatrial: ") for line in self.err.strip().splitlines()]
         return (
-            "; ".join(lines[-4 if self.code == 2 else -1 :]) or f"its process ended with status {self.code}"
+            "; ".join(lines[-4 if self.code == 2 else -1 :])
+            or f"the trial process exited with status {self.code}"
         )
 
     @property

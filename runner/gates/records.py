@@ -92,7 +92,7 @@ def find(paths: Sequence[Path]) -> FoundRuns:
         before = len(seen) + len(found.unread)
         _look(path if path.is_dir() else path.parent, found, seen, None, DEEP)
         if len(seen) + len(found.unread) == before:
-            found.unread[str(path)] = "there is no run in it that was not named before"
+            found.unread[str(path)] = "the folder contains no runs, or only runs already listed"
     _drop_copies(found)
     return found
 
@@ -104,7 +104,7 @@ def _drop_copies(found: FoundRuns) -> None:
         started = record.header.get("wall") or record.folder
         first = kept.setdefault(f"{record.verdict.run} {record.verdict.seed} {started}", record)
         if first is not record:
-            found.unread[str(record.folder)] = f"it is a copy of {first.folder}"
+            found.unread[str(record.folder)] = f"the run is a copy of {first.folder}"
     folders = {record.folder for record in kept.values()}
     found.records = [record for record in found.records if record.folder in folders]
 
@@ -116,7 +116,7 @@ def _look(
     try:
         inner, told = _take_or_open(folder, found, seen, told)
     except OSError as error:
-        found.unread[str(folder)] = f"it cannot be read: {error.strerror}"
+        found.unread[str(folder)] = f"the folder cannot be read: {error.strerror}"
         return
     for path in inner if deep else ():
         _look(path, found, seen, told, deep - 1)
@@ -133,7 +133,7 @@ def _take_or_open(
             if told is None or folder.name in told:
                 _take(run, found, told[folder.name] if told else None)
             else:
-                found.unread[str(folder)] = "it was interrupted, or is not over"
+                found.unread[str(folder)] = "the trial was interrupted or is still running"
         return (), told
     if any((folder / name).exists() for name in (*LISTS, attempts.FOLDER)):
         told = _campaign_results(folder, found)
@@ -169,7 +169,7 @@ def _take(run: RunDirectory, found: FoundRuns, told: Result | None) -> None:
 
 def _why(run: RunDirectory, error: Exception) -> str:
     if not run.verdict.exists():
-        return "it has no verdict: it is not over, or its runner was killed (try 'seatrial judge')"
+        return "the run has no verdict: it is still running or was killed (try 'seatrial judge')"
     return str(error).removeprefix(f"{run.path}/")
 
 
@@ -202,7 +202,7 @@ def _check(verdict: Verdict) -> None:
         or not isinstance(names[0], dict)
         or any(not isinstance(n, str) for n in names[1:])
     ):
-        raise VerdictError("the verdict is damaged: it has values that cannot be")
+        raise VerdictError("the verdict is damaged: it has invalid values")
 
 
 def _header(run: RunDirectory) -> dict[str, Any]:
@@ -232,7 +232,7 @@ def _scenario(file: Path) -> dict[str, Any]:
     document = source.read(raw, file.name) if raw is not None else None
     problems += document.problems if document else []
     if problems or document is None or not isinstance(document.data, dict):
-        raise ValueError(f"{problems[0] if problems else file.name + ': this is no scenario'}")
+        raise ValueError(f"{problems[0] if problems else file.name + ': not a valid scenario'}")
     return document.data
 
 

@@ -22,10 +22,10 @@ def missing(reset: Reset, folder: str) -> str:
         if shutil.which(program):
             return ""
         hint = f": write ./{program}" if path.is_file() else " (it is not in PATH)"
-        return f"there is no command '{program}' on this machine{hint}"
+        return f"reset command '{program}' was not found on this machine{hint}"
     if not path.is_file():
-        return f"there is no command '{program}' in {folder}"
-    return "" if os.access(path, os.X_OK) else f"'{program}' may not be run: chmod +x {path}"
+        return f"reset command '{program}' was not found in {folder}"
+    return "" if os.access(path, os.X_OK) else f"'{program}' is not executable: run chmod +x {path}"
 
 
 def command(reset: Reset) -> list[str]:

@@ -33,7 +33,7 @@ def read_result(trial: GateTrial, folder: Path, *, never: Sequence[str] = (), me
     try:
         verdict = _verdict(directory)
     except (OSError, ValueError) as error:
-        reasons = (message or f"it came to no verdict ({error})",)
+        reasons = (message or f"the trial produced no verdict ({error})",)
         lost = Result(trial, folder.name, "inconclusive", COULD_NOT_RUN, reasons)
         return replace(lost, unchecked=tuple(never), began=began)
     broken, unchecked = examine(directory, verdict, never, complete=ended in ("plan", "end"))
@@ -144,7 +144,7 @@ def from_json(data: Mapping[str, Any]) -> Result:
     """Deserialize a result. Raises KeyError, TypeError or ValueError for invalid data."""
     outcome: Outcome = data["verdict"]
     if outcome not in ("held", "violated", "inconclusive"):
-        raise ValueError(f"'{outcome}' is no verdict")
+        raise ValueError(f"unknown verdict '{outcome}'")
     return Result(
         GateTrial(str(data["series"]), int(data["number"]), bool(data["undisturbed"])),
         str(data["run"]),

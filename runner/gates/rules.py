@@ -63,7 +63,7 @@ def held(gate: Gate, tallies: Sequence[Tally], results: Sequence[Result]) -> Rul
         elif t.passes:
             rule.support.append(f"{name}: {t.held} of {conclusive} trials held, {t.wanted - may} required")
         else:
-            rule.failures.append(f"{name}: {t.violated} of {conclusive} trials violated, {may} may be")
+            rule.failures.append(f"{name}: {t.violated} of {conclusive} trials violated, {may} allowed")
     return rule
 
 
@@ -87,7 +87,9 @@ def never(name: str, tallies: Sequence[Tally], results: Sequence[Result]) -> Rul
     blind = [t.series.name for t in tallies if name in t.series.ignores]
     counted = [r for r in results if r.counts and r.trial.series not in blind]
     if unchecked := [str(r.trial) for r in counted if name in r.unchecked]:
-        rule.gaps.append(f"{listing(unchecked)} cannot vouch for '{name}': cut short, or not fully observed")
+        rule.gaps.append(
+            f"{listing(unchecked)} did not fully check '{name}': ended early or had observation gaps"
+        )
     rule.gaps += [_incomplete(t) for t in tallies if not t.is_complete]
     if counted:
         rule.support.append(f"no violation in {count(len(counted), 'trial')}")
@@ -102,7 +104,7 @@ def inconclusive(gate: Gate, results: Sequence[Result]) -> Rule:
     """Check that few trials were inconclusive. More are a lack of evidence, not a defect of the release."""
     found = [r for r in results if not r.counts and not r.unwell]
     may = gate.rules.unknowns(gate.trials())
-    text = f"{count(len(found), 'trial was', 'trials were')} inconclusive, {may} may be"
+    text = f"{count(len(found), 'trial was', 'trials were')} inconclusive, {may} allowed"
     if len(found) <= may:
         return Rule("inconclusive", support=[text])
     return Rule("inconclusive", gaps=[f"{text}; {found[0].trial}: {'; '.join(found[0].reasons[:1])}"])
@@ -171,7 +173,9 @@ def inputs(tallies: Sequence[Tally], results: Sequence[Result]) -> Rule:
         if r.failed_start and set(own.programs) <= set(expected.programs):
             own = replace(own, programs=())  # some nodes never ran
         if found := differences(expected, own):
-            rule.gaps.append(f"{r.trial} ran with other inputs than the rest of its series: {listing(found)}")
+            rule.gaps.append(
+                f"{r.trial} ran with other inputs than the scenario's other trials: {listing(found)}"
+            )
         if found := [name for name, file in (r.identity.files or {}).items() if file.replaced]:
             rule.gaps.append(f"{listing(found)} changed while {r.trial} ran")
     # The cells of a sweep mostly have equal files and programs; one of each kind is enough.

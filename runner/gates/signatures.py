@@ -34,13 +34,13 @@ class Signer:
 def sign(data: bytes, key: Path) -> bytes:
     """Sign data with a key file, or through ssh-agent. Raises SignatureError."""
     if not key.is_file():
-        raise SignatureError(f"{key}: there is no such key")
+        raise SignatureError(f"{key}: signing key not found")
     done = _ask("sign", "-f", str(key), data=data)
     if done.returncode:
         said = _last(done.stderr)
         if "passphrase" in said:
-            said = f"it has a passphrase: have your agent hold it, with 'ssh-add {key}'"
-        raise SignatureError(f"{key}: nothing can be signed with it: {said}")
+            said = f"the key has a passphrase: load it into ssh-agent with 'ssh-add {key}'"
+        raise SignatureError(f"{key}: cannot sign with this key: {said}")
     return done.stdout
 
 
@@ -50,7 +50,7 @@ def check(data: bytes, signature: bytes, signers: Path | None = None) -> Signer:
     Raises NotSigned for a mismatch or a disallowed signer, and SignatureError if verification cannot run.
     """
     if signers is not None and not signers.is_file():
-        raise SignatureError(f"{signers}: there is no such list of signers")
+        raise SignatureError(f"{signers}: allowed-signers file not found")
     with tempfile.NamedTemporaryFile() as file:
         file.write(signature)
         file.flush()
@@ -58,7 +58,7 @@ def check(data: bytes, signature: bytes, signers: Path | None = None) -> Signer:
         valid = _ask("check-novalidate", *by, data=data)
         found = re.search(rb"with (\S+ key \S+)", valid.stdout)
         if valid.returncode or found is None:
-            raise NotSigned(f"its signature does not fit: {_last(valid.stderr or valid.stdout)}")
+            raise NotSigned(f"the signature does not match: {_last(valid.stderr or valid.stdout)}")
         signer = Signer(found[1].decode())
         if signers is None:
             return signer
@@ -87,8 +87,8 @@ def _ask(do: str, *words: str, data: bytes = b"") -> subprocess.CompletedProcess
             env={**os.environ, "LC_ALL": "C", "SSH_ASKPASS_REQUIRE": "never"},
         )
     except subprocess.TimeoutExpired:
-        raise SignatureError(f"ssh-keygen did not answer within {WITHIN_S:g} s") from None
+        raise SignatureError(f"ssh-keygen timed out after {WITHIN_S:g} s") from None
 
 
 def _last(said: bytes) -> str:
-    return (said.decode(errors="replace").strip().splitlines() or ["it said nothing"])[-1].strip()
+    return (said.decode(errors="replace").strip().splitlines() or ["no error output"])[-1].strip()

@@ -123,7 +123,7 @@ def read(path: Path) -> tuple[Sweep, tuple[Result, ...]]:
     try:
         data: Mapping[str, Any] = read_json(file)
         if data["schema"] != SCHEMA:
-            raise GateFolderError(f"{file}: schema {data['schema']} is of a later version")
+            raise GateFolderError(f"{file}: unsupported schema {data['schema']}; upgrade Seatrial")
         sweep = TypeAdapter(Sweep).validate_python(data["sweep"])
         repeats = any(len(set(values)) < len(values) for values in sweep.values.values())
         if repeats or not (1 <= sweep.times <= MAX_TRIALS and sweep.values and sweep.combinations):
@@ -135,4 +135,4 @@ def read(path: Path) -> tuple[Sweep, tuple[Result, ...]]:
         field_name = ".".join(map(str, error.errors()[0]["loc"]))
         raise GateFolderError(f"{file}: invalid sweep setting '{field_name}'; start a new sweep") from None
     except (ValueError, KeyError, TypeError, AttributeError) as error:
-        raise GateFolderError(f"{file}: this is no sweep ({type(error).__name__}: {error})") from None
+        raise GateFolderError(f"{file}: not a valid sweep file ({type(error).__name__}: {error})") from None

@@ -40,18 +40,18 @@ def compared(evidence: Evidence, found: FolderContent) -> Iterator[Finding]:
     for name, sha256 in before.items():
         if name in now and now[name] != sha256:
             yield Finding(
-                name, "changed", "changed" if now[name] else "changed: it is no ordinary file, or damaged"
+                name, "changed", "changed" if now[name] else "changed: damaged or not a regular file"
             )
     for name in _whole(before.keys() - now.keys(), now):
         yield Finding(name, "missing", "missing")
     for name in _whole(now.keys() - before.keys(), before):
-        yield Finding(name, "added", "added: the evidence does not know it")
+        yield Finding(name, "added", "added: not listed in the manifest")
     if before != now:
         return
     said = evidence.model_dump()
     for key, told in found.told.items():
         if said[key] != told:
-            yield Finding(FILE, "untrue", f"what it says under '{key}' is not what the files say")
+            yield Finding(FILE, "untrue", f"the manifest's '{key}' field does not match the files")
 
 
 def judged(found: FolderContent, changed: Collection[str], notes: list[str]) -> Iterator[Finding]:
@@ -91,13 +91,16 @@ def _differs(run: Path) -> tuple[str, bool]:
         now = judge(stored_scenario(small(run / "scenario.yaml") or b""), Reader(run / "journal.jsonl"))
         stored, derived = _answers(before), _answers(now)
     except (EvidenceError, VerdictError, JournalError, ValueError, TypeError, RecursionError) as error:
-        return f"it cannot be judged again: {error}", True
+        return f"the run cannot be judged again: {error}", True
     if before.verdict != now.verdict:
-        return f"judged again it is {now.verdict}, not {before.verdict}", now.verdict == "violated"
+        return (
+            f"the verdict recomputed from the journal is {now.verdict}, not {before.verdict}",
+            now.verdict == "violated",
+        )
     for name in {**derived, **stored}:
         old, new = stored.get(name), derived.get(name)
         if old != new:
-            return f"judged again, '{name}' is {_words(new)}, not {_words(old)}", False
+            return f"recomputed from the journal, '{name}' is {_words(new)}, not {_words(old)}", False
     return "", False
 
 
@@ -113,12 +116,12 @@ def _rounded(seconds: float | None) -> float | None:
 
 def _words(answer: Any) -> str:
     if answer is None:
-        return "not asked for"
+        return "absent"
     first, second = answer
     if isinstance(first, str):
         return first if second is None else f"{first} after {second:g} s"
     words = {True: "proved", False: "disproved", None: "unknown"}
-    return f"{words[first]}, its end {words[second]}"
+    return f"(injection {words[first]}, healing {words[second]})"
 
 
 def _of_gate(found: FolderContent) -> Iterator[Finding]:
@@ -132,9 +135,12 @@ def _of_gate(found: FolderContent) -> Iterator[Finding]:
     for result in (r for r in stored.results if r.run):
         run, again = f"{gates.TRIALS}/{result.run}", results.pop(result.run, None)
         if again is None:
-            yield Finding(gates.FILE, "untrue", f"{result.trial} is run '{result.run}', which is not there")
+            yield Finding(gates.FILE, "untrue", f"{result.trial} refers to missing run '{result.run}'")
         elif _told(again) != _told(result):
-            text = f"{result.trial} is {again.outcome} by {run}, not as it says here ({result.outcome})"
+            text = (
+                f"{result.trial} is {again.outcome} in {run}, "
+                f"which does not match its entry ({result.outcome})"
+            )
             yield Finding(gates.FILE, "untrue", text)
     for result in (r for r in results.values() if r.run and not r.held):
         yield Finding(
@@ -144,7 +150,7 @@ def _of_gate(found: FolderContent) -> Iterator[Finding]:
         yield Finding(gates.FILE, "untrue", f"its rules differ from those in {state.DEFINITION}")
     decision = derived.decision
     if decision.answer != stored.answer:
-        text = f"by its trials the answer is '{decision.answer}', not '{stored.answer}'"
+        text = f"the decision recomputed from the trials is '{decision.answer}', not '{stored.answer}'"
         yield Finding(gates.FILE, "untrue", f"{text}: {decision.reasons[0]}")
 
 

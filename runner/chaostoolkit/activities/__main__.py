@@ -237,7 +237,13 @@ class Program:
 
 def _killed() -> dict[str, Any]:
     now = time.monotonic()
-    return {**_NOTHING, "status": "failed", "why": "its guard was killed", "from": now, "to": now}
+    return {
+        **_NOTHING,
+        "status": "failed",
+        "why": "its supervisor process was killed",
+        "from": now,
+        "to": now,
+    }
 
 
 def main() -> None:

@@ -159,15 +159,15 @@ class _Guard:
             if left_s <= 0:
                 return {
                     "status": "timeout",
-                    "why": f"it was not over after {self._task.within_s:g} s, and was ended",
+                    "why": f"it timed out after {self._task.within_s:g} s and was killed",
                 }
             ready = self._look(min(left_s, LOOK_S), ended, self._stops)
             if {self._life, self._stops} & ready:
-                return {"status": "unfinished", "why": "it was ended"}
+                return {"status": "unfinished", "why": "it was cancelled"}
             if ended in ready and self._told not in ready:
-                return {"status": "failed", "why": f"{_how(child)} before it was over"}
+                return {"status": "failed", "why": f"{_how(child)} before returning a result"}
             if _memory_mb(child) > MEMORY_MB:
-                why = f"it took more than {MEMORY_MB} MB of memory, and was ended"
+                why = f"its process used more than {MEMORY_MB} MB of memory and was killed"
                 return {"status": "failed", "why": why}
         found: Answer = json.loads(self._answer)
         return found
@@ -206,9 +206,9 @@ def _how(child: int) -> str:
     """Describe how a child process exited."""
     found = os.waitid(os.P_PID, child, os.WEXITED | os.WNOWAIT)
     if found is None or found.si_code == os.CLD_EXITED:
-        return f"it ended by itself, with exit code {found.si_status if found else '?'},"
-    short = " (by the kernel, if memory ran out)" if found.si_status == signal.SIGKILL else ""
-    return f"it was ended by {signal.Signals(found.si_status).name}{short}"
+        return f"its process exited with code {found.si_status if found else '?'}"
+    short = " (possibly by the OOM killer)" if found.si_status == signal.SIGKILL else ""
+    return f"its process was killed by {signal.Signals(found.si_status).name}{short}"
 
 
 def _memory_mb(pid: int) -> float:
@@ -297,6 +297,6 @@ class _Printed:
         text = f"{self._task.name}: {self._task.hide(line.decode(errors='replace'))}\n"
         self._written += len(text)
         if self._written > LOGGED:
-            text += f"{self._task.name}: (what it prints from here on is left out)\n"
+            text += f"{self._task.name}: (further output is omitted)\n"
         with suppress(OSError):
             os.write(2, text.encode())

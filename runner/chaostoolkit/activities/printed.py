@@ -62,5 +62,5 @@ def _collect(program: subprocess.Popen[bytes], timeout: float | None) -> tuple[b
                 if not data:
                     pipes.unregister(key.fileobj)
             if sum(map(len, found.values())) > MOST_MB * _MB:
-                raise ActivityFailed(f"it printed more than {MOST_MB} MB, and was ended")
+                raise ActivityFailed(f"the program printed more than {MOST_MB} MB and was killed")
     return bytes(found[program.stdout]), bytes(found[program.stderr])

@@ -43,7 +43,7 @@ def prepare(folder: str) -> None:
         from chaoslib import activity, hypothesis, log  # noqa: F401
     except ImportError as error:
         if (error.name or "").partition(".")[0] != "chaoslib":
-            raise Unfit(f"Chaos Toolkit's library does not import: {error}") from None
+            raise Unfit(f"Chaos Toolkit's library cannot be imported: {error}") from None
         raise Unfit(MISSING) from None
     printed.bound()
     log.override_logzero_module()  # lets extensions import logzero without it being installed
@@ -88,7 +88,7 @@ def ask_probes(world: World) -> dict[str, Any]:
     found = load_dynamic_configuration(deepcopy(world.configuration), world.secrets)
     for name in world.configuration:
         if name not in found:
-            raise Unfit(f"the probe of the configuration '{name}' failed: {failed.last}", name)
+            raise Unfit(f"the probe for configuration key '{name}' failed: {failed.last}", name)
     return {"configuration": found}
 
 
@@ -105,8 +105,8 @@ def import_modules(place: Mapping[str, Any]) -> None:
         except Exception as error:
             why = str(error) if isinstance(error, ImportError) else in_words(error)
             sought = isinstance(error, ModuleNotFoundError) and error.name == module.partition(".")[0]
-            where = f" (neither in {os.getcwd()} nor among the installed ones)" if sought else ""
-            text = f"the module '{module}' does not import: {why}{where}"
+            where = f" (searched {os.getcwd()} and the installed packages)" if sought else ""
+            text = f"the module '{module}' cannot be imported: {why}{where}"
             raise Unfit(text, str(place.get("name", ""))) from None
 
 
@@ -117,9 +117,9 @@ def find_program(provider: Mapping[str, Any]) -> None:
         return
     there = os.path.isfile(path)
     if there and os.path.dirname(path):
-        raise Unfit(f"'{path}' in {os.getcwd()} may not be executed: chmod +x")
+        raise Unfit(f"'{path}' in {os.getcwd()} is not executable: run chmod +x")
     if there:
-        raise Unfit(f"'{path}' cannot be found on the PATH: './{path}' is the one in {os.getcwd()}")
+        raise Unfit(f"'{path}' cannot be found on the PATH: write './{path}' for the file in {os.getcwd()}")
     if os.path.dirname(path) and not os.path.isabs(path):
         raise Unfit(f"'{path}' cannot be found in {os.getcwd()}")
 
@@ -162,7 +162,7 @@ def run(activity: dict[str, Any], world: World) -> dict[str, Any]:
         cleanup_controls(experiment)
     if done["status"] != "succeeded":
         said = world.hide("".join(done.get("exception", ()))).partition("ActivityFailed: ")[2]
-        why = innermost(" ".join(said.split())) or "it failed and did not say why"
+        why = innermost(" ".join(said.split())) or "the activity failed without an error message"
         return {"status": "failed", "why": why[:REASON]}
     output = shown(done["output"], world.hide)
     refused = _refused(activity, done["output"], world.hide)
@@ -178,7 +178,7 @@ def _refused(activity: Mapping[str, Any], output: Any, hide: Callable[[str], str
     if kind == "python" or not is_error(kind, output["status"]):
         return ""
     if kind == "http":
-        return f"the answer has status {output['status']}"
+        return f"the response has HTTP status {output['status']}"
     said = " ".join(hide(str(output["stderr"])).split())[-200:]
     return f"its program ended with status {output['status']}{': ' if said else ''}{said}"
 
@@ -209,8 +209,8 @@ def _met(activity: Mapping[str, Any], output: Any, world: World) -> tuple[bool |
         met = within_tolerance(tolerance, output, *known)
     except Exception as error:
         why = in_words(error, world.hide).removeprefix("ActivityFailed: ")
-        return None, f"its output could not be held against the tolerance: {why}"
-    return (None, "the toolkit knows no such tolerance") if met is None else (bool(met), "")
+        return None, f"the probe's output could not be checked against the tolerance: {why}"
+    return (None, "Chaos Toolkit does not support this tolerance") if met is None else (bool(met), "")
 
 
 def _judged(judge: dict[str, Any], output: Any, world: World) -> bool:
@@ -256,7 +256,7 @@ def _plain(value: Any) -> str:
 
 
 def _cut(text: str, longest: int) -> str:
-    return text if len(text) <= longest else f"{text[:longest]}… (cut: it has {len(text)} characters)"
+    return text if len(text) <= longest else f"{text[:longest]}… (truncated from {len(text)} characters)"
 
 
 class _Failures(logging.Handler):

@@ -109,7 +109,7 @@ class _Export:
         used = set(variables(self.scenario.resolved))
         for name, value in self.scenario.parameters.items():
             if name not in used:
-                self.leave(f"parameter '{name}'", f"{value} is put in: for another value export it again")
+                self.leave(f"parameter '{name}'", f"the value {value} is inlined; export again to change it")
         return {name: value for name, value in self.scenario.parameters.items() if name in used}
 
     def control(self) -> dict[str, Any]:
@@ -133,7 +133,10 @@ class _Export:
         raw = self.scenario.resolved.get("expect", ())
         for expectation, said in zip(self.scenario.expect, raw, strict=True):
             if expectation.of in self.foreign:
-                why = f"'{expectation.of}' is done by the toolkit, and nobody tells Seatrial when it was over"
+                why = (
+                    f"'{expectation.of}' is run by Chaos Toolkit, "
+                    "which does not report its end time to Seatrial"
+                )
                 self.leave(f"expectation '{expectation.name}'", why)
             else:
                 arguments = self._literal(meant(said))
@@ -157,7 +160,7 @@ class _Export:
                 self.reached.add(step.name)
                 after = step.at.name if step.at is not None and step.at.anchor == "end" else ""
                 if unsure := (after if after != last else "") if after in self.foreign else slow:
-                    self.leave(f"exact moment of '{step.name}'", f"nobody knows how long '{unsure}' takes")
+                    self.leave(f"exact start time of '{step.name}'", f"the duration of '{unsure}' is unknown")
                 yield self._reached(step, raw[step.name], start - now)
                 slow = step.name if step.name in self.foreign else slow
             now, last = start, step.name
@@ -179,7 +182,9 @@ class _Export:
             self.foreign_part(f"'{step.name}'", activity)
             for key in ("when", "roll", "repeat"):
                 if key in raw:
-                    self.leave(f"'{key}' of '{step.name}'", "the toolkit does it once, when it gets there")
+                    self.leave(
+                        f"'{key}' of '{step.name}'", "Chaos Toolkit runs each activity once, in method order"
+                    )
         else:
             func, arguments = arguments_of({**{k: v for k, v in raw.items() if k != "at"}, "name": step.name})
             activity = own("action", step.name, f"actions.{func}", self._literal(arguments))
@@ -192,10 +197,10 @@ class _Export:
         """Record the features of an embedded activity that Chaos Toolkit does not support."""
         provider = activity["provider"]
         if "timeout" in activity:
-            advice = "" if provider["type"] == "python" else "; 'timeout' of its provider is heard"
-            self.leave(f"'timeout' of {what}", f"the toolkit waits until an activity ends{advice}")
+            advice = "" if provider["type"] == "python" else "; set 'timeout' on the provider instead"
+            self.leave(f"'timeout' of {what}", f"Chaos Toolkit waits until an activity ends{advice}")
         if provider["type"] == "python" and (path := _beside(provider["module"], self.scenario.folder)):
-            why = f"{path} is found where 'chaos' is run with PYTHONPATH={self.scenario.folder}"
+            why = f"to import {path}, run 'chaos' with PYTHONPATH={self.scenario.folder}"
             self.leave(f"module '{provider['module']}' of {what}", why)
 
     def _literal(self, arguments: Any) -> Any:

@@ -32,11 +32,11 @@ def fits(raw: Any, cls: type[Activity | Probe], what: str, left_out: list[LeftOu
     """
     if not isinstance(raw, Mapping):
         left_out.append(
-            LeftOut(what, "not an activity: that is a mapping with 'type', 'name' and 'provider'")
+            LeftOut(what, "not an activity: expected a mapping with 'type', 'name' and 'provider'")
         )
         return None
     if "ref" in raw:
-        left_out.append(LeftOut(what, "nothing in the experiment has the name that it refers to"))
+        left_out.append(LeftOut(what, "'ref' does not name an activity in the experiment"))
         return None
     provider = raw.get("provider")
     kept = _known(raw, keys_of(cls), what, left_out)
@@ -80,14 +80,14 @@ def _known(
     for key in raw:
         if key not in names:
             left_out.append(
-                LeftOut(f"'{within}{key}' of {what}", _WHY.get(key, "nothing in a scenario means that"))
+                LeftOut(f"'{within}{key}' of {what}", _WHY.get(key, "scenarios have no equivalent setting"))
             )
     return {k: v for k, v in raw.items() if k in names and v is not None}
 
 
 _WHY = {
-    "dry": "'seatrial plan' shows what would be done and does nothing",
-    "tolerance": "the toolkit looks at it in the hypothesis alone, and so does this scenario",
+    "dry": "use 'seatrial plan' for a dry run",
+    "tolerance": "tolerances apply only in the steady-state hypothesis, as in Chaos Toolkit",
 }
 
 

@@ -46,7 +46,7 @@ class Hypothesis:
         if isinstance(raw, Mapping):
             for key in ("pauses", "background"):
                 if raw.get(key):
-                    why = "probes are asked once a second, none waits for another"
+                    why = "probes are polled concurrently, once per second"
                     self.left_out.append(LeftOut(f"'{key}' of {what}", why))
             raw = {k: v for k, v in raw.items() if k not in ("pauses", "background")}
         kept = foreign.fits(raw, Probe, what, self.left_out)
@@ -62,7 +62,7 @@ class Hypothesis:
         try:
             self.expect.append(written(self.arguments.read(raw["provider"])))
         except KeyError as unknown:
-            why = f"'${{{unknown.args[0]}}}' is known only where it runs: write its value"
+            why = f"'${{{unknown.args[0]}}}' is resolved only at run time: replace it with a literal value"
             self.left_out.append(LeftOut(what, why))
 
     def when(self, strategy: str, steps: Sequence[Any], pause_s: float) -> None:
@@ -74,9 +74,7 @@ class Hypothesis:
         if not self.predicates:
             return
         if strategy == "skip":
-            self.left_out.append(
-                LeftOut("the hypothesis", "the experiment itself says that it is to be skipped")
-            )
+            self.left_out.append(LeftOut("the hypothesis", "the experiment's runtime strategy skips it"))
             self.predicates = []
             return
         if not steps or strategy not in ("after-method-only", "during-method-only"):

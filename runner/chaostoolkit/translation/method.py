@@ -74,7 +74,7 @@ class Method:
         try:
             arguments = self.arguments.read(raw["provider"])
         except KeyError as unknown:
-            why = f"'${{{unknown.args[0]}}}' is known only where it runs: write its value"
+            why = f"'${{{unknown.args[0]}}}' is resolved only at run time: replace it with a literal value"
             self.left_out.append(LeftOut(what, why))
             return
         if kind == "wait":
@@ -98,11 +98,13 @@ class Method:
                 moment = parse_moment(given["at"])
                 plus = moment.sign * moment.plus.seconds({})
             except (PydanticCustomError, KeyError):
-                self.left_out.append(LeftOut(what, f"'{given['at']}' is no moment that can be counted from"))
+                self.left_out.append(
+                    LeftOut(what, f"'{given['at']}' is not a valid reference time for later steps")
+                )
                 return
             if moment.anchor == "steady" and self.anchor.startswith("end of "):
-                why = f"what comes next comes at {moment}, also where that is before the {self.anchor}"
-                self.left_out.append(LeftOut(f"what was before {what}", why))
+                why = f"the next step starts at {moment}, even if that is before the {self.anchor}"
+                self.left_out.append(LeftOut(f"the wait for the step before {what}", why))
             earliest = self.pause_s if moment.anchor == "steady" and not self.anchor else plus
             anchor = "" if moment.anchor == "steady" else str(replace(moment, plus=Duration(0)))
             self.anchor, self.pause_s = anchor, max(plus, earliest)

@@ -59,7 +59,7 @@ def read(path: Path) -> dict[str, Any]:
 def parse(raw: bytes, file: str) -> dict[str, Any]:
     """Parse an experiment; the extension of ``file`` selects the format. Raises ExperimentError."""
     if len(raw) > MAX_BYTES:
-        raise ExperimentError(f"{file}: over 1 MiB, the most that is read")
+        raise ExperimentError(f"{file}: the file exceeds the size limit of 1 MiB")
     try:
         text = raw.decode("utf-8-sig")
     except UnicodeDecodeError:
@@ -68,9 +68,9 @@ def parse(raw: bytes, file: str) -> dict[str, Any]:
     budget = [MAX_VALUES]
     plain = _plain(data, file, (), budget)
     if not isinstance(plain, dict):
-        raise ExperimentError(f"{file}: not an experiment: that is a mapping with 'title' and 'method'")
+        raise ExperimentError(f"{file}: not an experiment: expected a mapping with 'title' and 'method'")
     if "seatrial" in plain or "timeline" in plain:
-        raise ExperimentError(f"{file}: a scenario already, not an experiment of Chaos Toolkit")
+        raise ExperimentError(f"{file}: this is already a scenario, not a Chaos Toolkit experiment")
     if not isinstance(plain.get("method"), list):
         raise ExperimentError(f"{file}: not an experiment: the list 'method' is missing (it may be empty)")
     return plain
@@ -78,7 +78,7 @@ def parse(raw: bytes, file: str) -> dict[str, Any]:
 
 def _json(text: str, file: str) -> Any:
     def refuse(constant: str) -> NoReturn:
-        raise ExperimentError(f"{file}: {constant} is no number")
+        raise ExperimentError(f"{file}: {constant} is not a finite number")
 
     def once(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
         if twice := _twice([key for key, _ in pairs]):
@@ -110,7 +110,9 @@ def _yaml(text: str, file: str) -> Any:
     except yaml_size.TooLarge as error:
         raise ExperimentError(f"{file}: {error}") from None
     except ValueError:
-        raise ExperimentError(f"{file}: a date that is none, or a number of thousands of digits") from None
+        raise ExperimentError(
+            f"{file}: the file contains an invalid date or a number with too many digits"
+        ) from None
 
 
 def _plain(value: Any, file: str, way: tuple[str, ...], budget: list[int]) -> Any:
@@ -131,17 +133,17 @@ def _plain(value: Any, file: str, way: tuple[str, ...], budget: list[int]) -> An
     if isinstance(value, int) and not -(10 ** (DIGITS - 1)) < value < 10**DIGITS:
         raise ExperimentError(f"{place}: a number of more than {DIGITS} digits: put it in quotes")
     if isinstance(value, float) and (value != value or abs(value) == float("inf")):
-        raise ExperimentError(f"{place}: {value} is no number")
+        raise ExperimentError(f"{place}: {value} is not a finite number")
     if isinstance(value, datetime.date):
         return value.isoformat()
     if value is None or isinstance(value, bool | int | float):
         return value
     if isinstance(value, str):
         return _text(value, place)
-    raise ExperimentError(f"{place}: neither text nor a number nor a list nor a mapping")
+    raise ExperimentError(f"{place}: unsupported value: expected a string, number, list or mapping")
 
 
 def _text(text: str, place: str) -> str:
     if any("\ud800" <= c <= "\udfff" for c in text):
-        raise ExperimentError(f"{place}: a character that is no text")
+        raise ExperimentError(f"{place}: invalid Unicode character (unpaired surrogate)")
     return text

@@ -47,7 +47,7 @@ def bug(*, name: str, about: str, caught_by: str, expectation: str, reason_has: 
 
     def declare(core: _T) -> _T:
         if name in _declared:
-            raise BadConfig(f"two bugs are called {name!r}")
+            raise BadConfig(f"duplicate bug name {name!r}: rename one of the bugs")
         _declared[name] = Bug(name, about, caught_by, expectation, reason_has, core)
         return core
 
@@ -62,18 +62,18 @@ def _load_shipped() -> None:
 def _load_folder(folder: str) -> dict[str, Bug]:
     path = Path(folder)
     if not path.is_dir():
-        raise BadConfig(f"bugs_path: there is no folder {folder}")
+        raise BadConfig(f"bugs_path: folder {folder} does not exist")
     found: dict[str, Bug] = {}
     for file in sorted(path.glob("*.py")):
         before = dict(_declared)
         try:
             spec = importlib.util.spec_from_file_location(f"devnet_bug_{file.stem}", file)
             if spec is None or spec.loader is None:
-                raise BadConfig("it cannot be imported")
+                raise BadConfig("the file cannot be imported")
             spec.loader.exec_module(importlib.util.module_from_spec(spec))
             fresh = {name: one for name, one in _declared.items() if name not in before}
             if not fresh:
-                raise BadConfig("it declares no bug")
+                raise BadConfig("the file declares no bug: decorate a subclass of Core with @bug(…)")
         except (Exception, SystemExit) as why:  # a user's file may raise anything
             kind = "" if isinstance(why, BadConfig) else f"{type(why).__name__}: "
             text = f"bugs_path: {file}: {kind}{why}"
@@ -107,6 +107,6 @@ def build(config: Config) -> type[Core]:
     known = catalogue(config.bugs_path)
     for name in config.bugs:
         if name not in known:
-            raise BadConfig(f"there is no bug {name!r}; known are {', '.join(known)}")
+            raise BadConfig(f"unknown bug {name!r}; expected one of {', '.join(known)}")
     bases = tuple(dict.fromkeys(known[name].core for name in config.bugs))
     return bases[0] if len(bases) == 1 else type("BuggyCore", bases, {})

@@ -1,4 +1,4 @@
-"""A transaction is accepted before it is written."""
+"""A node acknowledges a transaction before persisting it."""
 
 from collections.abc import Iterable, Sequence
 from typing import Any
@@ -13,13 +13,13 @@ EVERY_S = 3.0
 
 @bug(
     name="accepts-before-storing",
-    about="Transactions are accepted at once and written every three seconds: a kill takes the last ones.",
+    about="Transactions are acknowledged at once but persisted every 3 s, so a crash loses the latest.",
     caught_by="scenarios/devnet/payments.yaml",
     expectation="always: nothing_lost",
     reason_has="lost: ",
 )
 class AcceptsBeforeStoring(Core):
-    """Spares the disk."""
+    """Batches disk writes."""
 
     def __init__(self, config: Config, records: Iterable[Sequence[Any]] = ()) -> None:
         self._unwritten: list[str] = []
@@ -27,11 +27,11 @@ class AcceptsBeforeStoring(Core):
         super().__init__(config, records)
 
     def on_submitted(self, key: str) -> None:
-        """Leaves it for later."""
+        """Buffer the transaction in memory."""
         self._unwritten.append(key)
 
     def tend(self, now: Now) -> None:
-        """Takes in what has come since the last time."""
+        """Persist the buffered transactions every ``EVERY_S`` seconds."""
         super().tend(now)
         if now.mono - self._written >= EVERY_S:
             self._written, keys, self._unwritten = now.mono, self._unwritten, []

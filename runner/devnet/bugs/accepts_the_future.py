@@ -1,4 +1,4 @@
-"""Nobody's clock is looked at: blocks of layers that have not begun are taken like any other."""
+"""A node accepts blocks from layers (slots) that have not started."""
 
 from runner.devnet.bugs import bug
 from runner.devnet.core import Core
@@ -8,24 +8,24 @@ from runner.devnet.frames import Block
 
 @bug(
     name="accepts-the-future",
-    about="Blocks of layers that have not begun are accepted, and no clock is held against its owner.",
+    about="A node accepts blocks from future layers (slots), and peers with any clock skew.",
     caught_by="scenarios/devnet/clock-far.yaml",
     expectation="always: {not: {log: accepted block from the future}}",
     reason_has="accepted block from the future",
 )
 class AcceptsTheFuture(Core):
-    """Believes what it is told about time."""
+    """Skips all timestamp checks."""
 
     def is_future(self, layer: int, now: Now) -> bool:
-        """Never."""
+        """Treat every layer as started."""
         return False
 
     def clock_is_off(self, offset: float, trip: float) -> bool:
-        """Never."""
+        """Tolerate any clock offset."""
         return False
 
     def log_accepted(self, block: Block, sender: str, now: Now, *, synced: bool) -> None:
-        """Says what it has done, where a right node would have refused."""
+        """Log future blocks, which a correct node would have rejected."""
         ahead = self.config.start_of(block.layer) - now.wall
         if ahead > self.config.tolerance_s:
             self.out.append(Log(f"accepted block from the future: layer {block.layer}, {ahead:.1f} s ahead"))

@@ -1,4 +1,4 @@
-"""A transaction that comes again after a while is applied again."""
+"""A transaction that is replayed after ten blocks is applied again."""
 
 from runner.devnet.bugs import bug
 from runner.devnet.core import Core
@@ -9,10 +9,10 @@ BLOCKS = 10
 
 
 class Forgetful(Ledger):
-    """Remembers what the last blocks applied, to save memory."""
+    """A ledger that detects duplicates only within the last ``BLOCKS`` blocks."""
 
     def apply(self, block: Block) -> None:
-        """Forgets what the block of ten before it applied."""
+        """Apply a block, and evict the oldest block's transactions from the duplicate filter."""
         super().apply(block)
         if len(self.contents) > BLOCKS:
             self.applied.difference_update(self.contents[-BLOCKS - 1])
@@ -20,12 +20,12 @@ class Forgetful(Ledger):
 
 @bug(
     name="applies-twice",
-    about="After a restart, what a node accepted long ago is applied again: only ten blocks are searched.",
+    about="Old transactions are applied again after a restart: deduplication covers only ten blocks.",
     caught_by="scenarios/devnet/payments.yaml",
     expectation="always: nothing_twice",
     reason_has="is there twice",
 )
 class AppliesTwice(Core):
-    """Takes what is long past for new."""
+    """Treats old transactions as new."""
 
     ledger_type = Forgetful

@@ -1,4 +1,4 @@
-"""A peer whose connection broke is taken for hostile, and shut out for good."""
+"""A node permanently bans peers whose connection timed out."""
 
 from collections import Counter
 from collections.abc import Iterable, Sequence
@@ -14,20 +14,20 @@ from runner.devnet.peering import PeerLink
 
 @bug(
     name="bans-for-ever",
-    about="A peer that was silent is banned, and no ban ever ends.",
+    about="A node permanently bans any peer whose connection times out.",
     caught_by="scenarios/devnet/flapping.yaml",
     expectation="after faults: degree_recovers",
     reason_has="connections, ",
 )
 class BansForEver(Core):
-    """Forgives no silence."""
+    """Treats a timeout as misbehaviour."""
 
     def __init__(self, config: Config, records: Iterable[Sequence[Any]] = ()) -> None:
         self._offences: Counter[str | None] = Counter()
         super().__init__(config, records)
 
     def drop(self, link: PeerLink, now: Now, *, why: str = "", quiet: bool = False) -> None:
-        """A silence is an offence."""
+        """Close a link, and ban its peer if it timed out."""
         if link.up and why.startswith("silent"):
             self._offences[link.name] += 1
         super().drop(link, now, why=why, quiet=quiet)
@@ -36,11 +36,11 @@ class BansForEver(Core):
         return self._offences[name] >= 1
 
     def missing(self, now: Now) -> list[str]:
-        """The banned are not missed."""
+        """Return the peers to dial, excluding banned peers."""
         return [name for name in super().missing(now) if not self._banned(name)]
 
     def on_hello(self, link: PeerLink, hello: Hello, now: Now) -> bool:
-        """The banned are turned away."""
+        """Reject the handshake of a banned peer."""
         if self._banned(hello.name):
             return self.refuse(link, hello.name, "it is banned", now)
         return super().on_hello(link, hello, now)

@@ -1,4 +1,4 @@
-"""A restarted node computes another state from the same blocks."""
+"""A restarted node computes a different state from the same blocks."""
 
 from collections.abc import Iterable, Sequence
 from typing import Any
@@ -9,16 +9,16 @@ from runner.devnet.core import Core
 
 @bug(
     name="corrupts-its-state",
-    about="After a restart the state is computed from the wrong beginning: same chain, another state.",
+    about="A restarted node replays the chain on the wrong initial state, so its state hash diverges.",
     caught_by="scenarios/devnet/rolling.yaml",
     expectation="after rolling: {agree: state}",
     reason_has="state differs",
 )
 class CorruptsItsState(Core):
-    """Applies one block too many."""
+    """Replays its blocks on the wrong initial state."""
 
     def restore(self, records: Iterable[Sequence[Any]]) -> None:
-        """Begins from a state that depends on who it is."""
+        """Replay the disk records on an initial state that differs between nodes."""
         kept = list(records)
         if any(record[0] == "b" for record in kept):
             self.ledger.state = f"{self.config.number:016x}"

@@ -1,4 +1,4 @@
-"""The quorum is taken of the nodes that are not known to be away, not of all."""
+"""The quorum calculation ignores disconnected nodes."""
 
 from collections.abc import Iterable, Sequence
 from typing import Any
@@ -12,32 +12,32 @@ from runner.devnet.peering import PeerLink
 
 @bug(
     name="counts-only-the-present",
-    about="Nodes whose connection was lost no longer count: two thirds of the others are enough.",
+    about="The two-thirds quorum excludes disconnected nodes, so a partition causes split brain.",
     caught_by="scenarios/devnet/thirds.yaml",
     expectation="always: {no_conflict: finalized}",
     reason_has="conflict in finalized",
 )
 class CountsOnlyThePresent(Core):
-    """A split shrinks the electorate of each side."""
+    """Lets each side of a partition form its own quorum."""
 
     def __init__(self, config: Config, records: Iterable[Sequence[Any]] = ()) -> None:
         self._away: set[str] = set()
         super().__init__(config, records)
 
     def on_up(self, link: PeerLink, now: Now) -> None:
-        """Who is back counts again."""
+        """Count a reconnected peer again."""
         super().on_up(link, now)
         self._away.discard(link.name or "")
 
     def on_closed(
         self, link: PeerLink, now: Now, *, why: str = "the connection ended", quiet: bool = False
     ) -> None:
-        """Who is lost counts no longer."""
+        """Stop counting a disconnected peer."""
         super().on_closed(link, now, why=why, quiet=quiet)
         if link.up and link.name is not None:
             self._away.add(link.name)
 
     def has_quorum(self, bits: int) -> bool:
-        """More than two thirds of those that are not away."""
+        """Require over two thirds of the stake, excluding disconnected nodes."""
         present = self.config.total - sum(self.config.stakes[name] for name in self._away)
         return 3 * self.config.weight(bits) > 2 * present

@@ -12,25 +12,25 @@ WHILE_S = 4.0
 
 @bug(
     name="finality-goes-back",
-    about="The stored pointer to the finalized block is old, and trusted for some seconds after a restart.",
+    about="For a few seconds after a restart, a node reports a lower finalized height than before.",
     caught_by="scenarios/devnet/kill-f.yaml",
     expectation="always: {never_back: finalized}",
     reason_has="fell from",
 )
 class FinalityGoesBack(Core):
-    """Believes a stale pointer."""
+    """Trusts a stale pointer to the finalized block."""
 
     _began: float | None = None
     _restored = 0
 
     def handle(self, now: Now, event: Event) -> list[Action]:
-        """Remembers when it began, and with what."""
+        """Record the start time and the restored height on the first event."""
         if self._began is None:
             self._began, self._restored = now.mono, self.ledger.finalized.height
         return super().handle(now, event)
 
     def facts(self, now: Now) -> dict[str, Any]:
-        """The stale pointer, as long as it is trusted."""
+        """Report a stale finalized block for ``WHILE_S`` seconds after a restart."""
         facts = super().facts(now)
         restored = self._restored if self._began is not None else self.ledger.finalized.height
         if restored > LAG and (self._began is None or now.mono - self._began < WHILE_S):

@@ -1,4 +1,4 @@
-"""A third of the stake is taken for a quorum."""
+"""The quorum threshold is one third of the stake instead of two thirds."""
 
 from runner.devnet.bugs import bug
 from runner.devnet.core import Core
@@ -6,16 +6,16 @@ from runner.devnet.core import Core
 
 @bug(
     name="finalizes-without-quorum",
-    about="A third of the stake is taken for a quorum, so both sides of a split finalize.",
+    about="One third of the stake counts as a quorum, so both sides of a partition finalize blocks.",
     caught_by="scenarios/devnet/halves.yaml",
     expectation="always: {no_conflict: finalized}",
     reason_has="conflict in finalized",
 )
 class FinalizesWithoutQuorum(Core):
-    """Confuses the third that may be lost with the two thirds that are needed."""
+    """Confuses the fault tolerance (1/3) with the quorum (2/3)."""
 
     def has_quorum(self, bits: int) -> bool:
-        """More than one third of the stake, once the chain has begun as it should."""
+        """Require only over one third of the stake after the first finalized block."""
         if not self.ledger.finalized.height:
             return super().has_quorum(bits)
         return 3 * self.config.weight(bits) > self.config.total

@@ -1,4 +1,4 @@
-"""A peer that was lost is never dialled again, by nobody."""
+"""A node never reconnects to a lost peer."""
 
 from collections.abc import Iterable, Sequence
 from typing import Any
@@ -11,19 +11,19 @@ from runner.devnet.events import Now
 
 @bug(
     name="forgets-peers",
-    about="A peer that was lost is never dialled again.",
+    about="A node never reconnects to a peer after losing the connection.",
     caught_by="scenarios/devnet/halves.yaml",
     expectation="after split: connected",
     reason_has="components of",
 )
 class ForgetsPeers(Core):
-    """Dials only those with whom it never had a link."""
+    """Dials only nodes that it has never been connected to."""
 
     def __init__(self, config: Config, records: Iterable[Sequence[Any]] = ()) -> None:
         self._had: set[str | None] = set()
         super().__init__(config, records)
 
     def missing(self, now: Now) -> list[str]:
-        """Leaves out whoever was a peer once."""
+        """Return the peers to dial, excluding former peers."""
         self._had.update(link.name for link in self.ups())
         return [name for name in super().missing(now) if name not in self._had]

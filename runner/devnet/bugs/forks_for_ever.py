@@ -1,4 +1,4 @@
-"""A node refuses to leave a chain that it has followed for a few blocks."""
+"""A node rejects deep reorgs, so forks never resolve."""
 
 from runner.devnet.bugs import bug
 from runner.devnet.core import Core
@@ -10,16 +10,16 @@ DEPTH = 3
 
 @bug(
     name="forks-for-ever",
-    about="A node never gives up more than three blocks of its own, so the sides of a split stay apart.",
+    about="A node rejects reorgs deeper than three blocks, so forks persist after a partition heals.",
     caught_by="scenarios/devnet/halves.yaml",
     expectation="after split: {agree: head}",
     reason_has="differs at height",
 )
 class ForksForEver(Core):
-    """A limit on reorganisations that was meant as a protection."""
+    """Limits the reorg depth to ``DEPTH`` blocks."""
 
     def accept(self, block: Block, sender: str, now: Now, *, synced: bool = False) -> bool:
-        """Refuses what branches off too far below the head."""
+        """Reject a block that forks more than ``DEPTH`` blocks below the head."""
         ledger = self.ledger
         parent = ledger.get(block.parent)
         deep = parent is not None and ledger.head.height - parent.height > DEPTH

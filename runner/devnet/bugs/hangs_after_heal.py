@@ -1,4 +1,4 @@
-"""A node that lost many peers at once and gets one back stands still, and answers nobody any more."""
+"""A node hangs when a peer reconnects after a network partition."""
 
 from typing import Any
 
@@ -10,20 +10,20 @@ from runner.devnet.peering import PeerLink
 
 @bug(
     name="hangs-after-heal",
-    about="A node that had lost a third of its peers and gets one back stops for good and answers nobody.",
+    about="A node that lost a third of its peers hangs permanently when one of them reconnects.",
     caught_by="scenarios/devnet/halves.yaml",
     expectation="after split: [connected, {agree: head}, {progress: height}]",
     reason_has="does not answer",
 )
 class HangsAfterHeal(Core):
-    """Two locks taken in different order, in the end."""
+    """Simulates a deadlock in the reconnect path."""
 
     _most = 0
     _fewest = 0
     _hung = False
 
     def on_up(self, link: PeerLink, now: Now) -> None:
-        """The first peer that comes back after a large loss is the one too many."""
+        """Hang if a peer connects after a third of the peers were lost."""
         super().on_up(link, now)
         peers = len(self.ups())
         if peers > self._most:
@@ -32,13 +32,13 @@ class HangsAfterHeal(Core):
             self._hung = True
 
     def handle(self, now: Now, event: Event) -> list[Action]:
-        """Nothing follows from anything once it hangs."""
+        """Process an event, unless the node has hung."""
         actions = [] if self._hung else super().handle(now, event)
         self._fewest = min(self._fewest, len(self.ups()))
         return actions
 
     def facts(self, now: Now) -> dict[str, Any]:
-        """No answer once it hangs."""
+        """Return the status. Raises ``Unanswered`` once the node has hung."""
         if self._hung:
             raise Unanswered
         return super().facts(now)

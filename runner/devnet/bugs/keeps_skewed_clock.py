@@ -1,4 +1,4 @@
-"""The offset of another clock is measured once and kept."""
+"""A node never measures a rejected peer's clock offset again."""
 
 from runner.devnet.bugs import bug
 from runner.devnet.core import Core
@@ -8,16 +8,16 @@ from runner.devnet.peering import PeerLink
 
 @bug(
     name="keeps-skewed-clock",
-    about="Once another clock was found wrong it is never measured again, so its owner stays refused.",
+    about="A peer that was rejected for clock skew stays rejected after its clock is corrected.",
     caught_by="scenarios/devnet/clock-far.yaml",
     expectation="after ahead: {agree: head}",
     reason_has="behind the highest",
 )
 class KeepsSkewedClock(Core):
-    """A cache without an end."""
+    """Caches clock rejections without expiry."""
 
     def on_pong(self, link: PeerLink, pong: tuple[float, float], now: Now) -> None:
-        """Refuses again whoever was refused once."""
+        """Reject a previously rejected peer without measuring its clock."""
         if link.name in self.refused:
             self.refuse(link, link.name, "its clock was off", now)
         else:

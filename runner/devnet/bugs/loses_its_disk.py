@@ -1,4 +1,4 @@
-"""What is on disk is not read after a restart."""
+"""A restarted node ignores its persisted state."""
 
 from collections.abc import Iterable, Sequence
 from typing import Any
@@ -9,13 +9,13 @@ from runner.devnet.core import Core
 
 @bug(
     name="loses-its-disk",
-    about="After a restart a node begins with an empty chain; when all do, what was final is gone.",
+    about="A node restarts with an empty chain, so restarting all nodes loses finalized blocks.",
     caught_by="scenarios/devnet/blackout.yaml",
     expectation="always: {no_conflict: finalized}",
     reason_has="conflict in finalized",
 )
 class LosesItsDisk(Core):
-    """Writes, and never reads."""
+    """Writes disk records but never replays them."""
 
     def restore(self, records: Iterable[Sequence[Any]]) -> None:
-        """Takes up nothing."""
+        """Discard the disk records."""

@@ -1,4 +1,4 @@
-"""Of what a longer fork held, a few transactions do not come back."""
+"""A deep reorg loses some transactions of the dropped blocks."""
 
 from runner.devnet.bugs import bug
 from runner.devnet.core import Core
@@ -10,16 +10,16 @@ BATCH = 500
 
 @bug(
     name="loses-transactions",
-    about="When the sides of a split come together, every 500th transaction of the dropped blocks is lost.",
+    about="The reorg after a partition heals loses every 500th transaction of the dropped blocks.",
     caught_by="scenarios/devnet/payments.yaml",
     expectation="always: nothing_lost",
     reason_has="lost: ",
 )
 class LosesTransactions(Core):
-    """Longer forks go back into the pool in batches, and the loop over a batch begins at one."""
+    """Has an off-by-one error when it returns batches of transactions to the mempool."""
 
     def on_dropped(self, blocks: list[Block]) -> None:
-        """Puts back all but the first of each batch."""
+        """Return transactions to the mempool, skipping the first of each batch in a deep reorg."""
         if len(blocks) <= SHORT:
             super().on_dropped(blocks)
             return

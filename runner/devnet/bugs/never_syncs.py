@@ -1,4 +1,4 @@
-"""A node takes new blocks as they come and never asks for those that it missed."""
+"""A node never requests the blocks that it missed."""
 
 from runner.devnet.bugs import bug
 from runner.devnet.core import Core
@@ -7,13 +7,13 @@ from runner.devnet.events import Now
 
 @bug(
     name="never-syncs",
-    about="A node that missed blocks never asks for them, and so cannot follow any more.",
+    about="A node never requests the blocks that it missed, so it cannot catch up.",
     caught_by="scenarios/devnet/alone.yaml",
     expectation="after alone: {agree: head}",
     reason_has="behind the highest",
 )
 class NeverSyncs(Core):
-    """Lives in the present only."""
+    """Receives blocks by gossip only."""
 
     def catch_up(self, now: Now) -> None:
-        """Asks for nothing."""
+        """Skip block synchronization."""

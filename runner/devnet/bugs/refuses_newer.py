@@ -1,4 +1,4 @@
-"""A node takes a peer of a newer version for hostile, and shuts it out for good."""
+"""A node rejects peers that run a newer version."""
 
 import re
 
@@ -10,22 +10,22 @@ from runner.devnet.peering import PeerLink
 
 
 def age(version: str) -> list[int]:
-    """The numbers in a version's name: v0_38 is older than v1_0, and v9 than v10."""
+    """Return a version's sort key, so that v0_38 precedes v1_0 and v9 precedes v10."""
     return [int(number) for number in re.findall(r"\d+", version)]
 
 
 @bug(
     name="refuses-newer",
-    about="A peer of a newer version is banned: while an upgrade rolls, the network is in two parts.",
+    about="A node rejects peers with a newer version, so a rolling upgrade splits the network.",
     caught_by="scenarios/devnet/upgrade.yaml",
     expectation="during upgrade: {progress: finalized}",
     reason_has="finalized",
 )
 class RefusesNewer(Core):
-    """What it does not know it does not talk to."""
+    """Lacks forward compatibility."""
 
     def on_hello(self, link: PeerLink, hello: Hello, now: Now) -> bool:
-        """The newer are turned away."""
+        """Reject the handshake of a peer with a newer version."""
         if age(hello.version) > age(self.config.version):
-            return self.refuse(link, hello.name, f"it is of version {hello.version}", now)
+            return self.refuse(link, hello.name, f"unsupported version {hello.version}", now)
         return super().on_hello(link, hello, now)

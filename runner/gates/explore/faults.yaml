@@ -1,5 +1,5 @@
-# What 'seatrial explore' draws from where nobody says otherwise. Steps as in a timeline, without their moments; of 'any'
-# one is drawn, and the first is the simplest.
+# The default search space of 'seatrial explore'. Each entry is a timeline step without 'at'. One value of each 'any'
+# is chosen at random. List the simplest value first, because shrinking tries that one.
 - {for: {any: [10s, 3s, 20s]}, partition: {any: [halves, minority, thirds]}}
 - {for: {any: [10s, 3s, 20s]}, isolate: {pick: {any: [1, minority]}}}
 - {for: {any: [5s, 2s, 15s]}, kill: {any: [{pick: 1}, {pick: minority}, {pick: 80%}, {of: nodes}]}}

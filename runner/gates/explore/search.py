@@ -104,7 +104,7 @@ class Search:
                 if found.broke:
                     return found
                 seen_once = seen_once or found
-                self.note("it did not break the network again; looking further")
+                self.note("the failure did not reproduce; continuing the search")
         return seen_once
 
     def _made_small(self, broken: Schedule) -> Found:
@@ -112,16 +112,16 @@ class Search:
 
         If only the original schedule reproduces the failure, return the original.
         """
-        self.note(f"broken after {self.trials} trials; making it smaller")
+        self.note(f"found a failure after {self.trials} trials; shrinking the fault schedule")
         least = smallest(broken, lambda schedules: self._first(iter(schedules)))
         again = self._all([least] * CONFIRMED)
         if least != broken and not any(map(_is_broken, again)):
-            self.note("that was chance; trying the one before it was made smaller")
+            self.note("the shrunk schedule did not reproduce the failure; retrying the original schedule")
             before = self._all([broken] * CONFIRMED)
             if any(map(_is_broken, before)):
                 least, again = broken, before
         broke = sum(map(_is_broken, again))
-        text = f"{self._reasons[least]} ({broke} of {len(again)} times when tried again)"
+        text = f"{self._reasons[least]} (reproduced in {broke} of {len(again)} reruns)"
         file = self._write_found(least, text)
         return Found(file, self.space.timeline(least), self._reasons[least], broke, len(again))
 
@@ -135,7 +135,7 @@ class Search:
                     break
             else:
                 if not seen:
-                    raise SearchError(f"none of {DRAWS} drawn schedules can be planned: {why}")
+                    raise SearchError(f"none of {DRAWS} random fault schedules can be planned: {why}")
                 return
             seen.add(schedule)
             yield schedule
@@ -160,7 +160,7 @@ class Search:
                 yield None
                 continue
             told.add(schedule)
-            self.note(f"{number} schedules were tried on the simulation: one breaks it")
+            self.note(f"simulated {number} fault schedules and found a failing one; trying it on live nodes")
             yield schedule
 
     def _breaks_simulation(self, schedule: Schedule) -> bool:
@@ -290,7 +290,9 @@ class Search:
         document = dict(self.scenario.resolved)
         expect = {json.dumps(e): e for e in map(_of_any_fault, document.get("expect") or ()) if e is not None}
         if not any("after" in e for e in expect.values()):
-            raise SearchError("the scenario expects nothing 'after' its faults")
+            raise SearchError(
+                "the scenario has no 'after' expectation; add one so that recovery can be checked"
+            )
         origin = {k: v for k, v in document.get(RESOLVED, {}).items() if k != "lines"}
         limits = {**(document.get("limits") or {}), "lose_quorum": True}
         return {

@@ -11,7 +11,7 @@ from runner.gates.history import read_history
 
 @dataclass(frozen=True)
 class SearchTally:
-    """Trials by outcome. ``doubt`` says why finding nothing would mean nothing; empty if it would not."""
+    """Trials by outcome. ``doubt``, if set, says why a search without findings is inconclusive."""
 
     outcomes: dict[str, int]
     doubt: str

@@ -81,7 +81,7 @@ class LongCourse:
                 trial = next_trial(list(self._series.values()), past)
                 opening = self._pace.next(past, trial.series, now)
                 if opening is None:
-                    self.ended_by = f"{trial.series} takes longer than there is time between quiet hours"
+                    self.ended_by = f"{trial.series} takes too long to fit between quiet hours"
                 elif opening.begins > now:
                     why = self._pace.why(past, opening.begins, now)
                     self._waits(opening.begins, why, _why(past[-1].result) if why == UNWELL else "")
@@ -151,12 +151,12 @@ class LongCourse:
         result = self._result(trial, found[0], earlier)
         self.left_fault = result.exit_code == NOT_HEALED
         if self.left_fault:
-            self.ended_by = f"{trial} left a fault behind; 'seatrial heal' takes it away"
+            self.ended_by = f"{trial} left a fault behind; run 'seatrial heal' to remove it"
         elif processes.stopped and not result.counts:
             return  # cancelled: the trial runs again on resume
         if is_cut and result.outcome == "inconclusive" and result.took_s >= lasts:
             result = replace(result, unwell=False)
-            self._note(f"{trial} was ended: quiet hours begin")
+            self._note(f"{trial} was stopped because quiet hours are about to begin")
         elif found[0].code == BAD_INPUT or (found[0].code > 0 and not result.run):
             self._refuse_full_disk()
             # The files were valid at the start, so the set of nodes has changed. The second-last line has
@@ -171,24 +171,24 @@ class LongCourse:
         self._history.add(one)
         self._told(one)
         if one.result.unwell and not was_unwell:
-            spared = ", and nothing was done to it" if one.result.run else ""
-            self._note(f"the network is not seen to be well{spared}: {_why(one.result)}")
-            self._note(f"it is looked at again every {time(min(self._pace.every_s, LOOK_S))}")
+            spared = ", so no fault was injected" if one.result.run else ""
+            self._note(f"the network failed its health check{spared}: {_why(one.result)}")
+            self._note(f"repeating the health check every {time(min(self._pace.every_s, LOOK_S))}")
         elif was_unwell and not one.result.unwell:
-            self._note("the network is well again: trials go on")
+            self._note("the network is healthy again; resuming trials")
 
     def _refuse_full_disk(self) -> None:
         """Raise HistoryError if the disk is full, so that the network is not blamed for it."""
         if is_full(self._history.trials, self._history.past):
-            raise HistoryError(f"{self._history.trials}: the disk has no room for another trial")
+            raise HistoryError(f"{self._history.trials}: not enough disk space for another trial")
 
     def _tidy(self) -> None:
         """Apply the retention policy to old trials."""
         try:
             make_room(self._history.trials, self._history.past, self._kept, self._now())
         except OSError as error:
-            self._note(f"{error.filename}: old trials could not be packed or dropped: {error.strerror}")
+            self._note(f"{error.filename}: old trials could not be compressed or deleted: {error.strerror}")
 
 
 def _why(result: Result) -> str:
-    return result.reasons[0] if result.reasons else "no reason was told"
+    return result.reasons[0] if result.reasons else "no reason was reported"

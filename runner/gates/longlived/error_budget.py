@@ -30,9 +30,9 @@ class ErrorBudget:
                 why = f": {last.reasons[0]}" if last.reasons else ""
                 if any(p.changes and p.ended > since for p in past):
                     window += " (inputs changed in that time)"
-                return f"{len(found)} violated in {window}, the last one {last.trial}{why}"
+                return f"{len(found)} violated in {window}, most recently trial {last.trial}{why}"
         if self.unwell_s is not None and (lost := unwell_s(past, since)) >= self.unwell_s:
-            return f"the network was unwell for {time(round(lost))} in {window}"
+            return f"the network was unhealthy for {time(round(lost))} in {window}"
         return ""
 
 

@@ -45,7 +45,7 @@ def to_json(past: Past, network: str) -> dict[str, Any]:
 def _from_json(data: Mapping[str, Any]) -> Past:
     began, ended = (datetime.fromisoformat(data[key]) for key in ("began", "ended"))
     if began.tzinfo is None or ended.tzinfo is None:
-        raise ValueError("a time without its zone")
+        raise ValueError("a timestamp has no time zone")
     return Past(began, ended, results.from_json(data), tuple(map(str, data.get("changes", ()))))
 
 
@@ -89,7 +89,7 @@ class History:
         try:
             fcntl.flock(self._lines, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:
-            raise HistoryError(f"{self.path}: another 'seatrial watch' runs in it") from None
+            raise HistoryError(f"{self.path}: another 'seatrial watch' is using this folder") from None
 
     def _read(self) -> list[Past]:
         self._lines.seek(0)
@@ -103,7 +103,7 @@ class History:
                 out.append(_from_json(data))
                 network = str(data["network"])
             except (ValueError, KeyError, TypeError, AttributeError) as error:
-                raise HistoryError(f"{self.file}:{number}: this is no trial ({error})") from None
+                raise HistoryError(f"{self.file}:{number}: invalid trial record ({error})") from None
             if network != self.network:
                 text_ = f"{self.path} has the trials of another network ({network}): choose another folder"
                 raise HistoryError(text_)

@@ -35,7 +35,7 @@ def length_s(text: str) -> float:
             raise ValueError(error.message()) from None
         seconds = 0.0 if duration.is_protocol else duration.seconds()
     if seconds <= 0:
-        raise ValueError(f"'{text}' is no time of the clock: write 30m, 12h or 7d")
+        raise ValueError(f"invalid duration '{text}': expected a positive time such as 30m, 12h or 7d")
     return seconds
 
 
@@ -48,7 +48,7 @@ def hours(text: str) -> tuple[int, int]:
             begins, ends = (a * 60 + b) % 1440, c * 60 + d
             if begins != ends % 1440:
                 return begins, ends
-    raise ValueError(f"'{text}' are no hours of a day: write 22:00-06:00")
+    raise ValueError(f"invalid hours '{text}': expected a range such as 22:00-06:00")
 
 
 def days(text: str) -> frozenset[int]:
@@ -57,7 +57,7 @@ def days(text: str) -> frozenset[int]:
     for part in text.lower().split(","):
         first, dash, last = (p.strip()[:3] for p in part.partition("-"))
         if first not in DAYS or (dash and last not in DAYS):
-            raise ValueError(f"'{text}' are no days: write mon-fri, or mon,wed,sat")
+            raise ValueError(f"invalid weekdays '{text}': expected a range (mon-fri) or a list (mon,wed,sat)")
         begins, ends = DAYS.index(first), DAYS.index(last if dash else first)
         out |= {(begins + n) % 7 for n in range((ends - begins) % 7 + 1)}
     return frozenset(out)
@@ -75,7 +75,7 @@ def zone(name: str) -> tuple[tzinfo, str]:
             found = LOCAL.resolve().as_posix().partition("zoneinfo/")[2]
             return ZoneInfo.from_file(file, found or None), found or "this machine"
     except (OSError, ValueError, KeyError):
-        text = f"'{name or LOCAL}' is no time zone that this machine knows: write Europe/Berlin, or UTC"
+        text = f"unknown time zone '{name or LOCAL}': expected a name such as Europe/Berlin or UTC"
         raise ValueError(text) from None
 
 
@@ -83,15 +83,20 @@ def error_budget(text: str) -> ErrorBudget:
     """Parse ``3 in 24h`` (violated trials) or ``2h in 7d`` (unhealthy time)."""
     much, word, window = (part.strip() for part in text.partition(" in "))
     if not word or not much:
-        raise ValueError(f"'{text}' is no error budget: write '3 in 24h' (violated) or '2h in 7d' (unwell)")
+        raise ValueError(
+            f"invalid error budget '{text}': "
+            "expected violated trials ('3 in 24h') or unhealthy time ('2h in 7d')"
+        )
     window_s = length_s(window)
     if much.isdecimal():
         if not int(much):
-            raise ValueError(f"'{text}' is spent before anything is tried: write '1 in {window}'")
+            raise ValueError(
+                f"error budget '{text}' is exhausted before the first trial: write '1 in {window}'"
+            )
         return ErrorBudget(window_s, violated=int(much))
     unwell_s = length_s(much)
     if unwell_s > window_s:
-        raise ValueError(f"'{text}' can never be spent: {window} is shorter than {much}")
+        raise ValueError(f"error budget '{text}' can never be exhausted: {window} is shorter than {much}")
     return ErrorBudget(window_s, unwell_s=unwell_s)
 
 
@@ -106,5 +111,7 @@ def retention(texts: Sequence[str]) -> Retention:
             try:
                 most_s = length_s(text)
             except ValueError:
-                raise ValueError(f"'{text}' is neither a size nor a time: write 10GB or 14d") from None
+                raise ValueError(
+                    f"invalid retention limit '{text}': expected a size (10GB) or an age (14d)"
+                ) from None
     return Retention(most_bytes, most_s)
