@@ -107,7 +107,7 @@ def test_one_that_hangs_ends_inconclusive_and_what_follows_keeps_its_time(trial,
     )
     ended = live.end()
     assert ended.code == 3, str(ended)
-    assert "it was not over after 4 s, and was ended" in " ".join(ended.verdict["reasons"])
+    assert "it timed out after 4 s and was killed" in " ".join(ended.verdict["reasons"])
     stuck, split, later = ended.verdict["faults"]
     assert stuck["effective"] is None
     assert (split["effective"], split["healed"], later["effective"]) == (True, True, True)

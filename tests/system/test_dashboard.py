@@ -24,19 +24,19 @@ expect:
 """
 NAMES = {
     "Your network": {""},
-    "Faults in force": {"split (partition)", "crash (kill)"},
-    "Took": {""},
+    "Active faults": {"split (partition)", "crash (kill)"},
+    "Duration": {""},
     "Left behind": {""},
-    "Nodes concerned": {"split: nodes", "crash: nodes"},
-    "Came into force": {"split (partition)", "crash (kill)"},
+    "Affected nodes": {"split: nodes", "crash: nodes"},
+    "Fault activations": {"split (partition)", "crash (kill)"},
     "Verdict": {"short: held"},
     "Exit code": {""},
     "Expectations": {"before faults: held", "after faults: held"},
     "Slowest recovery": {"after faults"},
     "Evidence": {"split: yes", "crash: yes"},
     "Requests": {f"payments: {word}" for word in ("sent", "acknowledged", "refused", "unknown")},
-    "Latency": {f"payments {phase}, {p} %" for phase in ("before", "during", "after") for p in (50, 95, 99)},
-    "Lost": {"payments"},
+    "Latency": {f"payments {phase}, p{p}" for phase in ("before", "during", "after") for p in (50, 95, 99)},
+    "Lost writes": {"payments"},
     "Verdicts": {f"short: {word}" for word in ("held", "violated", "inconclusive")},
 }
 
@@ -54,6 +54,6 @@ def test_each_panel_has_what_it_promises_and_each_fault_is_marked(trial, scenari
     assert [name.partition(",")[0] for name in found["Run"]] == ["short"]
     assert set(marked) == {"split", "crash"}
     assert all(marked.values())
-    assert found["Faults in force"] == {"split (partition)": 1, "crash (kill)": 1}
-    assert found["Nodes concerned"] == {"split: nodes": 4, "crash: nodes": 1}
+    assert found["Active faults"] == {"split (partition)": 1, "crash (kill)": 1}
+    assert found["Affected nodes"] == {"split: nodes": 4, "crash: nodes": 1}
     assert found["Left behind"] == found["Exit code"] == {"": 0}

@@ -46,7 +46,7 @@ def test_it_spares_an_unwell_network_heals_and_goes_on(trial, tmp_path, monkeypa
         before = rules(network)
         os.kill(network.pids["n3"], signal.SIGSTOP)
         first = trial(file, *how, command="watch").process
-        until(first.stderr, "the network is not seen to be well, and nothing was done to it")
+        until(first.stderr, "the network failed its health check, so no fault was injected")
         os.kill(network.pids["n3"], signal.SIGCONT)
         while rules(network) == before:
             assert first.poll() is None
@@ -64,5 +64,5 @@ def test_it_spares_an_unwell_network_heals_and_goes_on(trial, tmp_path, monkeypa
         following = json.loads(second.stdout.readline())
         assert (following["verdict"], following["number"]) == ("held", 1)
         until(second.stderr, f"{len(looks)} trials so far")
-        until(second.stderr, "the network is well again")
+        until(second.stderr, "the network is healthy again")
         wait_for(lambda: 'seatrial_waiting{why="pause"} 1.0' in page.read_text(), 10, "the next trial")

@@ -44,7 +44,7 @@ def test_several_run_at_the_same_time(opened):
     ("activity", "why"),
     [
         (deed("fail", text="no\nluck"), "ValueError: no luck"),
-        (deed("end", code=3), "it ended by itself, with exit code 3, before it was over"),
+        (deed("end", code=3), "its process exited with code 3 before returning a result"),
         (deed("leave", code=3), "SystemExit: 3"),
         (
             {"name": "x", "type": "probe", "provider": {"type": "http", "url": "http://127.0.0.1:1/"}},
@@ -83,7 +83,7 @@ def test_an_action_whose_program_fails_has_failed(opened, kind, words, status, w
 def test_nothing_of_one_that_clings_is_left_at_its_deadline(opened, tmp_path):
     note = tmp_path / "pids"
     done = opened.run(deed("cling", note=str(note)), within_s=1.5)
-    assert (done["status"], done["why"]) == ("timeout", "it was not over after 1.5 s, and was ended")
+    assert (done["status"], done["why"]) == ("timeout", "it timed out after 1.5 s and was killed")
     assert done["to"] - done["from"] < 1.5 + 2
     pids = [int(p) for p in note.read_text().split()]
     assert len(pids) == 3
@@ -131,7 +131,7 @@ def test_what_is_to_be_kept_is_left_running_for_good_and_nothing_else(opened):
 
 def test_one_that_kills_its_guard_is_ended_all_the_same(opened, tmp_path):
     done = opened.run(deed("kill_guard", note=str(tmp_path / "pids")))
-    assert (done["status"], done["why"]) == ("failed", "its guard was killed")
+    assert (done["status"], done["why"]) == ("failed", "its supervisor process was killed")
     assert opened.run(deed("answer", value=1))["output"] == 1
     assert gone([int(p) for p in (tmp_path / "pids").read_text().split()])
 
@@ -157,14 +157,14 @@ def test_one_that_prints_without_end_fills_no_disk_and_holds_nobody_up(opened):
     assert opened.run(deed("answer", value=1))["output"] == 1
     time.sleep(0.5)
     assert opened.end() == 0
-    assert "flood: (what it prints from here on is left out)\n" in opened.log
+    assert "flood: (further output is omitted)\n" in opened.log
     assert len(opened.log) < 300_000
 
 
 def test_a_long_output_is_cut_and_one_that_json_cannot_say_is_described(opened):
     long = opened.run({**deed("rows", count=100_000), "tolerance": {"type": "regex", "pattern": "x"}})
     assert long["output"].startswith('["xxxxxxxxxx", ')
-    assert long["output"].endswith("… (cut: it has 1400000 characters)")
+    assert long["output"].endswith("… (truncated from 1400000 characters)")
     assert len(long["output"]) < 4100
     odd = opened.run(deed("odd"))
     assert odd["status"] == "succeeded"
@@ -183,7 +183,7 @@ def test_a_tolerance_is_held_against_the_output_each_time_anew(opened):
         assert opened.run(probe)["met"] is met
     failed = opened.run({**deed("answer", type="probe"), "tolerance": [1, 5]})
     assert failed["met"] is None
-    assert "could not be held against the tolerance: TypeError" in failed["why"]
+    assert "could not be checked against the tolerance: TypeError" in failed["why"]
 
 
 @pytest.mark.parametrize(
@@ -200,7 +200,7 @@ def test_a_judge_that_fails_has_no_word(opened, provider, why):
     judge = {"type": "probe", "name": "judge", "provider": provider}
     done = opened.run({**deed("answer", type="probe", value=1), "tolerance": judge})
     assert (done["status"], done["met"]) == ("succeeded", None)
-    assert done["why"] == f"its output could not be held against the tolerance: {why}"
+    assert done["why"] == f"the probe's output could not be checked against the tolerance: {why}"
 
 
 @pytest.mark.parametrize(("path", "met"), [("true", True), ("false", False)])
@@ -282,11 +282,11 @@ def test_half_of_a_secret_does_not_leave_either(program):
                     "b": {"type": "probe", "name": "b", "provider": deed("fail", text="x")["provider"]}
                 }
             },
-            "the probe of the configuration 'b' failed: ActivityFailed: ValueError: x",
+            "the probe for configuration key 'b' failed: ActivityFailed: ValueError: x",
         ),
         (
             {"controls": [{"name": "c", "provider": {"type": "python", "module": "not.there"}}]},
-            "the module 'not.there' does not import: No module named 'not'",
+            "the module 'not.there' cannot be imported: No module named 'not'",
         ),
         ({"folder": "/not/there"}, "/not/there"),
     ],
@@ -343,22 +343,22 @@ def test_pauses_are_kept(opened):
         (deed("answer", wrong=1), "argument 'wrong' is not part of the function signature"),
         (
             {"name": "x", "type": "action", "provider": {"type": "python", "module": "broken", "func": "f"}},
-            "the module 'broken' does not import: RuntimeError: this module never imports",
+            "the module 'broken' cannot be imported: RuntimeError: this module never imports",
         ),
         (
             {"name": "x", "type": "action", "provider": {"type": "process", "path": "no-such"}},
             "'no-such' cannot be found",
         ),
         (program_at("./no-such.sh"), f"'./no-such.sh' cannot be found in {BESIDE}"),
-        (program_at("deeds.py"), f"on the PATH: './deeds.py' is the one in {BESIDE}"),
-        (program_at("./deeds.py"), f"'./deeds.py' in {BESIDE} may not be executed"),
+        (program_at("deeds.py"), f"on the PATH: write './deeds.py' for the file in {BESIDE}"),
+        (program_at("./deeds.py"), f"'./deeds.py' in {BESIDE} is not executable"),
         ({**deed("answer"), "tolerance": {"type": "range", "range": [1]}}, "range"),
         (
             {
                 **deed("answer"),
                 "controls": [{"name": "c", "provider": {"type": "python", "module": "nowhere"}}],
             },
-            f"the module 'nowhere' does not import: No module named 'nowhere' (neither in {BESIDE} nor",
+            f"the module 'nowhere' cannot be imported: No module named 'nowhere' (searched {BESIDE} nor",
         ),
     ],
 )
@@ -449,19 +449,22 @@ def test_a_probe_can_be_asked_when_its_copy_was_killed(opened):
     assert opened.check(kills) == ""
     assert opened.check(probe("deeds", "answer")) == ""
     time.sleep(1)
-    assert opened.run(kills)["why"] == "its guard was killed"
+    assert opened.run(kills)["why"] == "its supervisor process was killed"
     assert opened.run(probe("deeds", "answer"))["status"] == "succeeded"
 
 
 def test_one_that_prints_too_much_is_ended_and_says_so(opened):
     zeros = {"type": "process", "path": "head", "arguments": ["-c", "60000000", "/dev/zero"]}
     done = opened.run({"name": "zeros", "type": "action", "provider": zeros})
-    assert (done["status"], done["why"]) == ("failed", "it printed more than 10 MB, and was ended")
+    assert (done["status"], done["why"]) == ("failed", "the program printed more than 10 MB and was killed")
 
 
 def test_one_that_takes_too_much_memory_is_ended_and_says_so(opened):
     done = opened.run(deed("grow"))
-    assert (done["status"], done["why"]) == ("failed", "it took more than 500 MB of memory, and was ended")
+    assert (done["status"], done["why"]) == (
+        "failed",
+        "its process used more than 500 MB of memory and was killed",
+    )
 
 
 def test_a_program_has_the_time_that_its_provider_gives(opened):

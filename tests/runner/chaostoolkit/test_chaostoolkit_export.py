@@ -133,10 +133,10 @@ timeline:
 """
     (tmp_path / "x.yaml").write_text(text)
     left = [str(item) for item in export(load(tmp_path / "x.yaml").scenario).left_out]
-    found = f"{tmp_path}/drains.py is found where 'chaos' is run with PYTHONPATH={tmp_path}"
+    found = f"{tmp_path}/drains.py, run 'chaos' with PYTHONPATH={tmp_path}"
     assert f"module 'drains' of rollback 'undo': {found}" in left
     assert f"module 'drains' of 'drain': {found}" in left
-    assert "'timeout' of 'drain': the toolkit waits until an activity ends" in left
+    assert "'timeout' of 'drain': Chaos Toolkit waits until an activity ends" in left
     assert len([one for one in left if "module" in one]) == 2
 
 

@@ -92,7 +92,7 @@ def test_a_network_of_the_experiment_is_enough():
 def test_a_strategy_that_there_is_not_is_said():
     given = {"title": "x", "method": [], "runtime": {"hypothesis": {"strategy": "weird"}}}
     [left] = import_(given).left_out
-    assert str(left).startswith("the strategy 'weird' of the hypothesis: taken for 'default'")
+    assert str(left).startswith("the strategy 'weird' of the hypothesis: treated as 'default'")
 
 
 def test_the_network_of_a_file_that_the_control_names(tmp_path):
@@ -120,9 +120,9 @@ def bomb(first, more):
     [
         ("x.json", '{"title": "x",', "x.json:1:15: not JSON"),
         ("x.json", '{"method": [], "method": []}', "'method' is given twice"),
-        ("x.json", '{"method": [], "a": NaN}', "NaN is no number"),
+        ("x.json", '{"method": [], "a": NaN}', "NaN is not a finite number"),
         ("x.json", '{"method": [], "a": ' + "9" * 5000 + "}", "more than 18 digits"),
-        ("x.json", '{"method": [], "a": "\\ud800"}', "no text"),
+        ("x.json", '{"method": [], "a": "\\ud800"}', "invalid Unicode"),
         ("x.json", DEEP, "nested deeper"),
         ("x.yaml", DEEP, "depth"),
         ("x.yaml", "title: x\nmethod: [", "not YAML"),
@@ -131,11 +131,11 @@ def bomb(first, more):
         ("x.yaml", "method: &a [*a]", "stands for nothing that is complete there"),
         ("x.yaml", bomb("[x]", "[{}]"), "more than 100000 values"),
         ("x.yaml", bomb("{x: 1}", "{{<<: [{}]}}"), "more than 100000 values"),
-        ("x.yaml", "method: []\nat: 2024-13-01", "a date that is none"),
+        ("x.yaml", "method: []\nat: 2024-13-01", "an invalid date"),
         ("x.yaml", "", "not an experiment"),
         ("x.yaml", "title: x", "the list 'method' is missing"),
-        ("x.yaml", "seatrial: 1\ntimeline: []", "a scenario already"),
-        ("x.yaml", "x" * (1 << 20) + "x", "over 1 MiB"),
+        ("x.yaml", "seatrial: 1\ntimeline: []", "already a scenario"),
+        ("x.yaml", "x" * (1 << 20) + "x", "limit of 1 MiB"),
         ("x.yaml", b"\xff\xfe", "not UTF-8"),
     ],
     ids=lambda v: v[:30] if isinstance(v, str) else None,

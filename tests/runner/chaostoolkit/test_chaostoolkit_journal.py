@@ -164,7 +164,9 @@ def test_one_entry_a_trial(scenario):
 def test_what_was_never_proved_is_no_steady_state(scenario):
     after = journal(scenario, events(), verdict())["steady_states"]["after"]
     assert after["steady_state_met"] is False
-    assert after["probes"][-1]["output"]["reason"] == "poke: no evidence of it (it failed)"
+    assert (
+        after["probes"][-1]["output"]["reason"] == "poke: no evidence that the fault took effect (it failed)"
+    )
 
 
 def test_what_is_left_behind_shows_in_the_rollbacks(scenario):

@@ -35,9 +35,9 @@ def test_what_is_left_out_is_said_on_standard_error(call, folder):
     (folder / "poke.json").write_text(json.dumps(EXPERIMENT))
     done = call("import", "poke.json")
     assert done.exit_code == 0
-    assert done.stderr == "left out: tags x: scenarios have none\n"
+    assert done.stderr == "left out: tags x: scenarios do not support tags\n"
     made = json.loads(call("import", "poke.json", "--json").stdout)
-    assert made["left_out"] == [{"what": "tags x", "why": "scenarios have none"}]
+    assert made["left_out"] == [{"what": "tags x", "why": "scenarios do not support tags"}]
     assert made["scenario"] == done.stdout
 
 
@@ -45,7 +45,7 @@ def test_what_ends_otherwise_than_in_the_toolkit_is_noted(call, folder):
     asks = {"type": "probe", "name": "api", "provider": {"type": "http", "url": "http://x"}}
     hypothesis = {"title": "x", "probes": [{**asks, "tolerance": 200}]}
     both = {"title": "x", "steady-state-hypothesis": hypothesis, "method": [asks]}
-    for experiment, words in ((both, ("'deviated'", "only logs it")), (EXPERIMENT, ())):
+    for experiment, words in ((both, ("'deviated'", "only logs the failure")), (EXPERIMENT, ())):
         (folder / "asks.json").write_text(json.dumps(experiment))
         done = call("import", "asks.json")
         notes = [line for line in done.stderr.splitlines() if line.startswith("note: ")]
@@ -83,7 +83,7 @@ def test_bad_input_is_one_line_and_exit_code_2(call, folder):
     for arguments, said in (
         (("import", "bad.json"), "bad.json:1:11: not JSON: Expecting value"),
         (("import", "nowhere.json"), "nowhere.json: cannot be read: No such file or directory"),
-        (("import", "good.yaml"), "good.yaml: a scenario already, not an experiment of Chaos Toolkit"),
+        (("import", "good.yaml"), "good.yaml: this is already a scenario, not a Chaos Toolkit experiment"),
         (
             ("import", "poke.json", "--network", "no.yaml"),
             "'no.yaml' cannot be read: No such file or directory",

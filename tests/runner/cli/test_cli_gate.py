@@ -46,7 +46,7 @@ def test_without_an_answer_the_json_has_its_shape_and_says_why(said, tmp_path):
     cases = [
         (said(more="brief: yes"), 2, "gate.yaml:4:8: 'yes' is not true or false"),
         (said("nobody.yaml"), 2, "nobody.yaml: cannot be read"),
-        (said("gate.json"), 2, "this is no gate's result"),
+        (said("gate.json"), 2, "not a valid gate result"),
         (said("gate.yaml", "--baseline", "nobody"), 2, "nobody: cannot be read"),
         (said("gate.yaml", "--out", "taken/runs"), 4, "choose another folder with --out"),
         (said(driver=DOCKER), 4, "nobody"),

@@ -15,9 +15,12 @@ GATE = "seatrial: 1\ngate: launch\nscenarios: [{file: good.yaml}]\n"
         (["good.yaml"], "starts a network of its own: 'watch' is for one that runs already"),
         (["gate.yaml"], "starts a network of its own"),
         (["gate.yaml", "good.yaml"], "gate.yaml is a gate file, which has its own scenarios"),
-        (["good.yaml", "--quiet-hours", "22-6"], "--quiet-hours: '22-6' are no hours of a day"),
-        (["good.yaml", "--time-zone", "Nowhere"], "--time-zone: 'Nowhere' is no time zone"),
-        (["good.yaml", "--error-budget", "3"], "--error-budget: '3' is no error budget: write '3 in 24h'"),
+        (["good.yaml", "--quiet-hours", "22-6"], "--quiet-hours: invalid hours '22-6'"),
+        (["good.yaml", "--time-zone", "Nowhere"], "--time-zone: unknown time zone 'Nowhere'"),
+        (
+            ["good.yaml", "--error-budget", "3"],
+            "--error-budget: invalid error budget '3': expected violated trials ('3 in 24h'",
+        ),
     ],
 )
 def test_it_is_refused_with_the_remedy(words, said, tmp_path, monkeypatch):

@@ -253,7 +253,7 @@ def test_bugs_are_laid_over_the_core():
 
 
 def test_an_unknown_bug_is_refused_with_the_known_ones():
-    with pytest.raises(BadConfig, match="there is no bug 'no-such'; known are accepts-before-storing, "):
+    with pytest.raises(BadConfig, match="unknown bug 'no-such'; expected one of accepts-before-storing, "):
         build(config(["no-such"]))
 
 
@@ -270,9 +270,9 @@ def test_a_folder_adds_bugs_and_may_be_read_again(tmp_path):
     [
         ("def broken(:", "SyntaxError"),
         ("1 / 0", "ZeroDivisionError"),
-        ("x = 1", "it declares no bug"),
+        ("x = 1", "the file declares no bug: decorate a subclass of Core with @bug(…)"),
         ("raise SystemExit(3)", "SystemExit"),
-        (MINE.replace('"mine"', '"never-syncs"'), "two bugs are called 'never-syncs'"),
+        (MINE.replace('"mine"', '"never-syncs"'), "duplicate bug name 'never-syncs'"),
         (MINE.replace("about=", "abot="), "TypeError"),
     ],
 )
@@ -286,7 +286,7 @@ def test_a_broken_file_is_one_line(tmp_path, text, says):
 
 
 def test_a_missing_folder(tmp_path):
-    with pytest.raises(BadConfig, match="there is no folder"):
+    with pytest.raises(BadConfig, match="does not exist"):
         catalogue(str(tmp_path / "none"))
 
 

@@ -31,7 +31,7 @@ def test_read():
         ({"name": "v9"}, "v9 is not among the nodes"),
         ({"layer": 0}, "layer must be"),
         ({"layer": "soon"}, "cannot be read"),
-        ({"genesis": float("nan")}, "genesis a time"),
+        ({"genesis": float("nan")}, "must be a Unix timestamp"),
         ({"nodes": {"v2": 1}}, "cannot be read"),
         ({"nodes": {"v2": {"stake": -1}}}, "every stake"),
         ({"peers": 5}, "cannot be read"),

@@ -30,4 +30,4 @@ def test_a_stranger_is_no_node(monkeypatch, capsys):
     monkeypatch.setattr(hosted, "address_of", lambda _: "192.0.2.1")
     monkeypatch.setattr(hosted, "end_when_told", lambda: None)
     assert hosted.main(["a", "b"]) == 2
-    assert "none of a, b is this host" in capsys.readouterr().err
+    assert "none of a, b resolves to this host" in capsys.readouterr().err

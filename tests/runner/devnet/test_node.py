@@ -164,7 +164,7 @@ def test_a_node_that_cannot_run_says_why_in_a_line(tmp_path):
     with Nodes(tmp_path, 2, bugs=["no-such"]) as nodes:
         nodes.start("v1")
         assert nodes.running["v1"].wait(20) == 1
-        assert nodes.log("v1").startswith("v1 cannot run: there is no bug 'no-such'; known are ")
+        assert nodes.log("v1").startswith("v1 cannot run: unknown bug 'no-such'; expected one of ")
         assert nodes.log("v1").count("\n") == 1
 
 

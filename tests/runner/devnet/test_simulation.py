@@ -143,7 +143,7 @@ def test_a_node_far_behind_takes_the_chain_in_pieces():
     simulation.start("v1")
     run(simulation, 4.0)
     assert_recovered(simulation)
-    taken = [int(line.split()[1]) for _, line in simulation.machines["v1"].log if line.startswith("took ")]
+    taken = [int(line.split()[1]) for _, line in simulation.machines["v1"].log if line.startswith("synced ")]
     assert len(taken) == 3, "each piece goes on where the one before ended"
     assert max(taken) <= 200
 

@@ -129,7 +129,7 @@ def test_several_at_once_find_each_other(client):
         client.ask_for(number)
     pids = {reply["name"]: reply["pid"] for reply in (client.reply() for _ in range(4))}
     client.open(*pids)
-    wait_for(lambda: all("(3 in all)" in client.log(name) for name in pids))
+    wait_for(lambda: all("(3 connected)" in client.log(name) for name in pids))
     for pid in pids.values():
         os.kill(pid, signal.SIGTERM)
     assert {client.reply()["exit"] for _ in pids} == {-signal.SIGTERM}
@@ -163,7 +163,7 @@ def test_a_request_that_cannot_be_used_is_refused(client, request_line, says):
 
 def test_an_unknown_bug_and_missing_descriptors_are_refused(client):
     client.ask_for(1, bugs=["no-such"])
-    assert "there is no bug 'no-such'" in client.reply()["error"]
+    assert "unknown bug 'no-such'" in client.reply()["error"]
     client.send({"name": "v1"}, fds=False)
     assert "two descriptors" in client.reply()["error"]
 

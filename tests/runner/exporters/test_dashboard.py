@@ -116,13 +116,13 @@ def test_faults_between_two_scrapes_and_what_happens_between_trials_are_seen(tmp
         page.send([model(2.0), model(4.0), waits, answer])
         while not (short := marks(ask, "Short faults")):
             pause.wait(0.1)
-        told = {title: answers(ask, title) for title in ("Gate", "Waits", "Next trial")}
+        told = {title: answers(ask, title) for title in ("Gate", "Waiting", "Next trial")}
         long = marks(ask, "Faults")
     page.close()
     assert set(short) == {"split"}
     assert long == {}
     assert told == {
         "Gate": {"release: do not launch": 1},
-        "Waits": {"quiet hours": 1},
+        "Waiting": {"quiet hours": 1},
         "Next trial": {"": 1795518000000},
     }

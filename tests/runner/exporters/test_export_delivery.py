@@ -32,9 +32,7 @@ def test_who_puts_events_in_never_waits_for_a_target_that_hangs():
         slow.put(event)
         quick.put(event)
     assert finish_all([quick], 30) == []
-    assert finish_all([slow], 0.1) == [
-        "1000 of 1000 events did not reach stuck: more came than it could take"
-    ]
+    assert finish_all([slow], 0.1) == ["1000 of 1000 events did not reach stuck: the export queue was full"]
     hangs.set()
     assert well.got == numbered(1000)
     assert well.closed
@@ -53,7 +51,7 @@ def test_what_finds_no_room_is_counted():
     for event in numbered(30):
         delivery.put(event)
     go_on.set()
-    assert finish_all([delivery], 30) == ["20 of 31 events did not reach slow: more came than it could take"]
+    assert finish_all([delivery], 30) == ["20 of 31 events did not reach slow: the export queue was full"]
 
 
 def test_a_target_that_was_away_gets_everything_once_in_order():
@@ -135,4 +133,4 @@ def test_what_an_exporter_kept_to_itself_is_tried_again_at_the_end_and_told():
 
     assert left(Later("busy")) == []
     assert left(Refused("no such channel", count=1)) == ["1 of 1 events did not reach it: no such channel"]
-    assert left(*[Later("busy")] * 1000, within_s=1) == ["it did not get the last of it: busy"]
+    assert left(*[Later("busy")] * 1000, within_s=1) == ["it did not receive the final update: busy"]

@@ -22,8 +22,8 @@ UNWELL = {"why": "unwell network", "until": "2026-11-24T11:00:00+00:00", "detail
 TRIAL = [run(), step(), model(2.0), model(4.0), event("healed", 5.0, left=[]), event("end", 5.0), VERDICT]
 LINES = [
     "one: begins on 4 nodes",
-    "one: split (partition) is in force on v1, v2, v3, v4",
-    "one: split (partition) is over on v1, v2, v3, v4",
+    "one: split (partition) is active on v1, v2, v3, v4",
+    "one: split (partition) ended on v1, v2, v3, v4",
     "one: violated: v1 stayed behind",
 ]
 
@@ -43,7 +43,7 @@ def test_an_unwell_network_is_told_once_until_it_was_well_again():
     unwell, pause = event("waiting", 1.0, **UNWELL), event("waiting", 2.0, **UNWELL | {"why": "pause"})
     notices = noticed(pause, unwell, unwell, pause, unwell)
     assert [n.text for n in notices] == [
-        "no trials until the network is seen to be well: n1 does not run"
+        "trials are paused until the network is healthy: n1 does not run"
     ] * 2
 
 
@@ -52,10 +52,10 @@ def test_a_fault_that_flaps_or_rolls_begins_once_and_ends_once():
     roll = step("roll", 2.0, 5.0, spans=[[2.0, 3.0, ["v1"]], [4.0, 5.0, ["v2"]]])
     notices = noticed(run(), flap, roll, *(model(t) for t in (2.0, 3.0, 4.0, 5.0)))
     assert [n.text for n in notices[1:]] == [
-        "one: flap (partition) is in force on v1, v2, v3, v4",
-        "one: roll (partition) is in force on v1",
-        "one: flap (partition) is over on v1, v2, v3, v4",
-        "one: roll (partition) is over on v1, v2",
+        "one: flap (partition) is active on v1, v2, v3, v4",
+        "one: roll (partition) is active on v1",
+        "one: flap (partition) ended on v1, v2, v3, v4",
+        "one: roll (partition) ended on v1, v2",
     ]
 
 
@@ -68,7 +68,7 @@ def test_a_flapping_fault_that_was_broken_off_is_over():
 
 def test_what_takes_no_time_is_told_once():
     notices = noticed(run(), step("again", 2.0, 2.0, targets=["v2"]), model(1.0), model(2.0), model(3.0))
-    assert [n.text for n in notices[1:]] == ["one: again (partition) was done to v2"]
+    assert [n.text for n in notices[1:]] == ["one: again (partition) was applied to v2"]
 
 
 def test_what_is_left_behind_is_told_until_it_is_undone():
@@ -328,9 +328,9 @@ def test_addresses_come_from_the_environment_or_a_file(server, monkeypatch, tmp_
     ("target", "remedy"),
     [
         ("slack", "set SEATRIAL_SLACK_URL in the environment"),
-        ("slack:https://hooks.example/secret", "put it into SEATRIAL_SLACK_URL"),
+        ("slack:https://hooks.example/secret", "set it in SEATRIAL_SLACK_URL"),
         ("mattermost:NOT_THERE", "set NOT_THERE"),
-        ("webhook:BAD", "BAD has no address: expected https"),
+        ("webhook:BAD", "BAD does not contain a valid URL: expected https"),
         ("rocketchat:LOST", "the file that LOST_FILE names cannot be read: No such file"),
         ("pagerduty", "set SEATRIAL_PAGERDUTY_KEY"),
         ("pagerduty:eu", "pagerduty:https://events.eu.pagerduty.com"),

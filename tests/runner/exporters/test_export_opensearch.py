@@ -84,4 +84,4 @@ def test_who_has_no_template_is_told_why_when_it_matters(server):
     events = [event("log", 1.0, text="", what=what) for what in (1, {"a": "b"})]
     lost = finish_all([delivery(server, "taken", events)], 60)[0]
     assert lost.startswith("1 of 2 events did not reach it: 400 mapper_parsing_exception")
-    assert "nor did it take our index template: 400 illegal_argument_exception" in lost
+    assert "the server also rejected the index template: 400 illegal_argument_exception" in lost

@@ -173,7 +173,7 @@ def test_runs_side_by_side_are_traces_of_their_own(server):
 def test_a_run_that_nobody_judged_is_told_at_the_end_with_what_was_left(server):
     assert sent(server, EVENTS[:3]) == []
     spans = server.spans()
-    assert spans["fault split"]["status"]["message"] == "still in force when the run ended"
+    assert spans["fault split"]["status"]["message"] == "the fault was still active when the run ended"
     assert spans["seatrial halves"].get("status", {}) == {}
 
 
@@ -200,7 +200,7 @@ def test_what_a_server_lacks_is_not_sent_to_it(server):
     assert server.metrics()
     server.lacks |= {"metrics"}
     lost = sent(server)[0]
-    assert lost.startswith("6 of 6 events did not reach it: 404: it has no /v1/")
+    assert lost.startswith("6 of 6 events did not reach it: 404: the server has no /v1/")
 
 
 def test_what_a_server_rejects_is_told(server):

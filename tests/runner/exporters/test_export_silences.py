@@ -52,7 +52,8 @@ def test_there_is_one_silence_that_names_what_is_on_and_is_renewed(alerts, monke
         PAUSE.wait(0.1)
     assert first[0]["createdBy"] == "Seatrial"
     assert first[0]["comment"] == (
-        "Planned faults of Seatrial: scenario halves, fault split (partition) on v1, v2, v3, v4, run one; "
+        "Planned fault injection by Seatrial: scenario halves, "
+        "fault split (partition) on v1, v2, v3, v4, run one; "
         "scenario halves, fault crash (partition) on v3, run one"
     )
     while (now := alerts.silences())[0]["endsAt"] == first[0]["endsAt"]:
@@ -140,17 +141,17 @@ def test_matchers_choose_what_they_say(alerts, matchers, meant, not_meant):
 @pytest.mark.parametrize(
     ("where", "remedy"),
     [
-        ("", "expected its address"),
-        ("localhost:9093,testnet=alpha", "expected its address"),
+        ("", "expected a URL"),
+        ("localhost:9093,testnet=alpha", "expected a URL"),
         ("http://h:9093", "such as testnet=alpha"),
         ("http://h:9093,", "such as testnet=alpha"),
         ('http://h:9093,testnet=""', "such as testnet=alpha"),
         ("http://h:9093,testnet=~.*", "such as testnet=alpha"),
         ("http://h:9093,severity!=page", "such as testnet=alpha"),
-        ("http://h:9093,testnet", "'testnet' is no matcher"),
-        ('http://h:9093,testnet="alpha', "is no matcher"),
-        ("http://h:9093,test-net=alpha", "is no matcher"),
-        ("http://h:9093,testnet=~(a", "no regular expression: missing )"),
+        ("http://h:9093,testnet", "invalid label matcher 'testnet'"),
+        ('http://h:9093,testnet="alpha', "invalid label matcher"),
+        ("http://h:9093,test-net=alpha", "invalid label matcher"),
+        ("http://h:9093,testnet=~(a", "': missing )"),
         ("http://me:word@h:9093,testnet=alpha", "SEATRIAL_ALERTMANAGER_LOGIN"),
         ("http://h:9093?recover=soon,testnet=alpha", "?recover=10m"),
         ("http://h:9093?for=2m,testnet=alpha", "?recover=10m"),

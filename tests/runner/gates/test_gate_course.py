@@ -118,7 +118,7 @@ def test_a_network_that_a_killed_trial_holds_is_waited_for(run):
 
 def test_a_network_that_stays_unwell_ends_it(run):
     _, course, _ = run(gate(running("a", 9), held="2/9"), {"a": ["held", "unwell"]})
-    assert "does not get well" in course.ended_by
+    assert "remains unhealthy" in course.ended_by
     assert len(course.results) == 3
 
 
@@ -171,7 +171,7 @@ def test_a_network_that_was_used_is_reset_when_the_gate_goes_on(run, tmp_path):
 
 def test_what_stays_behind_ends_it_at_once(run):
     _, course, _ = run(gate(("a", 9)), {"a": ["held", "stays"]})
-    assert "left a fault behind; 'seatrial heal'" in course.ended_by
+    assert "left a fault behind; run 'seatrial heal'" in course.ended_by
     assert len(course.results) == 2
 
 
@@ -195,7 +195,7 @@ def test_it_goes_on_where_it_was(run):
 
 def test_its_time_is_over(run):
     decision, course, _ = run(gate(("a", 3), time_s=0.0), {"a": ["held"]})
-    assert (decision.answer, course.ended_by) == ("cannot tell", "its time is over (0 s)")
+    assert (decision.answer, course.ended_by) == ("cannot tell", "the time limit was reached (0 s)")
     assert read(course._folder.path).results == ()
 
 

@@ -60,7 +60,7 @@ def test_what_told_nothing_is_made_up_for_as_often_as_allowed():
     assert still(asked, done) == []
     found = decide(asked, done)
     assert found.answer == "cannot tell"
-    assert "2 trials were inconclusive, 1 may be; a 9: because ?" in found.reasons[0]
+    assert "2 trials were inconclusive, 1 allowed; a 9: because ?" in found.reasons[0]
 
 
 def test_inconclusive_trials_never_launch():

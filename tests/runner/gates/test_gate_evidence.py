@@ -24,7 +24,7 @@ def test_a_packed_journal_is_still_the_same(folder, verify):
     packed = folder / GOOD / "journal.jsonl.xz"
     os.truncate(packed, packed.stat().st_size - 9)
     assert verify(folder)[:1] == (1,)
-    assert verify(folder)[1][0] == f"{GOOD}/journal.jsonl: changed: it is no ordinary file, or damaged"
+    assert verify(folder)[1][0] == f"{GOOD}/journal.jsonl: changed: damaged or not a regular file"
 
 
 @pytest.mark.parametrize("name", ["gate.json", "summary.md", *(f"{GOOD}/{n}" for n in evidence.OF_RUN)])
@@ -41,7 +41,7 @@ def test_runs_that_came_or_went_are_one_finding_each(folder, verify):
     (folder / BAD).rename(folder / "trials/better")
     assert verify(folder)[1][:2] == [
         f"{BAD}: missing",
-        "trials/better: added: the evidence does not know it",
+        "trials/better: added: not listed in the manifest",
     ]
 
 
@@ -52,17 +52,25 @@ def test_a_verdict_that_does_not_follow_is_found_though_all_hashes_fit(folder, v
     evidence.leave(folder)
     code, said = verify(folder)
     assert code == 1
-    assert said[0] == f"{BAD}/verdict.json: judged again it is violated, not held"
+    assert said[0] == f"{BAD}/verdict.json: the verdict recomputed from the journal is violated, not held"
     assert verify(folder, "--no-judge")[0] == 0
 
 
 @pytest.mark.parametrize(
     ("old", "new", "found"),
     [
-        ('"answer": "do not launch"', '"answer": "launch"', "by its trials the answer is 'do not launch'"),
-        ('"verdict": "violated"', '"verdict": "held"', f"bad 1 is violated by {BAD}, not as it says here"),
-        ('"run": "devnet-kill-f"', '"run": "../../elsewhere"', "which is not there"),
-        ('"held": "1/2"', '"held": "many"', "this is no gate's result"),
+        (
+            '"answer": "do not launch"',
+            '"answer": "launch"',
+            "the decision recomputed from the trials is 'do not launch'",
+        ),
+        (
+            '"verdict": "violated"',
+            '"verdict": "held"',
+            f"bad 1 is violated in {BAD}, which does not match its entry",
+        ),
+        ('"run": "devnet-kill-f"', '"run": "../../elsewhere"', "refers to missing run"),
+        ('"held": "1/2"', '"held": "many"', "not a valid gate result"),
     ],
 )
 def test_what_a_gate_says_must_follow_from_its_trials(folder, verify, old, new, found):
@@ -75,12 +83,12 @@ def test_what_a_gate_says_must_follow_from_its_trials(folder, verify, old, new, 
 
 def test_what_the_evidence_says_beside_the_hashes_is_compared_too(folder, verify):
     put(folder / "evidence.json", '"name": "', '"name": "better ')
-    assert verify(folder)[1][0] == "evidence.json: what it says under 'scenarios' is not what the files say"
+    assert verify(folder)[1][0] == "evidence.json: the manifest's 'scenarios' field does not match the files"
 
 
 def test_a_single_run_has_evidence_too(folder, verify):
     run = folder / GOOD
-    assert verify(run) == (2, [f"seatrial: {run}/evidence.json: there is no evidence: {evidence.REMEDY}"])
+    assert verify(run) == (2, [f"seatrial: {run}/evidence.json: the manifest is missing: {evidence.REMEDY}"])
     evidence.leave(run)
     assert verify(run / "evidence.json")[1][0].startswith("verified: held; 1 run")
     put(run / "verdict.json", '"held"', '"violated"')
@@ -123,7 +131,7 @@ def test_paths_that_are_none_of_the_folders_are_refused(folder, verify, name):
     (folder / "evidence.json").write_text(json.dumps(data))
     code, said = verify(folder)
     assert (code, len(said)) == (2, 1)
-    assert "is no file of a gate or a run" in said[0]
+    assert "invalid manifest entry" in said[0]
     assert "\x1b" not in said[0]
 
 
@@ -134,13 +142,13 @@ def test_what_is_no_evidence_is_one_clear_error(folder, verify, text):
     (folder / "evidence.json").write_text(text, encoding="latin-1")
     code, said = verify(folder)
     assert (code, len(said)) == (2, 1)
-    assert "this is no evidence" in said[0]
+    assert "invalid manifest" in said[0]
     assert len(said[0]) < 500
 
 
 def test_giants_are_not_read(folder, verify):
     os.truncate(folder / "evidence.json", 1 << 40)
-    assert verify(folder) == (2, [f"seatrial: {folder}/evidence.json: it is larger than 64 MiB"])
+    assert verify(folder) == (2, [f"seatrial: {folder}/evidence.json: the file is larger than 64 MiB"])
 
 
 def test_links_are_not_followed(folder, verify, tmp_path):
@@ -151,7 +159,7 @@ def test_links_are_not_followed(folder, verify, tmp_path):
     plan.symlink_to(tmp_path / "plan.json")
     said = verify(folder)[1]
     assert f"{GOOD}: missing" in said
-    assert f"{BAD}/plan.json: changed: it is no ordinary file, or damaged" in said
+    assert f"{BAD}/plan.json: changed: damaged or not a regular file" in said
 
 
 def test_a_scenario_that_names_another_file_is_not_judged_by(folder, verify, tmp_path):
@@ -160,11 +168,13 @@ def test_a_scenario_that_names_another_file_is_not_judged_by(folder, verify, tmp
     (folder / GOOD / "scenario.yaml").write_text(text)
     evidence.leave(folder)
     said = verify(folder)[1][0]
-    assert said == f"{GOOD}/verdict.json: it cannot be judged again: scenario.yaml does not hold its network"
+    assert said == (
+        f"{GOOD}/verdict.json: the run cannot be judged again: scenario.yaml has no inline network definition"
+    )
 
 
 def test_a_giant_verdict_is_named(folder, verify):
     os.truncate(folder / GOOD / "verdict.json", 65 << 20)
     said = verify(folder)[1]
     assert f"{GOOD}/verdict.json: changed" in said
-    assert f"{GOOD}/verdict.json: it cannot be judged again: " in "\n".join(said)
+    assert f"{GOOD}/verdict.json: the run cannot be judged again: " in "\n".join(said)

@@ -61,7 +61,7 @@ def test_evidence_that_was_made_to_fit_is_not_what_was_signed(run, signers, veri
     (run / "evidence.json.sig").write_bytes(signature)
     code, said = verify(run, "--no-judge")
     assert code == 1
-    assert said[0].startswith("evidence.json.sig: its signature does not fit")
+    assert said[0].startswith("evidence.json.sig: the signature does not match")
 
 
 def test_evidence_signed_by_hand_counts_too(run, signers, verify):
@@ -75,12 +75,12 @@ def test_evidence_signed_by_hand_counts_too(run, signers, verify):
 
 def test_a_key_that_cannot_sign_is_told_before_anything_starts(tmp_path, capsys):
     locked = key(tmp_path / "locked", "secret")
-    with pytest.raises(SignatureError, match=f"it has a passphrase: .* 'ssh-add {locked}'"):
+    with pytest.raises(SignatureError, match=f"the key has a passphrase: .* 'ssh-add {locked}'"):
         sign(b"", locked)
     with pytest.raises(Exception) as ended:
         command.refuse_key(tmp_path / "none")
     assert ended.value.exit_code == 2
-    assert "none: there is no such key" in capsys.readouterr().err
+    assert "none: signing key not found" in capsys.readouterr().err
 
 
 def test_without_openssh_the_remedy_is_told(run, signers, verify, monkeypatch):

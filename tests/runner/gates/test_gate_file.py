@@ -84,20 +84,20 @@ def gate(scenarios="[{file: split.yaml}]", more=""):
 @pytest.mark.parametrize(
     ("text", "place", "said"),
     [
-        ("", (1, 1), "a gate is a mapping"),
+        ("", (1, 1), "a gate file must be a mapping"),
         ("seatrial: 1\ngate: x\n", (1, 1), "'scenarios' is missing"),
         (gate("[]"), (3, 12), "this is empty"),
         (gate("[{file: nobody.yaml}]"), (3, 20), "cannot be read"),
         (gate("[{file: split.yaml, tims: 3}]"), (3, 32), "did you mean 'times'?"),
         (gate("[{file: plain.yaml, sweep: true}]"), (3, 39), "has no 'sweep'"),
-        (gate("[{file: split.yaml}, {file: split.yaml}]"), (3, 33), "give this one a name"),
+        (gate("[{file: split.yaml}, {file: split.yaml}]"), (3, 33), "duplicate scenario name"),
         (gate("[{file: split.yaml, set: {lasting: soon}}]"), (3, 37), "'soon'"),
-        (gate(more="pass: {held: 21 of 20}"), (4, 14), "write 19 of 20, or 95%"),
-        (gate(more="pass: {held: most}"), (4, 14), "write 19 of 20, or 95%"),
+        (gate(more="pass: {held: 21 of 20}"), (4, 14), "expected a ratio (19 of 20)"),
+        (gate(more="pass: {held: most}"), (4, 14), "expected a ratio (19 of 20)"),
         (gate(more="pass: {never: [no_conflicts]}"), (4, 16), "did you mean 'no_conflict'?"),
-        (gate(more="pass: {never: never_back}"), (4, 15), "no scenario asks for 'never_back'"),
+        (gate(more="pass: {never: never_back}"), (4, 15), "no scenario checks 'never_back'"),
         (gate(more="pass: {slower: 2}"), (4, 16), "write 50%"),
-        (gate(more="limits: {time: 2 epochs}"), (4, 16), "no time of the clock"),
+        (gate(more="limits: {time: 2 epochs}"), (4, 16), "invalid time limit"),
         (gate(more="limits: {time: 2 h}"), (4, 16), "without the space: 2h"),
         (gate(more="limits:"), (4, 1), "'limits' has no value"),
         (gate(more="brief: yes"), (4, 8), "write true"),
@@ -125,7 +125,7 @@ def test_mistakes(read, text, place, said):
 def test_what_nobody_would_see_is_told(read):
     found = read(gate("[{file: split.yaml}, {file: plain.yaml}]", "pass: {never: no_conflict}"))
     assert found.warnings == [
-        "'no_conflict' is not asked for, and so not seen, in plain",
+        "'never' predicate 'no_conflict' is not checked by plain",
         "no fault is injected in plain",
     ]
 

@@ -116,7 +116,7 @@ def test_a_gate_knows_more_of_its_trials(run, tmp_path):
     found = summarize(find([tmp_path]))
     assert [t["verdict"] for t in found["trials"]] == ["violated", "held"]
     whys = {u["path"].rpartition("/")[2]: u["why"] for u in found["unread"]}
-    assert whys["cut-off"] == "it was interrupted, or is not over"
+    assert whys["cut-off"] == "the trial was interrupted or is still running"
     assert "no way to the place" in whys.values()
     (tmp_path / "gate.json").write_text("{}")
     assert len(summarize(find([tmp_path]))["trials"]) == 3

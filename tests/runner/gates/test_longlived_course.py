@@ -121,8 +121,8 @@ def test_an_unwell_network_is_left_alone_until_it_is_well_and_both_is_said(run):
     assert min(pauses[0], pauses[3]) > 1500
     said = [n for n in notes if "well" in n]
     assert said == [
-        "the network is not seen to be well, and nothing was done to it: unwell",
-        "the network is well again: trials go on",
+        "the network failed its health check, so no fault was injected: unwell",
+        "the network is healthy again; resuming trials",
     ]
 
 
@@ -140,7 +140,7 @@ def test_why_no_trial_goes_on_is_told(run):
 def test_who_is_missing_is_told(run):
     notes = run(["gone", "held"])[2]
     assert (
-        notes[0] == "the network is not seen to be well: n1: it does not run; seatrial: nothing was touched"
+        notes[0] == "the network failed its health check: n1: it does not run; seatrial: nothing was touched"
     )
 
 
@@ -171,7 +171,7 @@ def test_a_full_disk_is_not_held_against_the_network(run, tmp_path, monkeypatch,
         Testnet, "begin", lambda *a, begin=Testnet.begin, **how: began.append(begin(*a, **how))
     )
     monkeypatch.setattr(retention.shutil, "disk_usage", lambda _: SimpleNamespace(free=next(free)))
-    with pytest.raises(HistoryError, match="the disk has no room for another trial"):
+    with pytest.raises(HistoryError, match="not enough disk space for another trial"):
         run(["held", "gone", "held"])
     assert (len(began), outcomes(tmp_path)) == (tried, ["held"])
 
@@ -190,7 +190,7 @@ def test_where_nothing_can_be_packed_it_is_dropped_all_the_same(run, tmp_path, m
     notes = run(["held"] * 5, kept=Retention(most_bytes=250_000))[2]
     folders = sorted((tmp_path / "watch" / "trials").iterdir())
     assert [(f / "journal.jsonl").exists() for f in folders] == [False, False, True, True, True]
-    assert any("old trials could not be packed or dropped: No space left on device" in n for n in notes)
+    assert any("old trials could not be compressed or deleted: No space left on device" in n for n in notes)
 
 
 def test_a_fault_that_stays_ends_it(run):

@@ -96,14 +96,14 @@ def test_so_many_violated_trials_in_a_window_spend_the_budget():
     done = [past("violated"), past("inconclusive"), past("violated", at=NOON + timedelta(hours=20))]
     assert budget.spent(done[:2], NOON) == ""
     spent = budget.spent(done, NOON + timedelta(hours=21))
-    assert spent == "2 violated in 24h, the last one a 1: because"
+    assert spent == "2 violated in 24h, most recently trial a 1: because"
     assert budget.spent(done, NOON + timedelta(hours=25)) == ""
 
 
 def test_time_unwell_spends_the_budget_and_time_when_nobody_looked_does_not():
     budget = reading.error_budget("9m in 7d")
     looks = [past("inconclusive", unwell=True, at=NOON + timedelta(minutes=2 * n)) for n in range(5)]
-    assert budget.spent(looks, NOON + timedelta(minutes=9)) == "the network was unwell for 9m in 168h"
+    assert budget.spent(looks, NOON + timedelta(minutes=9)) == "the network was unhealthy for 9m in 168h"
     assert budget.spent(looks[:4], NOON + timedelta(minutes=9)) == ""
     apart = [past("inconclusive", unwell=True, at=NOON + timedelta(hours=n)) for n in range(5)]
     assert budget.spent(apart, NOON + timedelta(hours=5)) == ""
