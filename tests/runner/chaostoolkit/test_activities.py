@@ -358,7 +358,7 @@ def test_pauses_are_kept(opened):
                 **deed("answer"),
                 "controls": [{"name": "c", "provider": {"type": "python", "module": "nowhere"}}],
             },
-            f"the module 'nowhere' cannot be imported: No module named 'nowhere' (searched {BESIDE} nor",
+            f"the module 'nowhere' cannot be imported: No module named 'nowhere' (searched {BESIDE} and",
         ),
     ],
 )
