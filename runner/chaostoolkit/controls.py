@@ -19,7 +19,7 @@ from runner.chaostoolkit.assembling import Activity
 from runner.chaostoolkit.live import Child
 from runner.chaostoolkit.network import LiveNetwork
 from runner.chaostoolkit.own import carried, func_of
-from runner.engine.run import NOT_HEALED
+from runner.records.exit_codes import NOT_HEALED
 from runner.scenario import load
 
 logger = logging.getLogger("chaostoolkit")

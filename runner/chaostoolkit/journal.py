@@ -25,12 +25,12 @@ from datetime import datetime, timedelta
 from typing import Any
 
 from runner.chaostoolkit.translation.exporting import MET, PROVED, export, own
+from runner.records.exit_codes import ABORTED, NOT_HEALED
 from runner.scenario.model import Scenario
 from runner.scenario.toolkit import without_secrets
 
 FORMAT = "1.44.0"
 """The chaoslib version whose journal format is emitted."""
-_BROKEN_OFF, _NOT_HEALED = 4, 5
 
 
 def journal(
@@ -72,11 +72,11 @@ def _status(events: Sequence[Mapping[str, Any]], verdict: Mapping[str, Any]) -> 
     """Map a run's outcome to a Chaos Toolkit status."""
     code = verdict.get("exit_code")
     why = next((e.get("why") for e in reversed(events) if e["event"] == "end"), "killed")
-    if code == _NOT_HEALED:
+    if code == NOT_HEALED:
         return "failed"
     if why in ("interrupt", "killed"):
         return "interrupted"
-    if code == _BROKEN_OFF:
+    if code == ABORTED:
         return "aborted"
     return "failed" if verdict.get("verdict") not in ("held", "violated") else "completed"
 

@@ -8,7 +8,7 @@ from typing import Any
 
 from runner.chaostoolkit.activities.toolkit import is_error
 from runner.judge.early import is_proved
-from runner.judge.outcome import HELD, INCONCLUSIVE, VIOLATED
+from runner.records.exit_codes import HELD, INCONCLUSIVE, VIOLATED
 from runner.records.verdict import ExpectationVerdict, Verdict
 
 Answer = dict[str, Any]

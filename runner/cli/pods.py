@@ -23,9 +23,8 @@ from runner.cli import console
 from runner.cli.incluster import AGAIN_WITHIN_S, INSIDE, PAUSE_S, packed, refuse_what_stays, unpack
 from runner.cli.source import verdict_of
 from runner.exporters.exporter import OF
-from runner.gates.course import BAD_INPUT, Key, TrialProcesses
+from runner.gates.course import Key, TrialProcesses
 from runner.gates.processes import LOOK_S, Ended, Heard
-from runner.gates.results import COULD_NOT_RUN
 from runner.networks import drivers
 from runner.networks.base import NetworkError
 from runner.networks.kubernetes.agents import agents_in, image_of
@@ -33,6 +32,7 @@ from runner.networks.kubernetes.cluster import Cluster
 from runner.networks.kubernetes.errand import Errand
 from runner.networks.kubernetes.login import SERVICE_ACCOUNT_ONLY
 from runner.networks.kubernetes.rights import ACCOUNT
+from runner.records.exit_codes import ABORTED, BAD_INPUT
 from runner.scenario import load
 
 if TYPE_CHECKING:
@@ -218,7 +218,7 @@ class Pods(TrialProcesses):
                 raise NetworkError(NOT_BEGUN)
             trial = _packed(task)
         except (NetworkError, ValueError) as error:
-            code = BAD_INPUT if isinstance(error, ValueError) else COULD_NOT_RUN
+            code = BAD_INPUT if isinstance(error, ValueError) else ABORTED
             self._over.put(Ended(task.trial, code, "", str(error)))
             return
         try:
@@ -287,4 +287,4 @@ def _packed(task: _Task) -> str:
 
 
 def _unrun(task: _Task, why: str) -> Ended[Key]:
-    return Ended(task.trial, COULD_NOT_RUN, "", why)
+    return Ended(task.trial, ABORTED, "", why)

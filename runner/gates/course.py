@@ -20,14 +20,13 @@ from runner.gates.history import Entry, History, read_entry, read_history
 from runner.gates.model import Baseline, Gate, GateTrial, Reset, Result, Series
 from runner.gates.order import to_come
 from runner.gates.processes import Ended, Processes, seatrial
-from runner.gates.results import COULD_NOT_RUN, read_result
+from runner.gates.results import read_result
 from runner.gates.state import decision_of
 from runner.gates.tally import listing
 from runner.networks.found import FoundDriver
 from runner.records.directory import DirectoryError, folder_name
+from runner.records.exit_codes import ABORTED, BAD_INPUT, NOT_HEALED
 
-NOT_HEALED = 5
-BAD_INPUT = 2
 TIME_IS_OVER = "the time limit was reached"
 CERTAIN = "the decision is final"
 HELD_S = FoundDriver.lease_s + 10
@@ -188,7 +187,7 @@ class Course:
         try:
             processes.begin(trial, series, out=self._folder.trials, words=words, run=attempt.run)
         except OSError as error:
-            self._take(Ended(trial, COULD_NOT_RUN, "", str(error)), cancelled=True)
+            self._take(Ended(trial, ABORTED, "", str(error)), cancelled=True)
             raise DirectoryError(f"{trial} cannot be started: {error}") from None
 
     def _record(self, trial: GateTrial) -> Attempt:
@@ -220,7 +219,7 @@ class Course:
             # A rollout also fails when the release does not start, so resuming must not be a free retry.
             reason = resetting.why(self._gate.reset, ended.code, ended.last_words)
             self.ended_by = f"the network could not be reset: {reason}"
-            self._close(self._record(trial), Ending(COULD_NOT_RUN, "inconclusive", self.ended_by))
+            self._close(self._record(trial), Ending(ABORTED, "inconclusive", self.ended_by))
 
     def _take(self, ended: Ended[Key], *, cancelled: bool) -> None:
         if isinstance(ended.key, str):

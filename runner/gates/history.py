@@ -9,7 +9,8 @@ from pathlib import Path
 from runner.gates import attempts, identity
 from runner.gates.attempts import TRIALS, Attempt, Ending
 from runner.gates.model import GateTrial, Result
-from runner.gates.results import COULD_NOT_RUN, read_result
+from runner.gates.results import read_result
+from runner.records.exit_codes import ABORTED
 
 LOST = "the trial was started but left no verdict: it was killed, or is still running"
 
@@ -27,7 +28,7 @@ class Entry:
         """Whether the trial stopped with its campaign before it showed anything. It is then run again."""
         ending = self.attempt.ending
         stopped = ending.cancelled if ending else self.result.ended == "interrupt"
-        return stopped and not self.result.counts and self.result.exit_code == COULD_NOT_RUN
+        return stopped and not self.result.counts and self.result.exit_code == ABORTED
 
 
 @dataclass
@@ -62,7 +63,7 @@ class History:
                 previous = self.entries[last[network]].result if network in last else None
                 if previous is None:
                     found[sequence] = replace(entry.result, unwell=False)
-                elif not previous.unwell and previous.exit_code != COULD_NOT_RUN:
+                elif not previous.unwell and previous.exit_code != ABORTED:
                     found[last[network]] = replace(previous, left_unwell=True)
             if not entry.is_interrupted or entry.result.began:
                 last[network] = sequence
@@ -83,7 +84,7 @@ def read_history(campaign: Path, *, never: Sequence[str] = (), listed: Sequence[
         if has_records:
             damage.append(f"{TRIALS}/{run} ({result.outcome}) has no record in {attempts.FOLDER}/")
         else:  # earlier versions did not list the trials that were running when they stopped
-            ending = Ending(COULD_NOT_RUN, result.outcome, cancelled=True)
+            ending = Ending(ABORTED, result.outcome, cancelled=True)
             records.append(Attempt(len(records) + 1, trial, run, ending=ending, imported=(False, False)))
     return History({record.sequence: read_entry(campaign, record, never) for record in records}, damage)
 
@@ -105,7 +106,7 @@ def read_entry(campaign: Path, attempt: Attempt, never: Sequence[str]) -> Entry:
         result = read_result(attempt.trial, folder, never=never, message=message)
         result = replace(result, identity=identity.of_run(folder))
     else:
-        result = Result(attempt.trial, "", "inconclusive", COULD_NOT_RUN, (message,), unchecked=tuple(never))
+        result = Result(attempt.trial, "", "inconclusive", ABORTED, (message,), unchecked=tuple(never))
     problem = ""
     if ending:
         problem = _mismatch(attempt, ending, result)

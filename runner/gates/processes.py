@@ -26,6 +26,7 @@ from faults.agent import syscalls
 from runner.engine.stop import LEADER, WATCHED
 from runner.exporters.exporter import OF, Event
 from runner.exporters.pipe import FromTrial
+from runner.records.exit_codes import BAD_INPUT
 
 LOOK_S = 0.2
 
@@ -53,7 +54,7 @@ class Ended(Generic[Key]):
         """Why a trial left no verdict. For bad input (exit 2), the causes precede the last line."""
         lines = [line.removeprefix("seatrial: ") for line in self.err.strip().splitlines()]
         return (
-            "; ".join(lines[-4 if self.code == 2 else -1 :])
+            "; ".join(lines[-4 if self.code == BAD_INPUT else -1 :])
             or f"the trial process exited with status {self.code}"
         )
 

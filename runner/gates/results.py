@@ -16,11 +16,11 @@ from runner.gates.never import examine, stored_scenario
 from runner.input_files import read_bytes, read_json
 from runner.judge.judge import judge
 from runner.records.directory import RunDirectory
+from runner.records.exit_codes import ABORTED
 from runner.records.journal import JournalError, Reader
 from runner.records.packing import opened
 from runner.records.verdict import Verdict, VerdictError
 
-COULD_NOT_RUN = 4
 _MILESTONE = re.compile(rb'"event": ?"(steady|end)"')
 _NODE_FAILURE = re.compile("not ready within|ended before it was ready|ended by itself")
 """Errors during start-up that the nodes cause."""
@@ -34,13 +34,13 @@ def read_result(trial: GateTrial, folder: Path, *, never: Sequence[str] = (), me
         verdict = _verdict(directory)
     except (OSError, ValueError) as error:
         reasons = (message or f"the trial produced no verdict ({error})",)
-        lost = Result(trial, folder.name, "inconclusive", COULD_NOT_RUN, reasons)
+        lost = Result(trial, folder.name, "inconclusive", ABORTED, reasons)
         return replace(lost, unchecked=tuple(never), began=began)
     broken, unchecked = examine(directory, verdict, never, complete=ended in ("plan", "end"))
     if ended:
         is_down = ended == "abort" or (ended == "error" and bool(_NODE_FAILURE.search(detail)))
     else:
-        is_down = _is_unwell(verdict) and verdict.exit_code != COULD_NOT_RUN
+        is_down = _is_unwell(verdict) and verdict.exit_code != ABORTED
     return Result(
         trial,
         folder.name,

@@ -5,11 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from runner.judge.account import Account
+from runner.records.exit_codes import ABORTED, HELD, INCONCLUSIVE, NOT_HEALED, VIOLATED
 from runner.records.verdict import ExpectationVerdict, FaultVerdict, Outcome
-
-HELD, VIOLATED, INCONCLUSIVE = 0, 1, 3
-BROKEN_OFF, NOT_HEALED = 4, 5
-PRECEDENCE = (NOT_HEALED, BROKEN_OFF, VIOLATED, INCONCLUSIVE, HELD)
 
 NOTHING_EXPECTED = "nothing was expected of the network, so that nothing can be said of it: write 'expect'"
 
@@ -26,11 +23,6 @@ _WHY = {
     "killed": "the runner ended in the middle of the run",
     "lease": "the lease ran out",
 }
-
-
-def worst(codes: Sequence[int]) -> int:
-    """Return the exit code for several runs: the first of 5, 4, 1, 3, 0 that occurs."""
-    return next((c for c in PRECEDENCE if c in codes), HELD)
 
 
 def broken_off(account: Account) -> str:
@@ -85,7 +77,7 @@ def conclude(
         verdict = "inconclusive"
     code = {"held": HELD, "violated": VIOLATED, "inconclusive": INCONCLUSIVE}[verdict]
     if broken and not undecided(account):
-        code = BROKEN_OFF
+        code = ABORTED
     if left or stayed:
         code = NOT_HEALED
     if not reasons:

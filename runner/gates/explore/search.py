@@ -13,7 +13,6 @@ from runner.chaostoolkit.translation.writing import comment, items, lines
 from runner.engine.clock import RunClock
 from runner.gates import attempts, resetting
 from runner.gates.attempts import Attempt, Ending
-from runner.gates.course import BAD_INPUT, NOT_HEALED
 from runner.gates.explore.rehearse import can_rehearse, rehearse
 from runner.gates.explore.shrink import smallest
 from runner.gates.explore.space import Schedule, Space
@@ -22,12 +21,13 @@ from runner.gates.history import read_entry
 from runner.gates.identity import Identity, conflicts
 from runner.gates.model import GateTrial, Reset, Result
 from runner.gates.processes import LOOK_S, Ended, Processes, seatrial
-from runner.gates.results import COULD_NOT_RUN, read_result
+from runner.gates.results import read_result
 from runner.gates.tally import listing
 from runner.networks.drivers import nodes_of
 from runner.plan.make import make
 from runner.plan.model import Plan, PlanError
 from runner.records.directory import RunDirectory, folder_name
+from runner.records.exit_codes import ABORTED, BAD_INPUT, NOT_HEALED
 from runner.scenario import load
 from runner.scenario.checking import RESOLVED
 from runner.scenario.model import Scenario
@@ -233,7 +233,7 @@ class Search:
             ended = processes.wait()
         if ended[0].code and not processes.stopped:
             why = resetting.why(reset, ended[0].code, ended[0].last_words)
-            raise SearchError(f"the network could not be reset: {why}", COULD_NOT_RUN)
+            raise SearchError(f"the network could not be reset: {why}", ABORTED)
 
     def _command(self, number: int, schedule: Schedule) -> list[str]:
         file = self.folder / "schedules" / f"{number}.yaml"
@@ -267,10 +267,10 @@ class Search:
         """Take a result into the search. Raises SearchError if the search cannot continue after it."""
         if result.counts:
             if self._inputs and (changed := conflicts(self._inputs, result.identity)):
-                raise SearchError(f"inputs changed during the search: {listing(changed)}", COULD_NOT_RUN)
+                raise SearchError(f"inputs changed during the search: {listing(changed)}", ABORTED)
             if not (self._inputs and self._inputs.programs):
                 self._inputs = result.identity
-        elif code in (BAD_INPUT, COULD_NOT_RUN) and self._inputs is None:
+        elif code in (BAD_INPUT, ABORTED) and self._inputs is None:
             raise SearchError(result.reasons[0], code)
         steps = "; ".join(_short(step) for step in self.space.timeline(schedule))
         self.note(f"{result.trial.number:>4}  {result.outcome}: {steps}")

@@ -13,7 +13,7 @@ from pathlib import Path
 
 from runner.exporters.exporter import UNWELL
 from runner.gates import identity
-from runner.gates.course import BAD_INPUT, NOT_HEALED, Key, TrialProcesses, result_of
+from runner.gates.course import Key, TrialProcesses, result_of
 from runner.gates.history import LOST
 from runner.gates.longlived.error_budget import ErrorBudget
 from runner.gates.longlived.history import History, HistoryError, Past
@@ -26,6 +26,7 @@ from runner.gates.results import read_result
 from runner.gates.resuming import locked
 from runner.plan.wording import time
 from runner.records.directory import RunDirectory
+from runner.records.exit_codes import BAD_INPUT, NOT_HEALED
 
 TURN_S = 1.0
 """Maximum delay in reacting to a signal between trials."""
