@@ -133,7 +133,7 @@ timeline:
 """
     (tmp_path / "x.yaml").write_text(text)
     left = [str(item) for item in export(load(tmp_path / "x.yaml").scenario).left_out]
-    found = f"{tmp_path}/drains.py, run 'chaos' with PYTHONPATH={tmp_path}"
+    found = f"to import {tmp_path}/drains.py, run 'chaos' with PYTHONPATH={tmp_path}"
     assert f"module 'drains' of rollback 'undo': {found}" in left
     assert f"module 'drains' of 'drain': {found}" in left
     assert "'timeout' of 'drain': Chaos Toolkit waits until an activity ends" in left

@@ -29,7 +29,7 @@ def test_read():
     ("change", "says"),
     [
         ({"name": "v9"}, "v9 is not among the nodes"),
-        ({"layer": 0}, "layer must be"),
+        ({"layer": 0}, "'layer' must be"),
         ({"layer": "soon"}, "cannot be read"),
         ({"genesis": float("nan")}, "must be a Unix timestamp"),
         ({"nodes": {"v2": 1}}, "cannot be read"),
@@ -44,5 +44,5 @@ def test_nonsense(change, says):
 
 @pytest.mark.parametrize("key", ["name", "address", "genesis", "data"])
 def test_missing(key):
-    with pytest.raises(BadConfig, match=f"lacks '{key}'"):
+    with pytest.raises(BadConfig, match=f"lacks the key '{key}'"):
         read({name: value for name, value in GOOD.items() if name != key})

@@ -153,7 +153,7 @@ def test_the_node_holds_no_descriptors_of_the_spawner(client):
         (b"nonsense", "Expecting value"),
         (b"[]", "indices"),
         (b"{}", "lacks 'name'"),
-        (b'{"name": "v1", "data": "x", "address": "y", "log": "z"}', "lacks 'genesis'"),
+        (b'{"name": "v1", "data": "x", "address": "y", "log": "z"}', "lacks the key 'genesis'"),
     ],
 )
 def test_a_request_that_cannot_be_used_is_refused(client, request_line, says):

@@ -197,8 +197,8 @@ def test_who_has_no_template_is_told_why_when_it_matters(server):
     assert sent(server.target) == []
     server.wrong = {"step"}
     assert sent(server.target) == [
-        "1 of 5 events did not reach it: 400 document_parsing_exception: no date (nor did it take our index "
-        "template: 400 illegal_argument_exception: another one has this priority)"
+        "1 of 5 events did not reach it: 400 document_parsing_exception: no date (the server also rejected "
+        "the index template: 400 illegal_argument_exception: another one has this priority)"
     ]
 
 

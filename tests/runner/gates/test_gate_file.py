@@ -96,7 +96,7 @@ def gate(scenarios="[{file: split.yaml}]", more=""):
         (gate(more="pass: {held: most}"), (4, 14), "expected a ratio (19 of 20)"),
         (gate(more="pass: {never: [no_conflicts]}"), (4, 16), "did you mean 'no_conflict'?"),
         (gate(more="pass: {never: never_back}"), (4, 15), "no scenario checks 'never_back'"),
-        (gate(more="pass: {slower: 2}"), (4, 16), "write 50%"),
+        (gate(more="pass: {slower: 2}"), (4, 16), "positive percentage (50%)"),
         (gate(more="limits: {time: 2 epochs}"), (4, 16), "invalid time limit"),
         (gate(more="limits: {time: 2 h}"), (4, 16), "without the space: 2h"),
         (gate(more="limits:"), (4, 1), "'limits' has no value"),
@@ -160,7 +160,7 @@ def test_the_last_gate_as_baseline(read, tmp_path):
         ("nobody-has-this", "not in PATH"),
         ("fresh.sh", "write ./fresh.sh"),
         ("./fresh.sh", "chmod +x"),
-        ("./nobody", "no command './nobody' in"),
+        ("./nobody", "'./nobody' was not found in"),
         ("sh", ""),
     ],
 )

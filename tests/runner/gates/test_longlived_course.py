@@ -119,7 +119,7 @@ def test_an_unwell_network_is_left_alone_until_it_is_well_and_both_is_said(run):
     ]
     assert pauses[1:3] == [60, 60]
     assert min(pauses[0], pauses[3]) > 1500
-    said = [n for n in notes if "well" in n]
+    said = [n for n in notes if "the network" in n]
     assert said == [
         "the network failed its health check, so no fault was injected: unwell",
         "the network is healthy again; resuming trials",

@@ -135,7 +135,7 @@ def test_old_journals_go_first_and_those_of_looks_before_them():
     ],
 )
 def test_what_cannot_be_meant_is_refused_with_an_example(how, text):
-    with pytest.raises(ValueError, match=r"write|never"):
+    with pytest.raises(ValueError, match=r"expected|write|never"):
         how(text)
 
 
