@@ -22,6 +22,7 @@ from typing import Any
 
 import runner
 from runner.engine.control import ControlError, listens, request
+from runner.records.exit_codes import BAD_INPUT
 
 LOOK_S = 0.05
 FINISH_WITHIN_S = 60.0
@@ -138,7 +139,7 @@ def _follow(stop: Any) -> None:
 
 def _lead(document: Mapping[str, Any], out: Path, stop: Any) -> dict[str, Any]:
     """Run the scenario and return its outcome."""
-    from runner.engine.run import BAD_INPUT, RunOptions, run_scenario
+    from runner.engine.run import RunOptions, run_scenario
     from runner.networks import drivers
     from runner.networks.base import NetworkError
     from runner.records.directory import DirectoryError
@@ -153,7 +154,8 @@ def _lead(document: Mapping[str, Any], out: Path, stop: Any) -> dict[str, Any]:
         loaded = load(document, file="the experiment", survey=drivers.survey)
         if loaded.scenario is None:
             return {"exit_code": BAD_INPUT, "problems": [p.message for p in loaded.problems]}
-        options = RunOptions(keep="always", led=True)
+        # 'chaos run' already executes arbitrary code from the same experiment.
+        options = RunOptions(keep="always", led=True, allow_exec=True)
         outcome = run_scenario(loaded.scenario, out=out, options=options, listener=listen, stop=stop)
     except (NetworkError, DirectoryError, JournalError) as error:
         return {"exit_code": BAD_INPUT, "message": str(error)}

@@ -98,6 +98,7 @@ def replay(
         quiet=quiet,
         color=not no_color,
         choices=choices_of(events),
+        allow_exec=allow_exec,
     )
     finish([perform(str(run), scenario, options)], options)
 

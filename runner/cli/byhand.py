@@ -85,7 +85,7 @@ def up(
 
     scenario = source.load([file], network=network, params=param, sets=sets, allow_exec=allow_exec)[0]
     bare = growing.bare(scenario)
-    options = Options(out=out, seed=seed, keep="always", color=not no_color)
+    options = Options(out=out, seed=seed, keep="always", color=not no_color, allow_exec=allow_exec)
     try:
         with showing(bare, color=not no_color, live=False) as listener:
             outcome = engine(bare, options, _Up(listener, out))

@@ -204,7 +204,8 @@ def _stored_network(stored: Gate, given: Path | None) -> Path | None:
 
 def read_checked(file: Path, network: Path | None, *, allow_exec: bool) -> Read:
     """Load and validate a gate file; exit if it has problems."""
-    from runner.cli.source import plannable, programs_of, tell
+    from runner.cli.source import plannable, tell
+    from runner.engine.exec_policy import exec_problems
     from runner.gates.gate_file import read_gate
     from runner.networks import drivers
     from runner.networks.base import NetworkError
@@ -216,7 +217,7 @@ def read_checked(file: Path, network: Path | None, *, allow_exec: bool) -> Read:
     tell(read.told)
     problems = [*read.problems, *read.missing]
     if not allow_exec:
-        problems += [p for s in read.scenarios.values() for p in programs_of(s)]
+        problems += [p for s in read.scenarios.values() for p in exec_problems(s)]
     problems += [p for s in read.scenarios.values() for p in plannable(Path(s.file), s)[0]]
     for problem in dict.fromkeys(problems):
         console.note(clean(str(problem)))

@@ -35,8 +35,9 @@ def load(
 
     If any file has problems, print them all and exit with code 2. ``survey`` (default: the driver's)
     discovers the nodes of a network defined by selectors; if discovery fails, exit with code 4. Without
-    ``allow_exec``, every external program in a scenario is a problem.
+    ``allow_exec``, every external program is a problem, so that all are listed before the engine refuses one.
     """
+    from runner.engine.exec_policy import exec_problems
     from runner.networks import drivers
     from runner.networks.base import NetworkError
 
@@ -47,27 +48,12 @@ def load(
     except NetworkError as error:
         console.fail(clean(str(error)), console.ABORTED)
     if not allow_exec:
-        problems += [p for scenario in found.values() for p in programs_of(scenario)]
+        problems += [p for scenario in found.values() for p in exec_problems(scenario)]
     for problem in problems:
         console.note(clean(str(problem)))
     if problems:
         raise typer.Exit(console.BAD_INPUT)
     return [found[file] for file in files]
-
-
-def programs_of(scenario: Scenario) -> list[Problem]:
-    """Return a problem for each external program that needs ``--allow-exec``."""
-    from runner.scenario import Problem
-
-    return [
-        Problem(
-            p.at.file,
-            p.at.line,
-            p.at.column,
-            f"{p.kind} '{p.name}' runs beside the network ({p.runs}): allow it with --allow-exec",
-        )
-        for p in scenario.programs
-    ]
 
 
 def is_gate(file: Path) -> bool:

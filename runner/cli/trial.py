@@ -152,6 +152,7 @@ def run(
         evidence=evidence or sign is not None,
         sign=sign,
         name=Path(run_name).name,
+        allow_exec=allow_exec,
     )
     verify.refuse_key(sign)
     refuse_targets(export, json=json)
@@ -238,6 +239,7 @@ def engine(scenario: Scenario, options: Options, listener: Listener) -> Outcome:
         early=options.early,
         undisturbed=options.undisturbed,
         name=options.name,
+        allow_exec=options.allow_exec,
     )
     return run_scenario(scenario, out=options.out, options=how, listener=listener)
 

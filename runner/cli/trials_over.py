@@ -36,6 +36,7 @@ class Options:
     sign: Path | None = None
     exports: Exports | None = None
     name: str = ""
+    allow_exec: bool = False
     several: bool = False
     """Whether more than one trial was requested, regardless of how many ran."""
 

@@ -83,7 +83,9 @@ workload:
 timeline: [{{at: 2s, for: 3s, isolate: n4}}]
 expect: [{{always: no_stale_read}}]
 """
-    outcome = run_scenario(scenario(network, rest), out=tmp_path / "runs")
+    outcome = run_scenario(
+        scenario(network, rest), out=tmp_path / "runs", options=RunOptions(allow_exec=True)
+    )
     assert outcome.exit_code == 0, outcome
     [always] = outcome.verdict.expectations
     assert [(c.examined, c.required) for c in always.coverage if "pairs" in c.unit] == [(3, 3)]

@@ -1,15 +1,17 @@
 """What is started beside a network needs ``--allow-exec``, wherever a network is started."""
 
 import json
+from pathlib import Path
 
 import pytest
 import typer
 from good_file import GOOD
 
+from runner.engine.run import RunOptions, run_scenario
 from runner.records.directory import RunDirectory
 from runner.scenario import load
 
-PROBE = "{probe: {name: api, tolerance: 200, provider: {type: http, url: 'http://x'}}}"
+PROBE = "{probe: {name: api, tolerance: 200, provider: {type: http, url: 'http://127.0.0.1:1'}}}"
 BESIDE = (
     GOOD.replace(
         "expect:\n", "  - {at: 3s, activity: {provider: {type: process, path: ./drain.sh}}}\nexpect:\n"
@@ -38,11 +40,20 @@ def test_a_network_is_not_started_without_it(call, engine, command):
     done = call(command, "beside.yaml")
     assert (done.exit_code, engine.asked) == (2, [])
     said = done.stderr.splitlines()
-    assert [line.split(" runs beside")[0] for line in said] == PLACES
+    assert [line.split(" runs external")[0] for line in said] == PLACES
     assert all(line.endswith("allow it with --allow-exec") for line in said)
     assert "(./drain.sh)" in said[0]
     assert call(command, "beside.yaml", "--allow-exec").exit_code == 0
-    assert len(engine.asked) == 1
+    assert [options.allow_exec for _, options in engine.asked] == [True]
+
+
+@pytest.mark.parametrize("undisturbed", [False, True])
+def test_the_engine_refuses_external_programs_without_the_cli(folder, undisturbed):
+    scenario = load(Path("beside.yaml")).scenario
+    outcome = run_scenario(scenario, out=folder / "runs", options=RunOptions(undisturbed=undisturbed))
+    assert outcome.exit_code == 2
+    assert [problem.split(" runs external")[0] for problem in outcome.problems] == PLACES
+    assert not (folder / "runs").exists()
 
 
 def test_every_file_is_said_at_once(call, engine, folder):
@@ -56,6 +67,7 @@ def test_replay_needs_it_too(call, engine, recorded):
     assert (done.exit_code, engine.asked) == (2, [])
     assert "allow it with --allow-exec" in done.stderr
     assert call("replay", recorded, "--allow-exec", "--out", "again").exit_code == 0
+    assert engine.asked[0][1].allow_exec
 
 
 def test_what_starts_nothing_does_not(call, engine, recorded):
