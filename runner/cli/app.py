@@ -1,6 +1,6 @@
 """Registers all ``seatrial`` commands.
 
-Each module holds one family of commands and imports lazily, so that ``--help`` loads nothing heavy.
+Each module holds one command and imports lazily, so that ``--help`` loads nothing heavy.
 """
 
 from __future__ import annotations
@@ -13,36 +13,49 @@ import typer
 from typer.main import get_command_name
 
 from runner.cli import (
-    again,
-    byhand,
     catalogue,
+    check,
     console,
     dashboard,
     doctor,
-    experiments,
+    down,
     explore,
-    files,
+    export,
     gate,
     heal,
+    import_,
+    init,
+    inject,
+    judge,
     kube,
     longlived,
+    plan,
+    replay,
     report,
+    schema,
     summary,
     sweep,
     trial,
+    up,
     verify,
+)
+from runner.cli import (
+    exec as exec_,
+)
+from runner.cli import (
+    list as list_,
 )
 
 EXIT_CODES = (
     "\b\nExit codes: 0 held, 1 violated, 2 bad input (nothing was started), 3 inconclusive,\n"
-    "4 aborted or could not run, 5 something could not be healed."
+    "4 aborted or could not run, 5 a fault could not be healed."
 )
 EXAMPLES = (
     "\b\nExamples:\n"
-    "  seatrial doctor                                  what this machine can do\n"
+    "  seatrial doctor                                  check this machine's capabilities\n"
     "  seatrial init --from devnet                      copy the built-in examples\n"
-    "  seatrial run scenarios/devnet/halves.yaml        split a live network, judge it\n"
-    "  seatrial explain partition                       what a fault is and takes"
+    "  seatrial run scenarios/devnet/halves.yaml        test a network partition\n"
+    "  seatrial explain partition                       show a fault's reference"
 )
 
 app = typer.Typer(
@@ -69,12 +82,13 @@ def seatrial(
         bool, typer.Option("--version", callback=_version, is_eager=True, help="Print the version and exit.")
     ] = False,
 ) -> None:
-    """Chaos trials for peer-to-peer networks: every fault is proved to have taken effect and to be gone, and
-    a verdict says why.
+    """Chaos engineering for peer-to-peer and blockchain networks.
+
+    Seatrial injects faults, verifies that they took effect and were removed, and checks safety and recovery.
     """
 
 
-for _family in (
+for _command in (
     trial,
     gate,
     longlived,
@@ -83,17 +97,26 @@ for _family in (
     summary,
     report,
     dashboard,
-    files,
+    check,
+    plan,
+    schema,
+    init,
+    list_,
     catalogue,
-    again,
-    byhand,
+    judge,
+    replay,
+    up,
+    inject,
+    down,
+    exec_,
     heal,
     doctor,
-    experiments,
+    export,
+    import_,
     explore,
     kube,
 ):
-    _family.register(app)
+    _command.register(app)
 
 
 def only(names: Sequence[str]) -> typer.Typer:

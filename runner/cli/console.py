@@ -1,4 +1,4 @@
-"""Terminal output, colours, one-line errors and exit codes.
+"""Terminal output, colours and one-line errors.
 
 Results go to stdout; progress and problems go to stderr. A write error never ends a trial: output is dropped,
 silently for a broken pipe (``| head``) and with a message for a full disk.
@@ -10,25 +10,13 @@ import os
 import sys
 from contextlib import suppress
 
+from runner.records.exit_codes import BAD_INPUT
+
 TYPE_CHECKING = False
 if TYPE_CHECKING:
-    from collections.abc import Iterable
     from typing import NoReturn, TextIO
 
     from runner.reports.wording import Paint
-
-HELD, VIOLATED, BAD_INPUT, INCONCLUSIVE, ABORTED, NOT_HEALED = 0, 1, 2, 3, 4, 5
-SEVERITY = (NOT_HEALED, ABORTED, VIOLATED, INCONCLUSIVE, HELD)
-"""Exit codes in order of precedence, for combining several runs."""
-
-
-def worst(codes: Iterable[int]) -> int:
-    """Combine exit codes. Unknown codes, and bad input in only some runs, count as ABORTED."""
-    codes = list(codes)
-    if codes and all(code == BAD_INPUT for code in codes):
-        return BAD_INPUT
-    known = {code if code in SEVERITY else ABORTED for code in codes}
-    return next((code for code in SEVERITY if code in known), HELD)
 
 
 def out(text: str = "", end: str = "\n") -> None:

@@ -15,13 +15,11 @@ EPILOG = (
 
 def register(app: typer.Typer) -> None:
     """Add the command."""
-    app.command(epilog=EPILOG, short_help="Print a Grafana dashboard that shows trials.")(dashboard)
+    app.command(epilog=EPILOG, short_help="Print a Grafana dashboard for trial metrics.")(dashboard)
 
 
 def dashboard() -> None:
-    """Print a dashboard for Grafana: it shows the metrics of '--export', and marks each fault on graphs of
-    your own network.
-    """
+    """Print a Grafana dashboard that shows the metrics from --export and annotates graphs with faults."""
     from importlib.resources import files
 
     console.out(files("runner.exporters").joinpath("grafana.json").read_text(encoding="utf-8"), end="")

@@ -62,9 +62,9 @@ def away_teller(exports: Exports | None) -> Callable[[], None]:
     def tell() -> None:
         away = exports.away() if exports else {}
         for name in away.keys() - told.keys():
-            console.note(clean(f"seatrial: {name} takes nothing: {away[name]}; trials go on"))
+            console.note(clean(f"seatrial: export to {name} is failing: {away[name]}; trials continue"))
         for name in told.keys() - away.keys():
-            console.note(clean(f"seatrial: {name} is there again"))
+            console.note(clean(f"seatrial: export to {name} has recovered"))
         told.clear()
         told.update(away)
 

@@ -11,11 +11,12 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from runner.cli import console, many, verify
-from runner.cli import report as pages
+from runner.cli import console, many, source
 from runner.cli.exporting import exporting, heard, refuse_targets
 from runner.cli.options import AllowExec, Export, Image, JsonFlag, NetworkFile, NoColor, Quiet, Sign
+from runner.cli.shared import html_reports, manifest
 from runner.limits import MAX_JOBS
+from runner.records import exit_codes
 from runner.reports.wording import clean
 
 if TYPE_CHECKING:
@@ -24,9 +25,8 @@ if TYPE_CHECKING:
     from runner.gates.course import Course, TrialProcesses
     from runner.gates.folder import GateFolder
     from runner.gates.gate_file import Read
-    from runner.gates.model import Baseline, Gate
+    from runner.gates.model import Gate
     from runner.gates.processes import Heard
-    from runner.gates.state import GateState
 
     Where = Callable[[Heard | None], TrialProcesses]
 
@@ -34,22 +34,26 @@ EPILOG = (
     "\b\nExamples:\n"
     "  seatrial gate gates/launch.yaml\n"
     "  seatrial gate gates/launch.yaml --baseline last --junit report.xml\n"
-    "  seatrial gate runs/20261221-101500-launch     goes on where it was interrupted\n\n"
+    "  seatrial gate runs/20261221-101500-launch     resume after an interruption\n\n"
     "\b\nExit codes: 0 launch, 1 do not launch, 2 bad input (nothing was started), 3 cannot tell,\n"
-    "4 interrupted, 5 something could not be healed."
+    "4 interrupted, 5 a fault could not be healed."
 )
-CODES = {"launch": console.HELD, "do not launch": console.VIOLATED, "cannot tell": console.INCONCLUSIVE}
+CODES = {
+    "launch": exit_codes.HELD,
+    "do not launch": exit_codes.VIOLATED,
+    "cannot tell": exit_codes.INCONCLUSIVE,
+}
 
 
 def register(app: typer.Typer) -> None:
     """Add the command."""
-    app.command(epilog=EPILOG, short_help="Run many trials: launch, or do not launch?")(gate)
+    app.command(epilog=EPILOG, short_help="Run a release gate and decide whether to launch.")(gate)
 
 
 def gate(
     file: Annotated[
         Path,
-        typer.Argument(metavar="GATE", help="A gate file, or the folder of a gate.", show_default=False),
+        typer.Argument(metavar="GATE", help="A gate file, or a gate's folder to resume.", show_default=False),
     ],
     baseline: Annotated[
         str | None,
@@ -62,28 +66,35 @@ def gate(
     ] = None,
     network: NetworkFile = None,
     out: Annotated[
-        Path, typer.Option("--out", metavar="DIR", help="Folder in which the gate's folder is made.")
+        Path, typer.Option("--out", metavar="DIR", help="Directory in which to create the gate's folder.")
     ] = Path("runs"),
     jobs: Annotated[
         int | None,
         typer.Option(
-            "--jobs", metavar="N", min=1, max=MAX_JOBS, help="Trials at the same time.", show_default=False
+            "--jobs",
+            metavar="N",
+            min=1,
+            max=MAX_JOBS,
+            help="Number of trials to run in parallel.",
+            show_default=False,
         ),
     ] = None,
     whole: Annotated[
-        bool, typer.Option("--all", help="Run every trial, also when the answer is certain.")
+        bool, typer.Option("--all", help="Run every trial, even after the decision is certain.")
     ] = False,
     junit: Annotated[
-        Path | None, typer.Option("--junit", metavar="FILE", help="Also write a JUnit report there.")
+        Path | None, typer.Option("--junit", metavar="FILE", help="Also write a JUnit report to this file.")
     ] = None,
     markdown: Annotated[
-        Path | None, typer.Option("--markdown", metavar="FILE", help="Also add the answer to this page.")
+        Path | None,
+        typer.Option("--markdown", metavar="FILE", help="Append the decision to this Markdown file."),
     ] = None,
     sign: Sign = None,
     export: Export = [],  # noqa: B006 - typer copies it
     allow_exec: AllowExec = False,
     in_cluster: Annotated[
-        bool, typer.Option("--in-cluster", help="Trials run in pods of a Kubernetes cluster, --jobs of them.")
+        bool,
+        typer.Option("--in-cluster", help="Run trials in Kubernetes pods; --jobs sets the number of pods."),
     ] = False,
     image: Image = "",
     context: Annotated[
@@ -91,7 +102,7 @@ def gate(
         typer.Option(
             "--context",
             metavar="NAME",
-            help="The cluster, for --in-cluster where no network names it.",
+            help="Kubeconfig context for --in-cluster, if no network specifies one.",
             show_default=False,
         ),
     ] = "",
@@ -99,25 +110,28 @@ def gate(
     quiet: Quiet = False,
     no_color: NoColor = False,
 ) -> None:
-    """Run the trials of a gate until its answer is certain: launch, do not launch, or cannot tell.
+    """Run the trials of a gate until its decision is certain: launch, do not launch, or cannot tell.
 
-    Progress goes to standard error, the answer (or --json: the content of gate.json) to standard output.
+    Progress goes to standard error, and the decision (with --json, gate.json) to standard output.
     """
     from runner.gates import resuming
     from runner.gates.course import Course, TrialProcesses
     from runner.gates.folder import GateFolder
+    from runner.gates.gate_setup import choose_baseline, load_resumed, resumed_network
 
-    with _told(file, json=json):
-        verify.refuse_key(sign)
+    with _told(file, json=json), source.exit_on_setup_error():
+        manifest.validate_key(sign)
         refuse_targets(export, json=json)
-        own, stored = _stored(file)
+        own, stored = load_resumed(file)
         if stored:
-            network = _stored_network(stored.gate, network)
-        read = read_checked(Path(stored.gate.file) if stored else file, network, allow_exec=allow_exec)
+            network = resumed_network(stored.gate, network)
+        read = source.load_gate(Path(stored.gate.file) if stored else file, network, allow_exec=allow_exec)
         assert read.gate is not None
         if stored and stored.gate.sha256 != read.gate.sha256:
-            console.fail(f"{stored.gate.file} has changed since that gate began: begin a new one with it")
-        asked, before = _baseline(baseline or "", read.gate, out, own, stored)
+            console.fail(
+                f"{stored.gate.file} has changed since the gate started; start a new gate"
+            )
+        asked, before = choose_baseline(baseline or "", read.gate, out, own, stored, note=_warn)
         parallel, pods = jobs or asked.parallel, None
         if in_cluster:
             pods, image = _pods(read, context=context, image=image, parallel=parallel)
@@ -177,59 +191,13 @@ def _run(gate: Gate, course: Course, folder: GateFolder) -> dict[str, Any]:
     except GateFolderError as error:
         console.fail(str(error))
     except (NetworkError, DirectoryError) as error:
-        remedy = f"; to go on: seatrial gate {folder.path}" if state.is_gate(folder.path) else ""
-        console.fail(f"{error}{remedy}", console.ABORTED)
+        remedy = f"; to resume: seatrial gate {folder.path}" if state.is_gate(folder.path) else ""
+        console.fail(f"{error}{remedy}", exit_codes.ABORTED)
     return data
 
 
-def _stored(file: Path) -> tuple[Path | None, GateState | None]:
-    """Return the folder and state of the gate to resume; None for a gate file."""
-    from runner.gates import state
-    from runner.gates.folder import FILE, GateFolderError
-
-    if not (file.is_dir() or file.name == FILE):
-        return None, None
-    path = file if file.is_dir() else file.parent
-    try:
-        return path, state.load(path)
-    except GateFolderError as error:
-        console.fail(str(error))
-
-
-def _stored_network(stored: Gate, given: Path | None) -> Path | None:
-    if given and given.resolve() != Path(stored.network).resolve():
-        console.fail(f"--network {given}: a gate resumes on the network it began with; start a new gate")
-    return Path(stored.network) if stored.network else None
-
-
-def read_checked(file: Path, network: Path | None, *, allow_exec: bool) -> Read:
-    """Load and validate a gate file; exit if it has problems."""
-    from runner.cli.source import plannable, tell
-    from runner.engine.exec_policy import exec_problems
-    from runner.gates.gate_file import read_gate
-    from runner.networks import drivers
-    from runner.networks.base import NetworkError
-
-    try:
-        read = read_gate(file, network=network, survey=drivers.survey)
-    except NetworkError as error:
-        console.fail(clean(str(error)), console.ABORTED)
-    tell(read.told)
-    problems = [*read.problems, *read.missing]
-    if not allow_exec:
-        problems += [p for s in read.scenarios.values() for p in exec_problems(s)]
-    problems += [p for s in read.scenarios.values() for p in plannable(Path(s.file), s)[0]]
-    for problem in dict.fromkeys(problems):
-        console.note(clean(str(problem)))
-    if problems:
-        raise typer.Exit(console.BAD_INPUT) from console.Told("\n".join(map(str, problems)))
-    for warning in read.warnings:
-        console.note(clean(f"{file}: warning: {warning}"))
-    return read
-
-
 def _pods(read: Read, *, context: str, image: str, parallel: int) -> tuple[Where, str]:
-    """Return what runs trials in a cluster, and its image. Ends the command if they cannot run there."""
+    """Return what runs trials in a cluster, and its image. Raises SetupError if they cannot run there."""
     from runner.cli import pods
     from runner.networks.base import NetworkError
 
@@ -237,8 +205,8 @@ def _pods(read: Read, *, context: str, image: str, parallel: int) -> tuple[Where
     try:
         place = pods.place_of(read.gate, read.scenarios, context=context, image=image, parallel=parallel)
     except NetworkError as error:
-        console.fail(clean(str(error)), console.ABORTED)
-    return lambda heard: pods.Pods(place, heard), place.image
+        console.fail(clean(str(error)), exit_codes.ABORTED)
+    return lambda heard: pods.Pods(place, heard, warn=_warn), place.image
 
 
 def _folder(out: Path, gate: Gate) -> GateFolder:
@@ -247,35 +215,7 @@ def _folder(out: Path, gate: Gate) -> GateFolder:
     try:
         return GateFolder.create(out, gate)
     except GateFolderError as error:
-        console.fail(f"{error}; choose another folder with --out", console.ABORTED)
-
-
-def _baseline(
-    named: str, gate: Gate, out: Path, own: Path | None, stored: GateState | None
-) -> tuple[Gate, Baseline | None]:
-    """Resolve the baseline. A resumed gate keeps the one it began with, so a retry cannot drop it."""
-    from runner.gates import baselines
-    from runner.gates.folder import GateFolderError
-    from runner.gates.gate_file import LAST
-
-    if stored and stored.baseline:
-        if named.lower() == baselines.NONE:
-            console.fail(f"--baseline {named}: this gate began with a baseline; start a new gate")
-        if named.lower() in ("", LAST):
-            if stored.baseline.regressed is None:
-                return replace(gate, baseline=stored.gate.baseline), stored.baseline
-            named = stored.gate.baseline
-    named = named or ("" if stored else gate.baseline)
-    try:
-        place = baselines.locate(named, gate, own.absolute().parent if own else out, own)
-        found = baselines.read(place) if place else None
-    except GateFolderError as error:
-        console.fail(str(error))
-    if place is None and named.lower() == LAST:
-        console.note(clean(f"seatrial: {out}: no gate '{gate.name}' has launched there yet"))
-    for warning in baselines.warnings(gate, found):
-        console.note(clean(f"seatrial: warning: {warning}"))
-    return replace(gate, baseline=str(place.absolute()) if place else ""), found
+        console.fail(f"{error}; choose another folder with --out", exit_codes.ABORTED)
 
 
 def _finish(
@@ -292,12 +232,12 @@ def _finish(
     from runner.reports import gate as report
     from runner.reports.junit import of_gate
 
-    pages.leave_gate(folder.path, data)
+    html_reports.write_gate(folder.path, data)
     if markdown is not None:
         many.append(markdown, report.markdown(data))
     if junit is not None:
         many.write(junit, of_gate(data))
-    is_complete = data["over"] and verify.leave(folder.path, sign)
+    is_complete = data["over"] and manifest.write(folder.path, sign)
     if json:
         console.out(jsonlib.dumps(data, indent=2, ensure_ascii=False))
     else:
@@ -310,9 +250,13 @@ def _finish(
             clean(f"seatrial: this gate can no longer launch; start again: seatrial gate {data['file']}")
         )
     elif not is_complete:
-        console.note(f"seatrial: to go on: seatrial gate {folder.path}")
-    left = any(trial["exit_code"] == console.NOT_HEALED for trial in data["trials"])
-    code = console.NOT_HEALED if left else CODES[data["answer"]]
-    if not is_complete and code in (console.HELD, console.INCONCLUSIVE):
-        code = console.ABORTED
+        console.note(f"seatrial: to resume: seatrial gate {folder.path}")
+    left = any(trial["exit_code"] == exit_codes.NOT_HEALED for trial in data["trials"])
+    code = exit_codes.NOT_HEALED if left else CODES[data["answer"]]
+    if not is_complete and code in (exit_codes.HELD, exit_codes.INCONCLUSIVE):
+        code = exit_codes.ABORTED
     raise typer.Exit(code)
+
+
+def _warn(text: str) -> None:
+    console.note(clean(f"seatrial: {text}"))

@@ -20,4 +20,4 @@ def doubts(plan: Plan) -> tuple[str, ...]:
         return ()
     wanted = ((whose.step, _CONTROLLERS.get(need)) for need, whose in needs(plan).items())
     whys = ((step, lacking(controller)) for step, controller in wanted if controller)
-    return tuple(f"{step}: it cannot be done here: {why}" for step, why in whys if why)
+    return tuple(f"{step}: this machine cannot inject the fault: {why}" for step, why in whys if why)

@@ -65,5 +65,5 @@ def write_layer(file: IO[bytes]) -> None:
 
 if __name__ == "__main__":
     if sys.stdout.isatty():
-        sys.exit("an image is no text: send it on, as in '… | docker load'")
+        sys.exit("cannot write a binary image to a terminal: pipe it to 'docker load' or redirect it")
     image.write_image(sys.stdout.buffer, NAME, fill=write_layer)

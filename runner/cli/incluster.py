@@ -1,7 +1,4 @@
-"""``seatrial run --in-cluster``: runs the runner as a Kubernetes Job that survives a disconnect.
-
-Progress is shown as for a local run. ``seatrial kube follow`` reattaches to the Job.
-"""
+"""Submits a trial as a Kubernetes Job, streams its journal and unpacks its result."""
 
 from __future__ import annotations
 
@@ -16,11 +13,8 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-import typer
-
-from runner.cli import console, inside, source
-from runner.cli.trials_over import Done, Options, finish
-from runner.reports.wording import clean
+from runner.cli import inside
+from runner.gates.errors import SetupError
 
 if TYPE_CHECKING:
     from runner.networks.kubernetes.errand import Errand
@@ -34,9 +28,8 @@ AGAIN_WITHIN_S = 60.0
 PAUSE_S = 1.0
 
 
-def run(scenario: Scenario, options: Options, words: Sequence[str], *, image: str) -> None:
-    """Submit the trial, follow it, download its result and exit with the verdict's code."""
-    from runner.networks.base import NetworkError
+def submit(scenario: Scenario, words: Sequence[str], *, image: str) -> tuple[Errand, str]:
+    """Create the trial's Job; return it and its kubeconfig context. Raises SetupError or NetworkError."""
     from runner.networks.kubernetes.agents import agents_in, image_of
     from runner.networks.kubernetes.cluster import Cluster
     from runner.networks.kubernetes.errand import Errand
@@ -45,26 +38,23 @@ def run(scenario: Scenario, options: Options, words: Sequence[str], *, image: st
 
     network = scenario.network
     if network.driver != "kubernetes":
-        console.fail(f"--in-cluster is for networks with 'driver: kubernetes', not '{network.driver}'")
-    refuse_what_stays(scenario)
+        raise SetupError(f"--in-cluster is for networks with 'driver: kubernetes', not '{network.driver}'")
+    require_self_contained(scenario)
     trial = packed(scenario, words)
     if len(trial) > LONGEST:
-        console.fail(f"the scenario is too large to be sent ({len(trial) >> 10} KiB): name fewer nodes")
-    try:
-        cluster = Cluster(str(network.place.get("context", "")))
-        errand = Errand.send(
-            cluster,
-            agents_in(network.place),
-            image=image or image_of(network.place),
-            account=ACCOUNT,
-            argv=INSIDE,
-            environment={**SERVICE_ACCOUNT_ONLY, inside.TRIAL: trial},
+        raise SetupError(
+            f"the scenario is too large for --in-cluster ({len(trial) >> 10} KiB): select fewer nodes"
         )
-    except NetworkError as error:
-        console.fail(str(error), console.ABORTED)
-    if not options.quiet:
-        console.note(f"the trial runs in the cluster as {_ways_back(errand, cluster.context)}")
-    follow(errand, cluster.context, scenario, options)
+    cluster = Cluster(str(network.place.get("context", "")))
+    errand = Errand.send(
+        cluster,
+        agents_in(network.place),
+        image=image or image_of(network.place),
+        account=ACCOUNT,
+        argv=INSIDE,
+        environment={**SERVICE_ACCOUNT_ONLY, inside.TRIAL: trial},
+    )
+    return errand, cluster.context
 
 
 def packed(scenario: Scenario, words: Sequence[str]) -> str:
@@ -76,78 +66,21 @@ def packed(scenario: Scenario, words: Sequence[str]) -> str:
     return inside.packed(yaml.safe_dump(resolved, sort_keys=False, allow_unicode=True), words)
 
 
-def refuse_what_stays(scenario: Scenario) -> None:
-    """Exit if the scenario needs local files, since only the scenario itself is uploaded."""
-    stays = [p for p in scenario.programs if any((Path(scenario.home) / f).exists() for f in p.beside)]
-    for p in stays:
-        place = f"{p.at.file}:{p.at.line}:{p.at.column}"
-        console.note(clean(f"{place}: {p.kind} '{p.name}' needs a file beside the scenario ({p.runs})"))
-    if stays:
-        console.fail(
-            "--in-cluster sends the scenario alone: install such modules and programs in an image for --image"
-        )
-
-
-def follow(errand: Errand, context: str, scenario: Scenario | None, options: Options) -> None:
-    """Show a trial's progress and download its result. Ctrl-C detaches without stopping it."""
-    from runner.cli.showing import showing
-    from runner.networks.base import NetworkError
-    from runner.networks.kubernetes.errand import Over
-
-    try:
-        errand.wait()
-        scenario = scenario or _scenario_of(errand)
-        with showing(scenario, quiet=options.quiet, color=options.color) as listener:
-            for event in _events(errand):
-                if options.exports:
-                    options.exports.feed(event)
-                listener(event)
-        done = _fetch(errand, options.out)
-        if options.exports and done.verdict:
-            options.exports.judged(done.verdict)
-    except KeyboardInterrupt:
-        console.note(f"\nthe trial goes on in the cluster as {_ways_back(errand, context)}")
-        raise typer.Exit(console.ABORTED) from None
-    except Over as error:
-        with contextlib.suppress(NetworkError):  # or a failing image pull would be retried forever
-            errand.delete()
-        hint = (
-            "--image must name one that the cluster can pull, with Seatrial and the package 'kubernetes'; "
-            "or else its result was taken, or it was deleted"
-        )
-        console.fail(f"{error}: {hint}", console.ABORTED)
-    except NetworkError as error:
-        console.note(f"seatrial: {clean(str(error))}")
-        console.note(f"the trial goes on in the cluster as {_ways_back(errand, context)}")
-        raise typer.Exit(console.ABORTED) from None
-    except OSError as error:
-        console.note(f"seatrial: {options.out}: {error.strerror}; choose another folder with --out")
-        console.note(f"the result stays in the cluster for an hour as {_ways_back(errand, context)}")
-        raise typer.Exit(console.ABORTED) from None
-    finish([done], options)
-
-
-def _ways_back(errand: Errand, context: str) -> str:
-    where = f"{errand.name} --context {context} --agents {errand.namespace}"
-    return (
-        f"Job {errand.namespace}/{errand.name}\n"
-        f"  come back to it:  seatrial kube follow {where}\n"
-        f"  end it:           seatrial kube end {where}"
+def require_self_contained(scenario: Scenario) -> None:
+    """Raise SetupError if the scenario needs local files, since only the scenario itself is uploaded."""
+    local = [p for p in scenario.programs if any((Path(scenario.home) / f).exists() for f in p.beside)]
+    problems = tuple(
+        f"{p.at.file}:{p.at.line}:{p.at.column}: {p.kind} '{p.name}' needs a local file ({p.runs})"
+        for p in local
     )
+    if local:
+        raise SetupError(
+            "--in-cluster uploads only the scenario: install these files in the image for --image",
+            problems,
+        )
 
 
-def _scenario_of(errand: Errand) -> Scenario:
-    import yaml
-
-    from runner.scenario import load
-
-    loaded = load(yaml.safe_load(errand.ask([*INSIDE, "scenario"])), file=errand.name)
-    if loaded.scenario is None:
-        console.fail(f"{errand.name}: its scenario is for another version of Seatrial", console.ABORTED)
-    return loaded.scenario
-
-
-def _events(errand: Errand) -> Iterator[dict[str, Any]]:
+def stream_events(errand: Errand) -> Iterator[dict[str, Any]]:
     """Stream the journal to its end, reconnecting as needed. Raises NetworkError."""
     from runner.networks.base import NetworkError
     from runner.networks.kubernetes.errand import Over
@@ -163,18 +96,6 @@ def _events(errand: Errand) -> Iterator[dict[str, Any]]:
             if isinstance(error, Over) or time.monotonic() - heard > AGAIN_WITHIN_S:
                 raise
             time.sleep(PAUSE_S)
-
-
-def _fetch(errand: Errand, out: Path) -> Done:
-    """Download the run directory and let the Job finish. Raises NetworkError."""
-    code, said, directory = unpack(errand.ask([*INSIDE, "take"]), out)
-    errand.ask([*INSIDE, "leave"])
-    if directory is None:
-        console.note(said.rstrip())
-        return Done(errand.name, code, None, None, "the trial was refused there")
-    verdict = source.verdict_of(directory)
-    message = "" if verdict else "there is no verdict: " + (said.strip().splitlines() or [""])[-1]
-    return Done(errand.name, code, verdict, directory, message)
 
 
 def unpack(result: bytes, out: Path, run: str = "") -> tuple[int, str, Path | None]:

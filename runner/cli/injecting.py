@@ -10,6 +10,7 @@ import os
 
 from runner.cli import console
 from runner.engine.control import ControlError, newest, request
+from runner.records import exit_codes
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -75,15 +76,15 @@ def inject(step: str, run: str | os.PathLike[str] | None, seed: int | None, *, j
         from json import dumps
 
         console.out(dumps(reply, ensure_ascii=False))
-        return console.HELD
+        return exit_codes.HELD
     from runner.reports.wording import clean, names
 
     if reply.get("waits"):
-        console.out(f"{reply['trial']} is to come: it waits for {clean(reply['waits'])}")
+        console.out(f"{reply['trial']} is scheduled: it waits for {clean(reply['waits'])}")
     else:
         hit = reply.get("targets") or ()
-        console.out(f"injected {reply.get('trial', 'it')}{f': {names(hit)}' if hit else ''}")
-    return console.HELD
+        console.out(f"injected {reply.get('trial', 'the fault')}{f': {names(hit)}' if hit else ''}")
+    return exit_codes.HELD
 
 
 def live_run(run: str | os.PathLike[str] | None) -> str:
@@ -97,7 +98,7 @@ def live_run(run: str | os.PathLike[str] | None) -> str:
     if live is None:
         console.fail(
             "no live network under runs/: start one with 'seatrial up FILE', or name it with --run",
-            console.ABORTED,
+            exit_codes.ABORTED,
         )
     return live
 
@@ -107,4 +108,4 @@ def ask(run: str, message: Mapping[str, Any], within_s: float | None = 30.0) -> 
     try:
         return request(run, message, within_s=within_s)
     except ControlError as error:
-        console.fail(str(error), console.BAD_INPUT if error.refused else console.ABORTED)
+        console.fail(str(error), exit_codes.BAD_INPUT if error.refused else exit_codes.ABORTED)

@@ -9,6 +9,8 @@ import typer
 
 from runner.cli import console
 from runner.cli.options import Evidence, JsonFlag, NoColor, Quiet, Sign
+from runner.cli.shared import manifest
+from runner.records import exit_codes
 
 if TYPE_CHECKING:
     from runner.networks.kubernetes.errand import Errand
@@ -17,24 +19,26 @@ Mechanism = Literal["chaos-mesh"]
 
 EPILOG = (
     "\b\nExamples:\n"
-    "  seatrial kube plan-rights --namespace testnet              read them\n"
+    "  seatrial kube plan-rights --namespace testnet              review the manifests\n"
     "  seatrial kube plan-rights --namespace testnet | kubectl apply -f -\n\n"
-    "\b\nThe owner of the namespace allows trials there:\n"
+    "\b\nThe namespace's owner must also opt in to trials:\n"
     "  kubectl annotate namespace testnet seatrial.dev/allow=true"
 )
 
 
-Name = Annotated[str, typer.Argument(metavar="NAME", help="As 'run --in-cluster' printed it.")]
-Context = Annotated[str, typer.Option("--context", metavar="NAME", help="The cluster, as in the network.")]
-Agents = Annotated[str, typer.Option("--agents", metavar="NAME", help="The namespace of our agents.")]
+Name = Annotated[str, typer.Argument(metavar="NAME", help="Job name, from 'run --in-cluster'.")]
+Context = Annotated[str, typer.Option("--context", metavar="NAME", help="Kubeconfig context to use.")]
+Agents = Annotated[str, typer.Option("--agents", metavar="NAME", help="Namespace of Seatrial's agents.")]
 
 
 def register(app: typer.Typer) -> None:
     """Add the commands."""
-    group = typer.Typer(no_args_is_help=True, help="Prepare a Kubernetes cluster for trials.")
-    group.command("plan-rights", epilog=EPILOG, short_help="Print the rights that trials need.")(plan_rights)
-    group.command("follow", short_help="Come back to a trial that runs in the cluster.")(follow)
-    group.command("end", short_help="End a trial that runs in the cluster.")(end)
+    group = typer.Typer(no_args_is_help=True, help="Set up Kubernetes RBAC and manage in-cluster trials.")
+    group.command("plan-rights", epilog=EPILOG, short_help="Print the RBAC manifests that trials need.")(
+        plan_rights
+    )
+    group.command("follow", short_help="Reattach to an in-cluster trial.")(follow)
+    group.command("end", short_help="Stop an in-cluster trial.")(end)
     app.add_typer(group, name="kube")
 
 
@@ -42,20 +46,26 @@ def plan_rights(
     namespace: Annotated[
         list[str],
         typer.Option(
-            "--namespace", "-n", metavar="NAME", help="Where the network's pods are.", show_default=False
+            "--namespace",
+            "-n",
+            metavar="NAME",
+            help="Namespace of the network's pods (repeatable).",
+            show_default=False,
         ),
     ],
     agents: Annotated[
-        str, typer.Option("--agents", metavar="NAME", help="The namespace that is made for our agents.")
+        str, typer.Option("--agents", metavar="NAME", help="Namespace to create for Seatrial's agents.")
     ] = "seatrial",
     mechanism: Annotated[
         Mechanism | None,
         typer.Option(
-            "--mechanism", help="What else makes cuts and bad links, as the network says.", show_default=False
+            "--mechanism",
+            help="Add the permissions for this fault injection backend (the network's 'mechanism').",
+            show_default=False,
         ),
     ] = None,
 ) -> None:
-    """Print the rights that trials need, as YAML to be reviewed and applied. Nothing is asked or changed."""
+    """Print the RBAC manifests that trials need, to review and apply. The cluster is not contacted."""
     from runner.networks.kubernetes import rights
 
     console.out(rights.as_yaml(namespace, agents, mechanism), end="")
@@ -74,14 +84,14 @@ def follow(
     quiet: Quiet = False,
     no_color: NoColor = False,
 ) -> None:
-    """Follow a trial that was started with 'run --in-cluster', and bring its result here.
+    """Follow a trial that was started with 'run --in-cluster', and download its result.
 
-    It is there for an hour after its end. The exit code is the verdict's.
+    The result is kept for an hour after the trial ends. The exit code is the verdict's.
     """
-    from runner.cli import incluster, verify
+    from runner.cli.shared import cluster_trial
     from runner.cli.trials_over import Options
 
-    verify.refuse_key(sign)
+    manifest.validate_key(sign)
     options = Options(
         out=out,
         json=json,
@@ -90,19 +100,19 @@ def follow(
         evidence=evidence or sign is not None,
         sign=sign,
     )
-    incluster.follow(_errand(name, context, agents), context, None, options)
+    cluster_trial.follow(_errand(name, context, agents), context, None, options)
 
 
 def end(name: Name, context: Context, agents: Agents = "seatrial") -> None:
-    """End such a trial as Ctrl-C does: all is healed, and 'kube follow' brings what there is."""
+    """Stop an in-cluster trial and heal its faults. Download the partial result with 'kube follow'."""
     from runner.cli.incluster import INSIDE
     from runner.networks.base import NetworkError
 
     try:
         _errand(name, context, agents).ask([*INSIDE, "end"])
     except NetworkError as error:
-        console.fail(str(error), console.ABORTED)
-    console.out(f"{name} is ending")
+        console.fail(str(error), exit_codes.ABORTED)
+    console.out(f"{name} is shutting down")
 
 
 def _errand(name: str, context: str, agents: str) -> Errand:
@@ -113,4 +123,4 @@ def _errand(name: str, context: str, agents: str) -> Errand:
     try:
         return Errand(Cluster(context), agents, name)
     except NetworkError as error:
-        console.fail(str(error), console.ABORTED)
+        console.fail(str(error), exit_codes.ABORTED)

@@ -12,6 +12,7 @@ import typer
 from runner.cli import console, many, source
 from runner.cli.exporting import away_teller, exporting, refuse_targets
 from runner.cli.options import AllowExec, Export, JsonFlag, NetworkFile, Quiet
+from runner.records import exit_codes
 from runner.reports.wording import clean
 
 if TYPE_CHECKING:
@@ -30,14 +31,14 @@ EPILOG = (
     "  seatrial watch gates/launch.yaml --quiet-hours 22:00-06:00 --days mon-fri\n"
     "  seatrial watch halves.yaml --error-budget '2 in 24h' --error-budget '1h in 7d' --keep 10GB\n\n"
     "\b\nExit codes: 1 an error budget is spent, 2 bad input (nothing was started), 4 interrupted or could\n"
-    "not go on, 5 something could not be healed. The same command goes on where it was."
+    "not continue, 5 a fault could not be healed. Run the same command again to resume."
 )
 Value = TypeVar("Value")
 
 
 def register(app: typer.Typer) -> None:
     """Add the command."""
-    app.command(epilog=EPILOG, short_help="Run trials on a long-lived testnet, for days.")(watch)
+    app.command(epilog=EPILOG, short_help="Run trials continuously on a long-lived testnet.")(watch)
 
 
 def watch(
@@ -47,26 +48,26 @@ def watch(
     ],
     every: Annotated[
         str,
-        typer.Option("--every", metavar="DURATION", help="Pause between trials, up to a tenth more or less."),
+        typer.Option("--every", metavar="DURATION", help="Pause between trials, with up to 10% jitter."),
     ] = "30m",
     quiet_hours: Annotated[
         list[str],
         typer.Option(
             "--quiet-hours",
             metavar="FROM-TO",
-            help="No faults at these hours, such as 22:00-06:00; may be given more than once.",
+            help="Inject no faults during these hours, such as 22:00-06:00 (repeatable).",
             show_default=False,
         ),
     ] = [],  # noqa: B006 - typer copies it
     days: Annotated[
-        str, typer.Option("--days", metavar="DAYS", help="Faults on these days alone, such as mon-fri.")
+        str, typer.Option("--days", metavar="DAYS", help="Inject faults only on these days, such as mon-fri.")
     ] = "mon-sun",
     time_zone: Annotated[
         str,
         typer.Option(
             "--time-zone",
             metavar="ZONE",
-            help="Of hours and days, such as Europe/Berlin; without it this machine's.",
+            help="Time zone for --quiet-hours and --days, such as Europe/Berlin. Default: local time.",
             show_default=False,
         ),
     ] = "",
@@ -75,7 +76,7 @@ def watch(
         typer.Option(
             "--error-budget",
             metavar="BUDGET",
-            help="Stop after so many violated trials ('3 in 24h'), or so long unwell ('2h in 7d').",
+            help="Stop at this limit on violated trials ('3 in 24h') or unhealthy time ('2h in 7d').",
         ),
     ] = ["3 in 24h"],  # noqa: B006
     keep: Annotated[
@@ -83,22 +84,23 @@ def watch(
         typer.Option(
             "--keep",
             metavar="SIZE|DURATION",
-            help="Pack, then drop old journals beyond 10GB, or drop them after 14d; verdicts stay.",
+            help="Journal retention. Above a size (10GB), old journals are compressed, then deleted; "
+            "after a duration (14d), they are deleted. Verdicts are kept.",
         ),
     ] = ["10GB"],  # noqa: B006
     network: NetworkFile = None,
     out: Annotated[
-        Path, typer.Option("--out", metavar="DIR", help="Folder of the trials, in which it goes on.")
+        Path, typer.Option("--out", metavar="DIR", help="Directory for the trials; reuse it to resume.")
     ] = Path("runs/watch"),
     export: Export = [],  # noqa: B006
     allow_exec: AllowExec = False,
     json: JsonFlag = False,
     quiet: Quiet = False,
 ) -> None:
-    """Run trials on a network that runs already, one after the other, until an error budget is spent.
+    """Run trials on an existing network, one at a time, until an error budget is spent.
 
-    Nothing is done to a network that is unwell: it is looked at until it is well again. With --json each
-    trial is a line on standard output.
+    While the network is unhealthy, no faults are injected; it is polled until it recovers. With --json, each
+    trial is printed as one line on standard output.
     """
     from runner.gates.course import TrialProcesses
     from runner.gates.longlived import reading
@@ -106,6 +108,7 @@ def watch(
     from runner.gates.longlived.history import History, HistoryError
     from runner.gates.longlived.looks import FirstLook
     from runner.gates.longlived.pace import Pace
+    from runner.gates.longlived.preconditions import watched_network
     from runner.records.directory import DirectoryError
 
     refuse_targets(export, json=json)
@@ -114,7 +117,8 @@ def watch(
     budgets = [_read("--error-budget", reading.error_budget, text) for text in error_budget]
     kept = _read("--keep", reading.retention, keep)
     series, scenarios, early = _asked(files, network, allow_exec=allow_exec)
-    shares = _shared(series, scenarios)
+    with source.exit_on_setup_error():
+        shares = watched_network(series, scenarios)
     try:
         history = History(out, shares)
         with exporting(export) as exports:
@@ -141,7 +145,7 @@ def watch(
             if exports:
                 exports.tell("stopped", {"why": course.spent or course.ended_by})
     except (HistoryError, DirectoryError) as error:
-        console.fail(str(error), console.ABORTED)
+        console.fail(str(error), exit_codes.ABORTED)
     _finish(course)
 
 
@@ -168,15 +172,14 @@ def _asked(
     files: Sequence[Path], network: Path | None, *, allow_exec: bool
 ) -> tuple[Sequence[Series], dict[str, Scenario], str]:
     """Return the series, their scenarios, and the flag that lets a trial end early."""
-    from runner.cli.gate import read_checked
     from runner.gates.gate_file import shared_network
     from runner.gates.model import Series
 
     gates = [file for file in files if source.is_gate(file)]
     if gates and len(files) > 1:
-        console.fail(f"{gates[0]} is a gate file, which has its own scenarios: give it alone")
+        console.fail(f"{gates[0]} is a gate file, which has its own scenarios: pass no other files with it")
     if gates:
-        read = read_checked(gates[0], network, allow_exec=allow_exec)
+        read = source.load_gate(gates[0], network, allow_exec=allow_exec)
         assert read.gate is not None
         return read.gate.series, dict(read.scenarios), "--brief" if read.gate.brief else "--fail-early"
     found = source.load(files, network=network, allow_exec=allow_exec)
@@ -188,29 +191,8 @@ def _asked(
     ]
     scenarios = {s.name: s for s in found}
     if len(scenarios) < len(found):
-        console.fail("two of the scenarios have the same name: nobody could tell their trials apart")
+        console.fail("two scenarios have the same name: give each a unique 'name'")
     return series, scenarios, "--fail-early"
-
-
-def _shared(series: Sequence[Series], scenarios: dict[str, Scenario]) -> str:
-    """Return the existing network that all series share; each must define a steady state."""
-    for one in series:
-        if not one.shares:
-            console.fail(
-                f"{one.name} starts a network of its own: 'watch' is for one that runs already "
-                "(--network FILE), 'gate' for many trials of others"
-            )
-        if not any(e.phase == "before" for e in scenarios[one.name].expect):
-            console.fail(
-                f"{one.name} does not say when the network is well: "
-                "add {before: faults, that: …} to 'expect'"
-            )
-    shares = sorted({s.shares for s in series})
-    if len(shares) > 1:
-        console.fail(
-            f"these are trials of {len(shares)} networks ({'; '.join(shares)}): watch each by itself"
-        )
-    return shares[0]
 
 
 def _waits(exports: Exports | None) -> Callable[[datetime, str, str], None]:
@@ -253,12 +235,12 @@ def _begin(
 
     console.note(clean(f"{f'{count} trials so far; ' if count else ''}{out}"))
     there = f"{wall_clock().astimezone(hours.zone):%a %H:%M %Z}"
-    quiet = f"no faults {', '.join(quiet_hours)}; " if quiet_hours else ""
-    console.note(clean(f"{quiet}trials {days}, by the clock of {zone}, where it is {there}"))
+    quiet = f"quiet hours {', '.join(quiet_hours)}; " if quiet_hours else ""
+    console.note(clean(f"{quiet}trials run {days}; time zone {zone} (now {there})"))
 
 
 def _finish(course: LongCourse) -> NoReturn:
     """Print why watching stopped, and exit with the matching code."""
     if course.spent:
-        console.fail(f"the error budget is spent: {course.spent}", console.VIOLATED)
-    console.fail(course.ended_by, console.NOT_HEALED if course.left_fault else console.ABORTED)
+        console.fail(f"the error budget is spent: {course.spent}", exit_codes.VIOLATED)
+    console.fail(course.ended_by, exit_codes.NOT_HEALED if course.left_fault else exit_codes.ABORTED)

@@ -11,6 +11,7 @@ import os
 import sys
 
 from runner.cli import console, injecting
+from runner.records import exit_codes
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -43,7 +44,7 @@ def main(arguments: Sequence[str] | None = None) -> None:
     code = _run(_at_home(sys.argv[1:] if arguments is None else arguments))
     console.settle(sys.stderr)
     written = console.settle(sys.stdout)
-    sys.exit(console.ABORTED if code == console.HELD and not written else code)
+    sys.exit(exit_codes.ABORTED if code == exit_codes.HELD and not written else code)
 
 
 def _at_home(arguments: Sequence[str]) -> list[str]:
@@ -74,12 +75,12 @@ def _run(arguments: list[str]) -> int:
             return _unexpected(error)
         if hasattr(error, "show"):  # a usage error
             error.show()
-            return console.BAD_INPUT
+            return exit_codes.BAD_INPUT
         result = error.exit_code  # the command has printed its error
     if result == 130:
         console.note("seatrial: interrupted")
-        return console.ABORTED
-    return result if isinstance(result, int) else console.HELD
+        return exit_codes.ABORTED
+    return result if isinstance(result, int) else exit_codes.HELD
 
 
 def _command(arguments: list[str]) -> object:
@@ -104,7 +105,7 @@ def _unsupported_system() -> int:
         f"seatrial: this command needs Linux, and this system is {system}; "
         "run Seatrial in a Linux virtual machine or container (see docs/installation.md)"
     )
-    return console.ABORTED
+    return exit_codes.ABORTED
 
 
 def _unexpected(error: Exception) -> int:
@@ -119,9 +120,9 @@ def _unexpected(error: Exception) -> int:
 
         text = clean(str(error)) or "no message"
         console.note(
-            f"seatrial: {type(error).__name__}: {text} (this should not happen; SEATRIAL_DEBUG=1 shows where)"
+            f"seatrial: {type(error).__name__}: {text} (internal error; set SEATRIAL_DEBUG=1 for a traceback)"
         )
-    return console.ABORTED
+    return exit_codes.ABORTED
 
 
 if __name__ == "__main__":

@@ -7,6 +7,8 @@ from typing import Annotated
 
 import typer
 
+from runner.cli import injecting
+
 
 def _complete(incomplete: str) -> list[str]:
     """Return shell completions: the scenario files and directories with this prefix."""
@@ -30,7 +32,11 @@ File = Annotated[
 RunFolder = Annotated[Path, typer.Argument(metavar="RUN", help="A run directory.", show_default=False)]
 Seed = Annotated[
     int | None,
-    typer.Option("--seed", metavar="N", help="Draws who is hit; without it the scenario's, or a new one."),
+    typer.Option(
+        "--seed",
+        metavar="N",
+        help="Random seed for target selection. Default: the scenario's 'seed', otherwise random.",
+    ),
 ]
 NetworkFile = Annotated[
     Path | None,
@@ -38,14 +44,14 @@ NetworkFile = Annotated[
 ]
 Params = Annotated[
     list[str],
-    typer.Option("--param", metavar="NAME=VALUE", help="Give a parameter another value.", show_default=False),
+    typer.Option("--param", metavar="NAME=VALUE", help="Set a scenario parameter.", show_default=False),
 ]
 Sets = Annotated[
     list[str],
     typer.Option(
         "--set",
         metavar="PATH=VALUE",
-        help="Put another value at a path of the file, such as network.nodes.count=20.",
+        help="Override a value in the scenario file, such as network.nodes.count=20.",
         show_default=False,
     ),
 ]
@@ -54,7 +60,7 @@ Export = Annotated[
     typer.Option(
         "--export",
         metavar="TARGET",
-        help="Show trials to your monitoring as they go on: prometheus:PORT, otlp:URL, elasticsearch:URL, "
+        help="Stream trial events to a monitoring system: prometheus:PORT, otlp:URL, elasticsearch:URL, "
         "alertmanager:URL,MATCHERS, slack and others (docs/monitoring.md).",
         show_default=False,
     ),
@@ -72,22 +78,50 @@ Image = Annotated[
     typer.Option(
         "--image",
         metavar="IMAGE",
-        help="Where Seatrial is installed, for --in-cluster; without it the agents' image.",
+        help="Container image with Seatrial installed, for --in-cluster. Default: the agents' image.",
         show_default=False,
     ),
 ]
 Evidence = Annotated[
-    bool, typer.Option("--evidence", help="Leave evidence.json in the run, for 'seatrial verify'.")
+    bool,
+    typer.Option("--evidence", help="Write a manifest of file hashes (evidence.json) for 'seatrial verify'."),
 ]
 Sign = Annotated[
     Path | None,
     typer.Option(
         "--sign",
         metavar="KEY",
-        help="Sign the evidence (evidence.json) with this SSH key; 'seatrial verify' checks it.",
+        help="Sign the manifest (evidence.json) with this SSH key; 'seatrial verify' checks it.",
         show_default=False,
     ),
 ]
-JsonFlag = Annotated[bool, typer.Option("--json", help="Write JSON for machines.")]
-Quiet = Annotated[bool, typer.Option("--quiet", "-q", help="No progress; the verdict in one line.")]
-NoColor = Annotated[bool, typer.Option("--no-color", help="No colours (also: NO_COLOR in the environment).")]
+JsonFlag = Annotated[bool, typer.Option("--json", help="Print the result as JSON.")]
+Quiet = Annotated[bool, typer.Option("--quiet", "-q", help="Hide progress; print a verdict as one line.")]
+NoColor = Annotated[bool, typer.Option("--no-color", help="Disable colours (or set NO_COLOR).")]
+
+
+RunOption = Annotated[
+    Path | None,
+    typer.Option(
+        "--run",
+        metavar="RUN",
+        envvar=injecting.RUN,
+        help="Run directory of the live network. Default: the newest live run under runs/.",
+    ),
+]
+Output = Annotated[
+    Path | None,
+    typer.Option("--output", "-o", metavar="FILE", help="Write to this file instead of standard output."),
+]
+Csv = Annotated[
+    Path | None,
+    typer.Option(
+        "--csv", metavar="FILE", help="Also write a CSV file with one row per trial and expectation."
+    ),
+]
+Plot = Annotated[
+    Path | None, typer.Option("--plot", metavar="FILE", help="Also write an SVG plot to this file.")
+]
+Markdown = Annotated[
+    Path | None, typer.Option("--markdown", metavar="FILE", help="Append the summary to this Markdown file.")
+]

@@ -11,6 +11,7 @@ from typing import Any
 from runner.cli import console
 from runner.cli.trials_over import Done, Options
 from runner.gates.processes import Ended, Heard, Processes, seatrial
+from runner.records import exit_codes
 
 
 def run_all(
@@ -70,5 +71,5 @@ def _done(label: str, ended: Ended[int]) -> Done:
         verdict = json.loads(ended.out)
     code, message = ended.code, ended.last_words
     if code < 0:
-        code, message = console.ABORTED, f"the trial's process was ended by signal {-code}"
+        code, message = exit_codes.ABORTED, f"the trial's process was killed by signal {-code}"
     return Done(label, code, verdict, None, message)

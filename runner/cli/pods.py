@@ -13,17 +13,16 @@ import select
 import signal
 import threading
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import TYPE_CHECKING, Self
 
-from runner.cli import console
-from runner.cli.incluster import AGAIN_WITHIN_S, INSIDE, PAUSE_S, packed, refuse_what_stays, unpack
-from runner.cli.source import verdict_of
+from runner.cli.incluster import AGAIN_WITHIN_S, INSIDE, PAUSE_S, packed, require_self_contained, unpack
 from runner.exporters.exporter import OF
 from runner.gates.course import Key, TrialProcesses
+from runner.gates.errors import SetupError
 from runner.gates.processes import LOOK_S, Ended, Heard
 from runner.networks import drivers
 from runner.networks.base import NetworkError
@@ -33,6 +32,7 @@ from runner.networks.kubernetes.errand import Errand
 from runner.networks.kubernetes.login import SERVICE_ACCOUNT_ONLY
 from runner.networks.kubernetes.rights import ACCOUNT
 from runner.records.exit_codes import ABORTED, BAD_INPUT
+from runner.records.verdict_file import read_verdict
 from runner.scenario import load
 
 if TYPE_CHECKING:
@@ -48,7 +48,7 @@ SILENT_S = 120.0
 """A pod that is silent for this long during a trial is considered lost, possibly with its host."""
 LEAVE_WITHIN_S = 30.0
 """Time allowed at shutdown for cluster requests in flight."""
-NOT_BEGUN = "it was told to end before it began"
+NOT_BEGUN = "the trial was cancelled before it started"
 
 
 @dataclass(frozen=True)
@@ -74,22 +74,24 @@ class _Task:
 def place_of(
     gate: Gate, scenarios: Mapping[str, Scenario], *, context: str, image: str, parallel: int
 ) -> PodSettings:
-    """Derive the pod settings; exit if the gate cannot run in a cluster. Raises NetworkError."""
+    """Derive the pod settings. Raises SetupError if the gate cannot run in a cluster, or NetworkError."""
     places = []
     for scenario in scenarios.values():
         network = scenario.network
         if network.driver == "kubernetes":
             places.append(network.place)
         elif not drivers.driver_keys(network.driver).starts_nodes:
-            console.fail(
-                f"--in-cluster: pods do not reach the network of '{scenario.name}' ({network.driver})"
+            raise SetupError(
+                f"--in-cluster: pods cannot reach the network of '{scenario.name}' ({network.driver})"
             )
-        refuse_what_stays(scenario)
+        require_self_contained(scenario)
     found = {(str(p.get("context", "")), agents_in(p)) for p in places}
     if len(found) > 1 or (context and any(c != context for c, _ in found)):
-        console.fail("--in-cluster: all networks must be in one cluster, with their agents in one namespace")
+        raise SetupError(
+            "--in-cluster: all networks must be in one cluster, with their agents in one namespace"
+        )
     if not found and not (context and image):
-        console.fail("--in-cluster: no scenario names a cluster: say --context and --image")
+        raise SetupError("--in-cluster: no scenario names a cluster: pass --context and --image")
     there, namespace = next(iter(found), (context, agents_in({})))
     own = any(not s.shares for s in gate.series)
     most = gate.trials() if own else len({s.shares for s in gate.series})
@@ -99,10 +101,17 @@ def place_of(
 class Pods(TrialProcesses):
     """Runs a gate's trials in a cluster. Network reset commands still run locally."""
 
-    def __init__(self, place: PodSettings, heard: Heard | None = None) -> None:
+    def __init__(
+        self,
+        place: PodSettings,
+        heard: Heard | None = None,
+        *,
+        warn: Callable[[str], None] = lambda text: None,
+    ) -> None:
         """Create the pool. ``heard`` receives each trial's verdict and exit, but no live events."""
         super().__init__(heard, side_by_side=True)
         self._place = place
+        self._warn = warn
         self._job = ""
         self._busy = 0
         self._asked = 0
@@ -155,7 +164,7 @@ class Pods(TrialProcesses):
         try:
             self._pod().delete()
         except NetworkError as problem:
-            console.note(f"seatrial: {problem}; Job {self._place.namespace}/{self._job} ends within an hour")
+            self._warn(f"{problem}; Job {self._place.namespace}/{self._job} ends within an hour")
 
     def __len__(self) -> int:
         return super().__len__() + self._busy
@@ -231,12 +240,12 @@ class Pods(TrialProcesses):
             run = json.dumps({"run": directory.name}) if directory else ""
             if directory and self._heard:
                 now = {"wall": datetime.now(UTC).isoformat(), OF: directory.name}
-                if verdict := verdict_of(directory):
+                if verdict := read_verdict(directory):
                     self._heard({**verdict, "event": "verdict", **now})
                 self._heard({"event": "exit", "code": code, **now})
             self._over.put(Ended(task.trial, code, run, said))
         except Exception as error:  # the gate waits for a result, whatever went wrong
-            why = f"there is no result of it: {error}"
+            why = f"the trial returned no result: {error}"
             self._over.put(Ended(task.trial, -signal.SIGKILL, "", why))  # treat it as killed
 
     def _through(self, stream: Stream, trial: str) -> bytes:
@@ -258,13 +267,13 @@ class Pods(TrialProcesses):
                         said += data
                         heard = time.monotonic()
                     elif time.monotonic() > heard + SILENT_S:
-                        raise NetworkError("its pod has fallen silent")
+                        raise NetworkError("the worker pod stopped responding")
             stream.wait(1)
         finally:
             stream.end()
         if stream.status is None or stream.status.get("status") != "Success":
             last = stream.said.decode(errors="replace").strip().splitlines()[-1:]
-            raise NetworkError(f"the way to its pod broke{f' ({last[0]})' if last else ''}")
+            raise NetworkError(f"the connection to the worker pod was lost{f' ({last[0]})' if last else ''}")
         return bytes(said).lstrip(b"\n")
 
 

@@ -68,34 +68,34 @@ def _nftables() -> str:
         with_table.commit([nft.delete_table("probe")])
     finally:
         with_table.close()
-    return "a table with a forward chain"
+    return "created a table with a forward chain"
 
 
 def _ptrace() -> str:
     with _Target() as target:
         _in_child(lambda: _seize(target.pid))
-    return "a process that is no child of the tracer"
+    return "attached to a non-child process"
 
 
 def _vdso() -> str:
     if platform.machine() not in MACHINES:
-        raise ValueError(f"clocks are shifted on {' and '.join(MACHINES)} only, this is {platform.machine()}")
+        raise ValueError(f"clock skew needs {' or '.join(MACHINES)}, but this CPU is {platform.machine()}")
     with _Target() as target:
         _in_child(lambda: _rewrite_vdso(target.pid))
-    return "written in a running process"
+    return "patched a running process"
 
 
 def _links_by() -> dict[str, Result]:
     """Probe netem, HTB and NFQUEUE, and report which will be used for traffic shaping."""
     found = means()
-    names = {NETEM: "netem below htb", NFQUEUE: "a delay engine of our own behind NFQUEUE"}
+    names = {NETEM: "netem with HTB", NFQUEUE: "Seatrial's userspace shaper on NFQUEUE"}
     chosen = names.get(found.mechanism)
-    queue = {"native": "nf_tables' own expression", "target": "by the NFQUEUE target"}.get(found.queue, "")
+    queue = {"native": "via nftables 'queue'", "target": "via the NFQUEUE target"}.get(found.queue, "")
     return {
         "netem": _tried(found.netem, "delay, jitter, loss, reordering"),
-        "htb": _tried(found.htb, "rates, classes by priority"),
+        "htb": _tried(found.htb, "bandwidth limits, priority classes"),
         "nfqueue": _tried(found.nfqueue, queue),
-        "shaping": {"ok": chosen is not None, "detail": f"by {chosen}" if chosen else "by nothing here"},
+        "shaping": {"ok": chosen is not None, "detail": f"uses {chosen}" if chosen else "not available"},
     }
 
 
@@ -135,7 +135,9 @@ def _in_child(work: Callable[[], None]) -> None:
     code = os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1])
     if code:
         raise (
-            OSError(code, os.strerror(code)) if 0 < code < 255 else ValueError("it was not what was written")
+            OSError(code, os.strerror(code))
+            if 0 < code < 255
+            else ValueError("the vDSO could not be patched")
         )
 
 
@@ -159,7 +161,7 @@ def _rewrite_vdso(pid: int) -> None:
     handle = os.open(f"/proc/{pid}/mem", os.O_RDWR)
     os.pwrite(handle, b"\x5a", last)
     if os.pread(handle, 1, last) != b"\x5a":
-        raise ValueError("not written")
+        raise ValueError("the vDSO write had no effect")
     _trace(PTRACE_DETACH, pid)
 
 

@@ -10,7 +10,7 @@ import sys
 from importlib.machinery import PathFinder
 
 _OURS = ("faults", "runner")
-_COULD_NOT_RUN = 4
+_ABORTED = 4  # exit_codes.ABORTED, for when the 'runner' package cannot be imported
 
 
 def main() -> None:
@@ -35,8 +35,8 @@ def _root() -> str:
     for place in (os.path.dirname(os.path.realpath(__file__)), *sys.path):
         if os.path.isfile(os.path.join(place, "runner", "cli", "main.py")):
             return os.path.abspath(place)
-    print("seatrial: its packages are missing: install Seatrial again", file=sys.stderr)
-    sys.exit(_COULD_NOT_RUN)
+    print("seatrial: the 'runner' package is missing: reinstall Seatrial", file=sys.stderr)
+    sys.exit(_ABORTED)
 
 
 def _take_ours(root: str) -> None:
@@ -46,8 +46,8 @@ def _take_ours(root: str) -> None:
     for name in _OURS:
         spec = PathFinder.find_spec(name, [root])
         if spec is None or spec.loader is None:
-            print(f"seatrial: '{name}' is not in {root}: install Seatrial again", file=sys.stderr)
-            sys.exit(_COULD_NOT_RUN)
+            print(f"seatrial: '{name}' is not in {root}: reinstall Seatrial", file=sys.stderr)
+            sys.exit(_ABORTED)
         sys.modules[name] = module_from_spec(spec)
         spec.loader.exec_module(sys.modules[name])
     others = os.environ.get("PYTHONPATH", "")

@@ -70,6 +70,8 @@ def _guarded(show: Listener) -> Listener:
             show(event)
         except Exception as error:
             broken = True
-            console.note(f"seatrial: progress cannot be shown any more ({type(error).__name__}: {error})")
+            console.note(
+                f"seatrial: the progress display failed and is now off ({type(error).__name__}: {error})"
+            )
 
     return listen

@@ -6,17 +6,19 @@ All problems are reported together, with exit code 2.
 from __future__ import annotations
 
 import os
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import typer
 
-from runner import input_files
 from runner.cli import console
+from runner.records import exit_codes
 from runner.reports.wording import clean
 
 if TYPE_CHECKING:
+    from runner.gates.gate_file import Read
     from runner.scenario import Problem
     from runner.scenario.loading import Survey
     from runner.scenario.model import Network, Scenario
@@ -46,13 +48,13 @@ def load(
             files, network=network, params=params, sets=sets, survey=survey or drivers.survey
         )
     except NetworkError as error:
-        console.fail(clean(str(error)), console.ABORTED)
+        console.fail(clean(str(error)), exit_codes.ABORTED)
     if not allow_exec:
         problems += [p for scenario in found.values() for p in exec_problems(scenario)]
     for problem in problems:
         console.note(clean(str(problem)))
     if problems:
-        raise typer.Exit(console.BAD_INPUT)
+        raise typer.Exit(exit_codes.BAD_INPUT)
     return [found[file] for file in files]
 
 
@@ -123,12 +125,12 @@ def network_of(file: Path, *, survey: Survey | None = None) -> Network:
     try:
         loaded = load({"seatrial": 1, "network": str(file.absolute())}, file=str(file), survey=survey)
     except NetworkError as error:
-        console.fail(clean(str(error)), console.ABORTED)
+        console.fail(clean(str(error)), exit_codes.ABORTED)
     tell(loaded.told)
     for problem in loaded.problems:
         console.note(clean(str(problem)))
     if loaded.scenario is None:
-        raise typer.Exit(console.BAD_INPUT)
+        raise typer.Exit(exit_codes.BAD_INPUT)
     return loaded.scenario.network
 
 
@@ -164,7 +166,7 @@ def refuse_unplannable(scenarios: Iterable[tuple[Path, Scenario]], seed: int | N
     for problem in problems:
         console.note(clean(str(problem)))
     if problems:
-        raise typer.Exit(console.BAD_INPUT)
+        raise typer.Exit(exit_codes.BAD_INPUT)
 
 
 def pairs(option: str, texts: Sequence[str]) -> dict[str, str]:
@@ -176,7 +178,7 @@ def pairs(option: str, texts: Sequence[str]) -> dict[str, str]:
             console.fail(f"{option} {text}: expected {'PATH' if option == '--set' else 'NAME'}=VALUE")
         name = name.strip()
         if out.get(name, value) != value:
-            console.note(f"{option} {name} is given more than once: '{clean(value)}' counts")
+            console.note(f"{option} {name} is given more than once: using '{clean(value)}'")
         out[name] = value
     return out
 
@@ -192,7 +194,7 @@ def seconds(option: str, text: str) -> float:
     except PydanticCustomError as error:
         console.fail(f"{option}: {error.message()}")
     if duration.is_protocol or duration.seconds() <= 0:
-        console.fail(f"{option}: '{text}' must be a time of the clock, such as 500ms, 10s or 2m")
+        console.fail(f"{option}: '{text}' must be a positive wall-clock duration, such as 500ms, 10s or 2m")
     return duration.seconds()
 
 
@@ -209,15 +211,6 @@ def run_folder(run: Path) -> Path:
     console.fail(f"{run}: not a run directory (there is no journal.jsonl in it)")
 
 
-def verdict_of(folder: Path) -> dict[str, Any] | None:
-    """Return a run directory's verdict, or None if it is missing or unreadable."""
-    try:
-        verdict = input_files.read_json(folder / "verdict.json")
-    except (OSError, ValueError):
-        return None
-    return verdict if isinstance(verdict, dict) else None
-
-
 def events_of(folder: Path) -> list[dict[str, Any]]:
     """Read a run's journal, ignoring a last line that was truncated when the run was killed.
 
@@ -229,3 +222,48 @@ def events_of(folder: Path) -> list[dict[str, Any]]:
         return list(Reader(folder / "journal.jsonl").events())
     except JournalError as error:
         console.fail(str(error))
+
+
+@contextmanager
+def exit_on_setup_error() -> Iterator[None]:
+    """Print a campaign's ``SetupError`` and exit with code 2."""
+    from runner.gates.errors import SetupError
+
+    try:
+        yield
+    except SetupError as error:
+        for problem in error.problems:
+            console.note(clean(problem))
+        console.fail(str(error))
+
+
+def scenario_of(folder: Path, *, allow_exec: bool = True) -> Scenario:
+    """Load the resolved scenario stored in a run directory."""
+    from runner.records.directory import RunDirectory
+
+    return load([RunDirectory(folder).scenario], allow_exec=allow_exec)[0]
+
+
+def load_gate(file: Path, network: Path | None, *, allow_exec: bool) -> Read:
+    """Load and validate a gate file; exit if it has problems."""
+    from runner.engine.exec_policy import exec_problems
+    from runner.gates.gate_file import read_gate
+    from runner.networks import drivers
+    from runner.networks.base import NetworkError
+
+    try:
+        read = read_gate(file, network=network, survey=drivers.survey)
+    except NetworkError as error:
+        console.fail(clean(str(error)), exit_codes.ABORTED)
+    tell(read.told)
+    problems = [*read.problems, *read.missing]
+    if not allow_exec:
+        problems += [p for s in read.scenarios.values() for p in exec_problems(s)]
+    problems += [p for s in read.scenarios.values() for p in plannable(Path(s.file), s)[0]]
+    for problem in dict.fromkeys(problems):
+        console.note(clean(str(problem)))
+    if problems:
+        raise typer.Exit(exit_codes.BAD_INPUT) from console.Told("\n".join(map(str, problems)))
+    for warning in read.warnings:
+        console.note(clean(f"{file}: warning: {warning}"))
+    return read

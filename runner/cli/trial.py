@@ -2,15 +2,14 @@
 
 from __future__ import annotations
 
-import json as jsonlib
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Iterable
 from dataclasses import replace
 from pathlib import Path
-from typing import TYPE_CHECKING, Annotated, Any
+from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from runner.cli import console, source, verify
+from runner.cli import console, source
 from runner.cli.exporting import exporting, heard, refuse_targets
 from runner.cli.options import (
     AllowExec,
@@ -27,16 +26,17 @@ from runner.cli.options import (
     Sets,
     Sign,
 )
+from runner.cli.shared import manifest
+from runner.cli.shared.plan_preview import format_plan, make_plan
+from runner.cli.shared.trial_runner import duration_s, perform
 from runner.cli.trials_over import Done, Options, finish, without
 from runner.limits import MAX_JOBS, MAX_TRIALS
+from runner.records import exit_codes
 from runner.reports.wording import clean
 
 if TYPE_CHECKING:
-    from runner.engine.run import Outcome
-    from runner.exporters.exports import Exports
     from runner.scenario.model import Scenario
 
-Listener = Callable[[Mapping[str, Any]], None]
 
 EPILOG = (
     "\b\nExamples:\n"
@@ -45,8 +45,8 @@ EPILOG = (
     "  seatrial run scenarios/devnet/*.yaml --jobs 2 --junit report.xml\n"
     "  seatrial run halves.yaml --repeat 30 --fail-fast --json > runs.json\n\n"
     "\b\nExit codes: 0 held, 1 violated, 2 bad input (nothing was started), 3 inconclusive,\n"
-    "4 aborted or could not run, 5 something could not be healed; of several runs the first\n"
-    "that applies of 5, 4, 1, 3, 0."
+    "4 aborted or could not run, 5 a fault could not be healed.\n"
+    "With several trials, the order of precedence is 5, 4, 1, 3, 0."
 )
 
 
@@ -58,7 +58,7 @@ def register(app: typer.Typer) -> None:
 def run(
     files: Files,
     out: Annotated[
-        Path, typer.Option("--out", metavar="DIR", help="Folder in which run directories are made.")
+        Path, typer.Option("--out", metavar="DIR", help="Directory in which to create run directories.")
     ] = Path("runs"),
     seed: Seed = None,
     network: NetworkFile = None,
@@ -68,7 +68,8 @@ def run(
         bool, typer.Option("--keep", help="Leave the network running when the trial is over, until Ctrl-C.")
     ] = False,
     keep_on_violation: Annotated[
-        bool, typer.Option("--keep-on-violation", help="The same, only if an expectation was violated.")
+        bool,
+        typer.Option("--keep-on-violation", help="Like --keep, but only if an expectation was violated."),
     ] = False,
     repeat: Annotated[
         int,
@@ -77,46 +78,48 @@ def run(
             metavar="N",
             min=1,
             max=MAX_TRIALS,
-            help="Run each file N times (a seed that is given stays the same).",
+            help="Run each file N times. An explicit seed is reused for every trial.",
         ),
     ] = 1,
     jobs: Annotated[
-        int, typer.Option("--jobs", metavar="N", min=1, max=MAX_JOBS, help="Trials at the same time.")
+        int,
+        typer.Option("--jobs", metavar="N", min=1, max=MAX_JOBS, help="Number of trials to run in parallel."),
     ] = 1,
     fail_fast: Annotated[
         bool, typer.Option("--fail-fast", help="Start no further trial after one that did not hold.")
     ] = False,
     timeout: Annotated[
         str | None,
-        typer.Option("--timeout", metavar="DURATION", help="Heal and end a trial that takes longer."),
+        typer.Option("--timeout", metavar="DURATION", help="Heal and abort a trial after this time."),
     ] = None,
     lease: Annotated[
         str | None,
         typer.Option(
             "--lease",
             metavar="DURATION",
-            help="Faults heal by themselves when the runner is gone for so long (local: 30s, else 45s).",
+            help="Heal faults automatically after the runner has been unreachable for this long. "
+            "Default: 30s for local networks, otherwise 45s.",
         ),
     ] = None,
     junit: Annotated[
         Path | None,
-        typer.Option("--junit", metavar="FILE", help="Also write a JUnit report of all trials there."),
+        typer.Option("--junit", metavar="FILE", help="Also write a JUnit report of all trials to this file."),
     ] = None,
     dry_run: Annotated[
-        bool, typer.Option("--dry-run", help="Say what would be done to whom, and do nothing.")
+        bool, typer.Option("--dry-run", help="Print the planned faults and targets without running.")
     ] = False,
     brief: Annotated[
-        bool, typer.Option("--brief", help="End as soon as all that is awaited after faults has held.")
+        bool, typer.Option("--brief", help="End the trial once all recovery expectations have held.")
     ] = False,
     fail_early: Annotated[
         bool,
         typer.Option(
-            "--fail-early", help="End as soon as an expectation is violated for good (so does --brief)."
+            "--fail-early", help="End the trial at the first definite violation (implied by --brief)."
         ),
     ] = False,
     undisturbed: Annotated[
         bool,
-        typer.Option("--undisturbed", help="Leave the faults out: what fails then is none of their doing."),
+        typer.Option("--undisturbed", help="Run a control trial, which injects no faults."),
     ] = False,
     evidence: Evidence = False,
     sign: Sign = None,
@@ -126,17 +129,17 @@ def run(
     allow_exec: AllowExec = False,
     in_cluster: Annotated[
         bool,
-        typer.Option("--in-cluster", help="The runner is in the cluster too, and goes on without this one."),
+        typer.Option("--in-cluster", help="Run as a Kubernetes Job that continues if you disconnect."),
     ] = False,
     image: Image = "",
     json: JsonFlag = False,
     quiet: Quiet = False,
     no_color: NoColor = False,
 ) -> None:
-    """Run trials: start the network, inject what the timeline says, judge, heal.
+    """Run trials: start the network, inject the timeline's faults, heal them and report a verdict.
 
-    Progress goes to standard error, the summary to standard output; with --json the content of verdict.json,
-    or a list of them where more than one trial was asked for.
+    Progress goes to standard error, the summary to standard output. With --json, the output is the content of
+    verdict.json, or a list of verdicts if several trials were requested.
     """
     options = Options(
         out=out,
@@ -154,7 +157,7 @@ def run(
         name=Path(run_name).name,
         allow_exec=allow_exec,
     )
-    verify.refuse_key(sign)
+    manifest.validate_key(sign)
     refuse_targets(export, json=json)
     allowed = allow_exec or dry_run
     scenarios = source.load(files, network=network, params=param, sets=sets, allow_exec=allowed)
@@ -164,16 +167,18 @@ def run(
         return
     also = {"--brief": brief, "--fail-early": fail_early, "--undisturbed": undisturbed}
     if in_cluster:
-        from runner.cli import incluster
+        from runner.cli.shared import cluster_trial
 
         if len(files) * repeat > 1 or options.keep != "never":
-            console.fail("--in-cluster is for a single trial whose network is not kept")
+            console.fail(
+                "--in-cluster runs a single trial, and cannot be used with --keep or --keep-on-violation"
+            )
         given = {"--seed": seed, "--timeout": timeout, "--lease": lease}
         words = [str(word) for option in given.items() if option[1] is not None for word in option]
         words += ["--allow-exec"] if allow_exec else []
         words += [w for w, wanted in also.items() if wanted]
         with exporting(export) as exports:
-            incluster.run(scenarios[0], replace(options, exports=exports), words, image=image)
+            cluster_trial.run(scenarios[0], replace(options, exports=exports), words, image=image)
     if options.keep != "never" and len(files) * repeat > 1:
         console.fail("--keep and --keep-on-violation are for a single trial")
     work = [(file, scenario) for file, scenario in zip(files, scenarios, strict=True) for _ in range(repeat)]
@@ -204,88 +209,25 @@ def run(
 
 def _foretell(scenarios: Iterable[tuple[Path, Scenario]], seed: int | None) -> None:
     """Print each plan and the resources that its run would create."""
-    from runner.cli.files import foretold, planned_of
     from runner.networks import drivers
     from runner.networks.base import NetworkError
 
     for file, scenario in scenarios:
-        console.out(foretold(planned_of(file, scenario, seed), seed), end="")
+        console.out(format_plan(make_plan(file, scenario, seed), seed), end="")
         try:
             lines = drivers.foretell(scenario.network)
         except NetworkError as error:
-            console.fail(str(error), console.ABORTED)
-        console.out("\nwhat would be made there, and taken away again")
-        for line in lines or ("nothing beside the nodes' processes on this machine",):
+            console.fail(str(error), exit_codes.ABORTED)
+        console.out("\ntemporary resources that the run would create")
+        for line in lines or ("only the node processes on this machine",):
             console.out(f"  {clean(line)}")
 
 
 def _lease(text: str) -> float:
     seconds = source.seconds("--lease", text)
     if seconds < 1:
-        console.fail(f"--lease: '{text}' is shorter than a busy machine may pause a runner: at least 1s")
+        console.fail(f"--lease: '{text}' is too short and could expire on a busy machine: use at least 1s")
     return seconds
-
-
-def engine(scenario: Scenario, options: Options, listener: Listener) -> Outcome:
-    """Import and call ``run_scenario``; tests replace this function."""
-    from runner.engine.run import RunOptions, run_scenario
-
-    how = RunOptions(
-        seed=options.seed,
-        choices=options.choices,
-        lease_s=options.lease_s,
-        keep=options.keep,
-        timeout_s=options.timeout_s,
-        early=options.early,
-        undisturbed=options.undisturbed,
-        name=options.name,
-        allow_exec=options.allow_exec,
-    )
-    return run_scenario(scenario, out=options.out, options=how, listener=listener)
-
-
-def perform(label: str, scenario: Scenario, options: Options) -> Done:
-    """Run one trial in this process, show its progress on stderr, and write its reports."""
-    from runner.cli.showing import showing
-    from runner.records.directory import DirectoryError
-    from runner.records.journal import JournalError
-
-    try:
-        with showing(scenario, quiet=options.quiet, color=options.color) as listener:
-            outcome = engine(scenario, options, _both(listener, options.exports))
-    except (DirectoryError, JournalError) as error:
-        return Done(label, console.ABORTED, None, None, no_directory(error))
-    for problem in outcome.problems:
-        console.note(clean(problem))
-    if outcome.directory is None:
-        return Done(label, outcome.exit_code, None, None, outcome.message)
-    verdict = source.verdict_of(outcome.directory)
-    events: list[dict[str, Any]] = []
-    if verdict is None and outcome.verdict is not None:  # the run directory was lost meanwhile
-        verdict = {**outcome.verdict.to_json(), "exit_code": outcome.exit_code}
-    elif verdict is not None:
-        verdict["exit_code"] = outcome.exit_code  # includes problems found during teardown
-        events = _leave_reports(outcome.directory, scenario, verdict)
-    if verdict is not None and options.exports is not None:
-        options.exports.judged(verdict)
-    interrupted = any(e["event"] == "end" and e.get("why") == "interrupt" for e in events)
-    return Done(label, outcome.exit_code, verdict, outcome.directory, outcome.message, interrupted)
-
-
-def _both(listener: Listener, exports: Exports | None) -> Listener:
-    if exports is None:
-        return listener
-
-    def listen(event: Mapping[str, Any]) -> None:
-        exports.feed(event)
-        listener(event)
-
-    return listen
-
-
-def no_directory(error: Exception) -> str:
-    """Format the error for a run directory that could not be created, with the remedy."""
-    return f"{error}; choose another folder with --out"
 
 
 def _one_by_one(work: list[tuple[str, Scenario]], options: Options, *, fail_fast: bool) -> list[Done]:
@@ -302,41 +244,12 @@ def _one_by_one(work: list[tuple[str, Scenario]], options: Options, *, fail_fast
     return done
 
 
-def _leave_reports(directory: Path, scenario: Scenario, verdict: dict[str, Any]) -> list[dict[str, Any]]:
-    """Write the HTML, JUnit, SVG and Chaos Toolkit reports; return the run's events.
-
-    A failure only warns, so the verdict is not lost.
-    """
-    from runner.chaostoolkit.journal import journal
-    from runner.reports.junit import junit
-    from runner.reports.page import FILE
-    from runner.reports.page.run import page_of_run
-    from runner.reports.picture import picture
-
-    events = source.events_of(directory)
-    try:
-        (directory / "junit.xml").write_text(junit([verdict], took_s=[_took(events)]), encoding="utf-8")
-        (directory / "picture.svg").write_text(picture(events, verdict), encoding="utf-8")
-        text = jsonlib.dumps(journal(scenario, events, verdict), indent=2, ensure_ascii=False)
-        (directory / "chaostoolkit-journal.json").write_text(text + "\n", encoding="utf-8")
-        page = page_of_run(scenario, events, verdict, str(directory))
-        (directory / FILE).write_text(page, encoding="utf-8")
-    except Exception as error:
-        console.note(f"seatrial: a report could not be written: {clean(str(error))}")
-    return events
-
-
-def _took(events: list[dict[str, Any]]) -> float:
-    """Return a run's duration in seconds."""
-    return float(events[-1]["t"]) if events else 0.0
-
-
 def _write_junit(file: Path, done: list[Done], out: Path) -> None:
     from runner.reports.junit import junit
 
     verdicts = [d.verdict or without(d) for d in done]
     folders = [d.directory or out / str(v.get("run", "")) for d, v in zip(done, verdicts, strict=True)]
-    took = [_took(source.events_of(f)) if (f / "journal.jsonl").is_file() else 0.0 for f in folders]
+    took = [duration_s(source.events_of(f)) if (f / "journal.jsonl").is_file() else 0.0 for f in folders]
     try:
         file.parent.mkdir(parents=True, exist_ok=True)
         file.write_text(junit(verdicts, took_s=took), encoding="utf-8")

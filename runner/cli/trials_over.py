@@ -10,7 +10,9 @@ from typing import TYPE_CHECKING, Any, Literal, NoReturn
 
 import typer
 
-from runner.cli import console, verify
+from runner.cli import console
+from runner.cli.shared import manifest
+from runner.records import exit_codes
 from runner.reports.wording import clean
 
 if TYPE_CHECKING:
@@ -58,11 +60,11 @@ def finish(done: list[Done], options: Options, *, interrupted: bool = False) -> 
     for one in done if options.evidence else ():
         folder = one.directory or options.out / str((one.verdict or {}).get("run", ""))
         if one.verdict is not None and folder.is_dir():
-            verify.leave(folder, options.sign)
+            manifest.write(folder, options.sign)
     if done:
         _report(done, options)
     raise typer.Exit(
-        console.worst([*(d.exit_code for d in done), *([console.ABORTED] if interrupted else [])])
+        exit_codes.worst([*(d.exit_code for d in done), *([exit_codes.ABORTED] if interrupted else [])])
     )
 
 
@@ -96,7 +98,11 @@ def _report(done: list[Done], options: Options) -> None:
         end="",
     )
     told = " ".join(map(str, only.verdict.get("reasons", ())))
-    if only.message and only.message not in told and only.exit_code in (console.ABORTED, console.NOT_HEALED):
+    if (
+        only.message
+        and only.message not in told
+        and only.exit_code in (exit_codes.ABORTED, exit_codes.NOT_HEALED)
+    ):
         console.note(f"seatrial: {clean(only.message)}")
 
 
@@ -106,5 +112,5 @@ def without(done: Done) -> dict[str, Any]:
         "scenario": {"name": Path(done.label).stem},
         "verdict": "inconclusive",
         "exit_code": done.exit_code,
-        "reasons": [done.message or "the trial came to no verdict"],
+        "reasons": [done.message or "the trial produced no verdict"],
     }

@@ -1,4 +1,4 @@
-"""``seatrial verify``: checks a directory against its manifest. Also writes manifests for commands."""
+"""``seatrial verify``: checks a directory against its manifest."""
 
 from __future__ import annotations
 
@@ -12,6 +12,7 @@ import typer
 
 from runner.cli import console
 from runner.cli.options import JsonFlag
+from runner.records import exit_codes
 from runner.reports.wording import clean, count
 
 if TYPE_CHECKING:
@@ -23,13 +24,13 @@ EPILOG = (
     "\b\nExamples:\n"
     "  seatrial verify runs/20261221-101500-launch\n"
     "  seatrial verify runs/20261221-101500-launch --signers allowed_signers\n\n"
-    "\b\nExit codes: 0 all is as the evidence says, 1 something is not, 2 there is nothing to check."
+    "\b\nExit codes: 0 verified, 1 verification failed, 2 the manifest is missing or unreadable."
 )
 
 
 def register(app: typer.Typer) -> None:
     """Add the command."""
-    app.command(epilog=EPILOG, short_help="Check the evidence of a gate or a run.")(verify)
+    app.command(epilog=EPILOG, short_help="Verify a gate's or run's files against their manifest.")(verify)
 
 
 def verify(
@@ -41,18 +42,18 @@ def verify(
         typer.Option(
             "--signers",
             metavar="FILE",
-            help="Who may have signed it: an 'allowed signers' file of OpenSSH.",
+            help="Require a signature from a key in this OpenSSH allowed_signers file.",
             show_default=False,
         ),
     ] = None,
     no_judge: Annotated[
-        bool, typer.Option("--no-judge", help="Compare files alone: quicker, and verdicts are believed.")
+        bool, typer.Option("--no-judge", help="Skip recomputing the verdicts, which is faster.")
     ] = False,
     json: JsonFlag = False,
 ) -> None:
-    """Check that a folder is what its evidence says: every file by its SHA-256, and who signed it.
+    """Verify a folder against its manifest (evidence.json): the SHA-256 hashes and the signature.
 
-    The journals are judged again: verdicts, and the answer of a gate, must follow from them.
+    Verdicts and the gate's decision are recomputed from the journals, and must match the stored results.
     """
     from runner.gates import evidence, signatures, verifying
 
@@ -79,11 +80,13 @@ def verify(
         }
         console.out(jsonlib.dumps(data, indent=2, ensure_ascii=False))
     else:
-        how = "not judged again" if no_judge else "judged again" if notes else "judged again alike"
+        how = (
+            "verdicts not checked" if no_judge else "verdicts recomputed" if notes else "verdicts reproduced"
+        )
         remarks = [*(f"note: {note}" for note in notes), *_uncovered(found.uncovered)]
         for line in (*map(str, findings), *_words(known, signer, findings, how, remarks)):
             console.out(clean(line))
-    raise typer.Exit(console.VIOLATED if findings else console.HELD)
+    raise typer.Exit(exit_codes.VIOLATED if findings else exit_codes.HELD)
 
 
 def _signer(folder: Path, raw: bytes, signers: Path | None) -> tuple[Signer | None, list[Finding]]:
@@ -94,7 +97,7 @@ def _signer(folder: Path, raw: bytes, signers: Path | None) -> tuple[Signer | No
 
     signature = small(folder / SIGNATURE)
     if signature is None:
-        return None, [Finding(SIGNATURE, "missing", "missing: nobody signed it")] if signers else []
+        return None, [Finding(SIGNATURE, "missing", "missing: the manifest is not signed")] if signers else []
     try:
         return signatures.check(raw, signature, signers), []
     except signatures.NotSigned as error:
@@ -104,7 +107,7 @@ def _signer(folder: Path, raw: bytes, signers: Path | None) -> tuple[Signer | No
 def _uncovered(names: list[str]) -> list[str]:
     """Name the files without a hash, with one pattern for those that recur in each trial."""
     patterns = (re.sub(r"logs/.+", "logs/", re.sub(r"^trials/[^/]+/", "trials/*/", name)) for name in names)
-    return [f"not covered by the evidence: {', '.join(dict.fromkeys(patterns))}"] if names else []
+    return [f"not covered by the manifest: {', '.join(dict.fromkeys(patterns))}"] if names else []
 
 
 def _words(
@@ -114,41 +117,13 @@ def _words(
     if findings:
         return [f"not verified: {count(len(findings), 'finding')}"]
     runs = sum(name.endswith("journal.jsonl") for name in known.files)
-    lines = [f"verified: {known.answer or 'no answer'}; {count(runs, 'run')}, {how}; made {known.made}"]
+    lines = [f"verified: {known.answer or 'no decision'}; {count(runs, 'run')}, {how}; created {known.made}"]
     for what, rows in (("scenario", known.scenarios), ("program", known.programs)):
         for row in rows:
-            lines.append(
-                f"  {what} {row.name}  {row.sha256 or '(content not known)'}  {count(row.runs, 'run')}"
-            )
+            lines.append(f"  {what} {row.name}  {row.sha256 or '(hash unknown)'}  {count(row.runs, 'run')}")
     lines += remarks
     if signer is None:
-        return [*lines, "not signed: whoever changed the folder could have changed its evidence too"]
+        return [*lines, "not signed: anyone who can modify the folder can also modify its manifest"]
     if not signer.name:
-        return [*lines, f"signed with {signer.key}; whose key that is, is not known: --signers FILE tells"]
+        return [*lines, f"signed with {signer.key}; signer not verified: pass --signers FILE"]
     return [*lines, f"signed by {signer.name} with {signer.key}"]
-
-
-def refuse_key(key: Path | None) -> None:
-    """Exit before anything starts if the key cannot be used for signing."""
-    from runner.gates import signatures
-
-    try:
-        if key is not None:
-            signatures.sign(b"", key)
-    except signatures.SignatureError as error:
-        console.fail(f"--sign: {error}")
-
-
-def leave(folder: Path, key: Path | None) -> bool:
-    """Write the evidence of a folder, and return whether that worked; a failure is reported."""
-    from runner.gates import evidence, signatures
-
-    was_signed = (folder / evidence.SIGNATURE).exists()
-    try:
-        evidence.leave(folder, key)
-    except (evidence.EvidenceError, signatures.SignatureError) as error:
-        console.note(f"seatrial: there is no evidence: {clean(str(error))}")
-        return False
-    if was_signed and not (folder / evidence.SIGNATURE).exists():
-        console.note("seatrial: the folder has changed, so its signature was removed; sign again with --sign")
-    return True

@@ -10,8 +10,8 @@ import pytest
 from good_file import GOOD, ROOT
 from typer.testing import CliRunner
 
-from runner.cli import trial
 from runner.cli.app import app
+from runner.cli.shared import trial_runner
 
 
 def verdict_of(word, code, *, seed=7, recovery=1.0):
@@ -71,7 +71,7 @@ class FakeEngine:
 @pytest.fixture
 def engine(monkeypatch):
     fake = FakeEngine()
-    monkeypatch.setattr(trial, "engine", fake)
+    monkeypatch.setattr(trial_runner, "engine", fake)
     return fake
 
 

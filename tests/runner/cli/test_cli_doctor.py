@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from runner.cli import doctor
+from runner.engine.diagnostics import machine
 from runner.networks.drivers import DRIVERS, DriverEntry
 from runner.networks.kubernetes.written import Pods
 from runner.networks.written import DriverKeys
@@ -39,7 +39,7 @@ def test_on_this_machine(program):
 @pytest.mark.lab
 def test_leaves_nothing():
     link = subprocess.run(["ls", "/sys/class/net"], capture_output=True, text=True, check=True).stdout
-    results, refused = doctor.run_probes()
+    results, refused = machine.run_probes()
     assert not refused
     links = {"shaping", "netem", "htb", "nfqueue"}
     assert set(results) == {"namespaces", "links", "nftables", "ptrace", "vdso"} | links
@@ -92,9 +92,9 @@ def test_as_nobody_with_home_unset():
 
 def test_refused_namespaces_come_with_their_remedy(call, monkeypatch):
     refusal = "AppArmor forbids ordinary users to make user namespaces; run as root, or: sudo sysctl x=0"
-    monkeypatch.setattr(doctor, "run_probes", lambda: ({}, refusal))
+    monkeypatch.setattr(machine, "run_probes", lambda: ({}, refusal))
     monkeypatch.setattr(
-        doctor, "_agent", lambda: doctor.Capability("the agent, end to end", False, True, "x", "y")
+        machine, "_agent", lambda: machine.Capability("the agent, end to end", False, True, "x", "y")
     )
     done = call("doctor")
     assert done.exit_code == 4
@@ -105,8 +105,10 @@ def test_refused_namespaces_come_with_their_remedy(call, monkeypatch):
 def test_optional_things_do_not_count(call, monkeypatch):
     needed = ("namespaces", "links", "nftables", "ptrace", "vdso")
     results = {name: {"ok": name in needed, "detail": "x"} for name in (*needed, "netem", "nfqueue")}
-    monkeypatch.setattr(doctor, "run_probes", lambda: (results, ""))
-    monkeypatch.setattr(doctor, "_agent", lambda: doctor.Capability("the agent, end to end", True, True, "x"))
+    monkeypatch.setattr(machine, "run_probes", lambda: (results, ""))
+    monkeypatch.setattr(
+        machine, "_agent", lambda: machine.Capability("the agent, end to end", True, True, "x")
+    )
     done = call("doctor")
     assert done.exit_code == 0
     assert "modprobe sch_netem" in done.stdout
@@ -115,8 +117,8 @@ def test_optional_things_do_not_count(call, monkeypatch):
 
 
 def test_probes_that_fail_are_said_not_raised(monkeypatch):
-    monkeypatch.setattr(doctor.sys, "executable", "/does/not/exist")
-    results, refused = doctor.run_probes()
+    monkeypatch.setattr(machine.sys, "executable", "/does/not/exist")
+    results, refused = machine.run_probes()
     assert results == {}
     assert "did not finish" in refused
 
@@ -163,4 +165,4 @@ class Ships:
     @classmethod
     def installed(cls):
         detail = "all are taken" if cls.full else "one is free"
-        return doctor.Capability("berth", not cls.full, False, detail, "come back at high tide")
+        return machine.Capability("berth", not cls.full, False, detail, "come back at high tide")

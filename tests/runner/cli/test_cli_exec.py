@@ -88,19 +88,19 @@ def test_it_is_passed_on_to_trials_beside_each_other(call, monkeypatch):
 
 
 def test_it_is_passed_on_into_the_cluster(call, monkeypatch):
-    from runner.cli import incluster
+    from runner.cli.shared import cluster_trial
 
     def send(scenario, options, words, **rest):
         raise typer.Exit(len(words) + 10)
 
-    monkeypatch.setattr(incluster, "run", send)
+    monkeypatch.setattr(cluster_trial, "run", send)
     sent = call("run", "beside.yaml", "--in-cluster", "--allow-exec", "--seed", 4)
     assert sent.exit_code == 13, "--seed 4 --allow-exec"
     assert call("run", "good.yaml", "--in-cluster").exit_code == 10
 
 
 def test_what_lies_beside_the_scenario_is_not_sent_into_the_cluster(folder, capsys):
-    from runner.cli import incluster
+    from runner.cli.shared import cluster_trial
 
     (folder / "drain.sh").touch()
     (folder / "mine.py").touch()
@@ -110,7 +110,7 @@ def test_what_lies_beside_the_scenario_is_not_sent_into_the_cluster(folder, caps
     steps = "".join(f"  - {{at: 1s, activity: {{provider: {a}}}}}\n" for a in activities)
     (folder / "far.yaml").write_text(f"seatrial: 1\nnetwork: {network}\ntimeline:\n{steps}")
     with pytest.raises(typer.Exit) as ended:
-        incluster.run(load(folder / "far.yaml").scenario, None, [], image="")
+        cluster_trial.run(load(folder / "far.yaml").scenario, None, [], image="")
     assert ended.value.exit_code == 2
     first, second, last = capsys.readouterr().err.splitlines()
     assert ("activity-1'" in first, "activity-2'" in second) == (True, True)

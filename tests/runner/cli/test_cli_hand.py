@@ -12,9 +12,9 @@ from pathlib import Path
 import pytest
 from good_file import ROOT
 
-from runner.cli import heal, injecting
+from runner.cli import injecting
 from runner.engine.control_server import ControlServer
-from runner.networks import hold
+from runner.networks import hold, orphans
 
 
 @pytest.fixture
@@ -186,7 +186,7 @@ def agent(folder, monkeypatch):
     mark = folder / "faults" / "agent" / "__main__.py"
     mark.parent.mkdir(parents=True)
     mark.write_text("import signal, sys\nprint('ready', flush=True)\nsignal.pause()\n")
-    monkeypatch.setattr(heal, "MARK", str(mark).encode())
+    monkeypatch.setattr(orphans, "MARK", str(mark).encode())
     monkeypatch.setenv("SEATRIAL_STATE", str(folder / "state"))
     started = []
 
@@ -222,7 +222,7 @@ def test_heal_leaves_running_trials_alone(call, agent):
     pid = agent(orphan=False)
     done = call("heal")
     assert f"agent {pid} belongs to a trial that is running" in done.stdout
-    assert heal._stat(pid) is not None, "it runs on, and is no zombie"
+    assert orphans._stat(pid) is not None, "it runs on, and is no zombie"
 
 
 def test_heal_names_runs_that_ended_without_a_verdict(call, folder, agent):
@@ -241,12 +241,12 @@ def test_heal_names_runs_that_ended_without_a_verdict(call, folder, agent):
 
 def test_heal_ends_an_agent_whose_runner_is_gone(call, agent):
     pid = agent(orphan=True)
-    parent = heal._stat(pid)[0]
-    if heal._is_runner(parent):
+    parent = orphans._stat(pid)[0]
+    if orphans._is_runner(parent):
         pytest.skip("orphans are given to a python program here")
     found = json.loads(call("heal", "--json").stdout)
     assert [a["pid"] for a in found["ended"]] == [pid]
-    assert heal._stat(pid) is None
+    assert orphans._stat(pid) is None
 
 
 def test_heal_leaves_an_agent_that_keeps_a_folder_to_its_folder(call, agent, folder):
@@ -257,7 +257,7 @@ def test_heal_leaves_an_agent_that_keeps_a_folder_to_its_folder(call, agent, fol
     )
     try:
         child.stdout.readline()
-        assert child.pid not in [a.pid for a in heal.agents()]
+        assert child.pid not in [a.pid for a in orphans.local_agents()]
         assert call("heal").exit_code == 0
         assert child.poll() is None
     finally:

@@ -13,6 +13,7 @@ from runner import __version__
 from runner.cli import console
 from runner.cli.app import app, only
 from runner.cli.main import _at_home
+from runner.records import exit_codes
 
 HEAVY = {"networkx", "pydantic", "yaml", "rich", "numpy", "kubernetes"}
 COMMANDS = (
@@ -134,7 +135,7 @@ def test_what_is_for_a_command_in_a_node_stays_as_it_is(monkeypatch):
 
 def test_unexpected_exceptions_are_one_line(program):
     code = (
-        "from runner.cli import files, main\n"
+        "from runner.cli import main\n"
         "import runner.scenario\n"
         "def broken(*a, **k): raise RuntimeError('over\\x1b[2Jboard')\n"
         "runner.scenario.load = broken\n"
@@ -199,14 +200,14 @@ def test_an_output_that_cannot_be_written_is_said_in_one_line(program, folder):
 
 
 def test_order_of_exit_codes():
-    assert console.worst([0, 3, 1, 4, 5]) == 5
-    assert console.worst([0, 3, 1, 4]) == 4
-    assert console.worst([0, 3, 1]) == 1
-    assert console.worst([0, 3]) == 3
-    assert console.worst([0, 0]) == 0
-    assert console.worst([2, 2]) == 2
-    assert console.worst([2, 0]) == 4
-    assert console.worst([-9]) == 4
+    assert exit_codes.worst([0, 3, 1, 4, 5]) == 5
+    assert exit_codes.worst([0, 3, 1, 4]) == 4
+    assert exit_codes.worst([0, 3, 1]) == 1
+    assert exit_codes.worst([0, 3]) == 3
+    assert exit_codes.worst([0, 0]) == 0
+    assert exit_codes.worst([2, 2]) == 2
+    assert exit_codes.worst([2, 0]) == 4
+    assert exit_codes.worst([-9]) == 4
 
 
 @pytest.mark.parametrize(

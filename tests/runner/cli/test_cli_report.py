@@ -3,7 +3,7 @@
 import json
 import tarfile
 
-from runner.cli import report
+from runner.cli.shared import html_reports
 from runner.gates.decision import decide
 from runner.gates.folder import GateFolder
 from tests.released.test_released import HERE, RUNS
@@ -25,7 +25,7 @@ GATE = {
 def test_a_trial_that_was_killed_at_once_costs_no_gate_its_page(tmp_path, capsys):
     (tmp_path / "trials/killed").mkdir(parents=True)
     (tmp_path / "trials/killed/journal.jsonl").touch()
-    report.leave_gate(tmp_path, GATE)
+    html_reports.write_gate(tmp_path, GATE)
     assert "cannot tell" in (tmp_path / "report.html").read_text()
     assert "killed" in capsys.readouterr().err
 

@@ -1,0 +1,100 @@
+"""``seatrial check``: validates scenario and gate files."""
+
+from __future__ import annotations
+
+import json as jsonlib
+from collections.abc import Sequence
+from dataclasses import asdict
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+import typer
+
+from runner.cli import console, source
+from runner.cli.options import Files, JsonFlag, NetworkFile, Params, Sets
+from runner.records import exit_codes
+from runner.reports.wording import clean
+
+if TYPE_CHECKING:
+    from runner.scenario import Problem
+    from runner.scenario.model import Scenario
+
+EPILOG = (
+    "\b\nExamples:\n"
+    "  seatrial check scenarios/devnet/*.yaml\n"
+    "  seatrial check halves.yaml --param lasting=60s\n\n"
+    "\b\nErrors are printed as 'file:line:column: message' and give exit code 2.\n"
+    "Warnings are printed as 'file: warning: message' and do not affect the exit code."
+)
+
+
+def register(app: typer.Typer) -> None:
+    """Add the command."""
+    app.command(epilog=EPILOG, short_help="Validate scenario and gate files without running them.")(check)
+
+
+def check(
+    files: Files,
+    network: NetworkFile = None,
+    param: Params = [],  # noqa: B006 - typer copies it
+    sets: Sets = [],  # noqa: B006
+    json: JsonFlag = False,
+) -> None:
+    """Validate scenario and gate files without running them, and report all errors and warnings.
+
+    No cluster or container engine is contacted, so checks that need node discovery are skipped.
+    """
+    gates = [file for file in files if source.is_gate(file)]
+    plain = [file for file in files if file not in gates]
+    scenarios, problems = source.read(plain, network=network, params=param, sets=sets)
+    planned = {str(file): source.plannable(file, scenario) for file, scenario in scenarios.items()}
+    problems += [p for found, _ in planned.values() for p in found]
+    warnings = [{"file": file, "text": text} for file, (_, told) in planned.items() for text in told]
+    good = {str(file): _describe_size(scenario) for file, scenario in scenarios.items()}
+    for file in gates:
+        found, told, size = _check_gate(file)
+        problems += found
+        warnings += [{"file": str(file), "text": text} for text in told]
+        good.update({str(file): size} if size else {})
+    if json:
+        rows = [asdict(p) for p in problems]
+        console.out(jsonlib.dumps({"problems": rows, "warnings": warnings}, indent=2, ensure_ascii=False))
+    else:
+        for problem in problems:
+            console.note(clean(str(problem)))
+        for warning in warnings:
+            console.note(clean(f"{warning['file']}: warning: {warning['text']}"))
+        bad = {p.file for p in problems}
+        for name, size in good.items():
+            if name not in bad:
+                console.out(f"{name}: ok ({size})")
+    raise typer.Exit(exit_codes.BAD_INPUT if problems else exit_codes.HELD)
+
+
+def _check_gate(file: Path) -> tuple[list[Problem], Sequence[str], str]:
+    """Return a gate file's problems (including its scenarios'), warnings and size description."""
+    from runner.gates.baselines import foresee
+    from runner.gates.gate_file import read_gate
+    from runner.reports.wording import count
+
+    read = read_gate(file)
+    source.tell(read.told)
+    if read.gate is None:
+        return list(read.problems), (), ""
+    warnings = [*read.warnings, *(p.message for p in read.missing), *foresee(read.gate)]
+    return [], warnings, f"{len(read.gate.series)} scenarios, {count(read.gate.trials(), 'trial')}"
+
+
+def _describe_size(scenario: Scenario) -> str:
+    from runner.reports.wording import count
+
+    nodes = sum(len(g.members) for g in scenario.network.groups)
+    activities = sum(step.kind == "activity" for step in scenario.timeline)
+    return ", ".join(
+        (
+            count(nodes, "node") if scenario.network.surveyed else "nodes discovered at run time",
+            count(len(scenario.timeline) - activities, "fault"),
+            *([count(activities, "activity", "activities")] if activities else []),
+            count(len(scenario.expect), "expectation"),
+        )
+    )

@@ -1,0 +1,63 @@
+"""``seatrial import``: converts a Chaos Toolkit experiment to a scenario."""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated
+
+import typer
+
+from runner.cli import console
+from runner.cli.options import JsonFlag, Output
+from runner.cli.shared.conversion_output import print_conversion, write_output
+from runner.reports.wording import clean
+
+if TYPE_CHECKING:
+    pass
+
+EPILOG = (
+    "\b\nExamples:\n"
+    "  seatrial import experiment.json --network testnet.yaml --output scenario.yaml\n"
+    "  seatrial import experiment.yaml       to standard output\n\n"
+    "\b\nParts that cannot be converted are listed on standard error, and at the top of the scenario."
+)
+
+
+def register(app: typer.Typer) -> None:
+    """Add the command."""
+    app.command("import", epilog=EPILOG, short_help="Convert a Chaos Toolkit experiment to a scenario.")(
+        import_
+    )
+
+
+def import_(
+    experiment: Annotated[
+        Path,
+        typer.Argument(metavar="EXPERIMENT", help="An experiment, JSON or YAML.", show_default=False),
+    ],
+    output: Output = None,
+    network: Annotated[
+        Path | None,
+        typer.Option("--network", metavar="FILE", help="Network file for the new scenario."),
+    ] = None,
+    json: JsonFlag = False,
+) -> None:
+    """Convert a Chaos Toolkit experiment to a scenario. Existing files are never overwritten."""
+    from runner.chaostoolkit.translation.importing import import_ as imported
+    from runner.chaostoolkit.translation.reading import ExperimentError, read
+
+    folder = output.parent if output is not None else Path()
+    name = os.path.relpath(network, folder) if network is not None else ""
+    try:
+        made = imported(read(experiment), network=name, file=str(output or "scenario.yaml"))
+    except ExperimentError as error:
+        console.fail(str(error))
+    if output is not None:
+        write_output(output, made.text, "x")
+    more = "" if made.complete else " --network FILE"
+    then = f"{output} written: 'seatrial plan {output}{more}' shows what it would do"
+    noted = {"notes": list(made.notes)} if made.notes else {}
+    print_conversion({"scenario": made.text, **noted}, made.text, made.left_out, output, then, json=json)
+    for note in () if json else made.notes:
+        console.note(clean(f"note: {note}"))

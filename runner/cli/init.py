@@ -1,0 +1,89 @@
+"""``seatrial init``: writes a first scenario or copies an example."""
+
+from __future__ import annotations
+
+import shlex
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated
+
+import typer
+
+from runner.cli import console
+from runner.reports.wording import clean
+
+if TYPE_CHECKING:
+    pass
+
+EPILOG = (
+    "\b\nExamples:\n"
+    "  seatrial init my.yaml && seatrial run my.yaml\n"
+    "  seatrial init --from etcd && seatrial run scenarios/etcd/halves.yaml"
+)
+
+
+def register(app: typer.Typer) -> None:
+    """Add the command."""
+    app.command(epilog=EPILOG)(init)
+
+
+def init(
+    file: Annotated[
+        Path | None,
+        typer.Argument(
+            metavar="[PATH]",
+            help="File to write, or '-' for standard output (default: scenario.yaml). "
+            "With --from, the folder in which to create the example's folder (default: scenarios).",
+            show_default=False,
+        ),
+    ] = None,
+    example: Annotated[
+        str | None,
+        typer.Option("--from", metavar="NAME", help="Copy an example, such as devnet, etcd or cometbft."),
+    ] = None,
+) -> None:
+    """Write a first scenario, or copy an example. Existing files are never overwritten."""
+    if example is None:
+        _write_first(file or Path("scenario.yaml"))
+    else:
+        _copy_example(example, file)
+
+
+def _copy_example(name: str, destination: Path | None) -> None:
+    from runner.reports.wording import count
+    from runner.scenario import shipped
+
+    if str(destination) == "-":
+        console.fail("--from copies several files, so it cannot write to standard output; name a folder")
+    destination = destination or shipped.FOLDER
+    try:
+        copied = shipped.copy(name, destination)
+    except shipped.ExampleError as error:
+        console.fail(clean(str(error)))
+    except OSError as error:
+        console.fail(clean(f"{error.filename or destination}: {error.strerror}"))
+    console.out(f"example '{name}' is in {destination / name} ({count(len(copied), 'new file')})")
+    readme = destination / name / "README.md"
+    if readme.exists():
+        console.out(f"{readme} explains what to install and how to run it")
+    console.out(f"list the scenarios with: seatrial list {shlex.quote(str(destination))}")
+
+
+def _write_first(file: Path) -> None:
+    from runner.scenario import first
+
+    text = first.text()
+    if str(file) == "-":
+        console.out(text, end="")
+        return
+    try:
+        with file.open("x", encoding="utf-8") as stream:
+            stream.write(text)
+    except FileExistsError:
+        console.fail(
+            f"{file} already exists and was not overwritten; choose another file, or '-' for standard output"
+        )
+    except OSError as error:
+        console.fail(f"{file}: {error.strerror}")
+    console.out(
+        f"{file} written: 'seatrial plan {file}' shows what it would do, 'seatrial run {file}' runs it"
+    )

@@ -1,0 +1,67 @@
+"""``seatrial judge``: recomputes a stored run's verdict from its journal."""
+
+from __future__ import annotations
+
+import json as jsonlib
+import sys
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated
+
+import typer
+
+from runner.cli import console, source
+from runner.cli.options import JsonFlag, NoColor, Quiet, RunFolder
+
+if TYPE_CHECKING:
+    pass
+
+EPILOG = (
+    "\b\nExamples:\n"
+    "  seatrial judge runs/20261124-101500-halves\n"
+    "  seatrial judge runs/20261124-101500-halves --scenario stricter.yaml --json\n\n"
+    "\b\nExit codes are those of 'seatrial run'. The journal is the only input: expectations\n"
+    "that need unrecorded data are unknown. The run directory is not modified."
+)
+
+
+def register(app: typer.Typer) -> None:
+    """Add the command."""
+    app.command(epilog=EPILOG)(judge)
+
+
+def judge(
+    run: RunFolder,
+    scenario: Annotated[
+        Path | None,
+        typer.Option("--scenario", metavar="FILE", help="Use this file's expectations, not the stored ones."),
+    ] = None,
+    json: JsonFlag = False,
+    quiet: Quiet = False,
+    no_color: NoColor = False,
+) -> None:
+    """Recompute a run's verdict from its journal."""
+    from runner.engine.replay import recorded_discovery
+    from runner.judge.judge import judge as judged
+    from runner.records.journal import JournalError, Reader
+    from runner.reports import summary
+
+    folder = source.run_folder(run)
+    journal = Reader(folder / "journal.jsonl")
+    stored = source.scenario_of(folder)
+    chosen = source.load([scenario], survey=recorded_discovery(stored))[0] if scenario else stored
+    try:
+        verdict = judged(chosen, journal).to_json()
+    except JournalError as error:
+        text = str(error)
+        console.fail(text if text.startswith(f"{journal.path}:") else f"{journal.path}: {text}")
+    if json:
+        console.out(jsonlib.dumps(verdict, indent=2, ensure_ascii=False))
+    else:
+        paint = console.paint(sys.stdout, wanted=not no_color)
+        width, height = console.size()
+        if quiet:
+            console.out(summary.one_line(verdict, str(folder), paint))
+        else:
+            text = summary.summary(verdict, directory=str(folder), width=width, height=height, paint=paint)
+            console.out(text, end="")
+    raise typer.Exit(int(verdict["exit_code"]))

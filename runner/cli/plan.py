@@ -1,0 +1,51 @@
+"""``seatrial plan``: previews a scenario's fault schedule."""
+
+from __future__ import annotations
+
+import json as jsonlib
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated
+
+import typer
+
+from runner.cli import console, source
+from runner.cli.options import File, JsonFlag, NetworkFile, Params, Seed, Sets
+from runner.cli.shared.plan_preview import format_plan, make_plan
+from runner.records import exit_codes
+
+if TYPE_CHECKING:
+    pass
+
+EPILOG = "\b\nExamples:\n  seatrial plan halves.yaml --seed 7\n  seatrial plan halves.yaml --svg plan.svg"
+
+
+def register(app: typer.Typer) -> None:
+    """Add the command."""
+    app.command(epilog=EPILOG, short_help="Preview a scenario's fault schedule and targets.")(plan)
+
+
+def plan(
+    file: File,
+    seed: Seed = None,
+    network: NetworkFile = None,
+    param: Params = [],  # noqa: B006
+    sets: Sets = [],  # noqa: B006
+    svg: Annotated[
+        Path | None, typer.Option("--svg", metavar="FILE", help="Also write an SVG diagram of the timeline.")
+    ] = None,
+    json: JsonFlag = False,
+) -> None:
+    """Show each fault's time, targets and predicted effects, without running the scenario."""
+    scenario = source.load([file], network=network, params=param, sets=sets)[0]
+    planned = make_plan(file, scenario, seed)
+    from runner.plan import picture
+
+    if svg is not None:
+        try:
+            svg.write_text(picture.svg(planned), encoding="utf-8")
+        except OSError as error:
+            console.fail(f"{svg}: {error.strerror}", exit_codes.ABORTED)
+    if json:
+        console.out(jsonlib.dumps(picture.as_json(planned), indent=2, ensure_ascii=False))
+    else:
+        console.out(format_plan(planned, seed), end="")

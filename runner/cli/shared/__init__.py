@@ -1,0 +1,1 @@
+"""Option parsing, input loading and output that several commands share."""

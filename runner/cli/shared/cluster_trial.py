@@ -1,0 +1,106 @@
+"""``run --in-cluster`` and ``kube follow``: show a remote trial's progress and result."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Sequence
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+import typer
+
+from runner.cli import console, source
+from runner.cli.incluster import INSIDE, stream_events, submit, unpack
+from runner.cli.trials_over import Done, Options, finish
+from runner.records import exit_codes
+from runner.records.verdict_file import read_verdict
+from runner.reports.wording import clean
+
+if TYPE_CHECKING:
+    from runner.networks.kubernetes.errand import Errand
+    from runner.scenario.model import Scenario
+
+
+def run(scenario: Scenario, options: Options, words: Sequence[str], *, image: str) -> None:
+    """Submit the trial, follow it, download its result and exit with the verdict's code."""
+    from runner.networks.base import NetworkError
+
+    try:
+        with source.exit_on_setup_error():
+            job, context = submit(scenario, words, image=image)
+    except NetworkError as error:
+        console.fail(str(error), exit_codes.ABORTED)
+    if not options.quiet:
+        console.note(f"the trial runs in the cluster as {_reattach_hint(job, context)}")
+    follow(job, context, scenario, options)
+
+
+def follow(job: Errand, context: str, scenario: Scenario | None, options: Options) -> None:
+    """Show a trial's progress and download its result. Ctrl-C detaches without stopping it."""
+    from runner.cli.showing import showing
+    from runner.networks.base import NetworkError
+    from runner.networks.kubernetes.errand import Over
+
+    try:
+        job.wait()
+        scenario = scenario or _scenario_of(job)
+        with showing(scenario, quiet=options.quiet, color=options.color) as listener:
+            for event in stream_events(job):
+                if options.exports:
+                    options.exports.feed(event)
+                listener(event)
+        done = _fetch(job, options.out)
+        if options.exports and done.verdict:
+            options.exports.judged(done.verdict)
+    except KeyboardInterrupt:
+        console.note(f"\nthe trial continues in the cluster as {_reattach_hint(job, context)}")
+        raise typer.Exit(exit_codes.ABORTED) from None
+    except Over as error:
+        with contextlib.suppress(NetworkError):  # or a failing image pull would be retried forever
+            job.delete()
+        hint = (
+            "check that the cluster can pull --image, and that it has Seatrial and the 'kubernetes' package; "
+            "otherwise the Job was deleted or its result was already downloaded"
+        )
+        console.fail(f"{error}: {hint}", exit_codes.ABORTED)
+    except NetworkError as error:
+        console.note(f"seatrial: {clean(str(error))}")
+        console.note(f"the trial continues in the cluster as {_reattach_hint(job, context)}")
+        raise typer.Exit(exit_codes.ABORTED) from None
+    except OSError as error:
+        console.note(f"seatrial: {options.out}: {error.strerror}; choose another folder with --out")
+        console.note(f"the result stays in the cluster for an hour as {_reattach_hint(job, context)}")
+        raise typer.Exit(exit_codes.ABORTED) from None
+    finish([done], options)
+
+
+def _reattach_hint(job: Errand, context: str) -> str:
+    where = f"{job.name} --context {context} --agents {job.namespace}"
+    return (
+        f"Job {job.namespace}/{job.name}\n"
+        f"  reattach:  seatrial kube follow {where}\n"
+        f"  stop:      seatrial kube end {where}"
+    )
+
+
+def _scenario_of(job: Errand) -> Scenario:
+    import yaml
+
+    from runner.scenario import load
+
+    loaded = load(yaml.safe_load(job.ask([*INSIDE, "scenario"])), file=job.name)
+    if loaded.scenario is None:
+        console.fail(f"{job.name}: its scenario is for another version of Seatrial", exit_codes.ABORTED)
+    return loaded.scenario
+
+
+def _fetch(job: Errand, out: Path) -> Done:
+    """Download the run directory and let the Job finish. Raises NetworkError."""
+    code, output, directory = unpack(job.ask([*INSIDE, "take"]), out)
+    job.ask([*INSIDE, "leave"])
+    if directory is None:
+        console.note(output.rstrip())
+        return Done(job.name, code, None, None, "the runner in the cluster rejected the trial")
+    verdict = read_verdict(directory)
+    message = "" if verdict else "there is no verdict: " + (output.strip().splitlines() or [""])[-1]
+    return Done(job.name, code, verdict, directory, message)

@@ -1,0 +1,38 @@
+"""``--evidence`` and ``--sign``: write and sign a folder's manifest."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from runner.cli import console
+from runner.reports.wording import clean
+
+if TYPE_CHECKING:
+    pass
+
+
+def validate_key(key: Path | None) -> None:
+    """Exit before anything starts if the key cannot be used for signing."""
+    from runner.gates import signatures
+
+    try:
+        if key is not None:
+            signatures.sign(b"", key)
+    except signatures.SignatureError as error:
+        console.fail(f"--sign: {error}")
+
+
+def write(folder: Path, key: Path | None) -> bool:
+    """Write the evidence of a folder, and return whether that worked; a failure is reported."""
+    from runner.gates import evidence, signatures
+
+    was_signed = (folder / evidence.SIGNATURE).exists()
+    try:
+        evidence.leave(folder, key)
+    except (evidence.EvidenceError, signatures.SignatureError) as error:
+        console.note(f"seatrial: evidence.json was not written: {clean(str(error))}")
+        return False
+    if was_signed and not (folder / evidence.SIGNATURE).exists():
+        console.note("seatrial: the folder has changed, so its signature was removed; sign again with --sign")
+    return True

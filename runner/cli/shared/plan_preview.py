@@ -1,0 +1,38 @@
+"""The plan that ``seatrial plan`` and ``run --dry-run`` print."""
+
+from __future__ import annotations
+
+import random
+from dataclasses import replace
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from runner.cli import console, source
+
+if TYPE_CHECKING:
+    from runner.plan.model import Plan
+    from runner.scenario.model import Scenario
+
+
+def make_plan(file: Path, scenario: Scenario, seed: int | None) -> Plan:
+    """Plan a scenario; if that fails, print the problems and exit with code 2."""
+    from runner.cli import here
+    from runner.networks.drivers import nodes_of
+    from runner.plan.make import make
+
+    drawn = seed if seed is not None else scenario.seed
+    if drawn is None:
+        drawn = random.SystemRandom().randrange(1, 2**31)
+    source.refuse_unplannable([(file, scenario)], drawn)
+    made = make(scenario, nodes_of(scenario.network), drawn)
+    return replace(made, warnings=(*made.warnings, *here.doubts(made)))
+
+
+def format_plan(planned: Plan, seed: int | None) -> str:
+    """Format a plan, with a hint on reproducing it if the seed was random."""
+    from runner.plan import picture
+
+    text = picture.text(planned, width=console.size()[0])
+    if seed is not None or planned.scenario.seed is not None:
+        return text
+    return f"{text}\nthe seed is random: 'seatrial run … --seed {planned.seed}' reproduces this plan\n"

@@ -1,0 +1,89 @@
+"""``seatrial up``: starts a network and keeps it running, for interactive use."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from pathlib import Path
+from typing import Annotated, Any
+
+import typer
+
+from runner.cli import console, source
+from runner.cli.options import AllowExec, File, NetworkFile, NoColor, Params, Seed, Sets
+from runner.records import exit_codes
+from runner.reports.wording import clean
+
+EPILOG = (
+    "\b\nExamples:\n"
+    "  seatrial up scenarios/devnet/halves.yaml\n"
+    "  seatrial up my.yaml --set network.nodes.count=20\n\n"
+    "\b\nThe network runs until Ctrl-C. From another terminal:\n"
+    "  seatrial inject partition=halves for=10s\n"
+    "  seatrial exec n1 -- ip address"
+)
+
+
+def register(app: typer.Typer) -> None:
+    """Add the command."""
+    app.command(epilog=EPILOG, short_help="Start a network and keep it running until Ctrl-C.")(up)
+
+
+def up(
+    file: File,
+    out: Annotated[
+        Path, typer.Option("--out", metavar="DIR", help="Directory in which to create the run directory.")
+    ] = Path("runs"),
+    seed: Seed = None,
+    network: NetworkFile = None,
+    param: Params = [],  # noqa: B006 - typer copies it
+    sets: Sets = [],  # noqa: B006
+    allow_exec: AllowExec = False,
+    no_color: NoColor = False,
+) -> None:
+    """Start a scenario's network, without its timeline, and keep it running until Ctrl-C."""
+    from runner.cli.shared.trial_runner import engine, no_directory
+    from runner.cli.showing import showing
+    from runner.cli.trials_over import Options
+    from runner.plan import growing
+    from runner.records.directory import DirectoryError
+    from runner.records.journal import JournalError
+
+    scenario = source.load([file], network=network, params=param, sets=sets, allow_exec=allow_exec)[0]
+    bare = growing.bare(scenario)
+    options = Options(out=out, seed=seed, keep="always", color=not no_color, allow_exec=allow_exec)
+    try:
+        with showing(bare, color=not no_color, live=False) as listener:
+            outcome = engine(bare, options, _AddressPrinter(listener, out))
+    except (DirectoryError, JournalError) as error:
+        console.fail(no_directory(error), exit_codes.ABORTED)
+    for problem in outcome.problems:
+        console.note(clean(problem))
+    if outcome.message:
+        console.note(f"seatrial: {clean(outcome.message)}")
+    if not outcome.exit_code:
+        console.note("the network is down")
+    raise typer.Exit(outcome.exit_code)
+
+
+class _AddressPrinter:
+    """Forwards events, but prints the nodes and their addresses instead of a verdict."""
+
+    def __init__(self, listener: Callable[[Mapping[str, Any]], None], out: Path) -> None:
+        self._listener = listener
+        self._out = out
+        self._run = ""
+        self._nodes: list[Mapping[str, Any]] = []
+
+    def __call__(self, event: Mapping[str, Any]) -> None:
+        if event["event"] == "run":
+            self._nodes = event.get("nodes", [])
+            self._run = str(event.get("run", ""))
+        if event["event"] == "kept":
+            for node in self._nodes:
+                console.out(f"{node['name']}  {node.get('address', '')}")
+            console.note(
+                "the network is up until Ctrl-C or 'seatrial down'; see also 'seatrial inject' and 'exec'\n"
+                f"logs and journal: {clean(self._out / self._run)}"
+            )
+        elif event["event"] != "end" or event.get("why") != "plan":
+            self._listener(event)

@@ -1,0 +1,1 @@
+"""Checks which faults this machine and a network's hosts can inject."""

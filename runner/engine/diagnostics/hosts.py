@@ -1,0 +1,42 @@
+"""Checks the capabilities of a network's hosts by starting a temporary agent on each."""
+
+from __future__ import annotations
+
+import tempfile
+from collections.abc import Iterator
+from pathlib import Path
+
+from runner.networks import drivers
+from runner.networks.base import NetworkError
+from runner.networks.capability import Capability
+from runner.plan.needs import NEEDS, Need, lacks
+from runner.scenario.model import Network
+
+
+def check_hosts(network: Network) -> Iterator[Capability]:
+    """Start the network's agents and yield each host's capabilities."""
+    driver = drivers.driver_of(network, folder=".")
+    with tempfile.TemporaryDirectory(prefix="seatrial-doctor-") as folder:
+        try:
+            driver.open(Path(folder), run="doctor", lease_s=5.0, on_event=lambda event: None)
+            able = driver.link.capabilities
+        except NetworkError as error:
+            yield Capability("agents", False, True, str(error))
+            return
+        finally:
+            left = driver.close()
+    found = f"{len(driver.nodes)} found, by an agent on each of {len(able)} hosts"
+    yield Capability(node_term(network.driver), True, True, found)
+    if left:
+        yield Capability(
+            "agents", False, True, "; ".join(left), "the agents exit automatically within a minute"
+        )
+    for host, can in able.items():
+        problems = [str(p) for p in lacks({need: Need("") for need in NEEDS}, can, host)]
+        yield Capability(f"host {host}", not problems, False, "; ".join(problems) or "supports every fault")
+
+
+def node_term(driver: str) -> str:
+    """Return the driver's term for nodes, such as pods or containers."""
+    group = drivers.group_of(driver)
+    return f"{group.one}s" if group else "nodes"

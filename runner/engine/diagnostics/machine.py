@@ -1,0 +1,207 @@
+"""Checks this machine's capabilities for local trials, and gives a remedy for each missing one."""
+
+from __future__ import annotations
+
+import json
+import os
+import platform
+import subprocess
+import sys
+from collections.abc import Mapping
+from contextlib import suppress
+from importlib.metadata import PackageNotFoundError, version
+from pathlib import Path
+from typing import Any
+
+import runner
+from faults.agent.clock.machines import MACHINES
+from faults.agent.holds.limits.groups import Owner, works
+from faults.agent.holds.limits.hierarchies import CPU, IO, MEMORY
+from runner.networks import drivers
+from runner.networks.capability import Capability
+
+PROBES_WITHIN_S = 30.0
+OLDEST_PYTHON = (3, 11)
+
+
+def check_machine() -> list[Capability]:
+    """Check this machine's capabilities, starting with those that local trials require."""
+    return [_python(), *_kernel(*run_probes()), _agent(), *_optional()]
+
+
+def _python() -> Capability:
+    version = platform.python_version()
+    ok = sys.version_info >= OLDEST_PYTHON
+    return Capability("Python", ok, True, version, "Python 3.11 or newer is needed")
+
+
+def run_probes() -> tuple[Mapping[str, Any], str]:
+    """Run ``probes`` in a subprocess; return its results, and its error if it produced none."""
+    argv = [sys.executable, "-m", "runner.cli.probes"]
+
+    root = str(Path(runner.__file__).resolve().parent.parent)
+    env = {**os.environ, "PYTHONPATH": os.pathsep.join([root, *filter(None, [os.environ.get("PYTHONPATH")])])}
+    reading, holding = os.pipe()  # the probes exit on EOF, even if this process is killed
+    try:
+        done = subprocess.run(
+            argv, stdin=reading, capture_output=True, text=True, timeout=PROBES_WITHIN_S, env=env, check=False
+        )
+    except (OSError, subprocess.TimeoutExpired) as error:
+        return {}, f"the kernel probes did not finish: {error}"
+    finally:
+        os.close(reading)
+        os.close(holding)
+    with suppress(ValueError):
+        return json.loads(done.stdout), ""
+    stderr = done.stderr.strip().splitlines()
+    return {}, stderr[-1].removeprefix(
+        "seatrial: "
+    ) if stderr else f"the kernel probes exited with code {done.returncode}"
+
+
+def _kernel(results: Mapping[str, Any], refused: str) -> list[Capability]:
+    """Convert probe results to capabilities; report only namespaces if those were refused."""
+    if refused or "namespaces" not in results:
+        return [Capability("namespaces", False, True, "cannot be created", refused)]
+    rows = (
+        ("namespaces", "user, network, process and mount namespaces", True, ""),
+        ("links", "virtual links and addresses", True, _module_remedy("veth")),
+        ("nftables", "nftables (network partitions)", True, _module_remedy("nf_tables")),
+        ("ptrace", "ptrace (clock skew)", True, _ptrace_remedy()),
+        ("vdso", "vDSO patching (clock skew)", True, _vdso_remedy()),
+        ("shaping", "traffic shaping", False, "see netem and NFQUEUE below: one of them is needed"),
+        ("netem", "netem", False, _module_remedy("sch_netem", "linux-modules-extra")),
+        ("htb", "htb", False, _module_remedy("sch_htb", "linux-modules-extra")),
+        ("nfqueue", "NFQUEUE", False, _module_remedy("nfnetlink_queue and xt_NFQUEUE")),
+    )
+    return [
+        Capability(name, bool(r["ok"]), needed, str(r["detail"]), "" if r["ok"] else remedy)
+        for key, name, needed, remedy in rows
+        for r in [results.get(key, {"ok": False, "detail": "not checked"})]
+    ]
+
+
+def _agent() -> Capability:
+    """Start a real agent, create two nodes and shut it down, as a trial would."""
+    name = "the agent, end to end"
+    try:
+        from runner.networks.link import AgentLink, LinkError
+        from runner.networks.local import AGENT
+    except ImportError as error:
+        return Capability(name, False, True, f"cannot be loaded: {error}", "reinstall Seatrial")
+    to_agent, from_agent = os.pipe(), os.pipe()
+    try:
+        child = subprocess.Popen(
+            [sys.executable, "-E", "-s", str(AGENT)],
+            stdin=to_agent[0],
+            stdout=from_agent[1],
+            stderr=subprocess.PIPE,
+            start_new_session=True,
+            cwd="/",
+        )
+    finally:
+        os.close(to_agent[0])
+        os.close(from_agent[1])
+    link = AgentLink(from_agent[0], to_agent[1], lambda event: None)
+    try:
+        hello = link.greet(within_s=10)
+        made = link.request("create", nodes=[_node("a"), _node("b")], within_s=10)["addresses"]
+        able = sorted(k for k, v in (hello.get("capabilities") or {}).items() if v is True)
+        detail = f"responded and created {len(made)} nodes" + (
+            "; capabilities: " + ", ".join(able) if able else ""
+        )
+        return Capability(name, True, True, detail)
+    except (LinkError, KeyError, TypeError) as error:
+        link.close()
+        stderr = _wait_for_exit(child)
+        return Capability(name, False, True, stderr or str(error), "see what is missing above")
+    finally:
+        link.close()
+        _wait_for_exit(child)
+
+
+def _node(name: str) -> dict[str, Any]:
+    return {
+        "name": name,
+        "run": ["true"],
+        "env": {},
+        "cwd": "/",
+        "log": os.devnull,
+        "restarts": "never",
+        "data": "/",
+        "spawner": None,
+        "config": {},
+    }
+
+
+def _wait_for_exit(child: subprocess.Popen[bytes]) -> str:
+    """Wait for an agent whose stdin was closed; return the last line of its stderr."""
+    try:
+        _, stderr = child.communicate(timeout=5)
+    except subprocess.TimeoutExpired:
+        child.kill()
+        _, stderr = child.communicate()
+    except ValueError:  # communicate() was already called
+        return ""
+    lines = stderr.decode(errors="replace").strip().splitlines()
+    return lines[-1].removeprefix("seatrial: ") if lines else ""
+
+
+def _optional() -> list[Capability]:
+
+    root = os.geteuid() == 0
+    return [
+        Capability("root", root, False, "yes" if root else "no", "not needed for local trials"),
+        _cgroups(),
+        *drivers.installed(),
+        _chaostoolkit(),
+    ]
+
+
+def _chaostoolkit() -> Capability:
+    """Check whether Chaos Toolkit is installed."""
+    name, remedy = (
+        "Chaos Toolkit",
+        "only 'activity' and 'probe' need it: pip install chaostoolkit-lib",
+    )
+    try:
+        return Capability(name, True, False, f"chaostoolkit-lib {version('chaostoolkit-lib')}", "")
+    except PackageNotFoundError:
+        return Capability(name, False, False, "chaostoolkit-lib is not installed", remedy)
+
+
+def _cgroups() -> Capability:
+    """Check the CPU, memory and I/O cgroup controllers with a real process."""
+    remedy = "resource limits need root or a delegated cgroup: systemd-run --user --scope -p Delegate=yes"
+    what = {CPU: "CPU", MEMORY: "memory", IO: "disk I/O"}
+    Owner.is_this_process()
+    errors = {one: works(one) for one in what}
+    able = [what[one] for one, why in errors.items() if why is None]
+    lacks = [f"{what[one]}: {why}" for one, why in errors.items() if why is not None]
+    detail = "; ".join(
+        [f"can limit {', '.join(able)}"] * bool(able) + [f"cannot limit {text}" for text in lacks]
+    )
+    return Capability("cgroups", not lacks, False, detail, remedy)
+
+
+def _module_remedy(module: str, package: str = "") -> str:
+    more = f" (on Debian and Ubuntu in the package {package})" if package else ""
+    return f"as root: modprobe {module.split()[0]}, or a kernel built with {module}{more}"
+
+
+def _ptrace_remedy() -> str:
+    with suppress(OSError):
+        scope = Path("/proc/sys/kernel/yama/ptrace_scope").read_text().strip()
+        if scope in ("1", "2", "3"):
+            value = "0" if scope != "3" else "0 and reboot"
+            return f"kernel.yama.ptrace_scope is {scope}; as root: sysctl kernel.yama.ptrace_scope={value}"
+    return (
+        "clock skew needs ptrace; in a container, use --cap-add SYS_PTRACE --security-opt seccomp=unconfined"
+    )
+
+
+def _vdso_remedy() -> str:
+
+    if platform.machine() not in MACHINES:
+        return f"clock skew needs an {' or '.join(MACHINES)} CPU; all other faults work"
+    return "clock skew needs ptrace to patch the vDSO: see the ptrace check above"

@@ -1,0 +1,68 @@
+"""FIFOs that connect the terminal to a command that ``seatrial exec`` runs in a node."""
+
+from __future__ import annotations
+
+import os
+import shutil
+import sys
+import tempfile
+import threading
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager, suppress
+from pathlib import Path
+
+
+@contextmanager
+def create_fifos(run: str) -> Iterator[dict[str, Path]]:
+    """Create temporary FIFOs for stdin, stdout and stderr in the run directory."""
+    folder = Path(tempfile.mkdtemp(prefix="exec-", dir=os.path.realpath(run)))
+    try:
+        paths = {name: folder / name for name in ("stdin", "stdout", "stderr")}
+        for path in paths.values():
+            os.mkfifo(path, 0o600)
+        yield paths
+    finally:
+        shutil.rmtree(folder, ignore_errors=True)
+
+
+class FifoRelay:
+    """The client's ends of the FIFOs, opened before the command starts so that neither side blocks."""
+
+    def __init__(self, paths: Mapping[str, Path]) -> None:
+        self._paths = paths
+        self._held = os.open(paths["stdin"], os.O_RDWR)
+        self._readers = {
+            name: os.open(paths[name], os.O_RDONLY | os.O_NONBLOCK) for name in ("stdout", "stderr")
+        }
+        self._threads: list[threading.Thread] = []
+
+    def relay(self) -> None:
+        """Start copying data; the command must have opened its ends."""
+        writer = os.open(self._paths["stdin"], os.O_WRONLY)
+        os.close(self._held)
+        for name, fd in self._readers.items():
+            os.set_blocking(fd, True)
+            thread = threading.Thread(target=_copy, args=(fd, 1 if name == "stdout" else 2), daemon=True)
+            thread.start()
+            self._threads.append(thread)
+        source_fd = sys.stdin.fileno() if sys.stdin else -1
+        threading.Thread(target=_feed, args=(source_fd, writer), daemon=True).start()
+
+    def finish(self) -> None:
+        """Drain the remaining output, without waiting for children that keep the FIFOs open."""
+        for thread in self._threads:
+            thread.join(1.0)
+
+
+def _copy(fd: int, to: int) -> None:
+    with suppress(OSError):
+        while data := os.read(fd, 1 << 16):
+            os.write(to, data)
+    os.close(fd)
+
+
+def _feed(fd: int, writer: int) -> None:
+    with suppress(OSError):
+        while fd >= 0 and (data := os.read(fd, 1 << 16)):
+            os.write(writer, data)
+    os.close(writer)

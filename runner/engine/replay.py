@@ -1,0 +1,34 @@
+"""Recovers a stored run's nodes and fault targets, to replay it or judge it again."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+from faults.fault import Chosen, NodeInfo
+from runner.networks.drivers import nodes_of
+from runner.scenario.loading import Survey
+from runner.scenario.model import Network, Scenario
+
+
+def recorded_discovery(stored: Scenario) -> Survey:
+    """Return a node discovery function that reports the stored run's nodes."""
+
+    def survey(network: Network, /, *, folder: str) -> Mapping[str, Sequence[NodeInfo]]:
+        nodes = nodes_of(stored.network)
+        return {group.name: [n for n in nodes if n.group == group.name] for group in network.groups}
+
+    return survey
+
+
+def recorded_choices(events: list[dict[str, Any]]) -> dict[str, Any]:
+    """Read each fault's targets from the journal: trial name → ``faults.fault.Chosen``."""
+    return {
+        str(e["trial"]): Chosen(
+            tuple(e["targets"]),
+            sides={k: tuple(v) for k, v in (e.get("sides") or {}).items()},
+            draws=e.get("draws") or {},
+        )
+        for e in events
+        if e["event"] == "step"
+    }

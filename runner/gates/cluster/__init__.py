@@ -1,0 +1,1 @@
+"""Runs trials inside a Kubernetes cluster (``--in-cluster``)."""

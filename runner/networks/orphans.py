@@ -1,0 +1,114 @@
+"""Finds and stops local agents whose runner has exited, and removes their cgroups."""
+
+from __future__ import annotations
+
+import os
+import signal
+import time
+from contextlib import suppress
+from dataclasses import dataclass
+from itertools import pairwise
+from pathlib import Path
+
+from faults.agent import syscalls
+from faults.agent.holds.limits.groups import leftovers, remove_leftover
+
+MARK = os.path.join("faults", "agent", "__main__.py").encode()
+DAEMONS = (b"attach", b"heal")
+"""Agent subcommands that keep a state directory, through which they are found instead."""
+TERM_WITHIN_S = 8.0
+KILL_WITHIN_S = 3.0
+
+
+@dataclass(frozen=True)
+class LocalAgent:
+    """A local agent's outermost process. ``runner`` is the runner's PID, or None if it has exited."""
+
+    pid: int
+    started: int
+    runner: int | None
+
+
+def local_agents() -> list[LocalAgent]:
+    """Return the outermost processes of this user's local agents; of all users' agents for root."""
+    seen: dict[int, tuple[int, int]] = {}
+    for entry in Path("/proc").iterdir():
+        pid = int(entry.name) if entry.name.isdigit() else 0
+        if _is_local(_cmdline(pid)) and _is_ours(entry) and (stat := _stat(pid)) is not None:
+            seen[pid] = stat
+    outer = [(pid, stat) for pid, stat in seen.items() if stat[0] not in seen]
+    return sorted(
+        (
+            LocalAgent(pid, started, parent if _is_runner(parent) else None)
+            for pid, (parent, started) in outer
+        ),
+        key=lambda a: a.pid,
+    )
+
+
+def stop_agent(agent: LocalAgent) -> bool:
+    """Stop an agent with SIGTERM, then SIGKILL; return whether it has exited.
+
+    A pidfd and the process start time guard against PID reuse.
+    """
+    for number, within_s in ((signal.SIGTERM, TERM_WITHIN_S), (signal.SIGKILL, KILL_WITHIN_S)):
+        with suppress(ProcessLookupError):
+            try:
+                descriptor = syscalls.pidfd_open(agent.pid)
+            except ProcessLookupError:
+                return True
+            try:
+                stat = _stat(agent.pid)
+                if stat is None or stat[1] != agent.started:
+                    return True
+                syscalls.pidfd_send_signal(descriptor, number)
+            except PermissionError:
+                return False
+            finally:
+                os.close(descriptor)
+        until = time.monotonic() + within_s
+        while time.monotonic() < until:
+            stat = _stat(agent.pid)
+            if stat is None or stat[1] != agent.started:
+                return True
+            time.sleep(0.05)
+    return False
+
+
+def remove_leftover_groups() -> dict[str, str | None]:
+    """Remove the cgroups of dead agents; return path → error, or None if removed."""
+    return {group: remove_leftover(group) for group in leftovers()}
+
+
+def _is_local(cmdline: bytes) -> bool:
+    """Return whether a command line belongs to a local agent rather than a daemon."""
+    words = cmdline.split(b"\0")
+    return any(MARK in word and after not in DAEMONS for word, after in pairwise(words))
+
+
+def _is_ours(entry: Path) -> bool:
+    with suppress(OSError):
+        return os.geteuid() == 0 or entry.stat().st_uid == os.geteuid()
+    return False
+
+
+def _is_runner(pid: int) -> bool:
+    """Return whether an agent's parent is a runner rather than an init process that adopted it."""
+    if pid <= 1:
+        return False
+    words = _cmdline(pid).split(b"\0")
+    return b"python" in os.path.basename(words[0]) or any(b"seatrial" in w for w in words[:2])
+
+
+def _cmdline(pid: int) -> bytes:
+    with suppress(OSError):
+        return Path(f"/proc/{pid}/cmdline").read_bytes()
+    return b""
+
+
+def _stat(pid: int) -> tuple[int, int] | None:
+    """Return a process's parent PID and start time (ticks), or None if it is gone or a zombie."""
+    with suppress(OSError, ValueError, IndexError):
+        fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
+        return None if fields[0] == "Z" else (int(fields[1]), int(fields[19]))
+    return None

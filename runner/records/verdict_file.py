@@ -1,0 +1,17 @@
+"""Reads a run's ``verdict.json`` as plain data, without validation."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Any
+
+from runner import input_files
+
+
+def read_verdict(folder: Path) -> dict[str, Any] | None:
+    """Return a run directory's verdict, or None if it is missing or unreadable."""
+    try:
+        verdict = input_files.read_json(folder / "verdict.json")
+    except (OSError, ValueError):
+        return None
+    return verdict if isinstance(verdict, dict) else None
