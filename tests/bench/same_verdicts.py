@@ -80,14 +80,16 @@ def verdicts(source: Path, runs: Path) -> dict[str, str]:
 
 def judge_all(runs: Path, told: Path) -> None:
     """Judge all runs below a folder, each by the scenario that lies in it."""
-    from runner.cli.again import scenario_of
     from runner.judge.judge import judge
     from runner.records.journal import JournalError, Reader
+    from runner.scenario import load
 
     found = {}
     for journal in sorted(runs.rglob("journal.jsonl")):
+        loaded = load(journal.parent / "scenario.yaml")
+        assert loaded.scenario, loaded.problems
         try:
-            verdict = json.dumps(judge(scenario_of(journal.parent), Reader(journal)).to_json())
+            verdict = json.dumps(judge(loaded.scenario, Reader(journal)).to_json())
         except JournalError as error:
             verdict = str(error)
         found[str(journal.parent.relative_to(runs))] = verdict

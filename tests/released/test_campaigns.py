@@ -34,7 +34,7 @@ def test_a_campaign_opens(stored, kind, capsys):
 def test_the_signed_gate_verifies_and_uncovered_files_are_named(stored, capsys):
     words = ["verify", str(stored / SIGNED), "--signers", str(stored / "allowed_signers")]
     assert called(*words) == 0
-    assert "not covered by the evidence: report.html, trials/*/" in capsys.readouterr().out
+    assert "not covered by the manifest: report.html, trials/*/" in capsys.readouterr().out
     put(stored / SIGNED / "summary.md", "6 of 6", "7 of 7")
     assert called(*words) == 1
 

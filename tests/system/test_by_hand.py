@@ -158,7 +158,7 @@ def test_a_step_waits_for_its_condition(up):
     words = [f"{{when: height >= {height(up) + 4}, within: 5s, for: 500ms, pause: n1, name: later}}"]
     done = seatrial("inject", *words, "--run", str(up.directory))
     assert done.code == 0, str(done)
-    assert "later is to come" in done.out
+    assert "later is scheduled" in done.out
     met = up.wait_event("trigger", 20, step="later", met=True)
     assert up.wait_event("step", 5, step="later")["start"] > met["t"]
     up.wait_event("paused", 5, node="n1")

@@ -89,7 +89,7 @@ def test_interrupted_it_heals_and_goes_on_where_it_was(gate, tmp_path):
     rest = started.stderr.read()
     assert started.wait(60) == 4, rest
     (folder,) = (tmp_path / "runs").iterdir()
-    assert "to go on: seatrial gate" in rest
+    assert "to resume: seatrial gate" in rest
     before = json.loads((folder / "gate.json").read_text())
     assert 1 <= len(before["trials"]) < 3
     done = gate(folder)

@@ -47,8 +47,8 @@ def test_a_sweep_and_its_summary(tmp_path):
     [
         (["--sweep", "last=1s"], "did you mean 'lasting'?"),
         (["--sweep", "lasting=soon"], "'soon'"),
-        (["--sweep", "lasting="], "nothing to go through"),
-        (["--budget", "3"], "does not do for one combination"),
+        (["--sweep", "lasting="], "no values to sweep"),
+        (["--budget", "3"], "is too small: one combination"),
         (["--budget", "many"], "'many'"),
     ],
 )
@@ -64,6 +64,6 @@ def test_bad_input_starts_nothing(tmp_path, words, said):
 @pytest.mark.quick
 def test_a_sweep_goes_on_as_it_was_begun(tmp_path):
     ended = seatrial("sweep", str(tmp_path), "--sweep", "lasting=9s")
-    assert (ended.code, "as it was begun" in ended.err) == (2, True), str(ended)
+    assert (ended.code, "keeps its original settings" in ended.err) == (2, True), str(ended)
     ended = seatrial("sweep", str(tmp_path))
     assert (ended.code, "sweep.json: cannot be read" in ended.err) == (2, True), str(ended)

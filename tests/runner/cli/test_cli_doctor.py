@@ -29,9 +29,9 @@ def test_on_this_machine(program):
     assert all(f["ok"] or f["remedy"] for f in said["findings"])
     for name in (
         "virtual links and addresses",
-        "packet filter (cuts)",
-        "tracing (clock errors)",
-        "clock patch",
+        "nftables (network partitions)",
+        "ptrace (clock skew)",
+        "vDSO patching (clock skew)",
     ):
         assert found[name]["ok"], found[name]
 
@@ -135,22 +135,23 @@ def test_a_driver_brings_its_own_checks(call, monkeypatch):
     monkeypatch.setitem(DRIVERS, "ships", DriverEntry(f"{__name__}:Ships", f"{__name__}:Port"))
     done = call("doctor", "--driver", "ships")
     assert done.exit_code == 4
-    assert "For trials in this port:\n  missing  berth: all are taken\n           come back at high tide" in (
-        done.stdout
+    assert (
+        "Required for trials in this port:\n  missing  berth: all are taken\n           come back at high tide"
+        in (done.stdout)
     )
     monkeypatch.setattr(Ships, "full", False)
     done = call("doctor", "--driver", "ships")
     assert done.exit_code == 0
     assert "Trials can run in this port." in done.stdout
-    assert "nodes and hosts: not looked at" in done.stdout
+    assert "nodes and hosts: not checked" in done.stdout
     monkeypatch.setattr(Port, "groups", Pods)
-    assert "pods and hosts: not looked at" in call("doctor", "--driver", "ships").stdout
+    assert "pods and hosts: not checked" in call("doctor", "--driver", "ships").stdout
 
 
 def test_a_driver_that_is_none_is_told(call):
     done = call("doctor", "--driver", "shps")
     assert done.exit_code == 2
-    assert "there is no driver 'shps': there are local, attach, " in done.stderr
+    assert "unknown driver 'shps': expected one of local, attach, " in done.stderr
 
 
 class Port(DriverKeys):

@@ -62,7 +62,7 @@ def test_a_scenario_that_exists_is_not_overwritten(call, folder):
     done = call("import", "poke.json", "-o", "good.yaml")
     assert (done.exit_code, done.stderr) == (
         2,
-        "seatrial: good.yaml exists already and is left as it is; name another file\n",
+        "seatrial: good.yaml already exists and was not overwritten; choose another file\n",
     )
     assert (folder / "good.yaml").read_text() == before
 

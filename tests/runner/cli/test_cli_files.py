@@ -21,10 +21,10 @@ def test_a_plan_with_a_drawn_seed_says_how_to_run_it(call, folder):
     for command in (["plan"], ["run", "--dry-run"]):
         said = call(*command, "good.yaml").stdout
         seed = said.partition("seed ")[2].split()[0]
-        assert f"'seatrial run … --seed {seed}' does exactly this" in said
-        assert "does exactly" not in call(*command, "good.yaml", "--seed", 3).stdout
+        assert f"'seatrial run … --seed {seed}' reproduces this plan" in said
+        assert "reproduces this plan" not in call(*command, "good.yaml", "--seed", 3).stdout
     (folder / "good.yaml").write_text("seed: 4\n" + (folder / "good.yaml").read_text())
-    assert "does exactly" not in call("plan", "good.yaml").stdout
+    assert "reproduces this plan" not in call("plan", "good.yaml").stdout
 
 
 def test_check_says_what_is_there(call):
@@ -74,7 +74,7 @@ def test_a_plan_says_what_control_groups_here_cannot_do(call, folder, monkeypatc
     (folder / "tight.yaml").write_text(text)
     monkeypatch.setattr("faults.agent.holds.limits.groups.find", list)
     said = " ".join(call("plan", "tight.yaml").stdout.split())
-    assert "split: it cannot be done here: this machine has no control groups for cpu" in said
+    assert "split: this machine cannot inject the fault: this machine has no control groups for cpu" in said
 
 
 def test_of_two_values_of_one_parameter_it_is_told_which_counts(call, folder):
@@ -114,7 +114,7 @@ def test_init_writes_a_scenario_that_checks_and_overwrites_nothing(call, folder)
     done = call("init", "my.yaml")
     assert (done.exit_code, done.stderr) == (
         2,
-        "seatrial: my.yaml exists already and is left as it is; name another file, or '-' to see it\n",
+        "seatrial: my.yaml already exists and was not overwritten; choose another file, or '-' for standard output\n",
     )
     assert (folder / "my.yaml").read_text() == before
     assert call("init", "-").stdout == before
@@ -124,7 +124,7 @@ def test_init_writes_a_scenario_that_checks_and_overwrites_nothing(call, folder)
 def test_list_shipped(call):
     done = call("list")
     assert "halves.yaml" in done.stdout
-    assert "(no sentence about it)" not in done.stdout
+    assert "(no description)" not in done.stdout
     rows = json.loads(call("list", "--json").stdout)["scenarios"]
     files = [path for path in (ROOT / "scenarios").rglob("*.yaml") if "seatrial: 1" in path.read_text()]
     assert len(rows) == len(files) > 20

@@ -221,7 +221,7 @@ def test_heal_finds_nothing(call, agent):
 def test_heal_leaves_running_trials_alone(call, agent):
     pid = agent(orphan=False)
     done = call("heal")
-    assert f"agent {pid} belongs to a trial that is running" in done.stdout
+    assert f"agent {pid} belongs to a running trial" in done.stdout
     assert orphans._stat(pid) is not None, "it runs on, and is no zombie"
 
 

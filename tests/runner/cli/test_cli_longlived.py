@@ -12,8 +12,8 @@ GATE = "seatrial: 1\ngate: launch\nscenarios: [{file: good.yaml}]\n"
 @pytest.mark.parametrize(
     ("words", "said"),
     [
-        (["good.yaml"], "starts a network of its own: 'watch' is for one that runs already"),
-        (["gate.yaml"], "starts a network of its own"),
+        (["good.yaml"], "starts its own network, but 'watch' needs an existing network"),
+        (["gate.yaml"], "starts its own network"),
         (["gate.yaml", "good.yaml"], "gate.yaml is a gate file, which has its own scenarios"),
         (["good.yaml", "--quiet-hours", "22-6"], "--quiet-hours: invalid hours '22-6'"),
         (["good.yaml", "--time-zone", "Nowhere"], "--time-zone: unknown time zone 'Nowhere'"),

@@ -146,7 +146,7 @@ def test_unexpected_exceptions_are_one_line(program):
     quiet = subprocess.run(command, capture_output=True, text=True, env=env, check=False)
     assert quiet.returncode == 4
     assert quiet.stderr == (
-        "seatrial: RuntimeError: over[2Jboard (this should not happen; SEATRIAL_DEBUG=1 shows where)\n"
+        "seatrial: RuntimeError: over[2Jboard (internal error; set SEATRIAL_DEBUG=1 for a traceback)\n"
     )
     loud = subprocess.run(
         command, capture_output=True, text=True, env={**env, "SEATRIAL_DEBUG": "1"}, check=False

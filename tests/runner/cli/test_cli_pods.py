@@ -195,7 +195,7 @@ def test_a_pod_that_falls_silent_is_not_waited_for(run, monkeypatch):
     monkeypatch.setattr(pods, "SILENT_S", 1.0)
     decision, course = run(("long", 1), count=1)
     assert decision.answer == "cannot tell"
-    assert "has fallen silent" in course.results[0].reasons[0]
+    assert "stopped responding" in course.results[0].reasons[0]
 
 
 def test_a_trial_whose_way_broke_heals_before_the_next_one_begins_in_its_pod(tmp_path, monkeypatch):
@@ -225,5 +225,5 @@ def test_where_the_pods_are_must_be_known(call, tmp_path):
     (tmp_path / "gate.yaml").write_text(yaml.safe_dump(asked))
     done = call("gate", str(tmp_path / "gate.yaml"), "--in-cluster", "--out", str(tmp_path / "runs"))
     assert done.exit_code == 2
-    assert "say --context and --image" in done.stderr
+    assert "pass --context and --image" in done.stderr
     assert not (tmp_path / "runs").exists()

@@ -166,7 +166,7 @@ def test_a_mistake_in_showing_does_not_disturb_the_trial(call, engine, monkeypat
     monkeypatch.setattr(progress.Narrator, "feed", broken)
     done = call("run", "good.yaml")
     assert done.exit_code == 0
-    assert done.stderr.count("progress cannot be shown any more") == 1
+    assert done.stderr.count("the progress display failed") == 1
 
 
 def test_jobs_run_as_processes_of_their_own(call, engine, monkeypatch):
@@ -201,7 +201,7 @@ def test_a_child_that_is_killed_counts_as_could_not_run(call, engine, monkeypatc
     monkeypatch.setattr(parallel, "_argv", lambda *_: [sys.executable, "-c", code])
     done = call("run", "good.yaml", "--repeat", 2, "--jobs", 2)
     assert done.exit_code == 4
-    assert "ended by signal 9" in done.stdout
+    assert "killed by signal 9" in done.stdout
 
 
 def test_fail_fast_with_jobs_starts_no_more(call, engine, monkeypatch):

@@ -30,7 +30,7 @@ def asked(folder, monkeypatch):
 
 def test_check_asks_nobody(call, asked):
     done = call("check", "good.yaml", "--network", "pods.yaml")
-    assert done.output == "good.yaml: ok (nodes to be found, 1 fault, 1 expectation)\n"
+    assert done.output == "good.yaml: ok (nodes discovered at run time, 1 fault, 1 expectation)\n"
     assert not asked
 
 

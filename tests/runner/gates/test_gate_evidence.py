@@ -13,14 +13,14 @@ from tests.runner.gates.builders import BAD, GOOD, put
 def test_what_nobody_touched_is_verified(folder, verify):
     code, said = verify(folder)
     assert (code, said[0].partition(";")[0]) == (0, "verified: do not launch"), said
-    assert "2 runs, judged again alike" in said[0]
+    assert "2 runs, verdicts reproduced" in said[0]
     assert said[-1].startswith("not signed")
 
 
 def test_a_packed_journal_is_still_the_same(folder, verify):
     pack(folder / GOOD / "journal.jsonl")
     code, said = verify(folder)
-    assert (code, "2 runs, judged again alike" in said[0]) == (0, True), said
+    assert (code, "2 runs, verdicts reproduced" in said[0]) == (0, True), said
     packed = folder / GOOD / "journal.jsonl.xz"
     os.truncate(packed, packed.stat().st_size - 9)
     assert verify(folder)[:1] == (1,)

@@ -5,7 +5,7 @@ import subprocess
 
 import pytest
 
-from runner.cli import verify as command
+from runner.cli.shared import manifest
 from runner.gates import evidence
 from runner.gates.signatures import SignatureError, sign
 from tests.runner.gates.builders import GOOD, put
@@ -39,13 +39,16 @@ def test_the_signer_is_named_where_a_list_vouches_for_it(run, signers, verify):
     code, said = verify(run, "--no-judge", "--signers", signers)
     assert (code, said[-1].partition(" with ED25519 key SHA256:")[0]) == (0, "signed by release@example.org")
     code, said = verify(run, "--no-judge")
-    assert (code, "whose key that is, is not known" in said[-1]) == (0, True)
+    assert (code, "signer not verified" in said[-1]) == (0, True)
 
 
 def test_another_signer_or_none_is_not_enough(run, signers, verify, tmp_path):
     evidence.leave(run)
     words = (run, "--no-judge", "--signers", signers)
-    assert verify(*words) == (1, ["evidence.json.sig: missing: nobody signed it", "not verified: 1 finding"])
+    assert verify(*words) == (
+        1,
+        ["evidence.json.sig: missing: the manifest is not signed", "not verified: 1 finding"],
+    )
     evidence.leave(run, key(tmp_path / "other"))
     code, said = verify(*words)
     assert code == 1
@@ -78,7 +81,7 @@ def test_a_key_that_cannot_sign_is_told_before_anything_starts(tmp_path, capsys)
     with pytest.raises(SignatureError, match=f"the key has a passphrase: .* 'ssh-add {locked}'"):
         sign(b"", locked)
     with pytest.raises(Exception) as ended:
-        command.refuse_key(tmp_path / "none")
+        manifest.validate_key(tmp_path / "none")
     assert ended.value.exit_code == 2
     assert "none: signing key not found" in capsys.readouterr().err
 
