@@ -8,7 +8,7 @@ ALLOWED = (
     ("agent/test_clock_safety.py", "this kernel's functions begin with long instructions"),
     ("agent/test_found_find.py", "systemd runs here"),
     ("system/test_put_back.py", "this kernel shapes links without a queue"),
-    ("runner/cli/test_cli_hand.py", "orphans are given to a python program here"),
+    ("runner/cli/test_heal.py", "orphans are given to a python program here"),
     ("runner/cli/test_cli_doctor.py", "the system's interpreter is of another version"),
     # Optional third-party programs and data that .ci/common.sh does not install.
     ("runner/networks/test_inventory_consul.py", "conda-forge consul"),

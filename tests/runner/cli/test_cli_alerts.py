@@ -1,4 +1,4 @@
-"""``seatrial run --export`` to people and Alertmanager: a trial goes on as well where nobody answers."""
+"""Unreachable chat and Alertmanager targets do not affect a trial."""
 
 import json
 import socket

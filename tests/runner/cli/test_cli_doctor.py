@@ -1,4 +1,4 @@
-"""``doctor``: real probes on this machine, as root and as nobody, and what it says of what is refused."""
+"""``seatrial doctor``: real probes, as root and unprivileged, and remedies for missing capabilities."""
 
 import json
 import os
@@ -136,8 +136,8 @@ def test_a_driver_brings_its_own_checks(call, monkeypatch):
     done = call("doctor", "--driver", "ships")
     assert done.exit_code == 4
     assert (
-        "Required for trials in this port:\n  missing  berth: all are taken\n           come back at high tide"
-        in (done.stdout)
+        "Required for trials in this port:\n"
+        "  missing  berth: all are taken\n           come back at high tide" in (done.stdout)
     )
     monkeypatch.setattr(Ships, "full", False)
     done = call("doctor", "--driver", "ships")

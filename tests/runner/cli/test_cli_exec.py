@@ -1,4 +1,4 @@
-"""What is started beside a network needs ``--allow-exec``, wherever a network is started."""
+"""External programs need ``--allow-exec``, in every command and in the engine."""
 
 import json
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""``export`` and ``import``: where things are written, and what is said of what was left out."""
+"""``export`` and ``import``: output files, and notes on parts that cannot be converted."""
 
 import json
 

@@ -33,7 +33,7 @@ def test_a_target_that_is_down_is_told_and_changes_nothing(call, engine):
 @pytest.mark.parametrize(
     ("target", "told"),
     [
-        ("grafana:1", "there is no 'grafana'"),
+        ("grafana:1", "unknown exporter 'grafana'"),
         ("prometheus:", "expected a port"),
         ("prometheus:70000", "expected a port"),
         ("textfile:seatrial.txt", "FILE.prom"),

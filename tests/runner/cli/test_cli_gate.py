@@ -1,4 +1,4 @@
-"""``seatrial gate`` where it comes to no answer: what it says to people, and to programs."""
+"""``seatrial gate``: text and JSON output when it reaches no decision."""
 
 import json
 

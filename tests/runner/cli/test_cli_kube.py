@@ -1,4 +1,4 @@
-"""``kube plan-rights`` and ``run --dry-run``; what they say of a real cluster is tried in tests/cluster."""
+"""``seatrial kube`` and ``run --dry-run``; tests/cluster covers a real cluster."""
 
 import io
 import json

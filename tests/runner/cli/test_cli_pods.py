@@ -1,4 +1,4 @@
-"""The trials of a gate in pods that are stood in for: processes here that speak as those in a cluster do."""
+"""A gate's pod pool, with local processes in place of pods."""
 
 from __future__ import annotations
 

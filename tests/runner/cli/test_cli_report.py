@@ -1,4 +1,4 @@
-"""Pages of what is over: an answer is never lost for want of one."""
+"""``seatrial report``: a failure to write a report never loses a verdict."""
 
 import json
 import tarfile

@@ -1,4 +1,4 @@
-"""``seatrial run``: what the engine is asked for, what is printed where, which exit code."""
+"""``seatrial run``: engine options, output and exit codes."""
 
 import json
 from xml.etree import ElementTree as ET

@@ -1,4 +1,4 @@
-"""Commands on a network whose nodes its driver has to look for: who is asked, who is not."""
+"""Which commands perform node discovery, and how they report its failures."""
 
 import json
 

@@ -1,0 +1,139 @@
+"""``seatrial heal``: orphaned agents, undo records and unfinished runs."""
+
+import json
+import os
+import signal
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from runner.networks import hold, orphans
+
+
+@pytest.fixture
+def agent(folder, monkeypatch):
+    """Start programs whose command line looks like an agent's, of this test alone."""
+    mark = folder / "faults" / "agent" / "__main__.py"
+    mark.parent.mkdir(parents=True)
+    mark.write_text("import signal, sys\nprint('ready', flush=True)\nsignal.pause()\n")
+    monkeypatch.setattr(orphans, "MARK", str(mark).encode())
+    monkeypatch.setenv("SEATRIAL_STATE", str(folder / "state"))
+    started = []
+
+    def start(*, orphan):
+        """The pid of an agent whose parent is this program, or is gone."""
+        if not orphan:
+            child = subprocess.Popen([sys.executable, str(mark)], stdout=subprocess.PIPE, text=True)
+            child.stdout.readline()
+            started.append(child.pid)
+            return child.pid
+        code = "import subprocess as s, sys; print(s.Popen([sys.executable, sys.argv[1]], stdout=-3).pid)"
+        pipe = subprocess.run(
+            [sys.executable, "-c", code, str(mark)], stdout=subprocess.PIPE, text=True, check=True
+        )
+        started.append(int(pipe.stdout.split()[0]))
+        return started[-1]
+
+    yield start
+    for pid in started:
+        try:
+            os.kill(pid, signal.SIGKILL)
+        except ProcessLookupError:
+            continue
+
+
+def test_heal_finds_nothing(call, agent):
+    done = call("heal")
+    assert done.exit_code == 0
+    assert "nothing to heal" in done.stdout
+
+
+def test_heal_leaves_running_trials_alone(call, agent):
+    pid = agent(orphan=False)
+    done = call("heal")
+    assert f"agent {pid} belongs to a running trial" in done.stdout
+    assert orphans._stat(pid) is not None, "it runs on, and is no zombie"
+
+
+def test_heal_names_runs_that_ended_without_a_verdict(call, folder, agent):
+    for name, last in (("dead", "sample"), ("over", "end")):
+        run = folder / "runs" / name
+        run.mkdir(parents=True)
+        events = [{"t": 0, "event": "run", "schema": 0}, {"t": 1, "event": last}]
+        (run / "journal.jsonl").write_text("".join(json.dumps(e) + "\n" for e in events))
+    (folder / "runs" / "empty").mkdir()
+    (folder / "runs" / "empty" / "journal.jsonl").write_text("")
+    found = json.loads(call("heal", "--json").stdout)
+    assert found["unfinished"] == ["runs/dead", "runs/empty"]
+    with (folder / "runs/dead/journal.jsonl").open("a"):
+        assert json.loads(call("heal", "--json").stdout)["unfinished"] == ["runs/empty"], "somebody writes it"
+
+
+def test_heal_ends_an_agent_whose_runner_is_gone(call, agent):
+    pid = agent(orphan=True)
+    parent = orphans._stat(pid)[0]
+    if orphans._is_runner(parent):
+        pytest.skip("orphans are given to a python program here")
+    found = json.loads(call("heal", "--json").stdout)
+    assert [a["pid"] for a in found["ended"]] == [pid]
+    assert orphans._stat(pid) is None
+
+
+def test_heal_leaves_an_agent_that_keeps_a_folder_to_its_folder(call, agent, folder):
+    child = subprocess.Popen(
+        [sys.executable, str(folder / "faults/agent/__main__.py"), "attach", "--state", "x", "--run", "y"],
+        stdout=subprocess.PIPE,
+        text=True,
+    )
+    try:
+        child.stdout.readline()
+        assert child.pid not in [a.pid for a in orphans.local_agents()]
+        assert call("heal").exit_code == 0
+        assert child.poll() is None
+    finally:
+        child.kill()
+        child.communicate()
+
+
+def stat_of(pid):
+    return Path(f"/proc/{pid}/stat").read_text().rsplit(")", 1)[1].split()
+
+
+def test_heal_undoes_what_a_folder_records(call, agent, folder, monkeypatch):
+    state = folder / "state" / "0123456789abcdef"
+    state.mkdir(parents=True)
+    state.chmod(0o700)
+    stopped = subprocess.Popen(["sleep", "1000"])
+    try:
+        stopped.send_signal(signal.SIGSTOP)
+        started = int(stat_of(stopped.pid)[19])
+        record = {"n": 1, "what": "stopped", "node": "n1", "pid": stopped.pid, "started": started}
+        (state / "undo.jsonl").write_text(json.dumps(record) + "\n")
+        done = call("heal")
+        assert done.exit_code == 0, done.stdout
+        assert f"undone: a stopped process of n1 (process {stopped.pid})" in done.stdout
+        assert stat_of(stopped.pid)[0] != "T"
+        assert "nothing to heal" in call("heal").stdout
+        unknown = {"n": 2, "what": "enchanted", "node": "n1"}
+        state.mkdir(mode=0o700, exist_ok=True)  # an empty folder goes with its last record
+        (state / "undo.jsonl").write_text(json.dumps(unknown) + "\n")
+        done = call("heal")
+        assert done.exit_code == 5
+        assert "enchanted" in done.stdout
+    finally:
+        stopped.kill()
+        stopped.wait()
+
+
+def test_heal_says_who_still_holds_a_network(call, agent, monkeypatch):
+    holder = {"run": "one.abc", "owner": "me (pid 7 on east)", "since": "2026-01-01T00:00:00Z", "pid": 9}
+    held = [(Path("/run/seatrial/x"), hold.Healed(holder=holder))]
+    monkeypatch.setattr(hold, "heal_all", lambda: iter(held))
+    done = call("heal")
+    assert done.exit_code == 0, done.stdout
+    said = " ".join(done.stdout.split())
+    assert (
+        "held by run one.abc of me (pid 7 on east) since 2026-01-01T00:00:00Z (agent 9): left alone" in said
+    )

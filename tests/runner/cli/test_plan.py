@@ -1,0 +1,32 @@
+"""``seatrial plan``: output, seeds and warnings."""
+
+import json
+
+
+def test_a_plan_with_a_drawn_seed_says_how_to_run_it(call, folder):
+    for command in (["plan"], ["run", "--dry-run"]):
+        said = call(*command, "good.yaml").stdout
+        seed = said.partition("seed ")[2].split()[0]
+        assert f"'seatrial run … --seed {seed}' reproduces this plan" in said
+        assert "reproduces this plan" not in call(*command, "good.yaml", "--seed", 3).stdout
+    (folder / "good.yaml").write_text("seed: 4\n" + (folder / "good.yaml").read_text())
+    assert "reproduces this plan" not in call("plan", "good.yaml").stdout
+
+
+def test_a_plan_says_what_control_groups_here_cannot_do(call, folder, monkeypatch):
+    text = (folder / "good.yaml").read_text().replace("partition: halves", "starve: {of: n1, cpu: 20%}")
+    (folder / "tight.yaml").write_text(text)
+    monkeypatch.setattr("faults.agent.holds.limits.groups.find", list)
+    said = " ".join(call("plan", "tight.yaml").stdout.split())
+    assert "split: this machine cannot inject the fault: this machine has no control groups for cpu" in said
+
+
+def test_plan(call, folder):
+    done = call("plan", "good.yaml", "--seed", 3, "--svg", "plan.svg")
+    assert done.exit_code == 0
+    assert "seed 3" in done.stdout
+    assert "split" in done.stdout
+    assert (folder / "plan.svg").read_text().startswith("<svg")
+    again = call("plan", "good.yaml", "--seed", 3).stdout
+    assert again == done.stdout
+    assert json.loads(call("plan", "good.yaml", "--seed", 3, "--json").stdout)["seed"] == 3
