@@ -16,6 +16,7 @@ from typing import Any, Literal
 
 from faults.fault import Chosen
 from runner.engine.early_end import Early
+from runner.engine.exec_policy import exec_problems
 from runner.engine.input_hashes import InputHashes
 from runner.engine.live import Live
 from runner.engine.preflight import Impossible
@@ -29,15 +30,13 @@ from runner.plan.model import Plan
 from runner.plan.picture import as_json
 from runner.plan.undisturbed import undisturbed
 from runner.records.directory import DirectoryError, RunDirectory, folder_name
+from runner.records.exit_codes import BAD_INPUT, NOT_HEALED
 from runner.records.verdict import Verdict
 from runner.scenario.model import Scenario
 from runner.scenario.toolkit import without_secrets
 
 Keep = Literal["never", "always", "on_violation"]
 Listener = Callable[[Mapping[str, Any]], None]
-
-BAD_INPUT = 2
-NOT_HEALED = 5
 
 
 @dataclass(frozen=True)
@@ -71,6 +70,8 @@ class RunOptions:
     """Whether this is a control trial, which injects no faults."""
     name: str = ""
     """The name of the run directory, if a gate has recorded one. Default: the time and the scenario."""
+    allow_exec: bool = False
+    """Whether the scenario may run observer commands, workload clients and Chaos Toolkit code."""
 
 
 def plan_of(scenario: Scenario, options: RunOptions) -> Plan:
@@ -93,6 +94,8 @@ def run_scenario(
 
     ``listener`` gets every journal event as it is written, in this thread.
     """
+    if not options.allow_exec and (forbidden := exec_problems(scenario)):
+        return Outcome(BAD_INPUT, "external programs are not allowed", problems=tuple(map(str, forbidden)))
     if options.undisturbed:
         scenario = undisturbed(scenario)
     try:
