@@ -51,10 +51,10 @@ def substitute(text: str, values: Mapping[str, str], others: Mapping[str, Mappin
         if part is not None and name in others:
             if part in others[name]:
                 return others[name][part]
-            raise UnknownName(f"'${name}.{part}' is not known{_near(part, others[name])}")
+            raise UnknownName(f"unknown variable '${name}.{part}'{_near(part, others[name])}")
         if name in values:
             return values[name] + (f".{part}" if part is not None else "")
-        raise UnknownName(f"'${name}' is not known{_near(name, [*values, *others])}")
+        raise UnknownName(f"unknown variable '${name}'{_near(name, [*values, *others])}")
 
     return _REFERENCE.sub(put, text)
 

@@ -26,38 +26,40 @@ FactName = Annotated[str, Field(pattern=r"^[a-z][a-z0-9_]*$")]
 
 
 class Ready(Values):
-    """When a node counts as started: one of a port that listens, a URL that answers, a line in its log.
-
-    ``port: 2379`` is listened at; ``http: http://$address:8080/health`` answers 200 to 399; ``log`` is a text
-    that a line has. Nodes of a group that are not ready ``within`` end the run.
-    """
+    """A readiness check, which decides when a node has started. Set one of ``port``, ``http`` and ``log``."""
 
     port: PortField | None = None
+    """TCP port on which a ready node listens."""
     http: Word | None = None
+    """URL that returns status 200 to 399 once the node is ready: ``http://$address:8080/health``."""
     log: Annotated[Word, Field(min_length=1)] | None = None
+    """Text that appears in the node's log once it is ready."""
     within: DurationField = Duration(60)
+    """Start-up timeout. The run ends if a node of the group is not ready by then."""
 
 
 class Version(Values):
-    """Another program of the same nodes, for the fault 'upgrade'; what is left out is as in the group.
+    """Another version of a group's program, for the 'upgrade' fault. Omitted fields come from the group.
 
-    ``run`` is its command and ``env`` is added to the group's, both written as there. With ``use: devnet`` it
-    is the built-in network under another version (``v2: {}``), with ``bugs`` of its own.
+    With ``use: devnet``, ``v2: {}`` is the built-in network under another version name.
     """
 
     run: Annotated[tuple[Word, ...], Field(min_length=1, default_factory=tuple)]
+    """Command of this version, with the same variables as the group's ``run``."""
     env: dict[str, Word] = Field(default_factory=dict)
+    """Environment variables to add to the group's ``env``."""
     bugs: NamesField | None = None
+    """Bugs to enable in this version of the built-in network (``use: devnet``)."""
 
 
 class NodeList(Targets):
-    """A comma-joined list for commands: one part for each node it is ``of``.
+    """A comma-separated list for use in commands, with one item per selected node.
 
-    ``lists: {peers: {of: nodes, each: $address:7000}}`` makes ``$peers``; in ``each`` the names are those of
-    the node in the list.
+    ``lists: {peers: {of: nodes, each: $address:7000}}`` defines the variable ``$peers``.
     """
 
     each: Annotated[Word, Field(min_length=1)]
+    """Template of one item. Its variables refer to the listed node."""
 
 
 @dataclass(frozen=True)
@@ -160,33 +162,38 @@ class Group:
 
 
 class Setup(Targets):
-    """One thing done before the first start: a command (``run``, its output kept under ``save``) or a copy
-    (``copy`` to ``to``). With ``after: start`` it is done once all nodes are ready, before the steady state.
+    """A set-up step: a command (``run``) or a copy (``copy`` and ``to``), by default before the nodes start.
 
-    With targets once for each of those nodes, inside its network; else once for all, from where all nodes are
-    in reach. What ``save: id`` keeps is ``$id`` in commands, and ``$n1.id`` for another node's. A command
-    that fails ends the run; with ``within: 30s`` it is tried again for so long, until it works.
+    A step with targets runs once per target, in that node's network namespace. A step without targets runs
+    once, in a namespace that can reach all nodes. A failed step ends the run.
     """
 
     run: tuple[Word, ...] | None = None
+    """Command to run, as a list of arguments."""
     save: FactName | None = None
+    """Variable that stores the output: ``save: id`` defines ``$id``, and ``$n1.id`` for other nodes."""
     copy_: Word | None = Field(default=None, alias="copy")
+    """File or directory to copy, relative to the scenario file."""
     to: Word | None = None
+    """Destination of ``copy``, such as ``$data``."""
     after: Literal["start"] | None = None
+    """``start`` runs the step once all nodes are ready, before the steady state is checked."""
     within: DurationField | None = None
+    """How long to retry a failing command. By default, the command gets one attempt of 120 s."""
 
 
 class Links(Shape):
-    """What links are like as long as no fault is on: those ``between`` two sets of nodes, in both
-    directions, or (``use``) those between the regions of a region set that the zones of the nodes name.
+    """Baseline link conditions, which apply even without faults. Items for the same link add up.
 
-    ``{between: [{zone: eu}, {zone: us}], delay: 40ms, jitter: 4ms, loss: 0.1%}``; the fields are those of
-    the fault 'link', for one way. ``{use: world}`` takes delays from a shipped table: every node has a zone
-    that is one of its regions (``zones: [eu-west-1, us-east-1]``; see 'world', 'europe'). Items add up.
+    ``{between: [{zone: eu}, {zone: us}], delay: 40ms, jitter: 4ms, loss: 0.1%}`` takes the fields of the
+    'link' fault; values are one-way. ``{use: world}`` takes delays from a built-in table of cloud regions.
+    Every node's zone must then be one of those regions (``zones: [eu-west-1, us-east-1]``).
     """
 
     use: str | None = None
+    """Region set that provides the delays between zones: 'world' or 'europe'."""
     between: tuple[SetField, SetField] | None = None
+    """Two sets of nodes. The conditions apply to the links between them, in both directions."""
 
     @model_validator(mode="after")
     def _one_form(self) -> Links:
@@ -194,7 +201,12 @@ class Links(Shape):
         if self.use is not None:
             if self.between is not None or given:
                 key = given[0] if given else "between"
-                raise problem(key, "'use' brings its own delays: make '{key}' another item", key=key)
+                raise problem(
+                    key,
+                    "'{key}' cannot be combined with 'use', which sets its own delays: move "
+                    "it to a separate item",
+                    key=key,
+                )
         elif self.between is None:
             raise ValueError("an item of 'links' needs 'between: [X, Y]' or 'use' (a region set)")
         else:

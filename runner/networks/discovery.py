@@ -52,7 +52,9 @@ def found_node(
     stake = _told(group, name, "stake", group.stake_from, marks)
     if stake and (not re.fullmatch(r"\d{1,15}(?:\.\d+)?", stake) or float(stake) <= 0):
         where = " ".join(f"{kind} '{key}'" for kind, key in group.stake_from.items())
-        text = f"the {where} of {name} is '{stake[:40]}', which is no stake: a number above 0"
+        text = (
+            f"the {where} of {name} is '{stake[:40]}', which is not a valid stake: expected a number above 0"
+        )
         raise Missing(text, group=group.name, key="stake")
     return NodeInfo(
         name=name,
@@ -78,7 +80,7 @@ def _told(
     """Return the label or annotation named by ``source``; empty without one. Raises Missing."""
     for kind, key in source.items():
         if key not in marks[kind]:
-            text = f"{name} has no {kind} '{key}', which says its {what}"
+            text = f"{name} has no {kind} '{key}' to read its {what} from"
             raise Missing(text, group=group.name, key=what)
         return marks[kind][key]
     return ""

@@ -90,7 +90,7 @@ def _told(program: NodeProgram, known: dict[tuple[int, int], str]) -> dict[str, 
                     known[key] = hashlib.file_digest(file, "sha256").hexdigest()
                 sha256 = known[key]
         except OSError as error:
-            why = f"it cannot be read: {error.strerror}"
+            why = f"cannot read the executable: {error.strerror}"
     told = {"group": program.group, "program": program.name, "sha256": sha256}
     return told | {
         k: v for k, v in (("version", program.version), ("why", why), ("child", program.child)) if v

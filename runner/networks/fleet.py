@@ -231,7 +231,7 @@ class Fleet:
         Raises LinkError with the first failing host's error, after all hosts have been tried.
         """
         if not self._hosts:
-            raise LinkError("no agent was reached", "lost")
+            raise LinkError("no agent is connected", "lost")
         how = {"within_s": within_s, "eye": eye, "meanwhile": meanwhile}
         if do == "reconcile":
             with self._moving:
@@ -269,7 +269,9 @@ class Fleet:
             raise LinkError(text, error.kind)
         own_clock = {h: moved_reply(do, r, self._hosts[h].offset.ours) for h, r in replies.items()}
         if do == "sweep" and _apart(r["at"] for r in own_clock.values()) > APART_S:
-            raise LinkError("a host was too busy to sweep at the same moment as the others", "late")
+            raise LinkError(
+                "a host was too busy to start the reachability scan together with the other hosts", "late"
+            )
         return shares.merge(do, own_clock, self._order(), self.host_of)
 
     def close(self) -> None:

@@ -140,7 +140,7 @@ class FoundDriver(abc.ABC):
             for group in self.network.groups:
                 wait_ready(self, group, meanwhile)
         except LinkError as error:
-            raise NetworkError(f"the agent: {error}") from None
+            raise NetworkError(f"agent request failed: {error}") from None
 
     def set_up_again(self, name: str) -> None:
         """Do nothing, because existing networks have no set-up steps."""

@@ -34,11 +34,11 @@ _NAMES = re.compile(rf"[0-9a-f]{{16}}|{LAB}.+-[0-9a-f]{{6}}")
 KINDS = {
     "table": "packet filter rules",
     "stopped": "a stopped process",
-    "clock": "a changed clock",
+    "clock": "clock skew",
     "shape": "delay or loss on a link",
-    "group": "limits of a control group",
+    "group": "cgroup limits",
     "ballast": "a filled disk",
-    "through": "a slowed disk",
+    "through": "disk I/O throttling",
     "down": "a node kept down",
 }
 
@@ -78,7 +78,8 @@ def folder_for(sought: Iterable[tuple[str, str]]) -> Path:
     """
     if not roots():
         raise NetworkError(
-            "no folder to note what is held: run as root, or set SEATRIAL_STATE to a folder of yours"
+            "no state directory for locks and undo records: run as root, or set "
+            "SEATRIAL_STATE to a writable directory"
         )
     return roots()[0] / key_for(sought)
 
@@ -115,7 +116,9 @@ def in_words(record: Mapping[str, Any]) -> str:
 
 def whose(holder: Mapping[str, Any]) -> str:
     """Describe a run from the owner information that its agents recorded."""
-    return f"run {holder.get('run')} of {holder.get('owner') or 'somebody'} since {holder.get('since')}"
+    return (
+        f"run {holder.get('run')} of {holder.get('owner') or 'an unknown user'} since {holder.get('since')}"
+    )
 
 
 def owners(records: Iterable[Mapping[str, Any]]) -> tuple[str, ...]:
@@ -133,7 +136,11 @@ def told(records: Sequence[Mapping[str, Any]]) -> Iterator[str]:
         )
         more = f" and {len(counts) - MOST_TOLD} more" if len(counts) > MOST_TOLD else ""
         if own:
-            yield f"undone of {f'{owner}, which is dead' if owner else 'a former run'}: {what}{more}"
+            yield (
+                "healed leftovers of "
+                f"{f'{owner}, which is dead' if owner else 'an earlier run'}: "
+                f"{what}{more}"
+            )
 
 
 def keeper_of(way: str, what: str) -> str:

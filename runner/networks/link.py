@@ -107,12 +107,12 @@ class AgentLink:
         try:
             self._send(message)
             if not _await(done, within_s, meanwhile):
-                raise LinkError(f"the agent did not answer '{do}' within {within_s:g} s", "late")
+                raise LinkError(f"the agent did not respond to '{do}' within {within_s:g} s", "late")
         finally:
             with self._lock:
                 self._waiting.pop(number, None)
         if not box:
-            raise LinkError(f"the agent ended before it answered '{do}'", "lost")
+            raise LinkError(f"the agent exited before it responded to '{do}'", "lost")
         reply = box[0]
         if "error" in reply:
             raise LinkError(str(reply["error"]), str(reply.get("kind", "failed")))
@@ -135,13 +135,13 @@ class AgentLink:
         data = json.dumps(message, separators=(",", ":")).encode() + b"\n"
         with self._lock:
             if self.gone or self._write < 0:
-                raise LinkError("the agent is gone", "lost")
+                raise LinkError("the connection to the agent is closed", "lost")
             view = memoryview(data)
             try:
                 while view:
                     view = view[os.write(self._write, view) :]
             except OSError as error:
-                raise LinkError(f"the agent is gone ({error.strerror})", "lost") from None
+                raise LinkError(f"the connection to the agent is closed ({error.strerror})", "lost") from None
 
     def _run(self) -> None:
         rest = b""
@@ -175,7 +175,7 @@ class AgentLink:
             if not self._spoke:
                 return
             start = redact(line[:1000].decode(errors="replace")).encode()[:200]
-            text = f"the agent wrote a line that is no message: {start!r}"
+            text = f"the agent sent a line that is not a valid protocol message: {start!r}"
             self._on_event({"event": "problem", "text": text})
             return
         self._spoke = True

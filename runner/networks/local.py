@@ -99,9 +99,7 @@ class LocalDriver:
             with contextlib.suppress(subprocess.TimeoutExpired):
                 self._agent.wait(2)
             said = complaints.read_text(errors="replace").strip().splitlines()
-            raise NetworkError(
-                said[-1] if said else f"the local network could not be made: {error}"
-            ) from None
+            raise NetworkError(said[-1] if said else f"cannot create the local network: {error}") from None
         self.nodes = tuple(replace(n, address=addresses[n.name]) for n in self.nodes)
         home = self._run / ".home"  # for set-up commands that belong to no node
         if self.network.setup:
@@ -140,7 +138,7 @@ class LocalDriver:
         except commands.UnknownName as error:
             raise NetworkError(str(error)) from None
         except LinkError as error:
-            raise NetworkError(f"the agent: {error}") from None
+            raise NetworkError(f"agent request failed: {error}") from None
 
     def set_up_again(self, name: str) -> None:
         """Run the ``after: start`` steps that target this node."""
@@ -163,17 +161,17 @@ class LocalDriver:
             with contextlib.suppress(ProcessLookupError):
                 os.kill(self._agent.pid, signal.SIGKILL)
             self._agent.wait()
-            left.append("the agent had to be killed")
+            left.append("the agent did not exit in time and had to be killed")
         self._agent = None
         if self._state is not None:
-            left += [f"{text}: 'seatrial heal' tries again" for text in hold.leave(self._state)]
+            left += [f"{text}: run 'seatrial heal' to retry the cleanup" for text in hold.leave(self._state)]
         return left
 
     @property
     def agent_pid(self) -> int:
         """The PID of the agent, whose exit terminates the whole network."""
         if self._agent is None:
-            raise NetworkError("the network is not open")
+            raise NetworkError("the driver has no agent: call open() first")
         return self._agent.pid
 
     def data_of(self, name: str) -> Path:

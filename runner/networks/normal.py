@@ -55,7 +55,11 @@ def _of_regions(known: RegionSet, nodes: Sequence[NodeInfo]) -> list[LinkRule]:
     for zone, members in zones.items():
         if zone not in known.places:
             whose = ", ".join(members[:3]) + (f" and {len(members) - 3} more" if len(members) > 3 else "")
-            what = f"zone '{zone}' ({whose}) is no region" if zone else f"{whose}: no zone, so in no region"
+            what = (
+                f"zone '{zone}' ({whose}) is not a region"
+                if zone
+                else f"{whose}: no zone is set; expected a region"
+            )
             raise ChoiceError(f"{what} of '{known.name}', which has {', '.join(known.places)}")
     members_of = {zone: frozenset(members) for zone, members in zones.items()}
     return [

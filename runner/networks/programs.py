@@ -40,10 +40,10 @@ def missing(network: Network, folder: Path) -> list[str]:
     for program, how in needs.items():
         found = (folder / program).exists() if "/" in program else shutil.which(program, path=path())
         if not found:
-            out.append(f"'{program}' is not on this machine; to get it: {how}")
+            out.append(f"'{program}' is not installed; to install it: {how}")
     for program, who in _first(network):
         if program not in needs and shutil.which(program, path=path()) is None:
-            out.append(f"'{program}' is not on this machine (it is not in PATH), and {who}")
+            out.append(f"'{program}' was not found in PATH, but {who}")
     return out
 
 

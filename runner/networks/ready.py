@@ -84,15 +84,19 @@ def _logs(driver: Driver, names: list[str], text: str, read: Mapping[str, int]) 
 def shows(ready: Ready) -> str:
     """Describe a readiness check that passed."""
     if ready.port is not None:
-        return f"port {ready.port} listens"
-    return f"'{ready.log}' is in its log" if ready.log is not None else f"{ready.http} answers"
+        return f"port {ready.port} is listening"
+    return f"'{ready.log}' is in its log" if ready.log is not None else f"{ready.http} responds"
 
 
 def lacks(ready: Ready) -> str:
     """Describe a readiness check that failed."""
     if ready.port is not None:
         return f"nothing listens on port {ready.port}"
-    return f"'{ready.log}' is not in the log" if ready.log is not None else f"{ready.http} does not answer"
+    return (
+        f"'{ready.log}' is not in the log"
+        if ready.log is not None
+        else f"{ready.http} does not respond with status 200-399"
+    )
 
 
 def _refuse_dead(driver: Driver, names: list[str], absent_since: dict[str, float]) -> None:

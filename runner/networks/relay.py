@@ -76,7 +76,7 @@ class Relay:
         self._generation: int | None = None
         self.hello: Mapping[str, Any] = {}
         if not self._establish(START_WITHIN_S):
-            raise LinkError(f"the agent of {host} ended before it answered", "lost")
+            raise LinkError(f"the agent on {host} exited before it responded", "lost")
 
     def request(
         self,
@@ -112,7 +112,7 @@ class Relay:
         self._closing.set()
         with self._lock:
             link, pipe, self._link, self._pipe = self._link, self._pipe, None, None
-            self._why = self._why or "it was closed"
+            self._why = self._why or "the connection to the agent was closed"
         if link is not None:
             link.close()
         if pipe is not None:
@@ -121,7 +121,7 @@ class Relay:
     def _absent(self) -> LinkError:
         if self._why:
             return LinkError(self._why, "lost")
-        return LinkError(f"the pipe to the agent of {self._host} is cut", "away")
+        return LinkError(f"the connection to the agent on {self._host} is interrupted", "away")
 
     def _acknowledge(self, link: AgentLink) -> None:
         if self._seen > self._acknowledged:
@@ -167,9 +167,9 @@ class Relay:
         Comparing PIDs is not enough, because the agent often gets the same PID after a reboot.
         """
         if hello.get("boot") != self.hello.get("boot"):
-            return f"{self._host} was started anew: its agent ended, and all that it held is gone"
+            return f"{self._host} rebooted: its agent and all of its active faults are gone"
         if any(hello.get(key) != self.hello.get(key) for key in ("pid", "started")):
-            return f"the agent of {self._host} ended, and with it what it held; another one was started"
+            return f"the agent on {self._host} exited, which ended its active faults; a new agent was started"
         return ""
 
     def _take(self, pipe: Pipe, event: Mapping[str, Any]) -> None:
@@ -217,8 +217,11 @@ class Relay:
                     self._on_event({**told, "back": None})
                 why = f" ({error.strerror})"
             if time.monotonic() - lost >= self._lease_s:
-                text = f"the pipe to the agent of {self._host} was cut for longer than the lease of"
-                self._give_up(f"{text} {self._lease_s:g} s{why}: it has healed by itself", healed=True)
+                text = f"the connection to the agent on {self._host} was down for longer than the lease of"
+                self._give_up(
+                    f"{text} {self._lease_s:g} s{why}: the agent has healed its faults automatically",
+                    healed=True,
+                )
                 return
             pause = min(2 * pause, LONGEST_PAUSE_S)
 

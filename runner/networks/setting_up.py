@@ -79,7 +79,10 @@ class SettingUp:
                     meanwhile()
                     wait([copying], PAUSE_S)
                 if error := copying.exception():
-                    report(f"what set-up made for {name} would be lost with its disk: {error}")
+                    report(
+                        f"cannot snapshot the data directory of {name}, so a wipe would lose the files "
+                        f"that set-up created: {error}"
+                    )
                 else:
                     self.kept[name] = str(aside / name)
 
@@ -149,7 +152,7 @@ class SettingUp:
                 if error.kind != "failed" or time.monotonic() < until - PAUSE_S:
                     raise
                 # The deadline cut this attempt short, so an earlier attempt's error is more useful.
-                timeout = f"did not end within {limit_s:g}s{_last_line(log, offset)}"
+                timeout = f"timed out after {limit_s:g}s{_last_line(log, offset)}"
                 raise NetworkError(f"{command} {failure or timeout}") from None
             if not reply["code"]:
                 return str(reply["out"]).strip()
@@ -172,7 +175,7 @@ def _last_line(log: Path, offset: int) -> str:
 
 def _failure(step: Setup, code: int, last_line: str) -> str:
     """Describe an attempt that exited with a non-zero code."""
-    tried = "" if step.within is None else f", tried again for {step.within}"
+    tried = "" if step.within is None else f", retried for {step.within}"
     text = f"failed with code {code}{tried}{last_line}"
     if step.after is not None and step.within is None:
         text += " (to retry a temporary failure, add 'within: 30s' to the step)"

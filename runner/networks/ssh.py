@@ -57,7 +57,7 @@ class SshDriver(AttachDriver):
         """Check that an SSH client is installed; see ``drivers.installed``."""
         found = shutil.which("ssh")
         remedy = "" if found else "install OpenSSH's client; only 'driver: ssh' needs it"
-        return Capability("ssh", found is not None, False, found or "there is no program 'ssh'", remedy)
+        return Capability("ssh", found is not None, False, found or "'ssh' was not found in PATH", remedy)
 
     @staticmethod
     def examine(place: Mapping[str, Any]) -> Iterator[Capability]:
@@ -66,7 +66,7 @@ class SshDriver(AttachDriver):
         for one in place.get("inventory", ()):
             argv = command(Host(**one), place, delivery.piped(["heal", "--state", f"{delivery.STATE}/none"]))
             healed = hold.healed_by(argv, Path(one["name"]), delivery.sent())
-            detail = healed.left[0] if healed.left else "lets an agent run as root"
+            detail = healed.left[0] if healed.left else "SSH login works and the agent can run as root"
             yield Capability(f"host {one['name']}", not healed.left, True, detail, "")
 
     @staticmethod

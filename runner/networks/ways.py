@@ -118,7 +118,7 @@ def left_by(heal: Callable[[], hold.Healed], run: str, within_s: float) -> list[
             return list(healed.left)
         if time.monotonic() > until:
             pid = healed.holder.get("pid")
-            return [f"the agent (pid {pid}) still holds the network until its lease is over"]
+            return [f"the agent (pid {pid}) keeps the network locked until its lease expires"]
         time.sleep(0.2)
 
 

@@ -20,57 +20,64 @@ NameField = Annotated[str, Field(pattern=f"^{NAME}$")]
 
 
 class SecretFields(Values):
-    """A value that stands elsewhere: in a variable of the environment (``env``) or in a ``file``."""
+    """A reference to a secret outside the scenario. Set exactly one of ``env`` and ``file``."""
 
     env: Annotated[str, Field(min_length=1)] | None = None
+    """Environment variable that holds the secret."""
     file: Annotated[str, Field(min_length=1)] | None = None
+    """Path of the file that holds the secret."""
 
     @model_validator(mode="after")
     def _one_place(self) -> SecretFields:
         if (self.env is None) == (self.file is None):
-            raise ValueError("write {env: NAME} or {file: PATH}")
+            raise ValueError("a secret needs exactly one source: write {env: NAME} or {file: PATH}")
         return self
 
 
 class Agent(Values):
-    """How the agent gets to the hosts of containers and pods.
-
-    ``image`` is one with python3, for a container of its own; for containers that may be left out, then the
-    agent runs on this machine. ``namespace`` is where the agents' pods are made.
-    """
+    """Settings for deploying the agent to the hosts of containers and pods."""
 
     image: Text | None = None
+    """Any image with python3. Default: ``python:3.13-slim`` on Kubernetes; no container on Docker."""
     namespace: Text | None = None
+    """Kubernetes namespace for the agent pods. Default: ``seatrial``."""
 
 
 class Mark(Values):
-    """Where something stands that a node says of itself: ``{label: NAME}``, of a pod also ``{annotation:
-    NAME}``.
-    """
+    """The source of a discovered node's zone or stake: ``{label: NAME}`` or ``{annotation: NAME}``."""
 
     label: Text | None = None
+    """Name of the label that holds the value."""
     annotation: Text | None = None
+    """Name of the annotation that holds the value; pods only."""
 
     @model_validator(mode="before")
     @classmethod
     def _is_found(cls, value: Any) -> Any:
         if not isinstance(value, dict):
-            raise problem("mark", "{v} is not where it stands: write {label: NAME}", v=shown(value))
+            raise problem(
+                "mark",
+                "expected the label to read the value from, got {v}: write {label: NAME}",
+                v=shown(value),
+            )
         return value
 
 
 class Found(Values):
-    """A node as it was found; written by a run, so that nobody has to look again.
-
-    ``comes_back: false``: nobody would start it again.
-    """
+    """A discovered node. A run stores these in its scenario, so that discovery need not be repeated."""
 
     name: Text
+    """Name of the node."""
     zone: str = ""
+    """Zone of the node; empty if it has none."""
     stake: Annotated[float, Field(gt=0)] = 1.0
+    """Voting weight of the node in quorum calculations."""
     host: str = ""
+    """Host on which the node runs."""
     labels: dict[str, str] = Field(default_factory=dict)
+    """Labels of the container or pod."""
     comes_back: bool = True
+    """Whether the node can be restarted after it is killed."""
 
 
 class Wrong(NamedTuple):
@@ -81,7 +88,7 @@ class Wrong(NamedTuple):
 
 
 class Sought(Values):
-    """Base of groups whose nodes the driver looks for. ``find`` says whom a group means."""
+    """The base of groups whose nodes the driver discovers."""
 
     one: ClassVar[str]
     """The noun for a node in messages, such as "container" or "pod"."""
@@ -93,12 +100,19 @@ class Sought(Values):
     """Group keys that this driver rejects → the reason."""
 
     group: NameField | None = None
+    """Name of the group, for use as a target. Default: ``nodes``."""
     find: Any
+    """Selector for the group's nodes."""
     zone: Mark | None = None
+    """Label or pod annotation that holds each node's zone."""
     stake: Mark | None = None
+    """Label or pod annotation that holds each node's stake. By default, every node has stake 1."""
     ports: dict[Annotated[str, Field(pattern=r"^[a-z][a-z0-9_]*$")], PortField] | None = None
+    """Listening ports of the nodes, by name: ``{p2p: 7000}``."""
     ready: Ready | None = None
+    """Readiness check, which decides when a node has started."""
     found: list[Found] | None = None
+    """Result of discovery. Seatrial writes it into the scenario that it stores with a run."""
 
     def wrong(self, network: Mapping[str, Any]) -> Iterator[Wrong]:
         """Yield conflicts within the group or between the group and the ``network`` settings."""
@@ -110,9 +124,10 @@ class Sought(Values):
 
 
 class DriverKeys(Values):
-    """Base of what is known of a driver before its module is loaded: its own keys in ``network``, none of
-    them required by the model itself, and what the rest has to know. Its docstring tells users of the driver
-    and of its keys.
+    """A driver's keys in ``network`` and its static properties, available without importing the driver.
+
+    Fields must be optional; list required keys in ``needed``. The docstrings of a subclass and of its fields
+    become the driver's user documentation.
     """
 
     needed: ClassVar[Mapping[str, str]] = {}
@@ -128,8 +143,8 @@ class DriverKeys(Values):
     where: ClassVar[str] = "on this machine"
     """A phrase for messages that describes where trials run."""
     stays_down: ClassVar[str] = (
-        "{who} could not be started again: 'find' says where, but nothing says how; use 'restart', "
-        "whose processes come back by their own supervisor, or give the group its command as 'run'"
+        "{who} could not be started again, because the group has no start command: set 'run' in the "
+        "group, or use the 'restart' fault if a supervisor restarts the processes"
     )
     """The error message, with a remedy, for a fault that would leave nodes permanently down."""
 
@@ -144,17 +159,16 @@ class DriverKeys(Values):
 
 
 class Here(DriverKeys):
-    """``driver: local`` starts the nodes on this machine; ``needs: {cometbft: how to get it}`` names programs
-    that must be there before it does.
-    """
+    """``driver: local`` starts the nodes on this machine, each in its own network namespace."""
 
     starts_nodes = True
     here = True
 
     needs: dict[str, Text] | None = None
+    """Required programs, each with an installation hint: ``{etcd: sudo apt-get install etcd-server}``."""
 
 
 class Attached(DriverKeys):
-    """``driver: attach`` finds processes on this machine (see 'nodes')."""
+    """``driver: attach`` attaches to existing processes on this machine (see 'nodes')."""
 
     here = True

@@ -18,11 +18,11 @@ def document(body: str) -> Any:
     """Parse a response body as JSON. Raises Senseless with a description of any other content."""
     text = body.removeprefix("\ufeff").strip(" \t\r\n")
     if not text:
-        raise Senseless("its answer is empty")
+        raise Senseless("its response is empty")
     try:
         return json.loads(text)
     except RecursionError:
-        raise Senseless("its answer is nested too deep") from None
+        raise Senseless("its response is nested too deeply") from None
     except ValueError as error:
         raise Senseless(_instead(text, error)) from None
 
@@ -30,14 +30,14 @@ def document(body: str) -> Any:
 def _instead(text: str, error: ValueError) -> str:
     start = "".join(c if c.isprintable() else " " for c in text[:_SHOWN])
     if text.startswith("\x1f"):
-        return "its answer is compressed, which nobody asked for"
+        return "its response is compressed, although compression was not requested"
     if text[0] == "<":
-        return f"its answer is a web page, not JSON: {start}"
+        return f"its response is a web page, not JSON: {start}"
     if text.startswith(("# HELP", "# TYPE")):
-        return "its answer is Prometheus text, not JSON: ask with 'prometheus' instead of 'http'"
+        return "its response is Prometheus text, not JSON: use 'prometheus' instead of 'http'"
     if not isinstance(error, json.JSONDecodeError):  # Python's limit on integer digits
-        return "its answer has a number out of all proportion"
-    return f"its answer is no JSON: {start}"
+        return "its response contains a number with too many digits"
+    return f"its response is not JSON: {start}"
 
 
 def http(
@@ -90,7 +90,7 @@ def rpc(
 
 def _result(answer: Any, method: str, facts: Mapping[str, Any], asked: int | None) -> Reading:
     if not isinstance(answer, dict) or not answer.keys() & {"result", "error"}:
-        raise Senseless("its answer is no JSON-RPC: neither 'result' nor 'error' is in it")
+        raise Senseless("its response is not JSON-RPC: it has neither 'result' nor 'error'")
     if answer.get("error") is None:
         return read_document(answer.get("result"), method, facts, asked)
     return _refusal(answer["error"], method)
@@ -100,7 +100,7 @@ def _refusal(error: Any, method: str) -> Reading:
     told = error if isinstance(error, dict) else {"message": error}
     code = f" {told['code']}" if isinstance(told.get("code"), int) else ""
     message = str(told.get("message", ""))[:200]
-    return Reading({}, why=f"{method} answers with error{code}: {message}", error=message or "error")
+    return Reading({}, why=f"{method} returned error{code}: {message}", error=message or "error")
 
 
 def read_document(answer: Any, source: str, facts: Mapping[str, Any], asked: int | None) -> Reading:

@@ -29,7 +29,7 @@ def printed(text: str) -> Any:
     """Parse a program's output as JSON or key-value lines. Raises Senseless if it is empty."""
     text = text.removeprefix("\ufeff").strip()
     if not text:
-        raise Senseless("it printed nothing")
+        raise Senseless("the observer command printed nothing")
     try:
         return json.loads(text)
     except (ValueError, RecursionError):

@@ -50,7 +50,7 @@ DEVNET = declare(
             "version",
             "clock_error",
         ),
-        "The built-in network's status page.",
+        "The status endpoint of the built-in network.",
         frozenset({"head", "finalized", "state"}),
         by_height=(
             http("/blocks/$height", 7001, {"finalized": ["height", "hash"]}),

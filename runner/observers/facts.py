@@ -104,7 +104,7 @@ def _point(document: Any, places: Any, asked: int | None) -> list[Any] | None:
     if at is None or digest is None or digest == "":
         return None
     if isinstance(digest, list | dict):
-        raise Unreadable("has no hash but a list or a mapping")
+        raise Unreadable("has an invalid hash: expected a string, got a list or a mapping")
     return [height(at), str(digest)]
 
 
@@ -126,5 +126,5 @@ def _value(out: _Found, name: str, value: Any) -> None:
 def _nothing(document: Any, facts: Mapping[str, Any]) -> str:
     """Explain why no fact was found. List the response's keys, since the paths are likely wrong."""
     there = ", ".join(list(document)[:6]) if isinstance(document, dict) else ""
-    has = f"; it has {there}" if there else "; it is empty" if document in ({}, [], None, "") else ""
-    return f"its answer has nothing of {', '.join(list(facts)[:6])}{has}"[:200]
+    has = f"; its keys are {there}" if there else "; it is empty" if document in ({}, [], None, "") else ""
+    return f"its response has no value for {', '.join(list(facts)[:6])}{has}"[:200]

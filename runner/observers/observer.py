@@ -92,7 +92,7 @@ class Observer:
         except Senseless:
             raise
         except (ValueError, LookupError, TypeError, AttributeError, ArithmeticError, RecursionError) as why:
-            raise Senseless(f"its answer makes no sense: {str(why)[:LONGEST_TEXT]}") from None
+            raise Senseless(f"its response cannot be parsed: {str(why)[:LONGEST_TEXT]}") from None
 
 
 def _bounded_reading(read: Reading) -> Reading:
@@ -123,13 +123,13 @@ def _bounded(value: Any) -> Any:
         return _cut(value)
     if isinstance(value, _NUMBERS):  # includes bool
         if not (math.isfinite(value) and abs(value) < LARGEST):
-            raise Senseless("a number out of all proportion")
+            raise Senseless("a number outside the supported range")
         return value
     if isinstance(value, list):
         return [_bounded(int(value[0])), _cut(str(value[1]))]
     if value is None:
         return value
-    raise Senseless(f"no fact but a {type(value).__name__}")
+    raise Senseless(f"of the unsupported type {type(value).__name__}")
 
 
 def _points(told: list[list[Any]]) -> list[Any]:

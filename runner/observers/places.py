@@ -95,4 +95,4 @@ def _compiled(place: str) -> Any:
         return jmespath.compile(place)
     except JMESPathError as error:
         said = next(iter(str(error).splitlines()), "")
-        raise NoPlace(f"'{place}' is neither a dotted place nor JMESPath: {said}") from None
+        raise NoPlace(f"'{place}' is neither a dotted JSON path nor valid JMESPath: {said}") from None

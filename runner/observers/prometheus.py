@@ -29,7 +29,9 @@ def series(text: str) -> tuple[str, Labels, str | None]:
     found = _SERIES.fullmatch(text.strip())
     labels = None if found is None else _labels(found[2] or "")
     if found is None or labels is None:
-        raise NoSeries(f"'{text}' is no series: write name, name{{label=\"value\"}} or name.label")
+        raise NoSeries(
+            f"'{text}' is not a valid series selector: write name, name{{label=\"value\"}} or name.label"
+        )
     return found[1], labels, found[3]
 
 
@@ -67,11 +69,15 @@ def prometheus(path: str, port: int, facts: Mapping[str, str]) -> Observer:
             fits = [one for one in there[name] if chosen.items() <= one[0].items()]
             values = {labels.get(label, "") if label else number for labels, number in fits}
             if len(fits) > 1 and (label is None or len(values) > 1):
-                why = why or f"{len(fits)} series are '{facts[fact]}': name more labels, as in {_shown(fits)}"
+                why = (
+                    why
+                    or f"{len(fits)} series match '{facts[fact]}': add labels to select one, "
+                    f"as in {_shown(fits)}"
+                )
             elif values:
                 document[fact] = values.pop() if label else _number(values.pop())
         if not document:
-            return Reading({}, why=why or f"it has no series {', '.join(names)}"[:200])
+            return Reading({}, why=why or f"the metrics endpoint has no series {', '.join(names)}"[:200])
         reading = read_facts(document, {fact: fact for fact in facts})
         return Reading(reading.facts, {}, reading.wall_s, reading.since, why or reading.why)
 
@@ -87,5 +93,5 @@ def _number(text: str) -> float | int:
     try:
         value = float(text)
     except ValueError:
-        raise Senseless(f"its answer is no Prometheus text: {text[:40]} is no number") from None
+        raise Senseless(f"its response is not valid Prometheus text: {text[:40]} is not a number") from None
     return int(value) if value.is_integer() else value

@@ -35,7 +35,7 @@ def plain(value: Any, *, fractions: bool = True) -> Any:
     if isinstance(value, str):
         return _of_text(value, fractions)
     if isinstance(value, float) and not math.isfinite(value):
-        raise Unreadable(f"is no number ({value})")
+        raise Unreadable(f"is not a finite number ({value})")
     if isinstance(value, int | float) and not isinstance(value, bool) and abs(value) >= LARGEST:
         # As a string, the value can still be compared between nodes.
         return repr(value)
@@ -59,7 +59,7 @@ def height(value: Any) -> int:
     if isinstance(number, float) and number.is_integer():
         number = int(number)
     if isinstance(number, bool) or not isinstance(number, int) or isinstance(value, list | dict):
-        raise Unreadable(f"has no height but {str(value)[:40]!r}")
+        raise Unreadable(f"has an invalid height: {str(value)[:40]!r}")
     return number
 
 
@@ -78,7 +78,7 @@ def moment(value: Any) -> float | None:
         found = datetime.fromisoformat(str(value))
         seconds = (found if found.tzinfo else found.replace(tzinfo=UTC)).timestamp()
     except (ValueError, OverflowError):
-        raise Unreadable(f"is no time: {str(value)[:40]!r}") from None
+        raise Unreadable(f"is not a valid timestamp: {str(value)[:40]!r}") from None
     if seconds < AGES_END:
-        raise Unreadable(f"is no time yet: {str(value)[:40]!r}")
+        raise Unreadable(f"is an unset (zero) timestamp: {str(value)[:40]!r}")
     return seconds

@@ -47,7 +47,7 @@ class DockerDriver(FoundDriver):
     def foretell(network: Network) -> Iterator[str]:
         """Describe the agent container that a run would create; see ``drivers.foretell``."""
         if image := _image_of(network):
-            yield f"a container of {image} with rights over the engine's machine, for the agent"
+            yield f"a container of {image} for the agent, with administrative access to the Docker host"
 
     @staticmethod
     def installed() -> Capability:
@@ -97,7 +97,7 @@ class DockerDriver(FoundDriver):
         found = {name: container for nodes in groups.values() for name, container in nodes.items()}
         if changed := sorted(found.keys() ^ {n.name for n in self.nodes}):
             said = ", ".join(f"{name} is {'new' if name in found else 'gone'}" for name in changed)
-            raise Missing(f"the containers are others than when it was planned: {said}")
+            raise Missing(f"the containers have changed since the run was planned: {said}")
         self._containers = found
         sought = [("docker", container.name) for container in found.values()]
         endpoint = self._engine.endpoint()
@@ -141,7 +141,10 @@ class DockerDriver(FoundDriver):
             if error.kind == "away":
                 raise ConnectionError from None
             for name in nodes:
-                told = {"text": f"{name} was replaced and cannot be followed: {error}", "node": name}
+                told = {
+                    "text": f"{name} was replaced, and the agent cannot attach to the new container: {error}",
+                    "node": name,
+                }
                 self._on_event({"event": "problem", "at": time.monotonic(), **told, "unseen": True})
         for name, one in containers.items():
             if one:
@@ -159,18 +162,18 @@ class DockerDriver(FoundDriver):
 
 
 _OUT_OF_REACH = (
-    "the containers' processes cannot be reached from here: run as root on the engine's machine, or name an "
-    "image that has python3, for the agent's own container beside them, in the network: agent: {image: …}"
+    "cannot access the containers' processes: run as root on the Docker host, or run the agent in a "
+    "container by setting 'agent: {image: …}' in the network to an image that has python3"
 )
 
 
 def _answers(engine: str) -> Capability:
-    name, remedy = "docker", "only 'driver: docker' needs it: trials of containers that run already"
+    name, remedy = "docker", "install and start Docker; only 'driver: docker' needs it"
     try:
         version = DockerEngine(engine).ask("version", "--format", "{{.Server.Version}}").strip()
     except NetworkError as error:
         return Capability(name, False, False, str(error), remedy)
-    return Capability(name, True, False, f"engine {version} answers", "")
+    return Capability(name, True, False, f"Docker engine {version} responds", "")
 
 
 def _engine_of(network: Network) -> DockerEngine:

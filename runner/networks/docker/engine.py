@@ -71,7 +71,7 @@ class DockerEngine:
         except OSError as error:
             raise NetworkError(f"the program 'docker' cannot be run: {error.strerror}") from None
         except subprocess.TimeoutExpired:
-            raise NetworkError(f"{self._where()} did not answer within {within_s:g} s") from None
+            raise NetworkError(f"{self._where()} did not respond within {within_s:g} s") from None
         if done.returncode:
             raise self._refused(done.stderr.strip())
         return done.stdout
@@ -112,15 +112,15 @@ class DockerEngine:
         return f"the Docker engine {self.host}" if self.host else "the Docker engine"
 
     def _refused(self, said: str) -> NetworkError:
-        first = (said.splitlines() or ["it said nothing"])[0].rstrip(".")
+        first = (said.splitlines() or ["no error output"])[0].rstrip(".")
         for lead in ("Error response from daemon: ", "error during connect: "):
             first = first.removeprefix(lead)
         if "permission denied" in said:
             way = "run as root, or as a member of the group docker"
-            return NetworkError(f"no right to use {self._where()}: {way}")
+            return NetworkError(f"no permission to use {self._where()}: {way}")
         if _NOT_THERE.search(said):
-            way = "'docker context ls' shows where the client looks, 'engine' in the network names another"
-            return NetworkError(f"{self._where()} does not answer ({first}); {way}")
+            way = "check the endpoint with 'docker context ls', or set 'engine' in the network"
+            return NetworkError(f"{self._where()} does not respond ({first}); {way}")
         return NetworkError(f"docker: {first}")
 
 

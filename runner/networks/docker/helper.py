@@ -47,7 +47,7 @@ class Helper:
             self._deliver()
         except NetworkError as error:
             self.remove()
-            raise NetworkError(f"no agent from the image '{image}': {error}") from None
+            raise NetworkError(f"cannot start the agent from the image '{image}': {error}") from None
 
     def way(self, complaints: Path) -> ByCommand:
         """Return the transport to the container's daemon."""
@@ -80,7 +80,7 @@ class Helper:
                 check=False,
             )
         except subprocess.TimeoutExpired:
-            raise NetworkError(f"its code did not arrive within {DELIVER_WITHIN_S:g} s") from None
+            raise NetworkError(f"uploading the agent's code timed out after {DELIVER_WITHIN_S:g} s") from None
         if done.returncode:
-            said = done.stderr.decode(errors="replace").strip().splitlines()[-1:] or ["it said nothing"]
+            said = done.stderr.decode(errors="replace").strip().splitlines()[-1:] or ["no error output"]
             raise NetworkError(said[0].removeprefix("seatrial: "))

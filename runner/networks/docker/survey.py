@@ -85,7 +85,7 @@ def _nobody(group: Group, project: str | None, everyone: Sequence[Container]) ->
     where = f" in project '{project}'" if project else ""
     there = sorted({c.labels.get(SERVICE, c.name) if "service" in group.find else c.name for c in everyone})
     others = ", ".join(there[:8]) + (" …" if len(there) > 8 else "")
-    return f"no container fits {' and '.join([*ways, *labels])}{where}; there is {others or 'none'}"
+    return f"no container matches {' and '.join([*ways, *labels])}{where}; available: {others or 'none'}"
 
 
 def _not_running(nodes: Mapping[str, Container]) -> Iterator[str]:
@@ -93,14 +93,14 @@ def _not_running(nodes: Mapping[str, Container]) -> Iterator[str]:
     if bad:
         said = ", ".join(f"{c.name} is {_state(c)}" for c in bad[:5]) + (" …" if len(bad) > 5 else "")
         remedy = _REMEDIES.get(bad[0].state, "docker inspect {}").format(bad[0].name)
-        yield f"{said}; a trial begins with a network that is well: see '{remedy}'"
+        yield f"{said}; all containers must be running before a trial: try '{remedy}'"
 
 
 def _refuse_held(containers: Iterable[Container]) -> None:
     """Raise Held if a container is down because of another run, whether live or dead."""
     for container in containers:
         if container.state != "running" and (run := hold.keeper_of("container", container.id)):
-            remedy = "if that run is dead, 'seatrial heal' brings it back"
+            remedy = "if that run is dead, run 'seatrial heal' to restart the container"
             raise Held(f"{container.name} is kept down by {run}: {remedy}")
 
 
@@ -114,7 +114,13 @@ def _twice(groups: Groups) -> Iterator[tuple[str, str]]:
     for group, nodes in groups.items():
         for container in nodes.values():
             if container.id in before:
-                yield group, f"{container.name} is in the group '{before[container.id]}' too: it is one node"
+                yield (
+                    group,
+                    (
+                        f"{container.name} also matches the group '{before[container.id]}': a container "
+                        "can be in only one group"
+                    ),
+                )
             before[container.id] = group
 
 
@@ -127,8 +133,8 @@ def _alike(network: Network, groups: Groups) -> Iterator[tuple[str, str]]:
     for group in network.groups:
         for container in groups[group.name].values():
             owner = container.shares.removeprefix("container:")
-            whose = "the whole machine" if owner == "host" else f"container {owners.get(owner, owner[:12])}"
+            whose = "the host" if owner == "host" else f"container {owners.get(owner, owner[:12])}"
             if owner in owners or (container.shares and not group.ports):
-                said = f"{container.name} has no network of its own but that of {whose}"
-                remedy = "say at which ports it listens, such as ports: {p2p: 7000}"
+                said = f"{container.name} shares the network namespace of {whose}"
+                remedy = "declare its listening ports, such as ports: {p2p: 7000}"
                 yield group.name, f"{said}: {'leave one of them out' if owner in owners else remedy}"

@@ -12,60 +12,62 @@ from runner.networks.written import Agent, DriverKeys, Sought, Text, Wrong
 
 
 class ContainerFind(Values):
-    """Whom a group of containers means: 'service', 'labels' or 'name'."""
+    """The selector of a container group. Set exactly one of 'service', 'labels' and 'name'."""
 
     service: Text | None = None
+    """Compose service name. Requires ``project`` in the network."""
     labels: Annotated[dict[str, Text], Field(min_length=1)] | None = None
+    """Labels that a container must all have."""
     name: Text | None = None
+    """Container name. A trailing ``*`` matches a prefix: ``chain-*``."""
 
 
 class Containers(Sought):
-    """A group of containers that run already (``driver: docker``): whom it means, and what is known of them.
+    """A group of existing containers (``driver: docker``), discovered before the run is planned.
 
-    ``{group: validators, find: {service: validator}, zone: {label: zone}}``. Who there is is found before
-    anything is planned: by the ``service`` of the network's Compose ``project``, by the ``labels`` that a
-    container has, or by its ``name`` (``chain-*``: all whose names begin so).
-
-    ``zone`` and ``stake`` name the label in which they stand. ``ports`` are those that the nodes listen at,
-    ``ready`` says when one counts as started. ``data: chain/$name`` is a node's data folder on this machine,
-    ``log`` its log file there where that is not the container's output.
+    Example: ``{group: validators, find: {service: validator}, zone: {label: zone}}``.
     """
 
     one, example, starred = "container", "{service: validator}", "name"
 
     find: ContainerFind
+    """Selector for the containers: by Compose ``service``, ``labels`` or ``name``."""
     data: Text | None = None
+    """Each node's data directory on this machine, such as ``chain/$name``."""
     log: Text | None = None
+    """Each node's log file on this machine. Default: the container's output."""
 
     def wrong(self, network: Mapping[str, Any]) -> Iterator[Wrong]:
         """Require exactly one selector and a ``project`` for ``service``; reject annotations."""
         if len(self.ways()) != 1:
             yield Wrong(f"'find' needs exactly one of {', '.join(ContainerFind.model_fields)}", ("find",))
         if self.find.service is not None and "project" not in network:
-            text = "a service is one of a Compose project: name it in the network, such as project: devnet"
+            text = "'service' requires a Compose project: set it in the network, such as project: devnet"
             yield Wrong(text, ("find", "service"))
         for key, mark in (("zone", self.zone), ("stake", self.stake)):
             if mark is not None and mark.label is None and mark.annotation is not None:
-                yield Wrong("containers have no annotations: write label", (key, "annotation"))
+                yield Wrong("containers have no annotations: use 'label'", (key, "annotation"))
 
 
 class DockerPlace(DriverKeys):
-    """``driver: docker`` finds containers (see 'containers'): ``project`` is the Compose project, ``engine``
-    the engine's address where it is not the usual one, ``agent`` says how our agent gets to them.
-    """
+    """``driver: docker`` attaches to existing containers (see 'containers')."""
 
     groups = Containers
     stays_down = (
-        "{who} would not come back: what was started with --rm is gone when it ends; use 'isolate' or 'pause'"
+        "{who} cannot be restarted: Docker removes a container started with --rm when it "
+        "exits; use 'isolate' or 'pause'"
     )
 
     project: Text | None = None
+    """Compose project that the containers belong to."""
     engine: Annotated[str, Field(pattern=r"^(?:unix|tcp)://\S+$")] | None = None
+    """Docker endpoint (``unix://…`` or ``tcp://…``). Default: the endpoint of the ``docker`` CLI."""
     agent: Agent | None = None
+    """Settings for running the agent in a container. By default, it runs on this machine."""
 
     @field_validator("agent")
     @classmethod
     def _has_no_namespace(cls, agent: Agent | None) -> Agent | None:
         if agent is not None and agent.namespace is not None:
-            raise problem("namespace", "'namespace' is for driver kubernetes: containers have none")
+            raise problem("namespace", "'agent.namespace' applies only to driver kubernetes: remove it")
         return agent

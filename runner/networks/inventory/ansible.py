@@ -58,9 +58,11 @@ def read(text: str) -> list[Host]:
         except yaml_size.TooLarge as error:
             raise InventoryError(str(error)) from None
         except (yaml.YAMLError, ValueError) as error:
-            raise InventoryError(f"it is neither INI nor YAML: {' '.join(str(error).split())}") from None
+            raise InventoryError(
+                f"the file is neither valid INI nor valid YAML: {' '.join(str(error).split())}"
+            ) from None
         if not isinstance(data, dict):
-            raise InventoryError("it has no groups: write all: {hosts: {chain-1: {}}}")
+            raise InventoryError("the file defines no groups: write all: {hosts: {chain-1: {}}}")
         for name, group in data.items():
             _read_yaml(str(name), group, groups, patterns)
     return list(_hosts(groups))
@@ -83,7 +85,10 @@ def _read_ini(text: str, groups: dict[str, _Group], patterns: _Patterns) -> None
             section = _SECTION.fullmatch(line)
             if section is None or section[2] not in (None, "children", "vars"):
                 if _RANGE.fullmatch(line) or not _RANGE.match(line):
-                    raise InventoryError(f"line {number}: '{line}' is no section")
+                    raise InventoryError(
+                        f"line {number}: '{line}' is not a valid section header: expected [NAME], "
+                        "[NAME:children] or [NAME:vars]"
+                    )
             else:
                 name, kind = section[1].strip(), section[2]
                 groups.setdefault(name, _Group())
@@ -110,10 +115,10 @@ def _read_yaml(name: str, raw: Any, groups: dict[str, _Group], patterns: _Patter
     if raw is None:
         return
     if not isinstance(raw, dict):
-        raise InventoryError(f"group '{name}' is no mapping of hosts, children and vars")
+        raise InventoryError(f"group '{name}' must be a mapping with the keys hosts, children or vars")
     for key in ("hosts", "children", "vars"):
         if not isinstance(raw.get(key), dict | None):
-            raise InventoryError(f"'{key}' of group '{name}' is a mapping: every name in it ends in a colon")
+            raise InventoryError(f"'{key}' of group '{name}' must be a mapping: end each name with a colon")
     for pattern, variables in (raw.get("hosts") or {}).items():
         if not isinstance(variables or {}, dict):
             raise InventoryError(f"host '{pattern}' needs a mapping of variables: {{ansible_host: ADDRESS}}")
@@ -157,7 +162,7 @@ def _range(found: re.Match[str]) -> Iterable[str]:
         return (str(i).zfill(width) for i in range(int(first), int(last) + 1, step))
     if step and len(first) == len(last) == 1:
         return map(chr, range(ord(first), ord(last) + 1, step))
-    raise InventoryError(f"'{found.string}' is no range: write [1:20] or [a:f]")
+    raise InventoryError(f"'{found.string}' is not a valid host range: write [1:20] or [a:f]")
 
 
 def _hosts(groups: Mapping[str, _Group]) -> Iterator[Host]:
@@ -165,7 +170,7 @@ def _hosts(groups: Mapping[str, _Group]) -> Iterator[Host]:
     for name, group in groups.items():
         for child in group.children:
             if child not in groups:
-                raise InventoryError(f"group '{name}' has a child '{child}' that is not there")
+                raise InventoryError(f"group '{name}' has an undefined child group '{child}'")
             parents.setdefault(child, []).append(name)
     memberships: dict[str, list[str]] = {}
     for name, group in groups.items():
@@ -200,14 +205,16 @@ def _host(name: str, known: Mapping[str, Any], groups: list[str]) -> Host:
         value = next((known[v] for v in variables if known.get(v) not in (None, "")), None)
         if value is not None:
             if "{{" in str(value):
-                raise InventoryError(f"host '{name}': '{value}' is a template, which only Ansible can fill")
+                raise InventoryError(
+                    f"host '{name}': '{value}' is a template, which is not supported: use a literal value"
+                )
             fields[key] = str(value)
     if "port" in fields:
         if not str(fields["port"]).isdecimal():
-            raise InventoryError(f"host '{name}': '{fields['port']}' is no port")
+            raise InventoryError(f"host '{name}': '{fields['port']}' is not a valid port")
         fields["port"] = int(fields["port"])
     try:
         return Host(**fields)
     except ValidationError as error:
         wrong = error.errors()[0]
-        raise InventoryError(f"host '{name}': '{wrong['input']}' cannot be its {wrong['loc'][0]}") from None
+        raise InventoryError(f"host '{name}': '{wrong['input']}' is not a valid {wrong['loc'][0]}") from None

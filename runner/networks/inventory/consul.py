@@ -51,7 +51,9 @@ def read(wanted: ConsulService, token: str) -> tuple[str, list[Machine]]:
     try:
         return where, [_machine(node, centre, entries, wanted) for (centre, node), entries in found.items()]
     except (AttributeError, TypeError):
-        raise InventoryError("what answers there is no Consul: its nodes are not as documented") from None
+        raise InventoryError(
+            "the server does not look like Consul: its node entries have an unexpected format"
+        ) from None
 
 
 def _entries(wanted: ConsulService, centre: str, token: str) -> Sequence[Mapping[str, Any]]:
@@ -65,7 +67,7 @@ def _entries(wanted: ConsulService, centre: str, token: str) -> Sequence[Mapping
         isinstance(entry, dict) and isinstance(entry.get("Node"), dict) and entry["Node"].get("Node")
         for entry in entries
     ):
-        raise InventoryError("what answers there is no Consul: it says nothing of nodes")
+        raise InventoryError("the server does not look like Consul: its response is not a list of nodes")
     if wanted.health == "warning":
         entries = [entry for entry in entries if _health([entry]) != "critical"]
     if not entries:
@@ -86,11 +88,12 @@ def _nobody(wanted: ConsulService, centre: str, token: str, *, hidden: bool) -> 
         return f"service '{wanted.service}' has no instance{within}{tags}{health} (its tags: {has or 'none'})"
     if hidden or filtered:
         return (
-            f"the token may not see service '{wanted.service}'{within}: it needs service:read and node:read"
+            f"the token has no permission to see service '{wanted.service}'{within}: it needs "
+            "service:read and node:read"
         )
     names = ", ".join(sorted(services)[:12]) if isinstance(services, dict) else ""
     may = "" if token else "; without a token, an ACL may hide it"
-    return f"there is no service '{wanted.service}'{within} (there is: {names or 'none'}{may})"
+    return f"there is no service '{wanted.service}'{within} (available: {names or 'none'}{may})"
 
 
 def _machine(node: str, centre: str, entries: Sequence[Mapping[str, Any]], wanted: ConsulService) -> Machine:
@@ -108,14 +111,16 @@ def _machine(node: str, centre: str, entries: Sequence[Mapping[str, Any]], wante
         labels.update({str(key): str(value) for key, value in (meta or {}).items()})
     if wanted.zone and wanted.zone not in labels:
         has = ", ".join(sorted(labels)) or "none"
-        raise InventoryError(f"node '{node}' has no metadata '{wanted.zone}' to be its zone (it has: {has})")
+        raise InventoryError(
+            f"node '{node}' has no metadata '{wanted.zone}' to read its zone from (available: {has})"
+        )
     return Machine(
         name=named(node),
         source=f"node {node} in {centre}, {_health(entries)}",
         address=str(address or ""),
         lacks=f"it has no tagged address '{wanted.tagged_address}'"
         if wanted.tagged_address
-        else "it is empty",
+        else "its Address field is empty",
         user=wanted.user,
         zone=labels[wanted.zone] if wanted.zone else centre,
         groups=tuple(dict.fromkeys(str(tag) for service in services for tag in service.get("Tags") or ())),
@@ -147,10 +152,10 @@ def _get(address: str, path: str, query: Sequence[tuple[str, str]], token: str) 
             raise InventoryError(_refusal(error.code, said, bool(token))) from None
         except (OSError, http.client.HTTPException) as error:
             why = getattr(error, "reason", None) or error
-            raise InventoryError(REGISTRY.text(f"it does not answer: {why}")) from None
+            raise InventoryError(REGISTRY.text(f"the server does not respond: {why}")) from None
         except (ValueError, RecursionError):
-            raise InventoryError("what answers there is no Consul: it is no JSON") from None
-    raise AssertionError("the last try ends it")
+            raise InventoryError("the server does not look like Consul: its response is not JSON") from None
+    raise AssertionError("unreachable: the last attempt returns or raises")
 
 
 def _pauses() -> Iterator[float | None]:
@@ -163,9 +168,11 @@ def _refusal(code: int, said: str, has_token: bool) -> str:
     """Describe an HTTP error response, with a remedy if one is known."""
     if code == 403:
         remedy = "this token needs service:read and node:read" if has_token else "add token: {env: NAME}"
-        return f"it refuses us ({said}): {remedy}"
+        return f"access denied ({said}): {remedy}"
     if "No path to datacenter" in said:
-        return f"it knows no such datacenter ({said})"
+        return f"unknown datacenter ({said})"
     if 300 <= code < 400:
-        return f"it sends us elsewhere (code {code}): write the address of Consul itself"
-    return f"it answers with code {code}: {said or 'nothing'}"
+        return (
+            f"the server redirects (HTTP {code}), and redirects are not followed: use Consul's direct address"
+        )
+    return f"the server returned HTTP {code}: {said or 'empty response'}"

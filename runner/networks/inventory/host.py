@@ -17,20 +17,24 @@ ALL = "all"
 
 
 class Host(Values):
-    """A host: its ``name``, and what ssh is told of it where ``~/.ssh/config`` does not know it by that name.
-
-    ``groups`` are those of the inventory that it is in. Its nodes have its ``zone`` (where their group has no
-    'zones') and its ``labels``. ``source`` is where it was found.
-    """
+    """An inventory host. Connection settings that are omitted come from ``~/.ssh/config``."""
 
     name: HostName
+    """Name by which the scenario refers to the host."""
     address: HostName | None = None
+    """IP address or DNS name to connect to. Default: ``name``."""
     port: PortField | None = None
+    """Port of the host's SSH server."""
     user: UserField | None = None
+    """User name for the SSH login."""
     groups: list[str] = Field(default_factory=list)
+    """Inventory groups that the host belongs to."""
     zone: str | None = None
+    """Zone of the host's nodes, unless their group sets 'zones'."""
     labels: dict[str, str] = Field(default_factory=dict)
+    """Labels of the host, which its nodes inherit."""
     source: str | None = None
+    """Terraform resource or Consul node that the host was read from; set by Seatrial."""
 
 
 class InventoryError(ValueError):

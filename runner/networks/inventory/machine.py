@@ -57,17 +57,19 @@ def allowed(machines: Sequence[Machine], patterns: Sequence[str]) -> list[Host]:
         one = matcher([pattern])
         if not any(one.fullmatch(machine.name) for machine in machines):
             raise InventoryError(
-                f"'allow' has '{pattern}', which is no machine there (there is: {some(machines)})"
+                f"'allow' pattern '{pattern}' matches no machine (available: {some(machines)})"
             )
     wanted = matcher(patterns)
     chosen = [machine for machine in machines if wanted.fullmatch(machine.name)]
     if len(chosen) > MOST_HOSTS:
-        raise InventoryError(f"'allow' means {len(chosen)} machines, and {MOST_HOSTS} is the most: narrow it")
+        raise InventoryError(
+            f"'allow' matches {len(chosen)} machines, above the limit of {MOST_HOSTS}: narrow the patterns"
+        )
     known: dict[str, Machine] = {}
     for machine in chosen:
         if (other := known.setdefault(machine.name, machine)) is not machine:
-            text = f"two machines are '{machine.name}', {other.source} and {machine.source}"
-            raise InventoryError(f"{text}: say by 'name' which attribute tells them apart, such as name: id")
+            text = f"two machines are named '{machine.name}', {other.source} and {machine.source}"
+            raise InventoryError(f"{text}: set 'name' to a unique attribute, such as name: id")
         if not machine.address:
             raise InventoryError(f"{machine.source} has no address ({machine.lacks})")
     return [_host(machine) for machine in chosen]
@@ -87,7 +89,7 @@ def _host(machine: Machine) -> Host:
     except ValidationError as error:
         wrong = error.errors()[0]
         raise InventoryError(
-            f"{machine.source}: '{wrong['input']}' cannot be its {wrong['loc'][0]}"
+            f"{machine.source}: '{wrong['input']}' is not a valid {wrong['loc'][0]}"
         ) from None
 
 
@@ -99,11 +101,11 @@ def some(machines: Sequence[Machine]) -> str:
 
 def told(where: str, machines: Sequence[Machine], hosts: Sequence[Host]) -> Iterator[str]:
     """Yield report lines that list the allowed and the excluded machines."""
-    yield f"{where}: {len(hosts)} of {len(machines)} machines may be touched"
+    yield f"{where}: {len(hosts)} of {len(machines)} machines are allowed as targets"
     for host in hosts[:MOST_SHOWN]:
         yield f"  {host.name}  {host.address}  {host.source}"
     if len(hosts) > MOST_SHOWN:
         yield f"  … and {len(hosts) - MOST_SHOWN} more"
     taken = {host.name for host in hosts}
     if others := [machine for machine in machines if machine.name not in taken]:
-        yield f"  left alone, as 'allow' does not name them: {some(others)}"
+        yield f"  excluded, because 'allow' does not match them: {some(others)}"

@@ -45,7 +45,9 @@ class _Resource:
 def read(path: Path, wanted: TerraformState) -> list[Machine]:
     """Return the machines of a state file in order. Raises InventoryError and OSError."""
     if path.is_dir():
-        raise InventoryError("it is a folder: name what 'terraform show -json > state.json' writes there")
+        raise InventoryError(
+            "the path is a directory: run 'terraform show -json > state.json' there and use that file"
+        )
     return machines(input_files.read_bytes(path), wanted)
 
 
@@ -54,24 +56,26 @@ def machines(text: bytes, wanted: TerraformState) -> list[Machine]:
     try:
         return _machines(list(_resources(_root(text))), wanted)
     except (AttributeError, TypeError):
-        raise InventoryError("its resources are not written as Terraform and OpenTofu write them") from None
+        raise InventoryError("the state's resources are not in the format of Terraform or OpenTofu") from None
 
 
 def _machines(there: Sequence[_Resource], wanted: TerraformState) -> list[Machine]:
     if not there:
-        raise InventoryError("the state is empty: it is another folder or workspace, or nothing was applied")
+        raise InventoryError(
+            "the state is empty: check the directory and workspace, and that 'terraform apply' has run"
+        )
     known = _known()
     if wanted.resources is None:
         meant = [one for one in there if one.managed and one.kind in known]
         if not meant:
             kinds = sorted({one.kind for one in there if one.managed})
-            text_ = f"none of its resources is known as a machine ({', '.join(kinds[:12])})"
-            raise InventoryError(f"{text_}: say which are, by 'resources' and 'address'")
+            text_ = f"the state has no resource of a known machine type (found: {', '.join(kinds[:12])})"
+            raise InventoryError(f"{text_}: set 'resources' and 'address' to select the machines")
     else:
         for pattern in wanted.resources:
             one_of = matcher([pattern])
             if not any(one_of.fullmatch(one.address) or one_of.fullmatch(one.of) for one in there):
-                raise InventoryError(f"it has no resource '{pattern}'")
+                raise InventoryError(f"the state has no resource '{pattern}'")
         these = matcher(wanted.resources)
         meant = [one for one in there if these.fullmatch(one.address) or these.fullmatch(one.of)]
     return [_machine(one, known.get(one.kind, {}), wanted) for one in meant]
@@ -90,19 +94,22 @@ def _root(text: bytes) -> Mapping[str, Any]:
     except (ValueError, RecursionError):
         data = None
     if not isinstance(data, dict) or ("format_version" not in data and "lineage" not in data):
-        raise InventoryError("it is not what 'terraform show -json' or 'tofu show -json' writes")
+        raise InventoryError("the file is not the output of 'terraform show -json' or 'tofu show -json'")
     if "format_version" not in data:
-        raise InventoryError("it is the state's own file: name what 'terraform show -json' writes of it")
+        raise InventoryError("the file is a raw state file: use the output of 'terraform show -json' instead")
     if "planned_values" in data or "resource_changes" in data:
         raise InventoryError(
-            "it is a plan, whose machines may not be there: write 'terraform show -json' > FILE"
+            "the file is a plan, whose machines may not exist: export the state with "
+            "'terraform show -json > FILE'"
         )
     version = str(data["format_version"])
     if version.partition(".")[0] not in MAJORS:
-        raise InventoryError(f"its format is {version}, and 1 is the latest that is known here")
+        raise InventoryError(
+            f"unsupported state format version {version}: the latest supported major version is 1"
+        )
     root = (data.get("values") or {}).get("root_module") or {}
     if not isinstance(root, dict):
-        raise InventoryError("its root module is no mapping")
+        raise InventoryError("the state's root module is not a mapping")
     return root
 
 
@@ -132,11 +139,11 @@ def _resources(root: Mapping[str, Any]) -> Iterator[_Resource]:
 def _machine(one: _Resource, known: Mapping[str, Any], wanted: TerraformState) -> Machine:
     places = [wanted.address] if wanted.address else known.get("address", ())
     if not places:
-        raise InventoryError(f"where {one.address} has its address is not known: say it by 'address'")
+        raise InventoryError(f"the address attribute of {one.address} is unknown: set 'address'")
     names = [wanted.name] if wanted.name else known.get("name", ())
     name = next((named(text) for place in names for text in _texts(one.values, place) if named(text)), "")
     if wanted.name and not name:
-        raise InventoryError(f"{one.address} has no '{wanted.name}' to be its name")
+        raise InventoryError(f"{one.address} has no attribute '{wanted.name}' to read its name from")
     addresses = (_bare(text) for place in places for text in _texts(one.values, place))
     usable = (text for text in addresses if wanted.address or _reaches(text))
     hidden = {key for key, value in one.hidden.items() if _any(value)}
@@ -147,7 +154,7 @@ def _machine(one: _Resource, known: Mapping[str, Any], wanted: TerraformState) -
         name=name or named(one.address),
         source=one.address,
         address=next(usable, ""),
-        lacks=f"nothing is in {', '.join(places)}; 'address' names another attribute",
+        lacks=f"no usable value in {', '.join(places)}; set 'address' to another attribute",
         user=wanted.user or next(iter(_texts(one.values, known.get("user", ""))), None),
         zone=next(iter(_texts(one.values, wanted.zone or known.get("zone", ""))), ""),
         groups=tuple(dict.fromkeys(group for group in (one.module, one.of, *tags) if group)),

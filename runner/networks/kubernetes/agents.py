@@ -100,7 +100,9 @@ class Agents:
             if error.status != 404:
                 raise
             text = f"there is no namespace '{self.namespace}' for the agents"
-            raise NetworkError(f"{text}: 'seatrial kube plan-rights' prints it") from None
+            raise NetworkError(
+                f"{text}: 'seatrial kube plan-rights' prints the manifest that creates it"
+            ) from None
 
     def start(self, hosts: Iterable[str]) -> None:
         """Deploy an agent to each host that has none. Raises NetworkError naming the host."""
@@ -171,7 +173,7 @@ class Agents:
         self._jobs[job["spec"]["template"]["spec"]["nodeName"]] = made["metadata"]["name"]
         if self._over:
             self.remove()
-            raise NetworkError("the run is over")
+            raise NetworkError("the run ended while an agent was being deployed")
 
     def _make_without_claim(self, host: str) -> None:
         """Recreate the agent's Job without a CPU request, for a host with no allocatable CPU."""
@@ -219,7 +221,7 @@ class Agents:
         waiting, began = set(hosts), time.monotonic()
         while waiting:
             if self._over:
-                raise NetworkError("the run is over")
+                raise NetworkError("the run ended while an agent was being deployed")
             items, _ = self._cluster.list(PODS, self.namespace, f"{RUN}={self._label}")
             jobs = {name: host for host, name in self._jobs.items()}
             made = {jobs.get(item["metadata"]["ownerReferences"][0]["name"]): item for item in items}
@@ -236,12 +238,12 @@ class Agents:
             if waiting - there.keys() and took_s > MADE_WITHIN_S:
                 host = min(waiting - there.keys())
                 raise NetworkError(
-                    f"the cluster makes no pod for the agent of {host}; why: kubectl --context "
+                    f"the cluster created no agent pod for {host}; for details, run: kubectl --context "
                     f"{self._cluster.context} -n {self.namespace} describe job {self._jobs[host]}"
                 )
             if waiting and took_s > START_WITHIN_S:
                 raise NetworkError(
-                    f"no agent came up within {START_WITHIN_S:g} s on {in_words(sorted(waiting))}"
+                    f"the agent pod did not start within {START_WITHIN_S:g} s on {in_words(sorted(waiting))}"
                 )
             if waiting:
                 time.sleep(POLL_S)
@@ -249,14 +251,15 @@ class Agents:
     def _refuse_hopeless(self, host: str, item: Json) -> None:
         status = item["status"]
         if status.get("phase") in ("Failed", "Succeeded"):
-            why = status.get("message") or status.get("reason") or "it ended"
-            raise NetworkError(f"the agent's pod on {host} does not run: {why}")
+            why = status.get("message") or status.get("reason") or "its container exited"
+            raise NetworkError(f"the agent's pod on {host} is not running: {why}")
         for container in status.get("containerStatuses", ()):
             waiting = container["state"].get("waiting", {})
             if waiting.get("reason") in _HOPELESS:
                 raise NetworkError(
-                    f"the agent's pod on {host} cannot start: {waiting['reason']} of {self._image}: name an "
-                    f"image that has python3 and that {host} can get, in the network: agent: {{image: …}}"
+                    f"the agent's pod on {host} cannot start: {waiting['reason']} for {self._image}: set "
+                    f"'agent: {{image: …}}' in the network to an image that has python3 and that {host} "
+                    "can pull"
                 )
 
     def _begin(self, host: str, code: bytes) -> None:
@@ -272,11 +275,11 @@ class Agents:
                 self._cluster.execute(self.namespace, self._pods[host], argv), data, within_s=ASK_WITHIN_S
             )
         except ValueError as error:
-            raise NetworkError(f"the agent's container on {host}: {error}") from None
+            raise NetworkError(f"a command failed in the agent's container on {host}: {error}") from None
 
 
 def _lost(why: str) -> HostLost:
-    return HostLost(0, f"the cluster does not reach it either ({why})")
+    return HostLost(0, f"the cluster cannot reach the host either ({why})")
 
 
 def _is_refused_by_full(item: Json) -> bool:

@@ -33,7 +33,10 @@ def refused(network: Network, condition: OnLinks) -> Iterator[str]:
     if network.place.get("mechanism") == NAME and isinstance(condition, LinkCondition):
         told = condition.describe()
         for name in (name for part, name in UNABLE.items() if told.get(part)):
-            yield f"Chaos Mesh has no such '{name}': leave it out, or 'mechanism'"
+            yield (
+                f"'{name}' is not supported with Chaos Mesh: remove it, or remove "
+                "'mechanism' from the network"
+            )
 
 
 def specs(state: Mapping[str, Any], selected: Callable[[Collection[str]], Json]) -> list[Json]:

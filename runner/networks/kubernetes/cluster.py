@@ -69,7 +69,7 @@ class Cluster:
     """
 
     def __init__(self, context: str) -> None:
-        self.context = context or "the pod's own"
+        self.context = context or "in-cluster"
         self._config = configuration(context)
         self.requests = 0
         """The number of requests sent, for measurements."""
@@ -153,7 +153,7 @@ class Cluster:
                         raise self._refused("watch", kind, namespace, "", code, line)
                     yield change
         except urllib3.exceptions.HTTPError as error:
-            raise Unreachable(f"the watch of {kind.plural} broke: {error}") from None
+            raise Unreachable(f"the API watch on {kind.plural} was interrupted: {error}") from None
 
     def about(self) -> tuple[str, datetime]:
         """Return the API server's version and time (1 s resolution), a clock all clients share."""
@@ -274,12 +274,14 @@ class Cluster:
             said = body.decode(errors="replace")[:300] or f"status {status}"
         where = f" in namespace '{namespace}'" if namespace else ""
         if status == 401:
-            text = f"context '{self.context}': the cluster does not know who we are: log in again"
+            text = f"context '{self.context}': authentication failed: log in to the cluster again"
             return ApiRefused(text, status)
         if status == 403 and "is forbidden: User" in said:
-            text = f"no right to {verb} {kind.plural}{where}"
+            text = f"no permission to {verb} {kind.plural}{where}"
             said = said.partition("is forbidden: ")[2]
-            return ApiRefused(f"{text}: 'seatrial kube plan-rights' prints what is needed ({said})", status)
+            return ApiRefused(
+                f"{text}: 'seatrial kube plan-rights' prints the required RBAC rules ({said})", status
+            )
         what = f"{kind.plural}{f' {name}' if name else ''}{where}"
         return ApiRefused(f"the cluster refused to {verb} {what}: {said}{more}", status)
 
@@ -290,5 +292,5 @@ class Cluster:
         is_plain = isinstance(reason, OSError) and not isinstance(reason, ssl.SSLError)
         said = (is_plain and reason.strerror) or str(reason).rpartition(": ")[2] or type(reason).__name__
         return Unreachable(
-            f"no cluster answers at {self._config.host} (context '{self.context}'): {plain(said)}"
+            f"cannot reach the API server at {self._config.host} (context '{self.context}'): {plain(said)}"
         )

@@ -53,7 +53,9 @@ class _Way:
         try:
             left = left_by(lambda: self.agents.heal(self.host), self.run, within_s)
         except (NetworkError, ValueError, AttributeError):
-            return [f"the agent of {self.host} does not answer: what it holds ends with its lease"]
+            return [
+                f"the agent on {self.host} does not respond: its faults are healed when its lease expires"
+            ]
         return [f"{self.host}: {line}" for line in left]
 
 
@@ -84,10 +86,13 @@ class KubernetesDriver(FoundDriver):
         _agents(cluster, network, run="none", complaints=Path(os.devnull))
         hosts = in_words(sorted({node.host for node in describe_nodes(network)}))
         image, where = image_of(network.place), agents_in(network.place)
-        yield f"Lease '{NAME}' in namespace '{namespace}' of context '{cluster.context}': one run at a time"
+        yield (
+            f"Lease '{NAME}' in namespace '{namespace}' of context '{cluster.context}', "
+            "to lock out other runs"
+        )
         yield f"a privileged pod of {image} in namespace '{where}' on each of {hosts}"
         if network.place.get("mechanism"):
-            yield f"NetworkChaos in namespace '{namespace}' for each cut and each bad link"
+            yield f"NetworkChaos in namespace '{namespace}' for each partition and link fault"
 
     @staticmethod
     def heal(network: Network) -> Iterator[tuple[str, hold.Healed]]:
@@ -114,12 +119,14 @@ class KubernetesDriver(FoundDriver):
         """Wait for pods that earlier kills left in CrashLoopBackOff, then for readiness."""
         until, told = time.monotonic() + LONGEST_PUT_OFF_S, ""
         while late := [name for name in self._pods if self._pod_of(name).comes_late]:
-            text = f"waiting for {in_words(late)}: killed in a trial before, and started later by the cluster"
+            text = f"waiting for {in_words(late)}: in CrashLoopBackOff after being killed in an earlier trial"
             if text != told:
                 report(text)
             told = text
             if time.monotonic() > until:
-                raise NetworkError(f"{in_words(late)}: the cluster has not started them again")
+                raise NetworkError(
+                    f"{in_words(late)}: still in CrashLoopBackOff after {LONGEST_PUT_OFF_S:g} s"
+                )
             meanwhile()
             time.sleep(0.1)
         super().start(report, meanwhile)
@@ -164,10 +171,12 @@ class KubernetesDriver(FoundDriver):
         self._found = survey.look(self._cluster, self.network)
         self._pods = dict(self._found.pods)
         if others := sorted(self._pods.keys() ^ {n.name for n in self.nodes}):
-            raise NetworkError(f"the pods have changed since it was planned: {in_words(others)}")
+            raise NetworkError(f"the pods have changed since the run was planned: {in_words(others)}")
         alone = [name for name, pod in self._pods.items() if not pod.can_be_renewed]
         if alone and self.network.place.get("restart") == "pod":
-            raise NetworkError(f"{in_words(alone)}: nobody makes another pod of it; leave out 'restart: pod'")
+            raise NetworkError(
+                f"{in_words(alone)}: no controller would replace the pod; remove 'restart: pod'"
+            )
         agents = _agents(self._cluster, self.network, run=self._run, complaints=self._complaints)
         self._hold = NamespaceHold(
             self._cluster, self._namespace, run=self._run, owner=self._owner, lease_s=self._lease_s
@@ -186,8 +195,8 @@ class KubernetesDriver(FoundDriver):
         shared = [name for name, pod in self._pods.items() if pod.host_network]
         if shared:
             raise NetworkError(
-                f"{in_words(shared)}: in the own network of a host (hostNetwork), which Chaos Mesh would cut "
-                f"as a whole: leave out 'mechanism'"
+                f"{in_words(shared)}: with hostNetwork, Chaos Mesh would partition the whole "
+                "host: remove 'mechanism'"
             )
         self._mesh = Mesh(
             self._cluster,
@@ -212,7 +221,10 @@ class KubernetesDriver(FoundDriver):
         pod = self._pods[node.name]
         find = self._find_in(node.name, pod)
         if not find:
-            raise NetworkError(f"pod {pod.name} has no such container; it has {', '.join(pod.containers)}")
+            raise NetworkError(
+                f"pod {pod.name} has no container that matches 'find.container'; it has "
+                f"{', '.join(pod.containers)}"
+            )
         return find
 
     def _find_in(self, name: str, pod: Pod) -> dict[str, str]:
@@ -280,7 +292,10 @@ class KubernetesDriver(FoundDriver):
             if pod is not None and isinstance(error, LinkError) and error.kind == "away":
                 self._untold[name] = pod
                 return
-            told = {"text": f"{name} was replaced and cannot be followed: {error}", "node": name}
+            told = {
+                "text": f"{name} was replaced, and the agent cannot attach to the new pod: {error}",
+                "node": name,
+            }
             self._on_event({"event": "problem", "at": time.monotonic(), **told, "unseen": True})
 
     def _move(self, name: str, pod: Pod) -> None:
@@ -289,7 +304,7 @@ class KubernetesDriver(FoundDriver):
         if agents is None:
             return  # the run ended meanwhile
         if pod.host not in self._reached:
-            text = f"{name} is on {pod.host} now, where no agent of ours has found it yet"
+            text = f"{name} moved to {pod.host}, where no agent has attached to it yet"
             told = {"text": text, "node": name, "host": pod.host, "unseen": True}
             self._on_event({"event": "problem", "at": time.monotonic(), **told})
             agents.start([pod.host])
@@ -303,7 +318,7 @@ def _agents(cluster: Cluster, network: Network, *, run: str, complaints: Path) -
     place, mechanism = network.place, network.place.get("mechanism")
     namespace, option = str(place["namespace"]), f" --mechanism {mechanism}" if mechanism else ""
     for lack in rights.missing(cluster, namespace, agents_in(place), mechanism=mechanism):
-        raise NetworkError(f"{lack}: 'seatrial kube plan-rights{option}' prints what is needed")
+        raise NetworkError(f"{lack}: 'seatrial kube plan-rights{option}' prints the required RBAC rules")
     agents = Agents(cluster, place, run=run, state=state_of(namespace), complaints=complaints)
     agents.rehearse()
     return agents

@@ -18,7 +18,7 @@ LOST = 100
 MADE_WITHIN_S = 20.0
 START_WITHIN_S = 180.0
 ANSWER_WITHIN_S = 120.0
-NO_POD = "there is no pod of it; 'seatrial kube plan-rights' prints the service account that it needs"
+NO_POD = "the Job has no pod; 'seatrial kube plan-rights' prints the service account that it needs"
 POLL_S = 0.25
 ENDED = ("Failed", "Succeeded")
 PHASES = ("Running", "Pending", "Unknown", *ENDED)
@@ -86,7 +86,9 @@ class Errand:
             if error.status != 404:
                 raise
             text = f"there is no namespace '{namespace}' for the runner"
-            raise NetworkError(f"{text}: 'seatrial kube plan-rights' prints it") from None
+            raise NetworkError(
+                f"{text}: 'seatrial kube plan-rights' prints the manifest that creates it"
+            ) from None
         return cls(cluster, namespace, made["metadata"]["name"])
 
     def delete(self) -> None:
@@ -105,10 +107,10 @@ class Errand:
                 return
             problem = _problem(items[0]) if items else ""
             if problem or time.monotonic() > began + (START_WITHIN_S if items else MADE_WITHIN_S):
-                why = problem or ("it does not start" if items else NO_POD)
-                raise Over(f"{self.namespace}/{self.name} does not run: {why}")
+                why = problem or ("its pod did not start in time" if items else NO_POD)
+                raise Over(f"Job {self.namespace}/{self.name} is not running: {why}")
             if left.wait(POLL_S):
-                raise Over(f"{self.namespace}/{self.name} is not needed any more")
+                raise Over(f"Job {self.namespace}/{self.name} is no longer needed")
 
     def ask(self, argv: Sequence[str]) -> bytes:
         """Run a command in the container and return its stdout. Raises NetworkError."""
@@ -129,7 +131,7 @@ class Errand:
                 yield from (line for line in said if line.endswith(b"\n"))
             stream.wait(1)
             if stream.status is None or stream.status.get("status") != "Success":
-                raise NetworkError(f"the way to {self.namespace}/{self.name} broke")
+                raise NetworkError(f"the exec connection to Job {self.namespace}/{self.name} was lost")
         finally:
             stream.end()
 
@@ -140,16 +142,16 @@ class Errand:
         except ApiRefused as error:
             if error.status != 404 and "container not found" not in str(error):
                 raise
-            raise Over(f"{self.namespace}/{self.name} has ended") from None
+            raise Over(f"Job {self.namespace}/{self.name} has ended") from None
 
 
 def _problem(item: Json) -> str:
     """Explain why a pod will never run; return an empty string if it still may."""
     status = item["status"]
     if status.get("phase") in ENDED:
-        return str(status.get("message") or status.get("reason") or "it has ended")
+        return str(status.get("message") or status.get("reason") or "its pod has ended")
     for container in status.get("containerStatuses", ()):
         waiting = container["state"].get("waiting", {})
         if waiting.get("reason") not in (None, "ContainerCreating", "PodInitializing", "ErrImagePull"):
-            return f"{waiting['reason']} of {container['image']}"
+            return f"{waiting['reason']} for {container['image']}"
     return ""

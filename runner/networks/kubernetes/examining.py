@@ -20,8 +20,15 @@ def installed() -> Capability:
     """Check that the ``kubernetes`` package is installed, without contacting a cluster."""
     if find_spec("kubernetes") is None:
         remedy = "only 'driver: kubernetes' needs it: pip install kubernetes"
-        return Capability("kubernetes", False, False, "its client is not installed", remedy)
-    return Capability("kubernetes", True, False, "'seatrial doctor --driver kubernetes' asks the cluster")
+        return Capability(
+            "kubernetes", False, False, "the Python package 'kubernetes' is not installed", remedy
+        )
+    return Capability(
+        "kubernetes",
+        True,
+        False,
+        "client installed; run 'seatrial doctor --driver kubernetes' to check the cluster",
+    )
 
 
 def examine(place: Mapping[str, Any]) -> Iterator[Capability]:
@@ -34,8 +41,10 @@ def examine(place: Mapping[str, Any]) -> Iterator[Capability]:
     except NetworkError as error:
         yield Capability("cluster", False, True, str(error))
         return
-    yield Capability("cluster", True, True, f"context '{cluster.context}' answers, Kubernetes {version}")
-    remedy = "its owner grants them: " + RIGHTS.format(
+    yield Capability("cluster", True, True, f"context '{cluster.context}' responds, Kubernetes {version}")
+    remedy = "ask the cluster administrator to run: " + RIGHTS.format(
         f"{namespace or 'NAME'}{f' --mechanism {mechanism}' if mechanism else ''}"
     )
-    yield Capability("rights", not lacks, True, "; ".join(lacks) or "all that trials need", remedy)
+    yield Capability(
+        "rights", not lacks, True, "; ".join(lacks) or "all required RBAC permissions are granted", remedy
+    )

@@ -46,7 +46,7 @@ def heal(network: Network) -> Iterator[tuple[str, hold.Healed]]:
     if lease is not None:
         version = lease["metadata"]["resourceVersion"]
         cluster.delete(LEASES, NAME, namespace, preconditions={"resourceVersion": version})
-        undone.append(f"the hold of {spec.get('holderIdentity') or 'nobody'}")
+        undone.append(f"the namespace lock of {spec.get('holderIdentity') or 'an unknown run'}")
     yield place, hold.Healed((*undone, *_hastened(cluster, namespace)))
 
 
@@ -54,7 +54,9 @@ def _healed(agents: Agents, host: str) -> hold.Healed:
     try:
         return agents.heal(host)
     except (NetworkError, ValueError, AttributeError) as error:
-        return hold.Healed(left=(f"its agent does not answer ({error}), and heals when its lease is over",))
+        return hold.Healed(
+            left=(f"the agent does not respond ({error}); it heals its faults when its lease expires",)
+        )
 
 
 def _lease(cluster: Cluster, namespace: str) -> Json | None:
@@ -71,6 +73,6 @@ def _hastened(cluster: Cluster, namespace: str) -> Iterator[str]:
     for pod in map(pods.read, cluster.list(PODS, namespace)[0]):
         if pod.comes_late and pod.can_be_renewed and not pod.keeps_data:
             cluster.renew(pod.name, namespace)
-            yield f"{pod.name} was kept down: its {pod.workload[0]} makes a new pod"
+            yield f"{pod.name} was kept down: deleted the pod, so that its {pod.workload[0]} replaces it"
         elif pod.comes_late:
-            yield f"{pod.name} was kept down: the cluster starts it again within five minutes"
+            yield f"{pod.name} was kept down: the cluster will restart it within five minutes"

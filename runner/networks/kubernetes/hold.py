@@ -168,6 +168,7 @@ def _refuse(spec: Json, namespace: str, now: datetime) -> None:
         since = spec.get("acquireTime") or spec["renewTime"]
         run, _, owner = spec["holderIdentity"].partition(" of ")
         raise Held(
-            f"namespace '{namespace}' is held by {run}; if that is dead: 'seatrial heal --network FILE', or "
-            f"wait {left_s:.0f} s (begun by {owner or 'somebody'} at {since[:19]}Z)"
+            f"namespace '{namespace}' is locked by {run}; if that run is dead, run 'seatrial heal "
+            f"--network FILE' or wait {left_s:.0f} s (started by {owner or 'an unknown user'} at "
+            f"{since[:19]}Z)"
         )

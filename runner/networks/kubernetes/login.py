@@ -40,7 +40,7 @@ def configuration(context: str) -> Any:
         from kubernetes import config
         from kubernetes.client import Configuration
     except ImportError:
-        text = "driver 'kubernetes' needs its client: pip install kubernetes"
+        text = "driver 'kubernetes' requires the Python client: pip install kubernetes"
         raise NetworkError(text) from None
     made = Configuration()
     names, _ = _contexts()
@@ -51,14 +51,17 @@ def configuration(context: str) -> Any:
             raise NetworkError(f"this pod cannot log in as its service account: {error}") from None
         return made
     if not names:
-        text = f"no cluster is configured: {_kubeconfig()} names none; KUBECONFIG says where else to look"
+        text = (
+            f"no cluster is configured: {_kubeconfig()} defines no context; set "
+            "KUBECONFIG to use another file"
+        )
         raise NetworkError(text)
     if context not in names:
-        there = f"there {'are' if len(names) > 1 else 'is'} {in_words(names)}"
+        there = f"the kubeconfig defines {in_words(names)}"
         if context:
-            raise NetworkError(f"context '{context}' is not in the kubeconfig: {there}")
+            raise NetworkError(f"unknown context '{context}': {there}")
         hint = f"write 'context: {names[0]}' in the network"
-        raise NetworkError(f"the network needs 'context', the cluster that may be touched: {there} ({hint})")
+        raise NetworkError(f"the network needs 'context' to select the target cluster: {there} ({hint})")
     _refuse_another(context)
     said = _Said()
     logging.getLogger().addHandler(said)
@@ -66,11 +69,11 @@ def configuration(context: str) -> Any:
         files = os.pathsep.join(_files())
         config.load_kube_config(files, context, client_configuration=made, persist_config=False)
     except (config.ConfigException, OSError, ValueError) as error:
-        raise NetworkError(f"context '{context}' of the kubeconfig: {error}") from None
+        raise NetworkError(f"cannot load context '{context}' from the kubeconfig: {error}") from None
     finally:
         logging.getLogger().removeHandler(said)
     if said.errors:
-        raise NetworkError(f"context '{context}': its user cannot log in: {plain(said.errors[0])}")
+        raise NetworkError(f"context '{context}': authentication failed: {plain(said.errors[0])}")
     return made
 
 
@@ -103,7 +106,7 @@ def _files() -> dict[str, Mapping[str, Any]]:
         except (yaml.YAMLError, ValueError):
             said = file
         if said is not None and not isinstance(said, dict):
-            raise NetworkError(f"{file} is no kubeconfig: KUBECONFIG names the file")
+            raise NetworkError(f"{file} is not a valid kubeconfig: fix the file or set KUBECONFIG")
         if said:
             out[file] = said
     return out
@@ -117,7 +120,7 @@ def _named(kind: str) -> dict[str, Any]:
             for one in said.get(kind) or ():
                 out.setdefault(str(one["name"]), dict(one.get(kind.removesuffix("s")) or {}))
         except (AttributeError, KeyError, TypeError, ValueError):
-            raise NetworkError(f"{file} is no kubeconfig: KUBECONFIG names the file") from None
+            raise NetworkError(f"{file} is not a valid kubeconfig: fix the file or set KUBECONFIG") from None
     return out
 
 
@@ -136,8 +139,8 @@ def _refuse_another(context: str) -> None:
     user = _named("users").get(str(_named("contexts")[context].get("user")), {})
     if whom := [f"{key}: {value}" for key, value in user.items() if key == "as" or key.startswith("as-")]:
         raise NetworkError(
-            f"context '{context}' acts as somebody else ({', '.join(whom)}), which is not built yet: name "
-            f"one whose user has the rights of the trial himself"
+            f"context '{context}' uses impersonation ({', '.join(whom)}), which is not supported: use a "
+            "context whose own user has the required permissions"
         )
 
 

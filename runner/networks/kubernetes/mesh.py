@@ -42,8 +42,8 @@ def refuse_missing(cluster: Cluster, namespace: str) -> None:
         if error.status != 404:
             raise
         raise NetworkError(
-            f"context '{cluster.context}' has no Chaos Mesh (nobody knows NetworkChaos there): install it, "
-            f"or leave 'mechanism: {chaosmesh.NAME}' out of the network"
+            f"context '{cluster.context}' has no Chaos Mesh (the NetworkChaos CRD is missing): install "
+            f"it, or remove 'mechanism: {chaosmesh.NAME}' from the network"
         ) from None
 
 
@@ -95,8 +95,8 @@ class Mesh:
     def _remove_all(self, names: Collection[str]) -> None:
         if left := self._remove(names, LEFT_AFTER_S):
             raise NetworkError(
-                f"Chaos Mesh does not let go of NetworkChaos {in_words(left)} of namespace "
-                f"'{self._namespace}'"
+                f"Chaos Mesh did not finish deleting NetworkChaos {in_words(left)} in "
+                f"namespace '{self._namespace}'"
             )
 
     # -- the thread
@@ -131,7 +131,7 @@ class Mesh:
             done = done if problems else time.monotonic()
             old = {name for text, name in self._made.items() if text not in wanted}
             if left := self._remove(old, GONE_WITHIN_S):
-                problems.append(f"Chaos Mesh has not let go of NetworkChaos {in_words(left)} yet")
+                problems.append(f"Chaos Mesh has not finished deleting NetworkChaos {in_words(left)} yet")
             self._made = {text: name for text, name in self._made.items() if name not in old}
         except NetworkError as error:
             return time.monotonic(), [*problems, f"Chaos Mesh: {error}"]
@@ -164,7 +164,11 @@ class Mesh:
                 break
             if took_s > SAID_WITHIN_S or self._is_due():
                 said = next(filter(None, (chaosmesh.complaint(there.get(n, {})) for n in silent)), "")
-                why = f"it says: {said}" if said else "does its controller run, and may it act there?"
+                why = (
+                    f"its last error: {said}"
+                    if said
+                    else "check that its controller is running and enabled for this namespace"
+                )
                 return [
                     f"Chaos Mesh did not report the injection of NetworkChaos {in_words(silent)} in "
                     f"namespace '{self._namespace}' within {took_s:.1f} s ({why})"

@@ -41,4 +41,4 @@ class Patience:
     @property
     def said(self) -> str:
         """A suffix for the error message if the retry time was exhausted."""
-        return f"; it is asked again for {LONGEST_S:g} s at most" if self._over else ""
+        return f"; gave up, because retries are limited to {LONGEST_S:g} s" if self._over else ""

@@ -34,22 +34,26 @@ class Right:
 
 
 IN_NETWORK = (
-    Right(NAMESPACES, ("get",), "whether its owner allows trials"),
-    Right(PODS, ("list", "watch"), "who the nodes are, and what took their place"),
-    Right(PODS, ("delete",), "to have a node back at once that was kept down"),
-    Right(LEASES, ("create",), "one run at a time"),
-    Right(LEASES, ("delete", "get", "update"), "one run at a time", hold.NAME),
+    Right(NAMESPACES, ("get",), "check that the namespace has opted in to fault injection"),
+    Right(PODS, ("list", "watch"), "discover the nodes and detect replaced pods"),
+    Right(PODS, ("delete",), "replace a killed pod without waiting for CrashLoopBackOff"),
+    Right(LEASES, ("create",), "lock the namespace, so that only one run uses it at a time"),
+    Right(LEASES, ("delete", "get", "update"), "renew and release the namespace lock", hold.NAME),
 )
 """Permissions in the network's namespace."""
 FOR_AGENTS = (
-    Right(JOBS, ("create", "delete"), "an agent on each host, for the run"),
-    Right(PODS, ("list",), "whether the agents run"),
-    Right(Kind("pods/exec"), ("create", "get"), "the way to the agents"),
+    Right(JOBS, ("create", "delete"), "deploy an agent to each host for the duration of a run"),
+    Right(PODS, ("list",), "check that the agent pods are running"),
+    Right(Kind("pods/exec"), ("create", "get"), "connect to the agents"),
 )
 """Permissions in the agents' namespace."""
-BY_MESH = (Right(NETWORK_CHAOS, ("create", "delete", "list"), "cuts and bad links by Chaos Mesh"),)
+BY_MESH = (
+    Right(
+        NETWORK_CHAOS, ("create", "delete", "list"), "inject partitions and link faults through Chaos Mesh"
+    ),
+)
 """Additional permissions in the network's namespace for Chaos Mesh."""
-IN_CLUSTER = (Right(NODES, ("list",), "the zones of hosts"),)
+IN_CLUSTER = (Right(NODES, ("list",), "read zones and stakes from host labels"),)
 """Cluster-wide permissions, needed only if zones or stakes come from host labels."""
 
 
@@ -62,7 +66,7 @@ def missing(cluster: Cluster, namespace: str, agents: str, mechanism: str | None
         for right in rights if where else ():
             lacks = [verb for verb in right.verbs if not _allowed(cluster, verb, right, where)]
             if lacks:
-                yield f"no right to {' or '.join(lacks)} {right.kind.plural} in namespace '{where}'"
+                yield f"no permission to {' or '.join(lacks)} {right.kind.plural} in namespace '{where}'"
 
 
 def _in_network(mechanism: str | None) -> tuple[Right, ...]:

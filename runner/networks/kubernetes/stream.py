@@ -215,7 +215,7 @@ def exchange(sock: socket.socket, data: bytes = b"", *, within_s: float) -> byte
     late.cancel()
     if stream.status is None or stream.status.get("status") != "Success":
         lines = stream.said.decode(errors="replace").strip().splitlines()[-1:]
-        why = lines or [str((stream.status or {}).get("message", "no answer"))]
+        why = lines or [str((stream.status or {}).get("message", "no response"))]
         raise ValueError(why[0].removeprefix("seatrial: ")[:300])
     return said
 

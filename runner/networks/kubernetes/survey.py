@@ -68,7 +68,7 @@ def look(cluster: Cluster, network: Network) -> FoundPods:
 def _allowed(cluster: Cluster, namespace: str) -> None:
     """Raise NetworkError unless the namespace has opted in to fault injection."""
     if namespace.startswith(FORBIDDEN):
-        raise NetworkError(f"namespace '{namespace}' is the cluster's own: nothing is hit there")
+        raise NetworkError(f"'{namespace}' is a Kubernetes system namespace: faults are never injected there")
     try:
         marks = cluster.get(NAMESPACES, namespace, namespace)["metadata"].get("annotations", {})
     except ApiRefused as error:
@@ -77,7 +77,9 @@ def _allowed(cluster: Cluster, namespace: str) -> None:
         raise NetworkError(f"there is no namespace '{namespace}' in context '{cluster.context}'") from None
     if marks.get(ALLOW) != "true":
         command = f"kubectl --context {cluster.context} annotate namespace {namespace} {ALLOW}=true"
-        raise NetworkError(f"namespace '{namespace}' does not allow trials; its owner does so by: {command}")
+        raise NetworkError(
+            f"namespace '{namespace}' does not allow trials; to opt in, its owner must run: {command}"
+        )
 
 
 def _nobody(group: Group, namespace: str, everyone: Sequence[Pod]) -> str:
@@ -85,8 +87,8 @@ def _nobody(group: Group, namespace: str, everyone: Sequence[Pod]) -> str:
     labels = [f"label {key}={value}" for key, value in group.find.get("labels", {}).items()]
     ways = [f"{way} '{text}'" for way, text in group.find.items() if way not in ("labels", "container")]
     there = sorted({f"{p.workload[0]} {p.workload[1]}" if p.workload[0] else p.name for p in everyone})
-    others = f"there {'are' if len(there) > 1 else 'is'} {in_words(there) or 'no pod'}"
-    return f"nobody fits {' and '.join([*ways, *labels])} in namespace '{namespace}': {others}"
+    others = f"available: {in_words(there) or 'none'}"
+    return f"no pod matches {' and '.join([*ways, *labels])} in namespace '{namespace}'; {others}"
 
 
 def problems(network: Network, groups: Groups) -> Iterator[str]:
@@ -103,7 +105,10 @@ def _twice(groups: Groups) -> Iterator[str]:
     for group, nodes in groups.items():
         for name, pod in nodes.items():
             if pod.uid in before:
-                yield f"pod {pod.name} is in the groups '{before[pod.uid]}' and '{group}': it is one node"
+                yield (
+                    f"pod {pod.name} is in the groups '{before[pod.uid]}' and '{group}': a pod "
+                    "can be in only one group"
+                )
             elif name in named:
                 yield f"the pods {named[name]} and {pod.name} would both be called '{name}': leave one out"
             before[pod.uid], named[name] = group, pod.name
@@ -121,7 +126,7 @@ def _not_running(network: Network, groups: Groups) -> Iterator[str]:
         if pod.wrong and not (pod.comes_late and "container" not in group.find)
     ]
     if bad:
-        yield f"not running: {in_words(bad)}: a trial begins with a network that is well"
+        yield f"not running: {in_words(bad)}: all pods must be running before a trial"
 
 
 def _alike(network: Network, groups: Groups) -> Iterator[str]:
@@ -134,13 +139,12 @@ def _alike(network: Network, groups: Groups) -> Iterator[str]:
         for pod in (p for p in groups[group.name].values() if p.host_network):
             if not group.ports:
                 yield (
-                    f"{pod.name} is in its host's own network (hostNetwork): say at which ports it listens, "
-                    f"such as ports: {{p2p: 7000}}"
+                    f"{pod.name} uses hostNetwork: declare its listening ports, such as ports: {{p2p: 7000}}"
                 )
             elif pod.host in on:
                 yield (
-                    f"{on[pod.host]} and {pod.name} cannot be told apart: both are in the own network of "
-                    f"host {pod.host} (hostNetwork)"
+                    f"the traffic of {on[pod.host]} and {pod.name} cannot be distinguished: both use "
+                    f"hostNetwork on host {pod.host}"
                 )
             on[pod.host] = pod.name
 

@@ -17,41 +17,47 @@ WORKLOADS = ("statefulset", "deployment", "daemonset")
 
 def _not_the_clusters(namespace: str) -> str:
     if namespace.startswith(FORBIDDEN):
-        raise problem("namespace", "'{v}' is the cluster's own: nothing is hit there", v=namespace)
+        raise problem(
+            "namespace",
+            "'{v}' is a Kubernetes system namespace: faults are never injected there",
+            v=namespace,
+        )
     return namespace
 
 
 class PodFind(Values):
-    """Whom a group of pods means: 'labels', 'statefulset', 'deployment', 'daemonset', 'pod', 'container'."""
+    """The selector of a pod group. A pod must match all fields that are set."""
 
     labels: Annotated[dict[str, Text], Field(min_length=1)] | None = None
+    """Labels that a pod must all have."""
     statefulset: Text | None = None
+    """Name of the StatefulSet that owns the pods."""
     deployment: Text | None = None
+    """Name of the Deployment that owns the pods."""
     daemonset: Text | None = None
+    """Name of the DaemonSet that owns the pods."""
     pod: Text | None = None
+    """Pod name. A trailing ``*`` matches a prefix: ``chain-*``."""
     container: Text | None = None
+    """Container that is the node, in a pod with several containers. Default: the whole pod."""
 
 
 class Pods(Sought):
-    """A group of pods that run already (``driver: kubernetes``): whom it means, and what is known of them.
+    """A group of existing pods (``driver: kubernetes``), discovered before the run is planned.
 
-    ``{group: miners, find: {labels: {app: miner}}, stake: {annotation: example.org/stake}}``. Who there is is
-    found before anything is planned: by the ``labels`` that a pod has, by the ``statefulset``, ``deployment``
-    or ``daemonset`` that it belongs to, by its name (``pod: chain-*``: all whose names begin so); where
-    several are given, all must fit. ``container`` says which of several in a pod is the node.
-
-    ``zone`` and ``stake`` name the label or the annotation in which they stand; labels of the pod's host
-    count where the pod has none of that name, such as ``topology.kubernetes.io/zone``. ``ports`` are those
-    that the nodes listen at, ``ready`` says when one counts as started.
+    Example: ``{group: miners, find: {labels: {app: miner}}, stake: {annotation: example.org/stake}}``. If a
+    pod lacks the label for ``zone`` or ``stake``, the label of its host is used, such as
+    ``topology.kubernetes.io/zone``.
     """
 
     one, example, starred = "pod", "{statefulset: validator}", "pod"
     refused: ClassVar[Mapping[str, str]] = {
-        "data": "their disks are not built yet",
-        "log": "what their containers write out is read anyway",
+        "data": "disk faults are not supported for pods",
+        "log": "container logs are read automatically",
     }
 
     find: PodFind
+    """Selector for the pods: by ``labels``, ``statefulset``, ``deployment``, ``daemonset`` or ``pod``."""
 
     def wrong(self, network: Mapping[str, Any]) -> Iterator[Wrong]:
         """Require a pod selector and at most one workload; reject log readiness checks."""
@@ -61,29 +67,34 @@ class Pods(Sought):
             yield Wrong(f"'find' needs at least one of {', '.join(whom)}", ("find",))
         workloads = [way for way in ways if way in WORKLOADS]
         for extra in workloads[1:]:
-            text = f"a pod belongs to one workload, not to a {workloads[0]} and a {extra}"
+            text = (
+                f"'find' cannot have both '{workloads[0]}' and '{extra}': a pod belongs to only one workload"
+            )
             yield Wrong(text, ("find", extra))
         if self.ready is not None and self.ready.log is not None:
-            yield Wrong("'log' of pods in 'ready' is not built yet", ("ready", "log"))
+            yield Wrong("'ready.log' is not supported for pods: use 'port' or 'http'", ("ready", "log"))
 
 
 class ClusterPlace(DriverKeys):
-    """``driver: kubernetes`` finds pods (see 'pods'): ``context`` is the cluster's name in the kubeconfig,
-    ``namespace`` where they are, ``agent`` says how our agent gets to them. ``mechanism: chaos-mesh`` leaves
-    cuts and bad links to Chaos Mesh, where that is installed; with ``restart: pod`` the fault 'restart'
-    replaces the whole pod, not only its containers' processes.
-    """
+    """``driver: kubernetes`` attaches to existing pods (see 'pods')."""
 
-    needed: ClassVar[Mapping[str, str]] = {"namespace": "where its pods are, such as namespace: testnet"}
+    needed: ClassVar[Mapping[str, str]] = {
+        "namespace": "the namespace of its pods, such as namespace: testnet"
+    }
     groups = Pods
     where = "in this cluster"
-    stays_down = "{who} would not come back: only pods with restartPolicy Always do; use 'isolate' or 'pause'"
+    stays_down = "{who} cannot be restarted: that requires restartPolicy Always; use 'isolate' or 'pause'"
 
     context: Text | None = None
+    """Kubeconfig context of the target cluster. Required, except in a pod without a kubeconfig."""
     namespace: Annotated[Text, AfterValidator(_not_the_clusters)] | None = None
+    """Namespace of the pods; required. It must have the annotation ``seatrial.dev/allow=true``."""
     agent: Agent | None = None
+    """Image and namespace of the agent pods."""
     mechanism: Literal["chaos-mesh"] | None = None
+    """``chaos-mesh`` delegates partitions and link faults to the cluster's Chaos Mesh installation."""
     restart: Literal["container", "pod"] | None = None
+    """Scope of the 'restart' fault: the ``container`` processes (default) or the whole ``pod``."""
 
     @classmethod
     def unable(cls, network: Network, condition: OnLinks) -> Iterable[str]:
