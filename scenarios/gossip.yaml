@@ -1,6 +1,6 @@
 seatrial: 1
 name: gossip
-about: Nobody gossips for 10 s, wherever the network is (--network FILE), while all other ports stay open. Nothing is finalized; afterwards one chain within 15 s.
+about: Block only the gossip port for 10 s, on any network (--network FILE). Finalization must stall, and the nodes must agree on one chain within 15 s of the heal.
 network: local/network.yaml
 timeline:
   - {at: 2s, for: 10s, cut: {between: [validators, validators], ports: [p2p]}, name: quiet}

@@ -1,6 +1,6 @@
 seatrial: 1
 name: halves
-about: Two halves for 10 s, wherever the network is (--network FILE). Neither side finalizes; afterwards one mesh and one chain within 15 s.
+about: Partition any network (--network FILE) into halves for 10 s. Neither side may finalize; the nodes must reconnect and agree on one chain within 15 s of the heal.
 network: local/network.yaml
 timeline:
   - {at: 2s, for: 10s, partition: halves, name: split}

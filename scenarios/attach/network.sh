@@ -1,6 +1,6 @@
 #!/bin/sh
-# A network that knows nothing of Seatrial: four nodes of the built-in chain, each in a network namespace of
-# its own on a bridge. As root: `network.sh up` and `network.sh down`. PYTHON says which interpreter has Seatrial.
+# Starts a network for the attach driver: four devnet nodes, each in its own network namespace on a bridge.
+# Run as root: `network.sh up` or `network.sh down`. Set PYTHON to an interpreter that has Seatrial installed.
 set -eu
 nodes="1 2 3 4"
 state=/run/seatrial-example
@@ -27,7 +27,7 @@ up() {
             --config "$state/n$i.json" >"$state/n$i.log" 2>&1 </dev/null &
         echo "$!" >"$state/n$i.pid"
     done
-    echo "four nodes run; their logs are in $state"
+    echo "four nodes are running; their logs are in $state"
 }
 
 config() {

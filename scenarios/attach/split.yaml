@@ -1,6 +1,6 @@
 seatrial: 1
 name: attached-split
-about: Four nodes that somebody else started (network.sh up) are split for 8 s while one clock is wrong; afterwards one mesh and one chain within 15 s.
+about: Partition four existing nodes (network.sh up) for 8 s and skew one clock. The nodes must reconnect and agree on one chain within 15 s.
 network:
   driver: attach
   nodes:

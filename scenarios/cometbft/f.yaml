@@ -1,6 +1,6 @@
 seatrial: 1
 name: cometbft-f
-about: As many validators are killed as the others can do without, three times in a row; blocks go on, and who comes back catches up.
+about: Kill f validators (the most that the network tolerates), three times. Blocks must continue, and restarted validators must catch up.
 network: network.yaml
 timeline:
   # A killed proposer delays a block by about 6 s, so the fault is long enough to show blocks after that.

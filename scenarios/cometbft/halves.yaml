@@ -1,6 +1,6 @@
 seatrial: 1
 name: cometbft-halves
-about: Four validators are split in halves for 8 s, one is killed, one has a wrong clock; each time they agree and go on afterwards, and nothing committed is ever taken back.
+about: Partition four validators into halves for 8 s, then kill one, then skew one clock. The network must recover each time and never revert a committed block.
 network: network.yaml
 timeline:
   - {at: 2s, for: 8s, partition: halves, name: split}
@@ -8,7 +8,7 @@ timeline:
   - {at: end of crash + 12s, for: 6s, clock: {pick: f, offset: +30s}, name: skew}
 define:
   healthy: [connected, synced, {agree: head}, {progress: finalized}]
-# A block needs the votes of more than two thirds of the voting power, and what is committed is final:
+# A block needs the votes of more than two thirds of the voting power, and committed blocks are final:
 # docs.cometbft.com/v0.38/introduction, "Consensus Overview".
 expect:
   - {before: faults, that: healthy}
@@ -16,7 +16,7 @@ expect:
   - {after: split, within: 16s, that: [healthy, fresh_final, prefix_intact]}
   - {during: crash, within: 2s, that: {progress: finalized}}
   - {after: crash, within: 9s, that: healthy}
-  # The time of a block is the median of what validators say: docs.cometbft.com/v0.38/spec/consensus/bft-time.
+  # Block time is the median of the validators' timestamps: docs.cometbft.com/v0.38/spec/consensus/bft-time.
   - {during: skew, within: 2s, that: [healthy, block_age < 10s]}
   - {after: skew, within: 9s, that: healthy}
   - {always: [no_crash, {no_conflict: finalized}, {never_back: finalized}]}

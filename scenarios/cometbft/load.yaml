@@ -1,6 +1,6 @@
 seatrial: 1
 name: cometbft-load
-about: Clients send transactions all along, while two halves of the validators do not see each other, one validator is down and one has a clock error.
+about: Send transactions during a partition, a validator crash and clock skew. No acknowledged transaction may be lost or duplicated.
 network: network.yaml
 workload: {send: cometbft, rate: 40/s, timeout: 15s}
 timeline:

@@ -1,4 +1,4 @@
-# Four validators with CometBFT's own example application. README.md says how to get the program.
+# Four validators with CometBFT's example application. See README.md for installation.
 driver: local
 needs: {cometbft: GOBIN=~/.cache/seatrial/programs go install github.com/cometbft/cometbft/cmd/cometbft@v0.38.26}
 observe: cometbft

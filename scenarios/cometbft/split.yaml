@@ -1,6 +1,6 @@
 seatrial: 1
 name: cometbft-split
-about: Four validators are split in halves, and go on together afterwards. How long that takes depends on how long they were apart; 'seatrial sweep' measures it.
+about: Partition four validators into halves. Use 'seatrial sweep' to measure how recovery time depends on the duration of the partition.
 network: network.yaml
 parameters: {lasting: 8s}
 sweep: {lasting: [4s, 8s, 16s, 32s]}

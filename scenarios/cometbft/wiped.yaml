@@ -1,6 +1,6 @@
 seatrial: 1
 name: cometbft-wiped
-about: A validator loses its disk. It gets its keys back, fetches all blocks from the others and votes again.
+about: Kill a validator and wipe its disk, restoring only its set-up files. It must sync all blocks from its peers and rejoin consensus.
 network: network.yaml
 timeline:
   - {at: 4s, for: 5s, kill: {pick: f, wipe: true}, name: crash}

@@ -1,6 +1,6 @@
 seatrial: 1
 name: alone
-about: One node sees nobody for 10 s. The others do not notice; it catches up afterwards.
+about: Isolate one node for 10 s. The other nodes must keep finalizing, and the isolated node must catch up afterwards.
 network:
   driver: local
   nodes: {count: 9, use: devnet, layer: 500ms}

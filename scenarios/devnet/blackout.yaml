@@ -1,6 +1,6 @@
 seatrial: 1
 name: blackout
-about: All nodes are killed and start again from disk. What was finalized stays, and the chain goes on.
+about: Kill all nodes and restart them from disk. Finalized blocks must survive, and the chain must resume.
 network:
   driver: local
   nodes: {count: 7, use: devnet, layer: 500ms}

@@ -1,6 +1,6 @@
 seatrial: 1
 name: boot-loss
-about: Without its boot node the mesh holds; who joins meanwhile finds nobody, and does once it is back.
+about: Kill the boot node. Running nodes must stay connected; new nodes cannot sync until the boot node restarts.
 network:
   driver: local
   nodes:

@@ -1,6 +1,6 @@
 seatrial: 1
 name: bridge
-about: Two halves that only one node joins. Nothing conflicting is finalized, and the bridge survives its load.
+about: Partition the network into halves that share one bridge node. No conflicting blocks may be finalized, and the bridge must stay up.
 network:
   driver: local
   nodes: {count: 9, use: devnet, layer: 500ms}

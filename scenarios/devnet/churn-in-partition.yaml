@@ -1,6 +1,6 @@
 seatrial: 1
 name: churn-in-partition
-about: While the network is split, some leave for good, and new nodes join on either side. All are one again after the heal.
+about: During a partition, some nodes leave permanently and new nodes join on both sides. The network must converge after the heal.
 network:
   driver: local
   nodes:

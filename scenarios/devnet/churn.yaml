@@ -1,6 +1,6 @@
 seatrial: 1
 name: churn
-about: Nodes leave for good and new ones join in their place with empty disks, four of them within half a minute. Finality goes on.
+about: Replace four nodes with new nodes that have empty disks, within half a minute. Finalization must continue.
 network:
   driver: local
   nodes: {count: 10, use: devnet, layer: 500ms}

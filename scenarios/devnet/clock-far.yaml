@@ -1,6 +1,6 @@
 seatrial: 1
 name: clock-far
-about: Two nodes' clocks are 30 s ahead. The others go on without them; they rejoin when their clocks are right again.
+about: Skew two nodes' clocks 30 s ahead. The other nodes must keep finalizing, and the two must rejoin once their clocks are restored.
 network:
   driver: local
   nodes: {count: 9, use: devnet, layer: 500ms}

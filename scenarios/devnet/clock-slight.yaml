@@ -1,6 +1,6 @@
 seatrial: 1
 name: clock-slight
-about: A minority's clocks are 50 ms ahead, within what the network tolerates. Nobody notices.
+about: Skew a minority's clocks 50 ms ahead, within the protocol's tolerance. The network must be unaffected.
 network:
   driver: local
   nodes: {count: 9, use: devnet, layer: 500ms}

@@ -1,6 +1,6 @@
 seatrial: 1
 name: clock-strobe
-about: Clocks that jump back and forth, one that drifts and one that stands still crash nobody and finalize nothing twice.
+about: One clock jumps back and forth, one drifts and one freezes. No node may crash or finalize a conflicting block.
 network:
   driver: local
   nodes: {count: 9, use: devnet, layer: 500ms}

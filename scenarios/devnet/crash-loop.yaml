@@ -1,6 +1,6 @@
 seatrial: 1
 name: crash-loop
-about: Two nodes crash again and again, each time soon after they were started. The others go on, and take them back.
+about: Kill two nodes repeatedly, each time soon after they start. The other nodes must keep finalizing, and the two must rejoin.
 network:
   driver: local
   nodes: {count: 7, use: devnet, layer: 500ms}

@@ -1,6 +1,6 @@
 seatrial: 1
 name: eclipse
-about: One node sees only three chosen attackers for 12 s; afterwards most of its peers are honest again.
+about: Eclipse one node for 12 s, so that it reaches only three attackers. Afterwards, at least half of its peers must be honest again.
 network:
   driver: local
   nodes:

@@ -1,13 +1,13 @@
 seatrial: 1
 about: >-
-  What must hold whatever happens: one chain, one state, all nodes up, nothing final lost. 'seatrial explore' looks for faults after which it
-  does not.
+  Expectations for any fault schedule: all nodes recover, agree on the chain and state, and keep their finalized blocks.
+  'seatrial explore' searches for schedules that violate them.
 network:
   driver: local
   nodes: {count: 7, use: devnet, version: v1, versions: {v2: {}}}
-limits: {hit: 100%}  # also all nodes at once, as when the power fails
+limits: {hit: 100%}  # allow faults on all nodes at once, as in a power failure
 timeline:
-  - {at: 2s, for: 10s, partition: halves}  # one of many: 'explore' draws its own
+  - {at: 2s, for: 10s, partition: halves}  # only an example: 'explore' generates its own timelines
 expect:
   - {before: faults, that: [connected, {agree: head}]}
   - {after: faults, within: 25s, hold: 3s, that: [connected, up, {agree: head}, {agree: state}, {progress: finalized}]}

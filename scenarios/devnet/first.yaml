@@ -1,8 +1,8 @@
 seatrial: 1
 name: first
 about: >-
-  A split, a clock error and a kill on a live network of nine nodes. While it is split nothing is finalized;
-  after each fault there is one mesh and one chain again.
+  Inject a partition, clock skew and a crash into a network of nine nodes. Finalization must stall during the partition,
+  and the nodes must reconnect and agree on one chain afterwards.
 seed: 7
 network:
   driver: local

@@ -1,6 +1,6 @@
 seatrial: 1
 name: flapping
-about: A link that comes and goes, and a node that does. Nobody is banned for good.
+about: Repeatedly cut one link and isolate one node. No peer may stay banned afterwards.
 network:
   driver: local
   nodes: {count: 8, use: devnet, layer: 500ms}

@@ -1,6 +1,6 @@
 seatrial: 1
 name: halves
-about: Two halves for 8 s. Neither side finalizes; afterwards one mesh and one chain within 10 s, and finality goes on.
+about: Partition the network into halves for 8 s. Neither side may finalize; within 10 s of the heal, the nodes must reconnect, agree and finalize again.
 network:
   driver: local
   nodes: {count: 9, use: devnet, layer: 500ms}

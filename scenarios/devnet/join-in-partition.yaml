@@ -1,6 +1,6 @@
 seatrial: 1
 name: join-in-partition
-about: Two nodes join while the network is split, and find themselves on the small side. They sync after the heal.
+about: Two new nodes join the minority side of a partition. They must sync after the heal.
 network:
   driver: local
   nodes:

@@ -1,6 +1,6 @@
 seatrial: 1
 name: kill-f
-about: With f nodes down finality goes on; with f+1 it stops, nothing forks, and it goes on when they are back.
+about: Kill f nodes, then f+1. Finalization must continue with f down, stall without a fork with f+1 down, and resume when the nodes restart.
 network:
   driver: local
   nodes: {count: 7, use: devnet, layer: 500ms}

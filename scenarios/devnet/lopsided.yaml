@@ -1,6 +1,6 @@
 seatrial: 1
 name: lopsided
-about: 20/80. The large side goes on finalizing, the small one halts and adopts the large side's chain after the heal.
+about: Partition the network 20/80. The majority must keep finalizing; the minority must halt, and adopt the majority's chain after the heal.
 network:
   driver: local
   nodes: {count: 10, use: devnet, layer: 500ms}

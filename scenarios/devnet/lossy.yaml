@@ -1,6 +1,6 @@
 seatrial: 1
 name: lossy
-about: Every link loses, doubles and delays packets for 12 s. Connections hold, blocks go on being made, and all agree afterwards.
+about: Add packet loss, duplication and latency to every link for 12 s. The nodes must stay connected, keep producing blocks and agree afterwards.
 network:
   driver: local
   nodes: {count: 7, use: devnet}

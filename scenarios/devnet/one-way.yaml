@@ -1,6 +1,6 @@
 seatrial: 1
 name: one-way
-about: Packets from one node to another are lost in one direction for 12 s. Nobody loses a peer for good.
+about: Drop packets between two nodes in one direction for 12 s. Peer counts must recover afterwards.
 network:
   driver: local
   nodes: {count: 8, use: devnet, layer: 500ms}

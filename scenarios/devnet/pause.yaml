@@ -1,6 +1,6 @@
 seatrial: 1
 name: pause
-about: Three nodes stand still for longer than their peers wait for them. They reconnect and catch up.
+about: Pause three nodes for longer than their peers' timeout. They must reconnect and catch up.
 network:
   driver: local
   nodes: {count: 9, use: devnet, layer: 500ms}

@@ -1,6 +1,6 @@
 seatrial: 1
 name: payments
-about: Transactions are sent while the network is split and while nodes are killed. Each that was accepted is in the chain, once.
+about: Send transactions during node crashes and a partition. Every acknowledged transaction must be in the chain exactly once.
 network:
   driver: local
   nodes: {count: 9, use: devnet, layer: 500ms}

@@ -1,6 +1,6 @@
 seatrial: 1
 name: ring
-about: Every node sees a majority, no two see the same one. There is never more than one finalized chain.
+about: Partition the network so that every node reaches a different majority. No conflicting blocks may be finalized.
 network:
   driver: local
   nodes: {count: 9, use: devnet, layer: 500ms}

@@ -1,6 +1,6 @@
 seatrial: 1
 name: rolling
-about: Every node is restarted in turn, the next one once the last one is synced. Progress never stops.
+about: Restart the nodes one at a time, waiting for each to sync. Afterwards, they must agree on the chain and state and keep finalizing.
 network:
   driver: local
   nodes: {count: 7, use: devnet, layer: 500ms}

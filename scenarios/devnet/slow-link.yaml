@@ -1,6 +1,6 @@
 seatrial: 1
 name: slow-link
-about: All links of one node are late by 150 ms each way and narrow for 12 s. It stays at most three blocks behind and catches up.
+about: Add 150 ms of latency each way and a bandwidth limit to one node's links for 12 s. It must stay within three blocks of the others and catch up.
 network:
   driver: local
   nodes: {count: 7, use: devnet}

@@ -1,6 +1,6 @@
 seatrial: 1
 name: slow-nodes
-about: A third of the nodes gets a hundredth of a core and a disk of 1 MiB/s for 15 s (nodes as idle as these never come near a fifth of a core). They lag by ten blocks at most, the others go on, and they catch up.
+about: Limit a third of the nodes to 1% of a CPU core (they are mostly idle) and 1 MiB/s of disk I/O for 15 s. They must lag by at most ten blocks and catch up, while the others make progress.
 network: {driver: local, nodes: {count: 9, use: devnet}}
 timeline:
   - {at: 3s, for: 15s, starve: {pick: 33%, cpu: 1%, disk: 1MiB/s}, name: slow}

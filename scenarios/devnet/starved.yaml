@@ -1,6 +1,6 @@
 seatrial: 1
 name: starved
-about: A third of the nodes gets a thirtieth of a core for 15 s. They lag by twenty blocks at most, the others go on, and they catch up.
+about: Limit a third of the nodes to 3% of a CPU core and 128 MiB of memory for 15 s. They must lag by at most twenty blocks and catch up, while the others make progress.
 network:
   driver: local
   nodes: {count: 9, use: devnet, layer: 200ms}

@@ -1,6 +1,6 @@
 seatrial: 1
 name: swizzle
-about: Five nodes lose their network one by one and get it back in another order. All end with the same chain.
+about: Isolate five nodes one by one, then reconnect them in a different order. All nodes must end on the same chain.
 seed: 11
 network:
   driver: local

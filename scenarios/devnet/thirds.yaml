@@ -1,6 +1,6 @@
 seatrial: 1
 name: thirds
-about: Three parts, none of which can finalize; all merge into one chain.
+about: Partition the network into thirds, none of which can finalize. The nodes must converge on one chain after the heal.
 network:
   driver: local
   nodes: {count: 9, use: devnet, layer: 500ms}

@@ -1,6 +1,6 @@
 seatrial: 1
 name: upgrade-in-partition
-about: A rolling upgrade goes on while two nodes are cut off. Mixed versions converge after the heal, and so does the way back.
+about: Partition two nodes from the rest during a rolling upgrade. The network must converge with mixed versions after the heal, and again after the rollback.
 network:
   driver: local
   nodes: {count: 10, use: devnet, layer: 500ms, version: v1, versions: {v2: {}}}

@@ -1,6 +1,6 @@
 seatrial: 1
 name: upgrade
-about: One node after another goes over to a new version. Old and new ones work together, and finality goes on.
+about: Upgrade the nodes one at a time. Finalization must continue while old and new versions are mixed.
 network:
   driver: local
   nodes: {count: 7, use: devnet, layer: 500ms, version: v1, versions: {v2: {}}}

@@ -1,6 +1,6 @@
 seatrial: 1
 name: wan
-about: Nodes on three continents, as far apart as cloud regions are. The smallest is cut off for 8 s; the others go on and it comes back.
+about: Emulate the latencies between three continents, and partition the smallest region for 8 s. The other regions must keep finalizing, and the smallest must rejoin.
 network:
   driver: local
   nodes: {count: 9, use: devnet, zones: {eu-west-1: 4, us-east-1: 3, ap-northeast-1: 2}}

@@ -1,6 +1,6 @@
 seatrial: 1
 name: docker-crash
-about: Containers (network.sh up) of which one is killed and kept down for 6 s, whatever its restart policy, while another's clock is wrong; afterwards one mesh and one chain.
+about: Keep one container (network.sh up) down for 6 s despite its restart policy, and skew another's clock. The nodes must reconnect and agree on one chain.
 network: network.yaml
 timeline:
   - {at: 2s, for: 6s, kill: {pick: 1}, name: crash}

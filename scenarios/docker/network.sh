@@ -1,7 +1,7 @@
 #!/bin/sh
-# A network that knows nothing of Seatrial: nodes of the built-in chain as containers, with the names and labels that
-# Compose gives to a service 'validator' of a project 'example'. `network.sh up [COUNT]` and `network.sh down`.
-# PYTHON says which interpreter has Seatrial; DOCKER_HOST and contexts count as for every 'docker'.
+# Starts a network for the docker driver: devnet nodes in containers, with the names and labels that Compose
+# gives to service 'validator' of project 'example'. Usage: `network.sh up [COUNT]` or `network.sh down`.
+# Set PYTHON to an interpreter that has Seatrial installed. DOCKER_HOST and Docker contexts apply as usual.
 set -eu
 project=${PROJECT:-example}
 image=localhost/seatrial:1
@@ -15,7 +15,7 @@ up() {
         i=$((i + 1))
         node $i "$1" >/dev/null
     done
-    echo "$1 nodes run; 'docker logs $project-validator-1' shows what one does"
+    echo "$1 nodes are running; 'docker logs $project-validator-1' shows the first node's log"
 }
 
 node() {

@@ -1,4 +1,4 @@
-"""Writes 'NAME N' to the key 'last' of the member beside it, once a second, as long as process MEMBER runs.
+"""Writes 'NAME N' to the key 'last' of the local etcd member every second, while PID MEMBER is running.
 
 client.py NAME MEMBER
 """
@@ -19,5 +19,5 @@ while os.getppid() == member:
     time.sleep(1)
     written += 1
     key, value = (base64.b64encode(text.encode()).decode() for text in ("last", f"{name} {written}"))
-    with contextlib.suppress(OSError):  # without a quorum there is no answer in time
+    with contextlib.suppress(OSError):  # requests time out without a quorum
         urllib.request.urlopen(URL, json.dumps({"key": key, "value": value}).encode(), timeout=1).close()

@@ -1,6 +1,6 @@
 seatrial: 1
 name: etcd-clock
-about: One member's clock is 30 s ahead for 45 s. Nothing depends on it, but the members notice and warn.
+about: Skew one member's clock 30 s ahead for 45 s. The cluster must keep accepting writes and log a clock drift warning.
 network: network.yaml
 timeline:
   - {at: 2s, for: 45s, clock: {pick: 1, offset: +30s}, name: ahead}

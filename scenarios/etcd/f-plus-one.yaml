@@ -1,6 +1,6 @@
 seatrial: 1
 name: etcd-f-plus-one
-about: Three of five members are down for 12 s. The other two have no leader and take no writes; nothing that was written is lost.
+about: Kill three of five members for 12 s. The other two must have no leader and accept no writes, and no revision may be lost.
 network: network.yaml
 limits: {lose_quorum: true}
 timeline:

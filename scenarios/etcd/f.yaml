@@ -1,6 +1,6 @@
 seatrial: 1
 name: etcd-f
-about: Two of five members are down for 12 s. The others go on, with a new leader where it was the old one; then the two catch up.
+about: Kill two of five members for 12 s. The others must keep accepting writes, electing a new leader if needed, and the two must catch up.
 network: network.yaml
 timeline:
   - {at: 2s, for: 12s, kill: {pick: f}, name: few}

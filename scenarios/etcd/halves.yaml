@@ -1,10 +1,10 @@
 seatrial: 1
 name: etcd-halves
-about: Three members and two for 12 s. The three elect a leader and go on, the two have none and take no writes; afterwards all are one again.
+about: Partition five members 3/2 for 12 s. Only the majority may have a leader and accept writes; all members must converge after the heal.
 network: network.yaml
 timeline:
   - {at: 2s, for: 12s, partition: halves, name: split}
-# What etcd says of itself: https://etcd.io/docs/v3.4/op-guide/failures/ ("Network partition").
+# Documented behaviour: https://etcd.io/docs/v3.4/op-guide/failures/ ("Network partition").
 expect:
   - {before: faults, that: [connected, {is: leader, share: exactly 1}, {progress: height}]}
   - {during: split, within: 6s, that: [{is: leader, of: split.a, share: exactly 1}, {progress: {fact: height, of: split.a}}]}

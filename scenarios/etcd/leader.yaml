@@ -1,6 +1,6 @@
 seatrial: 1
 name: etcd-leader
-about: The leader sees nobody for 12 s. The others elect a new one, and the old one no longer calls itself leader.
+about: Isolate the leader for 12 s. The other members must elect a new leader, and the old one must step down.
 network: network.yaml
 timeline:
   - {at: 2s, for: 12s, isolate: {where: leader}, name: headless}

@@ -1,6 +1,6 @@
 seatrial: 1
 name: etcd-load
-about: Clients write keys of their own all along, while the members do not all see each other and two are killed. Each write that was acknowledged is there, at every member, and can be read from then on.
+about: Write unique keys during a partition and two member crashes. Every acknowledged write must reach every member, and no read may be stale.
 network: network.yaml
 workload: {send: etcd, rate: 50/s}
 timeline:

@@ -1,4 +1,4 @@
 #!/bin/sh
-# A member, and beside it a client that writes to it: an idle cluster shows no progress. The words are etcd's.
+# Starts etcd with the given arguments, and a client that writes to it, because an idle cluster shows no progress.
 python3 ./client.py "$2" $$ &
 exec etcd "$@"

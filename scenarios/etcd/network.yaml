@@ -3,7 +3,7 @@ quorum: 1/2
 needs: {etcd: sudo apt-get install etcd-server}
 observe:
   - etcd
-  # What a member holds under the one key that all clients write to. Two members that disagree at a revision have two histories.
+  # Read the key that all clients write to. Different values at the same revision mean that histories have diverged.
   - http: /v3/kv/range
     post: {key: bGFzdA==, serializable: true}
     ports: {client: 2379}

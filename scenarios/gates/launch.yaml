@@ -1,6 +1,6 @@
 seatrial: 1
 gate: launch
-about: What a release of the built-in network must pass; put your own network and scenarios in its place.
+about: An example release gate for the built-in network. Replace the scenarios with your own.
 scenarios:
   - {file: ../devnet/halves.yaml, times: 20}
   - {file: ../devnet/kill-f.yaml, times: 10}

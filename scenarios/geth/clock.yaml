@@ -1,11 +1,11 @@
 seatrial: 1
 name: geth-clock
-about: The clocks of as many signers as the others can do without are wrong, ahead and behind. The others go on, and all have one head again when the clocks are right.
+about: Skew the clocks of f signers (the most that the network tolerates), first ahead, then behind. The others must keep producing blocks, and all must agree once the clocks are restored.
 network: network.yaml
 timeline:
   - {at: 2s, for: 8s, clock: {pick: f, offset: +1h}, name: ahead}
   - {at: end of ahead + 20s, for: 8s, clock: {pick: f, offset: -1h}, name: behind}
-# A block from the future is refused: EIP-225; the signers whose clocks are right are more than half.
+# Blocks with future timestamps are rejected (EIP-225), and a majority of signers have correct clocks.
 # Two out-of-turn signers may briefly compete for a height, hence 'tolerate'.
 define:
   healthy: [connected, synced, {agree: head}, {progress: height}]

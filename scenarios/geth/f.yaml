@@ -1,10 +1,10 @@
 seatrial: 1
 name: geth-f
-about: As many signers are killed as the others can do without. Blocks go on, and who comes back finds the others' chain.
+about: Kill f signers (the most that the network tolerates). Blocks must continue, and restarted signers must catch up.
 network: network.yaml
 timeline:
   - {at: 2s, for: 10s, kill: {pick: f}, name: crash}
-# More than half of the signers go on: EIP-225, SIGNER_LIMIT.
+# A majority of signers is enough to produce blocks: EIP-225, SIGNER_LIMIT.
 expect:
   - {before: faults, that: [connected, synced, {agree: head}, {progress: height}]}
   - {during: crash, within: 3s, that: [{agree: head}, {progress: height}]}

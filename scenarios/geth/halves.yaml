@@ -1,6 +1,6 @@
 seatrial: 1
 name: geth-halves
-about: Four signers are split in halves for 16 s, one is killed, one has a wrong clock. Sometimes the halves never find one head again (README.md); the run where that happens is violated.
+about: Partition four signers into halves for 16 s, then kill one, then skew one clock. Sometimes the halves never agree on a head again, and the verdict is violated (see README.md).
 network: network.yaml
 timeline:
   - {at: 2s, for: 16s, partition: halves, name: split}
@@ -8,7 +8,7 @@ timeline:
   - {at: end of crash + 24s, for: 8s, clock: {pick: f, offset: +10s}, name: skew}
 define:
   healthy: [connected, synced, {agree: head}, {progress: height}]
-# Of any three blocks in a row a signer may sign one, so that more than half of them are needed: EIP-225, SIGNER_LIMIT.
+# A signer may sign only one of any three consecutive blocks, so progress needs a majority: EIP-225, SIGNER_LIMIT.
 expect:
   - {before: faults, that: healthy}
   - {during: split, within: 6s, that: {stalled: height}}

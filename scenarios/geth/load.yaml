@@ -1,6 +1,6 @@
 seatrial: 1
 name: geth-load
-about: Clients send transactions all along, while the signers are split in halves and one is killed. Each one that a signer took gets into the chain, once.
+about: Send transactions during a partition and a signer crash. Every acknowledged transaction must be in the chain exactly once.
 network: network.yaml
 workload: {send: geth, rate: 20/s, find: {within: 60s}}
 timeline:

@@ -1,10 +1,10 @@
-# Four signers of a chain with proof of authority (clique), a block every 2 s. README.md says how to get the program.
+# Four signers of a proof-of-authority (Clique) chain with a 2 s block time. See README.md for installation.
 driver: local
 needs: {geth: GOBIN=~/.cache/seatrial/programs go install -ldflags=-checklinkname=0 github.com/ethereum/go-ethereum/cmd/geth@v1.13.15}
 observe: geth
 quorum: 1/2
 setup:
-  # The chain begins when all have found each other: before that each would sign a first block of its own.
+  # Delay genesis until the signers are connected; otherwise each would sign a different first block.
   - {run: [date, +%s, --date, 10 seconds], save: begin}
   - {run: [sh, -c, "sed s/BEGIN/$begin/ genesis.json > $run/genesis.json"]}
   - {run: [geth, --datadir, $run/new, init, $run/genesis.json]}

@@ -1,6 +1,6 @@
 seatrial: 1
 name: kubernetes-clocks
-about: The clocks of a minority are 30 s ahead for 10 s. The others refuse them and go on; they rejoin when their clocks are right again.
+about: Skew a minority's clocks 30 s ahead for 10 s. The other nodes must keep finalizing, and the minority must rejoin once its clocks are restored.
 network: network.yaml
 timeline:
   - {at: 2s, for: 10s, clock: {pick: f, offset: +30s}, name: ahead}

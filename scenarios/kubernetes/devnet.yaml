@@ -1,4 +1,4 @@
-# Nine nodes of the built-in network. The image is made by "python -m runner.devnet.image"; the cluster's nodes must have it.
+# Nine nodes of the built-in network. Build the image with "python -m runner.devnet.image" and load it on every cluster node.
 apiVersion: v1
 kind: Service
 metadata: {name: devnet}

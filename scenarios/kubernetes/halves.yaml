@@ -1,6 +1,6 @@
 seatrial: 1
 name: kubernetes-halves
-about: The pods of two zones lose each other for 10 s. No zone finalizes alone; afterwards one mesh and one chain within 15 s.
+about: Partition two zones from each other for 10 s. Neither zone may finalize; the pods must reconnect and agree on one chain within 15 s of the heal.
 network: network.yaml
 timeline:
   - {at: 2s, for: 10s, partition: zones, name: split}

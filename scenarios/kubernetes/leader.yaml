@@ -1,6 +1,6 @@
 seatrial: 1
 name: kubernetes-leader
-about: A node that is about to propose the next blocks is cut off for 10 s. Others take its turns; it catches up afterwards.
+about: Isolate an upcoming block proposer for 10 s. The other nodes must keep finalizing, and the isolated node must catch up afterwards.
 network: network.yaml
 timeline:
   - {at: 2s, for: 10s, isolate: {where: turn <= 4, pick: 1}, name: alone}

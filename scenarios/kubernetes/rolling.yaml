@@ -1,6 +1,6 @@
 seatrial: 1
 name: kubernetes-rolling
-about: One pod after another is killed and brought back by the cluster. Finality goes on, and in the end all have the same chain.
+about: Kill four pods one at a time and let the cluster restart them. Finalization must continue, and all nodes must end on the same chain.
 network: network.yaml
 timeline:
   - {at: 2s, restart: {of: validators, pick: 4}, roll: 4s, name: rolling}

@@ -1,10 +1,10 @@
 seatrial: 1
 name: litecoin-clock
-about: One node's clock is three hours behind for 20 s. It refuses all new blocks as too far in the future, and takes them once its clock is right.
+about: Skew one node's clock three hours behind for 20 s. It must reject new blocks as too far in the future, and accept them once its clock is restored.
 network: network.yaml
 timeline:
   - {at: 5s, for: 20s, clock: {pick: 1, offset: -3h}, name: behind}
-# https://developer.bitcoin.org/reference/block_chain.html#block-headers: no block is accepted that is more than two hours ahead of a node's clock.
+# https://developer.bitcoin.org/reference/block_chain.html#block-headers: a node rejects blocks more than two hours ahead of its clock.
 expect:
   - {before: faults, that: [connected, synced, {agree: head}]}
   - {during: behind, that: [{progress: {fact: height, but: behind, gain: 2}}, {log: {match: time-too-new, of: behind}}]}

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Mines twenty blocks for each wallet, and so many above them that their coins can be spent: coins.sh DATA ADDRESS…
+# Mines 20 blocks for each wallet, then 100 more so that the rewards can be spent: coins.sh DATA ADDRESS…
 set -eu
 data=$1
 shift

@@ -1,6 +1,6 @@
 seatrial: 1
 name: litecoin-f-plus-one
-about: Half of the miners are down for 15 s. Proof of work needs no quorum, so the others go on, only more slowly.
+about: Kill half of the miners for 15 s. Proof of work needs no quorum, so the others must keep mining, at a lower rate.
 network: network.yaml
 limits: {lose_quorum: true}
 timeline:

@@ -1,6 +1,6 @@
 seatrial: 1
 name: litecoin-f
-about: One of four miners is down for 15 s and loses its disk. The others go on; it loads their chain when it is back.
+about: Kill one of four miners for 15 s and wipe its disk. The others must keep mining, and the miner must sync their chain after it restarts.
 network: network.yaml
 timeline:
   - {at: 5s, for: 15s, kill: {pick: f, wipe: true}, name: few}

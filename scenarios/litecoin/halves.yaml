@@ -1,10 +1,10 @@
 seatrial: 1
 name: litecoin-halves
-about: Two halves for 20 s. Both go on with chains of their own; afterwards all take the one with more work, and the other half's blocks are undone.
+about: Partition the miners into halves for 20 s, so that the chain forks. After the heal, one half must reorg to the chain with more work.
 network: network.yaml
 timeline:
   - {at: 5s, for: 20s, partition: halves, name: split}
-# https://developer.bitcoin.org/devguide/block_chain.html ("Block Height And Forking"). Nothing is final, so 'no_conflict' is not asked.
+# https://developer.bitcoin.org/devguide/block_chain.html ("Block Height And Forking"). Blocks are never final, so 'no_conflict' does not apply.
 expect:
   - {before: faults, that: [connected, synced, {agree: head}]}
   - {during: split, that: [{progress: {fact: height, of: split.a, gain: 2}}, {progress: {fact: height, of: split.b, gain: 2}}]}

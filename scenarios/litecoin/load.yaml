@@ -1,6 +1,6 @@
 seatrial: 1
 name: litecoin-load
-about: Clients send transactions all along, while two halves mine chains of their own and one of the other nodes is killed. Each transaction that a wallet sent is in the chain that all agree on.
+about: Send transactions during a partition and the crash of a node without a client. Every acknowledged transaction must be in the winning chain.
 network: network.yaml
 workload:
   send: {use: bitcoind, ports: {rpc: 19443}, login: {file: $data/regtest/.cookie}}

@@ -12,5 +12,5 @@ setup:
   - {run: [sh, ./meet.sh, $data, $peers], of: nodes, after: start, within: 30s}
   - {run: [litecoin-cli, -regtest, -datadir=$data, -named, createwallet, wallet_name=own, load_on_startup=true], of: nodes, after: start, within: 30s}
   - {run: [litecoin-cli, -regtest, -datadir=$data, getnewaddress], of: nodes, after: start, save: wallet}
-  # As long as its newest block is of yesterday a node thinks that it is loading the chain, and relays nothing.
+  # While its latest block is more than a day old, a node stays in initial block download and relays nothing.
   - {run: [sh, ./coins.sh, $data, $l1.wallet, $l2.wallet, $l3.wallet, $l4.wallet], of: l1, after: start, within: 30s}

@@ -1,6 +1,6 @@
 #!/bin/sh
-# A node and the miner beside it: node.sh DATA PEER,PEER… INDEXnode.sh DATA PEER,PEER…
-# The miner finds a block every 3 to 9 s, once there is a chain: at random, as proof of work does.
+# Starts a node and its miner: node.sh DATA PEER,PEER… INDEX
+# Once the chain has a first block, the miner adds a block at random intervals of 3 to 9 s to imitate proof of work.
 set -eu
 data=$1 peers=$2
 # Each miner pays to its own script. With a common one, two halves mine identical blocks and never fork.

@@ -1,6 +1,6 @@
 seatrial: 1
 name: nats-load
-about: Clients publish to a stream all along, while the leader sees nobody, the next one is killed, and all servers are. The copy of the first one then lacks a message that was acknowledged.
+about: Publish to a stream while isolating the leader, killing the next leader, then killing all servers. Expect a violation, because the first leader's replica lacks an acknowledged message.
 network: network.yaml
 limits: {lose_quorum: true, hit: 100%}
 workload:
@@ -15,5 +15,5 @@ timeline:
 expect:
   - {before: faults, that: [connected, {is: leader, share: exactly 1}]}
   - {after: faults, within: 30s, that: [connected, {is: leader, share: exactly 1}, {agree: head}, serves]}
-  # README.md says why this is violated.
+  # README.md explains why this is violated.
   - {always: [nothing_lost, nothing_twice]}

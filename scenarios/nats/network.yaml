@@ -1,4 +1,4 @@
-# Three servers with JetStream, and a stream of which each has a copy.
+# Three JetStream servers, and one stream that is replicated to all of them.
 driver: local
 quorum: 1/2
 needs: {nats-server: sudo apt-get install nats-server}
@@ -6,7 +6,7 @@ observe:
   http: /jsz?accounts=true&streams=true
   ports: {monitor: 8222}
   facts:
-    # Of the stream: who leads it, and how many messages a server has up to which one.
+    # Whether this server leads the stream, and its replica's last sequence number and message count.
     leader: (account_details[0].stream_detail[0].cluster.leader || '') == '$name'
     head: [account_details.0.stream_detail.0.state.last_seq, account_details.0.stream_detail.0.state.messages]
 nodes:

@@ -1,4 +1,4 @@
-"""Writes keys to the redis server beside it and reads them back: a workload's program, one line in, one out.
+"""A workload client that writes keys to the local Redis server and reads them back, one request per line.
 
 send KEY NUMBER WORD  →  KEY ok | KEY refused WHY | KEY unknown WHY
 find KEY              →  KEY found VALUE | KEY missing | KEY unknown WHY
@@ -12,7 +12,7 @@ SERVER = ("127.0.0.1", 6379)
 
 
 class Server:
-    """A connection to the server, made again after it broke."""
+    """A connection to the server that reconnects after a failure."""
 
     def __init__(self) -> None:
         self.lines: Any = None
@@ -34,7 +34,7 @@ class Server:
             raise
         if not answer:
             self.lines = None
-            raise ConnectionResetError("it ended")
+            raise ConnectionResetError("the server closed the connection")
         return answer
 
 
@@ -50,7 +50,9 @@ for line in sys.stdin:
             result = "found" if answer.startswith("=") else "unknown"  # an error, such as LOADING
             said = "missing" if answer == "$-1" else f"{result} {answer[1:]}"
     except ConnectionRefusedError:
-        said = "refused nobody listens" if what == "send" else "unknown nobody listens"
+        said = (
+            "refused the server is not listening" if what == "send" else "unknown the server is not listening"
+        )
     except OSError as error:
         said = f"unknown {error}"
     print(key, said, flush=True)

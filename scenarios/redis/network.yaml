@@ -1,4 +1,4 @@
-# A primary with two replicas, and a sentinel beside each, which make another one the primary when it is gone.
+# A primary and two replicas, each with a Sentinel. The Sentinels promote a replica if the primary fails.
 driver: local
 quorum: 1/2
 needs: {redis-server: sudo apt-get install redis-server}

@@ -1,6 +1,6 @@
 #!/bin/sh
-# A server and the sentinel beside it: node.sh ADDRESS DATA FIRST. The first node is the primary to begin with;
-# from then on both files are kept up by the programs themselves, so that a restart changes nobody's part.
+# Starts a server and its Sentinel: node.sh ADDRESS DATA FIRST. FIRST is the address of the initial primary.
+# Redis rewrites both configuration files as roles change, so a restarted node keeps its role.
 set -eu
 address=$1 data=$2 first=$3
 if [ ! -e "$data/redis.conf" ]; then

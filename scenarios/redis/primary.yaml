@@ -1,6 +1,6 @@
 seatrial: 1
 name: redis-primary
-about: The primary sees nobody for 15 s, but the client beside it does. The others make another one the primary, and what the old one acknowledged meanwhile is gone.
+about: Isolate the primary for 15 s while its local client keeps writing. Expect a violation, because the failover loses the writes that the old primary acknowledged meanwhile.
 network: network.yaml
 workload:
   send: {program: [python3, ./client.py]}
@@ -11,5 +11,5 @@ timeline:
 expect:
   - {before: faults, that: {is: role == master, share: exactly 1}, hold: 5s}
   - {after: alone, within: 20s, that: {is: role == master, share: exactly 1}}
-  # https://redis.io/docs/latest/operate/oss_and_stack/management/sentinel says why this is violated.
+  # https://redis.io/docs/latest/operate/oss_and_stack/management/sentinel explains why this is violated.
   - {always: nothing_lost}

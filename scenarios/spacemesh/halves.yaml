@@ -1,6 +1,6 @@
 seatrial: 1
 name: spacemesh-halves
-about: What four real nodes did when they were parted into halves for 90 s, played back. They verify two histories, and replace one of them later.
+about: Replay a recording of four real nodes that were partitioned into halves for 90 s. The halves verify conflicting histories, and one history is later replaced.
 # 'within' plus 'hold' must end within 280 s of the heal: the recording then goes on to a clock skew on n2.
 parameters: {recording: recording, layer: 12s, within: 21 layers, from: 100, begin: 192, heal: 282}
 network: network.yaml

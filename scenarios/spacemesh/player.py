@@ -1,13 +1,13 @@
-"""Plays back what the nodes of a network answered: each of these servers stands for one of them.
+"""Replays recorded API responses of a Spacemesh network, with one server per recorded node.
 
-player.py node RECORDING NAME PORT PLAYING   answer as node NAME did
-player.py begin PLAYING LAYER SECONDS        play from SECONDS on, with layers as long as LAYER (such as 12s)
-player.py wait SECONDS                       until so much of the recording has been played
+player.py node RECORDING NAME PORT PLAYING   serve the responses of node NAME
+player.py begin PLAYING LAYER SECONDS        start playback at SECONDS, with layer duration LAYER (12s)
+player.py wait SECONDS                       wait until playback reaches SECONDS
 
-RECORDING is a folder with 'run1-NAME.jsonl' (or 'recorded.tar.xz' that holds them), a line every few
-seconds, and 'layers-*-NAME.json', where the node was asked for all its layers. Nothing is added to what it
-said: a list lacks the layers that it was not asked for at that time. PLAYING is a file, 'playing' in the
-folder of the run.
+RECORDING is a directory with periodic samples in 'run1-NAME.jsonl' (optionally in 'recorded.tar.xz') and
+full layer lists in 'layers-*-NAME.json'. Only recorded data is served, so a response omits layers that
+were not queried at that time. PLAYING is the file that stores the playback position: 'playing' in the
+run directory.
 """
 
 import json
@@ -23,25 +23,25 @@ from typing import Any
 STATUS = "/spacemesh.v2alpha1.NodeService/Status"
 LAYERS = "/spacemesh.v2alpha1.LayerService/List"
 LAYER_S = 12.0
-"""How long a layer was when it was recorded."""
+"""The layer duration of the recorded network."""
 FRESH_S = 20.0
-"""For so long what a node said of all its layers still counts."""
+"""How long a full layer list stays valid after it was recorded."""
 
 
 def recorded(folder: Path, name: str) -> list[dict[str, Any]]:
-    """What a node said every few seconds."""
+    """Return a node's periodic samples."""
     file, packed = folder / f"run1-{name}.jsonl", folder / "recorded.tar.xz"
     if file.exists():
         return [json.loads(line) for line in file.read_text().splitlines()]
     if not packed.exists():
-        sys.exit(f"no recording of {name} in '{folder}': --param recording=FOLDER says where it is")
+        sys.exit(f"no recording of {name} in '{folder}': set its location with --param recording=FOLDER")
     with tarfile.open(packed) as archive:
         member = next(m for m in archive if Path(m.name).name == file.name)
         return [json.loads(line) for line in archive.extractfile(member) or ()]
 
 
 def lists(folder: Path, name: str) -> list[tuple[float, list[dict[str, Any]]]]:
-    """When it was asked for all its layers, and what it said; the oldest first."""
+    """Return a node's full layer lists with their timestamps, oldest first."""
     found = [json.loads(path.read_text()) for path in folder.glob(f"layers-*-{name}.json")]
     return sorted(
         ((one["at"], one["v2alpha1 LayerService/List"]["layers"]) for one in found), key=lambda f: f[0]
@@ -49,7 +49,7 @@ def lists(folder: Path, name: str) -> list[tuple[float, list[dict[str, Any]]]]:
 
 
 def played_s(playing: Path) -> float:
-    """How much of the recording has been played: nothing before it begins."""
+    """Return the playback position in seconds; 0 before playback starts."""
     try:
         began, speed = json.loads(playing.read_text())
     except (FileNotFoundError, json.JSONDecodeError):
@@ -58,7 +58,7 @@ def played_s(playing: Path) -> float:
 
 
 class Node(BaseHTTPRequestHandler):
-    """Answers what the node answered at the moment that is played."""
+    """Serves a node's recorded responses at the current playback position."""
 
     protocol_version = "HTTP/1.1"
     samples: list[dict[str, Any]]
@@ -66,15 +66,15 @@ class Node(BaseHTTPRequestHandler):
     playing: Path
 
     def do_GET(self) -> None:
-        """As the gateway does."""
+        """Reject GET requests, as the real gateway does."""
         self.answer(501, {"code": 12, "message": "Method Not Allowed", "details": []})
 
     def do_POST(self) -> None:
-        """Answer what is known of; the others do not exist."""
+        """Serve the two recorded endpoints, and 404 for any other path."""
         asked = json.loads(self.rfile.read(int(self.headers["Content-Length"])) or "{}")
         now = self.samples[0]["t"] + played_s(self.playing)
         sample = self.samples[max(0, bisect_right(self.samples, now, key=lambda s: s["t"]) - 1)]
-        if "error" in sample["v2"]:  # it was down
+        if "error" in sample["v2"]:  # the node was down
             self.close_connection = True
         elif self.path == STATUS:
             self.answer(200, sample["v2"])
@@ -84,7 +84,7 @@ class Node(BaseHTTPRequestHandler):
             self.answer(404, {"code": 5, "message": "Not Found", "details": []})
 
     def layers(self, asked: dict[str, Any], newest: list[dict[str, Any]], now: float) -> list[dict[str, Any]]:
-        """Those that are asked for, as far as the node said anything of them lately."""
+        """Return the requested layers for which there is recent recorded data."""
         known = {}
         for at, layers in self.lists:
             if at <= now < at + FRESH_S:
@@ -104,7 +104,7 @@ class Node(BaseHTTPRequestHandler):
         self.wfile.write(text)
 
     def log_message(self, *_: Any) -> None:
-        """Nothing: it is asked all the time."""
+        """Suppress the access log, which polling would flood."""
 
 
 match sys.argv[1:]:

@@ -1,4 +1,4 @@
-# One node on each of three machines. Put your own names into hosts.ini.
+# One node on each of three hosts. Replace the host names in hosts.ini with your own.
 driver: ssh
 inventory: hosts.ini
 nodes:

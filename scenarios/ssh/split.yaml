@@ -1,6 +1,6 @@
 seatrial: 1
 name: ssh-split
-about: Three validators on three machines are split for 30 s; afterwards one chain grows on within a minute.
+about: Partition three validators on separate hosts for 30 s. Within a minute of the heal, they must agree on one chain and produce blocks again.
 network: network.yaml
 timeline:
   - {at: 10s, for: 30s, partition: halves, name: split}

@@ -1,6 +1,6 @@
 about: >-
-  The beacon API of Ethereum's consensus clients. Heights are slots. 'finalized' and 'justified' are checkpoints: an epoch with the
-  root of its first block. 'offline' says that the execution client does not answer.
+  The beacon API of Ethereum consensus clients. Heights are slots. 'finalized' and 'justified' are checkpoints: an epoch
+  and the root of its first block. 'offline' is true if the execution client is unreachable.
 source: https://ethereum.github.io/beacon-APIs/
 tried: documented
 observe:

@@ -1,6 +1,6 @@
 about: >-
-  Bitcoin Core and what shares its RPC, such as Litecoin. It wants a login: 'observe: {use: bitcoind, login: {file:
-  $data/regtest/.cookie}}'. 'forks' counts the branches that a node knows beside its chain.
+  Bitcoin Core and nodes with the same RPC, such as Litecoin. Requires authentication: 'observe: {use: bitcoind, login:
+  {file: $data/regtest/.cookie}}'. 'forks' counts the chain tips that a node knows besides its active chain.
 source: https://developer.bitcoin.org/reference/rpc/
 tried: live
 observe:

@@ -1,8 +1,8 @@
-about: Validators and full nodes of CometBFT, and of chains that are built with it (Cosmos SDK); also of Tendermint 0.34.
+about: Validators and full nodes of CometBFT, of chains built on it (Cosmos SDK), and of Tendermint 0.34.
 source: https://docs.cometbft.com/v0.38/rpc
 tried: live
 observe:
-  # What is committed is final: the head is the newest of it.
+  # Committed blocks are final, so the head is the latest finalized block.
   - http: /status
     ports: {rpc: 26657}
     facts:
@@ -14,7 +14,7 @@ observe:
       version: result.node_info.version
       address: result.validator_info.address
       power: result.validator_info.voting_power
-  # The headers of the last 20 heights at once, so that none is missed between two looks.
+  # Fetch the last 20 headers at once, so that no block is missed between two polls.
   - http: /blockchain
     ports: {rpc: 26657}
     every: 1s
@@ -30,7 +30,7 @@ observe:
     ports: {rpc: 26657}
     every: 1s
     facts: {peers: result.n_peers}
-  # Whose turn it is to propose: 'kill: {where: proposes}' hits that one.
+  # The current proposer; 'kill: {where: proposes}' targets it.
   - http: /consensus_state
     ports: {rpc: 26657}
     facts: {proposer: result.round_state.proposer.address}

@@ -1,6 +1,6 @@
 about: >-
-  etcd, from 3.4 on. 'leader' says whether a member is the leader, 'leader_id' whom it takes for it: unknown where it
-  knows of none. 'height' is the revision of the store, one for each write.
+  etcd 3.4 or newer. 'leader' is true if the member is the leader. 'leader_id' is the leader that the member follows,
+  and is unknown if it has none. 'height' is the store's revision, which increases with each write.
 source: https://etcd.io/docs/v3.4/dev-guide/api_reference_v3/ (StatusResponse), https://etcd.io/docs/v3.4/metrics/
 tried: live
 observe:

@@ -1,4 +1,4 @@
-about: Execution clients with Ethereum's JSON-RPC (go-ethereum and its like), in private chains and beside a beacon node.
+about: Execution clients with Ethereum's JSON-RPC, such as go-ethereum, on a private chain or paired with a beacon node.
 source: https://ethereum.github.io/execution-apis
 tried: live
 observe:
@@ -10,14 +10,14 @@ observe:
       head: [number, hash]
       block_age: timestamp
       total_difficulty: totalDifficulty
-  # Blocks that others have shown and this node has passed between two looks.
+  # Fetch blocks that other nodes reported and that this node passed between two polls.
   - rpc: eth_getBlockByNumber
     params: [0x$height, false]
     ports: {http: 8545}
     facts: {head: [number, hash]}
   - {rpc: eth_syncing, ports: {http: 8545}, every: 1s, facts: {synced: {not: .}}}
   - {rpc: net_peerCount, ports: {http: 8545}, every: 1s, facts: {peers: .}}
-  # A chain without a beacon node has none: go-ethereum answers with an error, and nothing is final.
+  # A chain without a beacon node has no finalized block, and go-ethereum returns an error.
   - rpc: eth_getBlockByNumber
     params: [finalized, false]
     ports: {http: 8545}

@@ -1,7 +1,7 @@
 about: >-
-  go-spacemesh 1.7, by its JSON gateway (api.grpc-json-listener). 'height' is the layer that is applied, 'layer' the one that the
-  node's clock shows. 'head' and 'verified' are layers with the hash of all that led to them; Spacemesh calls them verified and may
-  still replace them after a partition.
+  go-spacemesh 1.7, through its JSON gateway (api.grpc-json-listener). 'height' is the last applied layer, and 'layer'
+  is the current layer by the node's clock. 'verified' is a layer with its cumulative state hash; Spacemesh may still
+  replace verified layers after a partition.
 source: https://docs.spacemesh.io and the definitions in https://github.com/spacemeshos/api (spacemesh.v2alpha1)
 tried: recorded
 observe:

@@ -1,4 +1,4 @@
-about: Key and value for the example application of CometBFT (kvstore). What is acknowledged is in a block.
+about: Writes key-value pairs to CometBFT's example application (kvstore). A write is acknowledged once it is in a block.
 source: https://docs.cometbft.com/v0.38/rpc
 tried: live
 send:

@@ -1,4 +1,4 @@
-about: A key of its own for each write to etcd, read back from every member's own store.
+about: Writes a unique key to etcd with each request, and reads it back from every member's local store.
 source: https://etcd.io/docs/v3.6/dev-guide/api_grpc_gateway
 tried: live
 send: {http: /v3/kv/put, post: {key: $key_base64, value: $key_base64}, ports: {client: 2379}, ok: header.revision > 0}

@@ -1,4 +1,4 @@
-about: Transactions of the built-in network, one key each. A node acknowledges one once it is on its disk.
+about: Sends transactions to the built-in network, each with a unique key. A node acknowledges a transaction once it is on disk.
 source: "'seatrial explain devnet'"
 tried: live
 send: {http: /transactions, post: {key: $key}, ports: {status: 7001}, ok: accepted == true}
