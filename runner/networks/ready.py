@@ -60,7 +60,7 @@ def unready(driver: Driver, ready: Ready, names: list[str], read: dict[str, int]
             "key": n,
             "node": n,
             "port": url.port or 80,
-            "path": url.path or "/",
+            "path": (url.path or "/") + (f"?{url.query}" if url.query else ""),
             "host": addresses[n] if "$" in (url.hostname or "") else (url.hostname or "127.0.0.1"),
         }
         for n in names
