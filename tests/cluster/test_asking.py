@@ -78,10 +78,10 @@ def test_nodes_are_found_with_zone_stake_and_host(there):
 @pytest.mark.parametrize(
     ("where", "find", "said"),
     [
-        ("", {"statefulset": "w"}, "nobody fits statefulset 'w' .*: there are StatefulSet v, stuck"),
-        ("", {"labels": {"app": "w"}}, "nobody fits label app=w"),
+        ("", {"statefulset": "w"}, "no pod matches statefulset 'w' .*; available: StatefulSet v, stuck"),
+        ("", {"labels": {"app": "w"}}, "no pod matches label app=w"),
         ("", {"pod": "*"}, r"not running: stuck \(Pending\)"),
-        ("kube-system", {"pod": "*"}, "the cluster's own"),
+        ("kube-system", {"pod": "*"}, "system namespace"),
         ("default", {"pod": "*"}, f"kubectl --context .* annotate namespace default {ALLOW}=true"),
         ("nowhere", {"pod": "*"}, "no namespace 'nowhere'"),
     ],
@@ -90,12 +90,12 @@ def test_what_may_not_or_cannot_be_touched_is_refused(there, where, find, said):
     cluster, namespace = there
     with pytest.raises(NetworkError, match=said) as refused:
         look(cluster, network(where or namespace, find))
-    assert isinstance(refused.value, Missing) == said.startswith("nobody")
+    assert isinstance(refused.value, Missing) == said.startswith("no pod matches")
 
 
 def test_contexts_there_are_are_named(there):
     for wrong in ("", "elsewhere"):
-        with pytest.raises(NetworkError, match=rf"context.*there (is|are) .*{there[0].context}"):
+        with pytest.raises(NetworkError, match=rf"context.*kubeconfig defines .*{there[0].context}"):
             api.Cluster(wrong)
 
 
@@ -103,7 +103,7 @@ def test_a_namespace_is_held_by_one_run_and_free_when_its_time_is_over(there):
     cluster, namespace = there
     first = NamespaceHold(cluster, namespace, run="one", owner="ann", lease_s=3)
     time.sleep(4)  # renewed meanwhile
-    with pytest.raises(Held, match=r"held by run one; .*begun by ann at 20"):
+    with pytest.raises(Held, match=r"locked by run one; .*started by ann at 20"):
         NamespaceHold(cluster, namespace, run="two", owner="bob", lease_s=3)
     first._done.set()  # as if it had died
     until = time.monotonic() + 60
@@ -115,7 +115,7 @@ def test_a_namespace_is_held_by_one_run_and_free_when_its_time_is_over(there):
             assert time.monotonic() < until
             time.sleep(0.3)
     first.release()  # it has nothing to give back any more
-    with pytest.raises(Held, match=r"held by run two; .*begun by bob"):
+    with pytest.raises(Held, match=r"locked by run two; .*started by bob"):
         NamespaceHold(cluster, namespace, run="three", owner="ann", lease_s=3)
     second.release()
     assert not cluster.list(api.LEASES, namespace)[0]

@@ -208,7 +208,7 @@ def test_without_chaos_mesh_a_run_is_refused_with_the_remedy(meshed):
     code, _, said = meshed.run()
     assert code == 4
     assert "has no Chaos Mesh" in said
-    assert "leave 'mechanism: chaos-mesh' out" in said
+    assert "remove 'mechanism: chaos-mesh'" in said
 
 
 def test_its_silence_ends_inconclusive_and_leaves_nothing(defined):
@@ -221,7 +221,7 @@ def test_its_silence_ends_inconclusive_and_leaves_nothing(defined):
         assert {key: understood.get(key) for key in spec} == spec
     code, verdict, said = defined.run("6s")
     assert said.count("NetworkChaos (left-") == 2
-    assert "undone of a former run: " in said
+    assert "healed leftovers of an earlier run: " in said
     (fault,) = verdict["faults"]
     assert (code, fault["effective"]) == (3, False), (verdict, said)
     assert "Chaos Mesh did not report the injection of NetworkChaos" in fault["reason"]

@@ -82,7 +82,7 @@ def test_a_run_needs_the_rights_that_are_printed_and_no_others(bench, tmp_path, 
         pods.cluster.apply(yaml.safe_dump(one), one["metadata"]["namespace"])
 
     monkeypatch.setenv("KUBECONFIG", account(bench, tmp_path, "default"))
-    with pytest.raises(NetworkError, match=r"no right to get namespaces in namespace .*plan-rights"):
+    with pytest.raises(NetworkError, match=r"no permission to get namespaces in namespace .*plan-rights"):
         Session(bench, tmp_path / "refused")
     monkeypatch.undo()
     assert made(bench) == []

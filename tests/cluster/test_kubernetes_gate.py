@@ -118,7 +118,7 @@ def test_what_a_run_holds_that_was_killed_is_named_and_healed(cluster: Cluster, 
 
         refused = seatrial(*words, "--quiet")
         assert refused.returncode == 4, refused
-        assert f"is held by run {run.name}" in refused.stdout + refused.stderr
+        assert f"is locked by run {run.name}" in refused.stdout + refused.stderr
         assert "'seatrial heal --network FILE'" in refused.stdout + refused.stderr
 
         healed = seatrial("heal", "--network", network, "--out", tmp_path / "runs")

@@ -108,7 +108,7 @@ ALIASES = "g0: &g0 {}\n" + "".join(
         ("h[1:99999999999999999999]", "10,000 hosts"),
         ("a[1:6000]\nb[1:6000]", "12,000 hosts"),
         ("a[1:9000]\n" * 12, "100,000 entries"),
-        ("a[1:9:0]", "is no range"),
+        ("a[1:9:0]", "is not a valid host range"),
         (ALIASES, "100000 values"),
         ("all: &a {children: {b: *a}}", r"'\*a'"),
         ("all: " + "[" * 500, "nested deeper"),

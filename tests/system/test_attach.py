@@ -124,7 +124,7 @@ def test_after_a_killed_runner_the_next_one_takes_over_at_once(network, file, tr
     live.process.wait()
     ended = run(file("expect: [{always: up}]\n", name="next"))
     assert ended.code == 0, ended
-    assert f"undone of run {live.directory.name}" in ended.err, "whose faults it found"
+    assert f"healed leftovers of run {live.directory.name}" in ended.err, "whose faults it found"
     assert len(network.reach()) == 30
 
 

@@ -56,7 +56,7 @@ def test_a_step_is_tried_again_until_it_works_or_its_time_is_over(trial, scenari
         scenario("expect: [{before: faults, that: up}]\n", network=network % "300ms", name="hasty")
     ).end()
     assert ended.code == 4
-    assert "tried again for 300ms" in ended.out + ended.err
+    assert "retried for 300ms" in ended.out + ended.err
 
 
 def test_a_wiped_node_finds_again_what_set_up_had_made(trial, scenario):
@@ -86,8 +86,8 @@ def test_a_wiped_node_finds_again_what_set_up_had_made(trial, scenario):
     ("script", "ending"),
     [
         ("test -e $data/x && exec sleep 60; touch $data/x; echo no peers >&2; exit 1", "for 2s: no peers"),
-        ("echo connecting; exec sleep 60", "of n1 did not end within 2s: connecting"),
-        ("exec sleep 60", "of n1 did not end within 2s"),
+        ("echo connecting; exec sleep 60", "of n1 timed out after 2s: connecting"),
+        ("exec sleep 60", "of n1 timed out after 2s"),
     ],
     ids=["earlier error", "own output", "no output"],
 )

@@ -39,7 +39,7 @@ def test_another_nodes_values_are_reached_through_its_name():
 
 @pytest.mark.parametrize(("text", "near"), [("$adress", "$address"), ("$v1.adress", "$address")])
 def test_an_unknown_name_says_the_nearest(text, near):
-    with pytest.raises(UnknownName, match=r"not known") as caught:
+    with pytest.raises(UnknownName, match=r"unknown variable") as caught:
         substitute(text, everyone()["v1"], everyone())
     assert near in str(caught.value)
 

@@ -32,8 +32,8 @@ def test_the_next_run_tells_whose_faults_it_found_and_how_many():
     cut = {"what": "table", "of": DEAD}
     rows = [{**cut, "n": n} for n in range(9)] + [{"n": 10, "what": "stopped", "node": "a"}]
     assert list(hold.told(rows)) == [
-        f"undone of {NAMED}, which is dead: packet filter rules (9 times)",
-        "undone of a former run: a stopped process of a",
+        f"healed leftovers of {NAMED}, which is dead: packet filter rules (9 times)",
+        "healed leftovers of an earlier run: a stopped process of a",
     ]
     many = [{"n": n, "what": "stopped", "node": f"n{n}"} for n in range(20)]
     assert next(hold.told(many)).endswith("a stopped process of n7 and 12 more")
@@ -51,7 +51,7 @@ def test_a_container_that_a_dead_run_keeps_down_is_not_the_networks_fault(tmp_pa
     with pytest.raises(Held) as error:
         containers.look(engine, network)
     assert f"boot is kept down by {NAMED}" in str(error.value)
-    assert "'seatrial heal' brings it back" in str(error.value)
+    assert "'seatrial heal' to restart the container" in str(error.value)
 
 
 def pod(name: str, *, ended_with: int = 0, why: str = "Error", emptydir: bool = False) -> dict:
@@ -91,7 +91,7 @@ class Kept:
         if kind is NAMESPACES:
             return {"metadata": {"annotations": {survey.ALLOW: "true"}}}
         if self.lease is None:
-            raise ApiRefused("there is none", 404)
+            raise ApiRefused("available: none", 404)
         return self.lease
 
     def list(self, kind, namespace, labels=""):
@@ -105,7 +105,7 @@ NETWORK = Network("kubernetes", (Group("g", (), find={"statefulset": "n"}),), pl
 
 
 def test_pods_that_do_not_run_while_a_run_holds_them_are_its_doing():
-    with pytest.raises(Held, match=r"held by run one; .*'seatrial heal --network FILE'.* by me at 2025"):
+    with pytest.raises(Held, match=r"locked by run one; .*'seatrial heal --network FILE'.* by me at 2025"):
         survey.look(Kept(pod("n-0", ended_with=137), renewed="2025-12-31T23:59:50.000000Z"), NETWORK)
 
 
@@ -132,7 +132,7 @@ def test_pods_that_were_killed_too_often_are_nodes_and_waited_for(monkeypatch):
     monkeypatch.setattr("runner.networks.found.wait_ready", lambda *_: None)
     driver.start(said.append, meanwhile)
     assert len(looks) == 3
-    assert said[0].startswith("waiting for n-0: killed in a trial before")
+    assert said[0].startswith("waiting for n-0: in CrashLoopBackOff after being killed")
 
 
 def agent(host: str, namespace: str) -> dict:
@@ -165,9 +165,9 @@ def test_heal_undoes_what_a_dead_run_holds_in_a_cluster_and_says_what(cluster):
     assert told["h1"] == hold.Healed(("packet filter rules",), former=(NAMED,))
     assert list(told) == ["h1", "namespace net"]
     assert told["namespace net"].undone == (
-        "the hold of run one of me",
-        "n-0 was kept down: its StatefulSet makes a new pod",
-        "n-1 was kept down: the cluster starts it again within five minutes",
+        "the namespace lock of run one of me",
+        "n-0 was kept down: deleted the pod, so that its StatefulSet replaces it",
+        "n-1 was kept down: the cluster will restart it within five minutes",
     )
     assert cluster.deleted == [(JOBS, "agent-h1"), (LEASES, "seatrial"), (PODS, "n-0")]
 

@@ -75,14 +75,14 @@ def test_one_that_is_removed_when_it_ends_does_not_come_back():
 @pytest.mark.parametrize(
     ("there", "said"),
     [
-        ([BOOT], r"no container fits service 'miner' in project 'chain'; there is boot"),
-        ([], "there is none"),
+        ([BOOT], r"no container matches service 'miner' in project 'chain'; available: boot"),
+        ([], "available: none"),
         (
             [container("chain-miner-1", "miner", state="exited", code=3)],
             r"exited \(code 3\).*'docker start chain-m",
         ),
         ([container("chain-miner-1", "miner", state="paused")], "docker unpause"),
-        ([container("chain-miner-1", "miner", shares="host")], "the whole machine: say at which ports"),
+        ([container("chain-miner-1", "miner", shares="host")], "the host: declare its listening ports"),
         (
             [MINERS[0], container("chain-miner-1", "miner", shares=f"container:{MINERS[0].id}")],
             "leave one of them out",
@@ -96,7 +96,7 @@ def test_what_cannot_be_a_node_is_named_with_the_remedy(there, said):
 
 
 def test_a_container_is_one_node():
-    with pytest.raises(Missing, match="chain-miner-10 is in the group 'miners' too"):
+    with pytest.raises(Missing, match="chain-miner-10 also matches the group 'miners'"):
         look(group(), group("all", find={"labels": {"zone": "eu"}}), project="chain")
 
 

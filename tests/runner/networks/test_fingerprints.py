@@ -60,7 +60,7 @@ def test_they_are_told_once_with_their_content(folder):
 def test_what_cannot_be_read_says_why():
     (one,) = told([NodeProgram("g", "/nowhere/node", "/nowhere/node", version="v2")])
     assert (one["sha256"], one["version"]) == (None, "v2")
-    assert one["why"] == "it cannot be read: No such file or directory"
+    assert one["why"] == "cannot read the executable: No such file or directory"
 
 
 def test_a_process_is_the_file_that_runs_though_it_was_replaced(folder):

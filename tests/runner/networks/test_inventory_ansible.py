@@ -66,15 +66,15 @@ def test_hosts_have_their_own_variables_and_those_of_the_groups_above(text):
 @pytest.mark.parametrize(
     ("text", "said"),
     [
-        ("[a:children]\nb\n", "group 'a' has a child 'b' that is not there"),
-        ("[a:hosts]\n", "line 1: '[a:hosts]' is no section"),
-        ("h ansible_port=ssh\n", "host 'h': 'ssh' is no port"),
-        ("h ansible_port=99999\n", "host 'h': '99999' cannot be its port"),
+        ("[a:children]\nb\n", "group 'a' has an undefined child group 'b'"),
+        ("[a:hosts]\n", "line 1: '[a:hosts]' is not a valid section"),
+        ("h ansible_port=ssh\n", "host 'h': 'ssh' is not a valid port"),
+        ("h ansible_port=99999\n", "host 'h': '99999' is not a valid port"),
         ("h ansible_host={{ip}}\n", "'{{ip}}' is a template"),
-        ("h ansible_host=-oProxyCommand=x\n", "cannot be its address"),
-        ("all: {hosts: [a, b]}\n", "'hosts' of group 'all' is a mapping"),
-        ("all: [\n", "neither INI nor YAML"),
-        ("--- 7\n", "it has no groups"),
+        ("h ansible_host=-oProxyCommand=x\n", "is not a valid address"),
+        ("all: {hosts: [a, b]}\n", "'hosts' of group 'all' must be a mapping"),
+        ("all: [\n", "neither valid INI nor valid YAML"),
+        ("--- 7\n", "defines no groups"),
     ],
 )
 def test_what_is_wrong_is_said(text, said):

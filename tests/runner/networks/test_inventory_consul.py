@@ -93,7 +93,9 @@ def test_zones_addresses_and_health_are_chosen(server):
     assert (a.name, a.zone, a.address, a.user) == ("a", "r1", "192.0.2.1", "admin")
     assert c.name == "c"
     assert [one.name for one in found(server)] == ["a", "b", "c"]
-    with pytest.raises(InventoryError, match=r"no metadata 'shelf' to be its zone \(it has: rack\)"):
+    with pytest.raises(
+        InventoryError, match=r"no metadata 'shelf' to read its zone from \(available: rack\)"
+    ):
         found(server, zone="shelf")
     assert found(server, tagged_address="wan6")[0].address == ""
 
@@ -103,13 +105,13 @@ def test_an_election_is_waited_for(server, monkeypatch):
     server.answers = [(500, "No cluster leader", {}), (429, "slow", {}), (200, [instance("a")], {})]
     assert [one.name for one in found(server)] == ["a"]
     server.answers = [(500, "No cluster leader", {})]
-    with pytest.raises(InventoryError, match="code 500: No cluster leader"):
+    with pytest.raises(InventoryError, match="HTTP 500: No cluster leader"):
         found(server)
 
 
 def test_a_token_goes_nowhere_else(server):
     server.answers = [(302, "", {"Location": f"http://localhost:{server.server_port}/elsewhere"})]
-    with pytest.raises(InventoryError, match="sends us elsewhere"):
+    with pytest.raises(InventoryError, match="redirects are not followed"):
         found(server, "s3cret")
     assert [path for path, _, _ in server.asked] == ["/v1/health/service/chain"]
 
@@ -119,17 +121,21 @@ def test_a_token_goes_nowhere_else(server):
     [
         ((403, "Permission denied", {}), {}, r"\(Permission denied\): add token: {env: NAME}"),
         ((403, "ACL not found", {}), {"token": "x"}, "needs service:read and node:read"),
-        ((500, "No path to datacenter", {}), {"datacenter": "mars"}, "no such datacenter"),
-        ((200, "<html>", {}), {}, "it is no JSON"),
-        ((200, {"a": 1}, {}), {}, "says nothing of nodes"),
-        ((200, [{"Node": {"Node": "a"}, "Service": 1}], {}), {}, "its nodes are not as documented"),
+        ((500, "No path to datacenter", {}), {"datacenter": "mars"}, "unknown datacenter"),
+        ((200, "<html>", {}), {}, "is not JSON"),
+        ((200, {"a": 1}, {}), {}, "is not a list of nodes"),
+        ((200, [{"Node": {"Node": "a"}, "Service": 1}], {}), {}, "unexpected format"),
         ((200, [], {}), {"tags": ["vip"]}, r"no instance with the tags vip \(its tags: validator, sentry\)"),
         (
             (200, [], {}),
             {"service": "chian"},
-            r"no service 'chian' \(there is: chain, consul; without a token",
+            r"no service 'chian' \(available: chain, consul; without a token",
         ),
-        ((200, [], {consul.FILTERED: "true"}), {"service": "x", "token": "x"}, "the token may not see"),
+        (
+            (200, [], {consul.FILTERED: "true"}),
+            {"service": "x", "token": "x"},
+            "the token has no permission to see",
+        ),
     ],
 )
 def test_what_is_refused_or_empty_is_said(server, answer, how, said):
@@ -142,7 +148,7 @@ def test_silence_is_said():
     with socket.create_server(("127.0.0.1", 0)) as mute:
         threading.Thread(target=lambda: mute.accept()[0].close(), daemon=True).start()
         wanted = ConsulService(address=f"http://127.0.0.1:{mute.getsockname()[1]}", service="chain")
-        with pytest.raises(InventoryError, match="it does not answer"):
+        with pytest.raises(InventoryError, match="the server does not respond"):
             consul.read(wanted, "")
 
 
@@ -177,7 +183,7 @@ def test_consul_itself_answers_so(tmp_path):
             )
             for more, said in {
                 ("service", "chian"): "there is no service 'chian'",
-                ("datacenter", "mars"): "no such datacenter",
+                ("datacenter", "mars"): "unknown datacenter",
             }.items():
                 wanted = ConsulService(**{"address": address, "service": "chain", more[0]: more[1]})
                 with pytest.raises(InventoryError, match=said):

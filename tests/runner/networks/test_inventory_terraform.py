@@ -182,18 +182,22 @@ def test_other_resources_are_said():
 @pytest.mark.parametrize(
     ("text", "how", "said"),
     [
-        (b"", {}, "not what 'terraform show -json'"),
-        (b'{"a": 1}', {}, "not what 'terraform show -json'"),
+        (b"", {}, "not the output of 'terraform show -json'"),
+        (b'{"a": 1}', {}, "not the output of 'terraform show -json'"),
         (b'{"format_version": "1.0"}', {}, "the state is empty"),
-        (b'{"format_version": "2.0", "values": {}}', {}, "its format is 2.0"),
-        (b'{"version": 4, "lineage": "x", "resources": []}', {}, "the state's own file"),
-        (state(planned_values={}), {}, "it is a plan"),
-        (state("a", 1), {}, "its resources are not written as"),
-        (b'{"format_version": "1.0", "values": [1]}', {}, "its resources are not written as"),
-        (state(resource("acme_box", {})), {}, r"known as a machine \(acme_box\): say which are"),
-        (state(resource("acme_box", {})), {"resources": ["acme_box.*"]}, "not known: say it by 'address'"),
-        (state(resource("acme_box", {})), {"resources": ["acme_bx.*"]}, r"it has no resource 'acme_bx\.\*'"),
-        (state(server("a", "192.0.2.1")), {"name": "tags.Name"}, "has no 'tags.Name' to be its name"),
+        (b'{"format_version": "2.0", "values": {}}', {}, "format version 2.0"),
+        (b'{"version": 4, "lineage": "x", "resources": []}', {}, "a raw state file"),
+        (state(planned_values={}), {}, "the file is a plan"),
+        (state("a", 1), {}, "resources are not in the format"),
+        (b'{"format_version": "1.0", "values": [1]}', {}, "resources are not in the format"),
+        (state(resource("acme_box", {})), {}, r"machine type \(found: acme_box\): set 'resources'"),
+        (state(resource("acme_box", {})), {"resources": ["acme_box.*"]}, "unknown: set 'address'"),
+        (
+            state(resource("acme_box", {})),
+            {"resources": ["acme_bx.*"]},
+            r"the state has no resource 'acme_bx\.\*'",
+        ),
+        (state(server("a", "192.0.2.1")), {"name": "tags.Name"}, "has no attribute 'tags.Name'"),
     ],
 )
 def test_what_cannot_be_used_is_said(text, how, said):
@@ -212,8 +216,8 @@ def test_only_what_is_allowed_has_to_be_right():
     assert allowed(found, []) == []
     for pattern, said in {
         "b": "has no address",
-        "c": "two machines are 'c'",
-        "d": "'d', which is no machine",
+        "c": "two machines are named 'c'",
+        "d": "'d' matches no machine",
     }.items():
         with pytest.raises(InventoryError, match=said):
             allowed(found, [pattern])
@@ -252,5 +256,5 @@ def test_what_the_program_itself_writes(tmp_path, program, monkeypatch):
 
 
 def test_nothing_is_started_for_a_folder(tmp_path):
-    with pytest.raises(InventoryError, match=r"it is a folder: name what 'terraform show -json"):
+    with pytest.raises(InventoryError, match=r"is a directory: run 'terraform show -json"):
         read(tmp_path, wanted())

@@ -64,6 +64,8 @@ def test_no_pod_is_deleted_by_force():
     driver._cluster, driver._follower = cluster, SimpleNamespace(pod_of=lambda name: pod)
     driver._renew("v-0")
     driver._hasten("v-0")
-    assert [*_hastened(cluster, "net")] == ["v-0 was kept down: its StatefulSet makes a new pod"]
+    assert [*_hastened(cluster, "net")] == [
+        "v-0 was kept down: deleted the pod, so that its StatefulSet replaces it"
+    ]
     assert len(cluster.graces) == 3
     assert min(cluster.graces) > 0

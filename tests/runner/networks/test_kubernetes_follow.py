@@ -76,7 +76,7 @@ class Leases:
 
     def get(self, *_):
         if self.there is None:
-            raise ApiRefused("there is none", 404)
+            raise ApiRefused("available: none", 404)
         return deepcopy(self.there)
 
     def update(self, kind, body, namespace):
@@ -138,7 +138,7 @@ def test_an_agent_that_is_made_while_all_are_removed_is_removed_too(tmp_path: Pa
             jobs.discard(name)
 
     agents = Agents(Slow(), {}, run="one", state="/run/x", complaints=tmp_path / "log")
-    with pytest.raises(NetworkError, match="the run is over"):
+    with pytest.raises(NetworkError, match="the run ended"):
         agents.start(["h1"])
     assert not jobs
 

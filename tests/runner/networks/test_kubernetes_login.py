@@ -19,26 +19,26 @@ users: [{name: x, user: %s}]
 @pytest.mark.parametrize(
     ("text", "context", "said"),
     [
-        (None, "x", "no cluster is configured: .*file names none"),
-        ("{a: b: c", "x", "file is no kubeconfig"),
-        ("some text", "x", "file is no kubeconfig"),
-        ("contexts: [{name: x, context: y}]", "x", "file is no kubeconfig"),
-        (GOOD % "{}", "", r"needs 'context'.*there is x \(write 'context: x' in the network\)"),
-        (GOOD % "{}", "y", "'y' is not in the kubeconfig: there is x"),
+        (None, "x", "no cluster is configured: .*file defines no context"),
+        ("{a: b: c", "x", "file is not a valid kubeconfig"),
+        ("some text", "x", "file is not a valid kubeconfig"),
+        ("contexts: [{name: x, context: y}]", "x", "file is not a valid kubeconfig"),
+        (GOOD % "{}", "", r"needs 'context'.*defines x \(write 'context: x' in the network\)"),
+        (GOOD % "{}", "y", "unknown context 'y': the kubeconfig defines x"),
         (
             GOOD % "{exec: {apiVersion: client.authentication.k8s.io/v1, command: no-such}}",
             "x",
-            "cannot log in: No such file .*no-such",
+            "authentication failed: No such file .*no-such",
         ),
         (
             GOOD % "{as: admin, as-groups: [all], token: t}",
             "x",
-            "somebody else .as: admin, as-groups",
+            "impersonation .as: admin, as-groups",
         ),
         (
             GOOD % "{token: t}",
             "x",
-            r"no cluster answers at http://127.0.0.1:1 \(context 'x'\): Connection refused",
+            r"cannot reach the API server at http://127.0.0.1:1 \(context 'x'\): Connection refused",
         ),
     ],
 )
@@ -80,7 +80,7 @@ def test_a_pod_is_its_service_account_only_where_it_has_no_kubeconfig(tmp_path, 
     (tmp_path / ".kube").mkdir()
     (tmp_path / ".kube/config").write_text(GOOD % "{token: t}" + "current-context: x")
     assert usual_context() == "x"
-    with pytest.raises(NetworkError, match=r"needs 'context'.*there is x"):
+    with pytest.raises(NetworkError, match=r"needs 'context'.*defines x"):
         configuration("")
     assert configuration("x").host == "http://127.0.0.1:1"
     monkeypatch.setenv("KUBECONFIG", SERVICE_ACCOUNT_ONLY["KUBECONFIG"])

@@ -68,7 +68,7 @@ def test_a_host_that_the_cluster_does_not_reach_is_lost(cluster: object, tmp_pat
     made = agents(cluster, tmp_path)
     with pytest.raises(HostLost) as lost:
         tried(made, 400)
-    assert lost.value.strerror == "the cluster does not reach it either (no route to host)"
+    assert lost.value.strerror == "the cluster cannot reach the host either (no route to host)"
     made.remove()
 
 

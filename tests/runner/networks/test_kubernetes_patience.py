@@ -79,11 +79,11 @@ def test_what_reads_is_asked_again_where_the_server_fails_and_what_writes_is_not
 
 def test_it_is_waited_up_to_a_limit_that_is_said(serving: Server, monkeypatch) -> None:
     cluster, asked = serving((429, "31"))
-    with pytest.raises(ApiRefused, match="not now; it is asked again for 30 s at most"):
+    with pytest.raises(ApiRefused, match="not now; gave up, because retries are limited to 30 s"):
         cluster.list(PODS, "net")
     monkeypatch.setattr(patience, "LONGEST_S", 1.0)
     cluster, asked = serving(*[(503, None)] * 50)
-    with pytest.raises(ApiRefused, match="for 1 s at most"):
+    with pytest.raises(ApiRefused, match="limited to 1 s"):
         cluster.list(PODS, "net")
     assert 1 <= len(asked) < 5
 

@@ -23,11 +23,11 @@ def test_pods_of_their_own_are_fine():
 
 
 def test_pods_in_the_network_of_their_host_need_ports_and_a_host_each():
-    assert "a is in its host's own network" in said(pod("a", shared=True))
+    assert "a uses hostNetwork" in said(pod("a", shared=True))
     assert said(pod("a", shared=True), ports={"p2p": 7000}) == ""
     assert said(pod("a", shared=True), pod("b", host="h2", shared=True), ports={"p2p": 7000}) == ""
     two = said(pod("a", shared=True), pod("b", shared=True), ports={"p2p": 7000})
-    assert "a and b cannot be told apart" in two
+    assert "a and b cannot be distinguished" in two
 
 
 def test_a_pod_is_one_node():

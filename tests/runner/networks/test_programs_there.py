@@ -24,7 +24,7 @@ def lacking(folder, program="no-such-node", more="  quorum: 2/3"):
 
 
 def test_what_a_node_runs_must_be_there(tmp_path):
-    assert lacking(tmp_path) == ["'no-such-node' is not on this machine (it is not in PATH), and n1 runs it"]
+    assert lacking(tmp_path) == ["'no-such-node' was not found in PATH, but n1 runs it"]
     assert lacking(tmp_path, "sleep") == []
 
 
@@ -36,15 +36,13 @@ def test_a_path_may_lead_to_what_set_up_makes(tmp_path, program):
 def test_set_up_may_bring_the_nodes_program_but_not_its_own(tmp_path):
     assert lacking(tmp_path, more="  setup: {run: [sleep, 0]}") == []
     said = lacking(tmp_path, "sleep", more="  setup: {run: [no-such-tool, 0]}")
-    assert said == [
-        "'no-such-tool' is not on this machine (it is not in PATH), and the first set-up step runs it"
-    ]
+    assert said == ["'no-such-tool' was not found in PATH, but the first set-up step runs it"]
 
 
 def test_what_is_needed_says_how_to_get_it(tmp_path):
     more = "  needs: {no-such-node: make node, sleep: nobody lacks it, ./tool: make tool}"
-    said = ["'no-such-node' is not on this machine; to get it: make node"]
-    assert lacking(tmp_path, more=more) == [*said, "'./tool' is not on this machine; to get it: make tool"]
+    said = ["'no-such-node' is not installed; to install it: make node"]
+    assert lacking(tmp_path, more=more) == [*said, "'./tool' is not installed; to install it: make tool"]
     (tmp_path / "tool").touch()
     assert lacking(tmp_path, more=more) == said
 
@@ -67,5 +65,5 @@ def test_a_run_ends_with_one_line_before_anything_starts(tmp_path):
     path.write_text(NETWORK.format(program="sleep", more="  needs: {no-such-node: make node}"))
     ended = seatrial("run", str(path), "--out", str(tmp_path / "runs"), "--quiet")
     assert ended.code == 2
-    assert "'no-such-node' is not on this machine; to get it: make node" in ended.err
+    assert "'no-such-node' is not installed; to install it: make node" in ended.err
     assert list((tmp_path / "runs").iterdir()) == []

@@ -99,9 +99,9 @@ def test_what_was_seen_is_acknowledged_with_the_renewal(relay, daemon, told):
 @pytest.mark.parametrize(
     ("other", "why"),
     [
-        ({"pid": 2}, "another one was started"),
-        ({"started": 6}, "another one was started"),
-        ({"boot": "c"}, "east was started anew"),
+        ({"pid": 2}, "a new agent was started"),
+        ({"started": 6}, "a new agent was started"),
+        ({"boot": "c"}, "east rebooted"),
     ],
 )
 def test_another_agent_in_its_place_is_no_way_to_go_on(relay, daemon, told, other, why):

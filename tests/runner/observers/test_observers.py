@@ -91,7 +91,7 @@ def test_json_rpc_says_what_is_in_its_result():
     ("error", "why"),
     [
         ({"code": -39001, "message": "finalized block not found"}, "error -39001: finalized block not found"),
-        ("database closed", "answers with error: database closed"),
+        ("database closed", "returned error: database closed"),
     ],
 )
 def test_an_error_says_nothing_even_beside_an_old_result(error, why):
@@ -105,7 +105,7 @@ def test_a_call_by_get_may_be_refused_too():
     body = '{"jsonrpc": "2.0", "id": -1, "error": {"code": -32603, "message": "Internal error"}}'
     reading = http("/status", 1, {"syncing": "result.syncing != null"}).reading(body)
     assert reading.facts == {}
-    assert reading.why == "/status answers with error -32603: Internal error"
+    assert reading.why == "/status returned error -32603: Internal error"
 
 
 @pytest.mark.parametrize(
@@ -116,9 +116,9 @@ def test_a_call_by_get_may_be_refused_too():
         ("<!DOCTYPE html>\n<html>", "a web page, not JSON: <!DOCTYPE html> <html>"),
         ("\x1f\ufffd\x08\x00", "compressed"),
         ("[" * 100_000, "nested too deep"),
-        ('{"height": 1', 'no JSON: {"height": 1'),
+        ('{"height": 1', 'not JSON: {"height": 1'),
         ("# HELP up Whether\nup 1\n", "Prometheus text"),
-        ('{"height": 1' + "0" * 5000 + "}", "a number out of all proportion"),
+        ('{"height": 1' + "0" * 5000 + "}", "a number with too many digits"),
     ],
 )
 def test_an_answer_that_cannot_be_read_says_what_it_is_instead(body, why):
@@ -135,12 +135,12 @@ def test_a_byte_order_mark_is_no_part_of_an_answer():
 def test_one_impossible_value_leaves_the_others_as_they_are():
     reading = http("/", 80, {"height": "h", "load": "l"}).reading('{"h": 5, "l": NaN}')
     assert reading.facts == {"height": 5}
-    assert reading.why == "load is no number (nan)"
+    assert reading.why == "load is not a finite number (nan)"
 
 
 def test_an_answer_without_any_of_the_facts_says_what_it_has():
     assert said({"other": "x", "id": 1}, {"height": "h", "synced": "s"}).why == (
-        "its answer has nothing of height, synced; it has other, id"
+        "its response has no value for height, synced; its keys are other, id"
     )
 
 
@@ -154,5 +154,5 @@ def test_long_texts_that_differ_only_at_their_end_stay_different():
 def test_an_observer_in_python_may_raise_and_say_what_it_likes():
     assert Observer("x", 1, "/", lambda body: Reading({"a": [1, "b"]})).reading("").facts == {"a": [1, "b"]}
     for wrong in (lambda body: {}["a"], lambda body: None, lambda body: body.nothing):
-        with pytest.raises(Senseless, match="makes no sense"):
+        with pytest.raises(Senseless, match="cannot be parsed"):
             Observer("x", 1, "/", wrong).reading("")

@@ -38,12 +38,12 @@ def test_a_series_is_told_by_its_labels():
 def test_several_series_are_no_number():
     reading = measured(sent='bytes_total{dir="out"}', height="height")
     assert reading.facts == {"height": 1200}
-    assert "2 series are 'bytes_total{dir=\"out\"}': name more labels" in reading.why
+    assert "2 series match 'bytes_total{dir=\"out\"}': add labels" in reading.why
 
 
 def test_what_is_not_measured_is_not_said():
     assert measured(load="load").facts == {}
-    assert measured(leader="has_leader").why == "it has no series has_leader"
+    assert measured(leader="has_leader").why == "the metrics endpoint has no series has_leader"
 
 
 def test_only_the_series_that_are_asked_for_leave_the_host():

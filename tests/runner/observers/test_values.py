@@ -119,5 +119,5 @@ def test_what_is_not_there_is_not_denied():
 
 def test_what_is_neither_says_so():
     check("a.b c.d")
-    with pytest.raises(NoPlace, match="neither a dotted place nor JMESPath"):
+    with pytest.raises(NoPlace, match="neither a dotted JSON path nor valid JMESPath"):
         check("result.peers[")
