@@ -13,6 +13,7 @@ from importlib import metadata
 from pathlib import Path
 from typing import IO
 
+import runner
 from runner.devnet import image
 
 NAME = "localhost/seatrial-runner:1"
@@ -39,7 +40,7 @@ def distributions() -> dict[str, metadata.Distribution]:
 
 def contents() -> dict[str, Path]:
     """Return path in the image → local file."""
-    code = Path(__file__).resolve().parents[2]
+    code = Path(runner.__file__).resolve().parents[1]
     own = [p for part in ("runner", "faults") for p in sorted((code / part).rglob("*")) if p.is_file()]
     files = {str(p.relative_to(code)): p for p in own if p.suffix != ".pyc"}
     for one in distributions().values():
