@@ -32,7 +32,7 @@ def command_of(raw: Mapping[str, Any], key: str = "argv") -> list[str]:
     """Return a non-empty argument list. Raises KeyError and ValueError."""
     words = raw[key]
     if not isinstance(words, list) or not words or not all(_is_text(w) for w in words):
-        raise ValueError(f"{key} is a list of words, the program first, not {_shown(words)}")
+        raise ValueError(f"{key} must be a list of arguments, starting with the program, not {_shown(words)}")
     return words
 
 
@@ -40,7 +40,7 @@ def text_of(raw: Mapping[str, Any], key: str) -> str | None:
     """Return a string field, or None if it is absent. Raises ValueError."""
     text = raw.get(key)
     if text is not None and not _is_text(text):
-        raise ValueError(f"{key} is a text, not {_shown(text)}")
+        raise ValueError(f"{key} must be a string, not {_shown(text)}")
     return text
 
 
@@ -48,7 +48,7 @@ def table_of(raw: Mapping[str, Any], key: str) -> Mapping[str, Any]:
     """Return a mapping field, empty if it is absent. Raises ValueError."""
     table = raw.get(key) or {}
     if not isinstance(table, dict):
-        raise ValueError(f"{key} is a mapping, not {_shown(table)}")
+        raise ValueError(f"{key} must be a mapping, not {_shown(table)}")
     return table
 
 
@@ -56,7 +56,7 @@ def texts_of(raw: Mapping[str, Any], key: str) -> Mapping[str, str]:
     """Return a mapping of strings, empty if the field is absent. Raises ValueError."""
     table = table_of(raw, key)
     if not all(_is_text(value) for pair in table.items() for value in pair):
-        raise ValueError(f"{key} is a mapping of texts, not {_shown(table)}")
+        raise ValueError(f"{key} must be a mapping of strings, not {_shown(table)}")
     return table
 
 

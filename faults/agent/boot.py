@@ -105,12 +105,12 @@ def _undo(folder: Folder, lock: Lock) -> None:
     try:
         undo = Undo(folder.path)
         for record in undo_open(folder, undo, "agent"):
-            sys.stderr.write(f"seatrial: not undone: {record}\n")
+            sys.stderr.write(f"seatrial: could not undo: {record}\n")
         if not undo.open():
             folder.remove(FILE)
         folder.remove(UNDONE)  # no client will read it
     except OSError as problem:
-        sys.stderr.write(f"seatrial: the records in {folder.name} cannot be used: {problem}\n")
+        sys.stderr.write(f"seatrial: the undo records in {folder.name} cannot be used: {problem}\n")
     lock.release()
 
 
@@ -138,13 +138,13 @@ def remedy(problem: OSError) -> str:
     """Return one line that explains why the host refuses namespaces and how to fix that."""
     if _read("/proc/sys/kernel/apparmor_restrict_unprivileged_userns") == "1":
         return (
-            "AppArmor forbids ordinary users to make user namespaces; run as root, or: "
-            "sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0"
+            "AppArmor forbids ordinary users to create user namespaces; run as root, or: sudo sysctl "
+            "kernel.apparmor_restrict_unprivileged_userns=0"
         )
     if _read("/proc/sys/kernel/unprivileged_userns_clone") == "0":
         return (
-            "this kernel forbids ordinary users to make user namespaces; run as root, or: "
-            "sudo sysctl kernel.unprivileged_userns_clone=1"
+            "this kernel forbids ordinary users to create user namespaces; run as root, or: sudo sysctl "
+            "kernel.unprivileged_userns_clone=1"
         )
     if problem.errno == errno.ENOSPC or _read("/proc/sys/user/max_user_namespaces") == "0":
         return (
@@ -152,8 +152,9 @@ def remedy(problem: OSError) -> str:
             "sudo sysctl user.max_user_namespaces=10000"
         )
     return (
-        f"namespaces cannot be made here ({problem.strerror or problem}); in a container start it with "
-        "--privileged (or --cap-add SYS_ADMIN --security-opt seccomp=unconfined), elsewhere run as root"
+        f"namespaces cannot be created on this host ({problem.strerror or problem}); start a container with "
+        "--privileged (or --cap-add SYS_ADMIN --security-opt seccomp=unconfined); outside a container, run "
+        "as root"
     )
 
 

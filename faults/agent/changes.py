@@ -70,7 +70,7 @@ class Schedule:
     def check(self, generation: int) -> None:
         """Raise Stale unless the generation is newer than the current generation."""
         if generation <= self.generation:
-            raise Stale(f"generation {generation} is not newer than {self.generation}")
+            raise Stale(f"schedule generation {generation} is not newer than {self.generation}")
 
     @property
     def next_at(self) -> float | None:

@@ -44,7 +44,7 @@ def compile_line(clock: Mapping[str, Any], wall_minus_monotonic_ns: int) -> Line
             strobe_ns=0,
         )
     if len(strobes) > 1:
-        raise ValueError("a clock can have one strobe at a time; two overlap here")
+        raise ValueError("two clock strobes overlap; a clock can have only one strobe at a time")
     rate = sum(ppm for _, ppm in drifts) * 1e-6
     if strobes:
         since, amplitude, half = strobes[0]

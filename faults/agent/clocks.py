@@ -63,7 +63,7 @@ def start_keeper() -> tuple[Keeper | None, str]:
         can, why = available()
         return (Made(), "") if can else (None, why)
     except Exception as problem:
-        return None, f"clocks cannot be bent here: {problem}"
+        return None, f"clock skew is unavailable on this host: {problem}"
 
 
 class Clocks:
@@ -96,7 +96,7 @@ class Clocks:
         def adopted(result: Any, error: Exception | None) -> None:
             problems = [str(error)] if error else result.get("problems") or []
             if problems and lives(pid):
-                text = f"the clock of a new process of {node} was not bent: {'; '.join(problems)}"
+                text = f"clock skew was not applied to a new process of {node}: {'; '.join(problems)}"
                 self._emit("problem", text=text, node=node, pid=pid)
             then()
 
@@ -147,7 +147,7 @@ class Clocks:
             if line is not None:
                 self._note(node)
         except OSError as problem:
-            one(f"the clock of {node.name}: what is to be undone cannot be written down ({problem.strerror})")
+            one(f"the clock of {node.name}: the undo record cannot be written ({problem.strerror})")
             return
         if condition is None:
             self._conditions.pop(node.name, None)
@@ -232,7 +232,9 @@ class Clocks:
 
     def _report(self, node: str, condition: Mapping[str, Any] | None, result: Mapping[str, Any]) -> None:
         if put_back := result.get("put_back"):
-            detail = f"somebody else had put back the clock of {', '.join(f'process {p}' for p in put_back)}"
+            detail = (
+                f"another program removed the clock skew of {', '.join(f'process {p}' for p in put_back)}"
+            )
             since = {"from": self._seen.get(node, now()), "to": now()}
             self._emit("lapsed", what=KIND, node=node, **since, detail=detail)
         self._seen[node] = now()

@@ -37,7 +37,9 @@ def address(index: int) -> str:
     Raises ValueError beyond 65024 nodes.
     """
     if not 1 <= index <= _MOST:
-        raise ValueError(f"a lab holds 1 to {_MOST} nodes; there is no address for number {index}")
+        raise ValueError(
+            f"a local network supports 1 to {_MOST} nodes; there is no address for node number {index}"
+        )
     net, host = divmod(index - 1, _PER_NET)
     return f"10.77.{net}.{host + 1}"
 

@@ -40,7 +40,7 @@ class LeasedTable:
     def others(self) -> str | None:
         """Return the owner of a conflicting table with the same name, or None if there is none."""
         whose = self.nft.note(self._name, family=FAMILY)
-        return None if whose in (None, self._note) else whose or "of nobody who says so"
+        return None if whose in (None, self._note) else whose or "unknown owner"
 
     def make(self, commands: Sequence[bytes], left_s: float) -> None:
         """Recreate the table from these commands, with ``left_s`` seconds of lease remaining."""
@@ -81,16 +81,16 @@ class LeasedTable:
 
     def _missing(self, alive: bool) -> str | None:
         if not self.nft.has_table(self._name, family=FAMILY):
-            return f"the table {self._name} is gone from {self.where}"
+            return f"the nftables table {self._name} is gone from {self.where}"
         if self.nft.rules(self._name, family=FAMILY) != self._rules:
-            return f"the rules {self._about} were changed by someone else in {self.where}"
+            return f"the nftables rules {self._about} were changed by another program in {self.where}"
         try:
             if changed := self._changed():
                 return changed
             if alive and not self.nft.contents(self._name, _ALIVE[0], family=FAMILY):
-                return f"the element that keeps {self._kept} alive is gone from {self.where}"
+                return f"the nftables lease element for {self._kept} is gone from {self.where}"
         except FileNotFoundError:
-            return f"a set of ours is gone from {self.where}"
+            return f"one of Seatrial's nftables sets is gone from {self.where}"
         return None
 
     def _changed(self) -> str | None:

@@ -222,9 +222,9 @@ def read_spec(raw: Mapping[str, Any]) -> Spec:
     name = raw["name"]
     restarts = raw.get("restarts") or "never"
     if not isinstance(name, str) or not name or name.startswith("@"):
-        raise ValueError(f"{name!r} is no name for a node")
+        raise ValueError(f"{name!r} is not a valid node name")
     if restarts not in ("never", "always"):
-        raise ValueError(f"{name}: restarts is 'never' or 'always', not {restarts!r}")
+        raise ValueError(f"{name}: 'restarts' must be 'never' or 'always', not {restarts!r}")
     return Spec(
         name=name,
         run=tuple(map(str, raw.get("run") or ())),

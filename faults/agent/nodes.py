@@ -101,12 +101,12 @@ class Nodes:
         node.begun = True
         tell = done or _nobody
         if not node.startable:
-            text = f"{name} was not started by us, and there is no 'run' that says how to start it"
+            text = f"{name} was not started by Seatrial and has no 'run' command to start it with"
             tell(name, None, text)
         elif node.unwanted:
             tell(name, None, None)
         elif node.pid is not None or node.starting or node.awaited:
-            tell(name, node.pid, f"{name} runs already")
+            tell(name, node.pid, f"{name} is already running")
         elif node.spec.back:
             bring_back(self._loop, node, partial(self._ready, why, tell, node))
         else:
@@ -336,7 +336,7 @@ class Nodes:
 
     def _paused(self, node: Node, task: Task) -> None:
         if isinstance(task, Pausing) and task.refused:
-            text = f"{node.name} was not paused: what is to be undone cannot be written down ({task.refused})"
+            text = f"{node.name} was not paused: the undo record cannot be written ({task.refused})"
             self._emit("problem", text=text, node=node.name)
         else:
             self._emit("paused", node=node.name, pids=task.pids, leaked_s=task.leaked_s)
@@ -391,7 +391,10 @@ class Nodes:
             try:
                 node.revival.note()
             except OSError as problem:
-                text = f"{node.name} is not ended: how to start it again cannot be written down: {problem}"
+                text = (
+                    f"{node.name} was not killed: the undo record for restarting it cannot be written: "
+                    f"{problem}"
+                )
                 self._emit("problem", text=text, node=node.name)
                 return
         node.task = task

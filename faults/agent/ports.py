@@ -15,20 +15,20 @@ def read_ports(node: str, raw: Any) -> Ports:
     """Parse a node's declared ports. Raises ValueError."""
     ports = raw or {}
     if not isinstance(ports, Mapping):
-        raise ValueError(f"{node}: ports map names to numbers, not {ports!r:.60}")
+        raise ValueError(f"{node}: 'ports' must map names to numbers, not {ports!r:.60}")
     for number in ports.values():
         if not _is_number(number):
-            raise ValueError(f"{node}: {number!r} is no port")
+            raise ValueError(f"{node}: {number!r} is not a valid port")
     return dict(ports)
 
 
 def read_asked(raw: Any) -> tuple[Port, ...]:
     """Parse a non-empty list of port references. Raises ValueError."""
     if not isinstance(raw, (list, tuple)) or not raw:
-        raise ValueError(f"ports are a list of names and numbers, not {raw!r:.60}")
+        raise ValueError(f"'ports' must be a list of names and numbers, not {raw!r:.60}")
     for port in raw:
         if not (isinstance(port, str) and port) and not _is_number(port):
-            raise ValueError(f"{port!r:.60} is no port")
+            raise ValueError(f"{port!r:.60} is not a valid port")
     return tuple(raw)
 
 

@@ -77,7 +77,7 @@ class Command:
     def _too_long(self, child: Child, argv: Sequence[str], timeout: float) -> None:
         with contextlib.suppress(ProcessLookupError):
             os.killpg(child.pid, signal.SIGKILL)
-        said = f"{argv[0]} did not end within {timeout:g} s"
+        said = f"{argv[0]} did not exit within {timeout:g} s"
         answer, self._answer = self._answer, lambda *_: None
         answer(None, said)
 

@@ -76,7 +76,7 @@ def read_pairs(raw: Mapping[str, Any], known: Iterable[str]) -> set[Pair]:
     try:
         chosen = [(blocks[i], blocks[j]) for i, j in raw["pairs"]]
     except IndexError:
-        raise ValueError("a reset names a block that is not listed") from None
+        raise ValueError("a connection reset refers to a node group that is not in 'blocks'") from None
     return {(min(a, b), max(a, b)) for one, other in chosen for a in one for b in other if a != b}
 
 
@@ -94,7 +94,7 @@ def reset(places: Mapping[str, Place], pairs: set[Pair], *, own: Container[str])
             try:
                 links[name] = _opened(places[name])
             except OSError as problem:
-                problems.append(f"{name}: its sockets cannot be seen: {problem.strerror}")
+                problems.append(f"{name}: its sockets cannot be listed: {problem.strerror}")
         ends: list[ConnectionEnd] = []
         for name, link in links.items():
             ends += [e for e in _ends(link, name, owners) if _pair(e, owners) in pairs]
@@ -115,8 +115,8 @@ def reset(places: Mapping[str, Place], pairs: set[Pair], *, own: Container[str])
 
 def _why(problem: OSError) -> str:
     if problem.errno == errno.EOPNOTSUPP:
-        return "this kernel does not end connections on request (it lacks CONFIG_INET_DIAG_DESTROY)"
-    return f"a connection could not be ended: {problem.strerror or problem}"
+        return "this kernel cannot reset connections (it lacks CONFIG_INET_DIAG_DESTROY)"
+    return f"a connection could not be reset: {problem.strerror or problem}"
 
 
 def _addresses(place: Place) -> list[bytes]:

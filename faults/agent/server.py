@@ -136,22 +136,22 @@ class Server:
             request, odd = read_line(line)
             reply, do = Reply(self._channel, request["id"]), str(request["do"])
         except (ValueError, KeyError, TypeError, RecursionError):
-            self.emit("problem", text="a line that is no request was ignored")
+            self.emit("problem", text="the agent ignored a line that is not a valid request")
             return
         if odd:
-            reply.error(f"{do}: {odd} is no number", "refused")
+            reply.error(f"{do}: {odd} is not a finite number", "refused")
         elif request.get("eye") is not True:
             self._answer(do, request, reply)
         elif self._eye:
             self._eye.write(line)
         else:
-            reply.error(f"there is no eye: {self._no_eye}", "missing")
+            reply.error(f"the monitor process is unavailable: {self._no_eye}", "missing")
 
     def _answer(self, do: str, request: Mapping[str, Any], reply: Reply) -> None:
         handler: Callable[..., Any] | None = getattr(self, f"_do_{do}", None)
         try:
             if handler is None:
-                raise Refused(f"there is no request {do!r}", "missing")
+                raise Refused(f"unknown request {do!r}", "missing")
             result = handler(request, reply)
             if result is not None:
                 reply.ok(result)
@@ -189,12 +189,12 @@ class Server:
 
     def _do_create(self, request: Mapping[str, Any], reply: Reply) -> dict[str, Any]:
         if self._lab is None:
-            raise Refused("this agent makes no nodes: those of others are found by 'attach'")
+            raise Refused("a host agent does not support 'create'; use 'attach' for existing nodes")
         specs = [read_spec(n) for n in request["nodes"]]
         known = set(self._nodes.all)
         for spec in specs:
             if spec.name in known:
-                raise Refused(f"there are two nodes {spec.name!r}")
+                raise Refused(f"there are two nodes named {spec.name!r}")
             known.add(spec.name)
         for spec, place in zip(specs, self._lab.add(len(specs))):
             place.ports = spec.ports
@@ -204,7 +204,7 @@ class Server:
 
     def _do_attach(self, request: Mapping[str, Any], reply: Reply) -> dict[str, Any]:
         if self._lab is not None:
-            raise Refused("this agent makes its nodes itself: they begin by 'create'")
+            raise Refused("a local agent does not support 'attach'; use 'create'")
         try:
             fresh = self._ground.attach(request["nodes"], self._claims.take if self._claims else None)
         except Taken as problem:
@@ -220,7 +220,7 @@ class Server:
     def _do_leave(self, request: Mapping[str, Any], reply: Reply) -> None:
         """Release nodes that have moved to another host."""
         if self._lab is not None:
-            raise Refused("the nodes of this agent live and end with it")
+            raise Refused("a local agent does not support 'leave': its nodes cannot move to another host")
         names = [name for name in request["nodes"] if name not in self._nodes.peers]
         self._timeline.known(names)
         self._follow.leave(names, lambda left: reply.ok({"left": left}))
@@ -237,7 +237,7 @@ class Server:
     def _do_refind(self, request: Mapping[str, Any], reply: Reply) -> dict[str, Any]:
         """Rediscover externally replaced nodes. Each value is a ``find`` as in ``attach``, or null."""
         if self._lab is not None:
-            raise Refused("this agent makes its nodes itself: nobody replaces them")
+            raise Refused("a local agent does not support 'refind': its nodes are never replaced externally")
         self._timeline.known(request["nodes"])
         self._follow.refind(
             {name: None if raw is None else read_description(raw) for name, raw in request["nodes"].items()}
@@ -257,7 +257,7 @@ class Server:
     def _do_spawner(self, request: Mapping[str, Any], reply: Reply) -> dict[str, Any]:
         name = str(request["name"])
         if name in self._spawners:
-            raise Refused(f"there is a spawner {name!r} already")
+            raise Refused(f"the spawner {name!r} already exists")
         lost = self._spawner_lost
         spawner = Spawner(self._loop, self.emit, name, exited=self._nodes.exited, lost=lost)
         try:
@@ -271,7 +271,7 @@ class Server:
     def _spawner_lost(self, name: str) -> None:
         self._spawners.pop(name, None)
         self._nodes.orphan(name)
-        self.emit("problem", text=f"the spawner {name} has ended: its nodes cannot be started again")
+        self.emit("problem", text=f"the spawner {name} has exited: its nodes cannot be restarted")
 
     def _do_command(self, request: Mapping[str, Any], reply: Reply) -> None:
         Command(self._loop, self.foreign, reply.either).run(
@@ -416,5 +416,5 @@ class Server:
 
     def _eye_ended(self) -> None:
         if self._eye is not None:
-            self._eye, self._no_eye = None, "it has ended"
-            self.emit("problem", text="the eye has ended: nothing is observed any more")
+            self._eye, self._no_eye = None, "it has exited"
+            self.emit("problem", text="the monitor process has exited: the nodes are no longer observed")

@@ -118,10 +118,10 @@ def _become(
         if keep is not None:
             os.set_inheritable(keep, True)
         if first is not None:
-            what = "set up again"
+            what = "repeat the set-up of"
             first()
         if identity is not None:
-            what = "give its user and cgroups to"
+            what = "set the user and cgroups of"
             _be(identity)
         if waits is not None and not os.read(waits, 1):
             os._exit(0)

@@ -69,7 +69,7 @@ class Spawner:
     def ask(self, node: Node, forked: Forked) -> None:
         """Request a fork into the node's namespace. ``forked`` receives (pid, gate, error)."""
         if self._socket is None:
-            forked(0, None, f"{node.name}: the spawner {self._name} has ended (see its log)")
+            forked(0, None, f"{node.name}: the spawner {self._name} has exited (see its log)")
             return
         gate, ours = os.pipe2(os.O_CLOEXEC)
         spec = node.spec
@@ -109,7 +109,7 @@ class Spawner:
             said = json.loads(line)
             name, pid = str(said["name"]), int(said.get("pid") or 0)
         except (ValueError, KeyError, TypeError):
-            self._emit("problem", text=f"the spawner {self._name} said something else than its protocol")
+            self._emit("problem", text=f"the spawner {self._name} sent an invalid protocol message")
             return
         if "exit" in said:
             self._exited(name, pid, said["exit"])
@@ -134,7 +134,7 @@ class Spawner:
         waiting, self._waiting = self._waiting, {}
         for name, (gate, forked) in waiting.items():
             os.close(gate)
-            forked(0, None, f"{name}: the spawner {self._name} ended (see its log)")
+            forked(0, None, f"{name}: the spawner {self._name} exited (see its log)")
         self._lost(self._name)
 
     def _reap(self, pid: int, pidfd: int) -> None:

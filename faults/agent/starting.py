@@ -159,7 +159,7 @@ class Starter:
             try:
                 self._born(node, pid, syscalls.pidfd_open(pid))
             except OSError:
-                error = f"{node.name} ended before it began"
+                error = f"{node.name} exited immediately after it was forked"
         if error is not None:
             if gate is not None:
                 os.close(gate)
@@ -209,7 +209,7 @@ class Starter:
         except ProcessLookupError:
             return
         except OSError as problem:
-            text = f"{node.name} was not paused: what is to be undone cannot be written down ({problem})"
+            text = f"{node.name} was not paused: the undo record cannot be written ({problem})"
             self._emit("problem", text=text, node=node.name)
 
 

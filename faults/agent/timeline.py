@@ -103,7 +103,7 @@ class Timeline:
     def renew(self, seconds: float) -> float:
         """Renew the lease and return its monotonic expiry time. Raises ValueError."""
         if not 0 < seconds <= 3600:
-            raise ValueError("a lease lasts more than no time and at most an hour")
+            raise ValueError("a lease must last more than 0 s and at most an hour")
         instant = now()
         self._lease.renew(seconds, _boot_time())
         for holder in self._holders:
@@ -114,7 +114,7 @@ class Timeline:
             except FileNotFoundError:
                 since = None  # the nftables table is gone, which the next check reports
             if since is not None and self._cuts.cutting:
-                self._lapsed[_CUTS].report("nobody renewed the lease in time", since, instant)
+                self._lapsed[_CUTS].report("the lease was not renewed in time", since, instant)
         return instant + seconds
 
     def heal(self, key: str, done: Callable[[list[str]], None]) -> None:
@@ -149,7 +149,9 @@ class Timeline:
             try:
                 self._cuts.follow(self._places(), now())
             except (OSError, ValueError, KeyError) as problem:
-                self._emit("problem", text=f"cuts could not follow: {problem}")
+                self._emit(
+                    "problem", text=f"the partitions could not be updated after a node moved: {problem}"
+                )
 
     def follow_peers(self) -> None:
         """Update the active conditions after nodes on other hosts have changed address."""
@@ -186,7 +188,7 @@ class Timeline:
         for one in status.values():
             signal_number(one.get("signal", "kill"))
             if one["is"] not in (DOWN, PAUSED):
-                raise ValueError(f"a status is {DOWN!r} or {PAUSED!r}, not {one['is']!r}")
+                raise ValueError(f"a node's status must be {DOWN!r} or {PAUSED!r}, not {one['is']!r}")
         wiped = {name for name, one in status.items() if one.get("wipe")}
         self._know_versions(state.get("versions") or {})
         for event in events:
@@ -195,7 +197,7 @@ class Timeline:
                 continue
             self.known(event["nodes"])
             if event["do"] not in ("restart", "start"):
-                raise ValueError(f"there is no event {event['do']!r}")
+                raise ValueError(f"unknown event {event['do']!r}")
             signal_number(event.get("signal", "kill"))
             wiped |= set(event["nodes"] if event.get("wipe") else ())
         self._nodes.disks.foresee(self._nodes[name] for name in wiped)
@@ -206,7 +208,7 @@ class Timeline:
             - {h.part for h in self._holders}
         )
         if unknown:
-            raise ValueError(f"this agent holds no {', '.join(sorted(unknown))}")
+            raise ValueError(f"this agent does not support these conditions: {', '.join(sorted(unknown))}")
         for holder in self._holders:
             prepared[holder.part] = holder.prepare(state.get(holder.part))
         return Change(generation, float(raw["at"]), str(raw.get("key", "")), state, events, prepared)
@@ -334,14 +336,14 @@ class Timeline:
         if wanted == held:
             return []
         if self._cuts is None:
-            return [f"cuts: {self._no_cuts}"]
+            return [f"partitions: {self._no_cuts}"]
         instant = now()
         self._look_at_cuts(instant)
         try:
             prepared: Any = (change.prepared or {}).get(_CUTS) or self._prepare(wanted)
             self._cuts.commit(prepared, instant)
         except OSError as problem:
-            return [f"cuts: {problem}"]
+            return [f"partitions: {problem}"]
         self._lapsed[_CUTS].end_all(instant)
         self._lapsed[_CUTS].trust(now())
         return []
@@ -375,7 +377,7 @@ class Timeline:
         try:
             missing = self._cuts.check()
         except OSError as problem:
-            missing = f"the cuts cannot be read back: {problem}"
+            missing = f"the partition rules cannot be read back: {problem}"
         self._lapsed[_CUTS].see({None: missing} if missing else {}, instant)
 
     def _look_at_processes(self) -> None:
@@ -426,4 +428,4 @@ def _make_cuts() -> tuple[SwitchCuts | None, str]:
     try:
         return SwitchCuts(), ""
     except OSError as problem:
-        return None, f"this kernel does not offer nf_tables ({problem})"
+        return None, f"this kernel does not support nf_tables ({problem})"

@@ -50,7 +50,7 @@ def undo_all(
 def _undo(record: Record) -> str | None:
     act = UNDO.get(record["what"])
     if act is None:
-        return f"this version knows no way to undo {record['what']!r}"
+        return f"this version of the agent cannot undo {record['what']!r}"
     try:
         return act(record)
     except Exception as problem:  # continue with the remaining records

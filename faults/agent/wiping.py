@@ -51,7 +51,7 @@ class Wiping:
     def _wipe(self, node: Node) -> tuple[bool | None, str]:
         data = node.spec.data
         if not data:
-            return False, "nobody has said where its data is"
+            return False, "its data folder is not specified"
         try:
             own = sum(1 for file in _files(data) if file not in node.placed)
             wipe(data)
@@ -71,7 +71,8 @@ class Wiping:
             return None, f"it has never written to its data folder ({data})"
         return (
             True,
-            f"of its own files in {data}, {own or 'none'} {'was' if own == 1 else 'were'} left to remove",
+            f"of the files that it wrote in {data}, {own or 'none'} {'was' if own == 1 else 'were'} left to "
+            "remove",
         )
 
 

@@ -120,14 +120,14 @@ class Keeper:
     def _ask(self, **request: object) -> Any:
         with self._turn:
             if self._socket is None:
-                raise Refusal("the keeper was closed")
+                raise Refusal("the clock tracer was closed")
             try:
                 self._socket.sendall(json.dumps(request).encode() + b"\n")
                 row = self._answers.readline()
             except OSError:
                 row = b""
             if not row:
-                raise Refusal("the keeper process is gone")
+                raise Refusal("the clock tracer has exited")
         answer = json.loads(row)
         if "error" in answer:
             raise Refusal(answer["error"])

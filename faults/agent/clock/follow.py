@@ -198,7 +198,7 @@ class Follower:
         for _ in self._patiently():
             if self._jump_in(pid, target):
                 return
-        raise Refusal("no moment was found in which none of its threads reads the clock")
+        raise Refusal("its vDSO cannot be patched safely: a thread was reading the clock at every attempt")
 
     def _jump_in(self, pid: int, target: Target) -> bool:
         """Write the entry jumps if that is safe, and return whether it was.
@@ -250,7 +250,7 @@ class Follower:
                     target.wipe()
                     return
         raise Refusal(
-            "its clock is true again, but a thread stayed in the code that bent it, so its bytes remain"
+            "its clock is restored, but the vDSO patch cannot be erased: a thread is still executing it"
         )
 
     def _patiently(self) -> Iterator[int]:

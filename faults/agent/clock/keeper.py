@@ -75,7 +75,9 @@ class Service:
         if line is None:
             return self._release(known)
         if known.inode == self._home and known.pids is None:
-            raise Refusal(f"{node} shares the agent's own network namespace, and cannot be told from it")
+            raise Refusal(
+                f"{node} shares the agent's own network namespace, so its processes cannot be identified"
+            )
         follower, tracer = self._following(known, line)
         problems = tracer.call(partial(_each, follower.processes, partial(follower.update, line=line)))
         for attempt in range(_ROUNDS):
@@ -87,7 +89,7 @@ class Service:
                 problems.update(tracer.call(partial(_each, [pid], follower.take)))
             self.pump()
         else:
-            problems[0] = f"new processes kept appearing for {_ROUNDS} rounds"
+            problems[0] = f"clock skew is incomplete: new processes kept appearing for {_ROUNDS} rounds"
         return self._seen(follower, line, problems)
 
     def adopt(self, node: str, pid: int, line: Line) -> dict[str, Any]:
@@ -98,7 +100,7 @@ class Service:
         follower, tracer = self._following(known, line)
         problems = tracer.call(partial(_each, [pid], follower.take))
         if pid not in follower.processes and not problems:
-            problems[pid] = "it has ended"
+            problems[pid] = "the process has exited"
         return self._seen(follower, line, problems, only=pid)
 
     def measure(self, node: str, inode: int, pids: Iterable[int] | None = None) -> list[dict[str, Any]]:
@@ -225,7 +227,9 @@ class Service:
         row["expected_ns"] = line.error(reading.at_ns) if line else 0
         if not asks_vdso(pid):
             row |= {"offset_ns": 0, "covered": False}
-            row["why"] = "its program never asks the vDSO, so it reads the true clock from the kernel"
+            row["why"] = (
+                "clock skew has no effect: the program bypasses the vDSO and reads the clock by system call"
+            )
         return row
 
     def _release(self, known: ClockedNode) -> dict[str, Any]:
@@ -243,7 +247,9 @@ class Service:
             done.update(victims)
             self.pump()
         else:
-            problems[0] = f"patched processes kept appearing for {_ROUNDS} rounds"
+            problems[0] = (
+                f"clock skew was not fully removed: patched processes kept appearing for {_ROUNDS} rounds"
+            )
         if known.follower and known.tracer:
             known.tracer.call(known.follower.close)
             known.tracer.end()
@@ -251,7 +257,7 @@ class Service:
         for pid in done - problems.keys():
             with contextlib.suppress(Gone, Refusal), Target(pid) as target:
                 if not target.untouched():
-                    problems[pid] = "its vDSO is not as the kernel made it"
+                    problems[pid] = "its vDSO differs from the kernel's original"
         texts = [_named(pid, text) for pid, text in problems.items()]
         return {"pids": sorted(done), "offset_ns": [], "problems": texts, "restored": not problems}
 
@@ -275,7 +281,7 @@ def _each(pids: Iterable[int], act: Callable[[int], None]) -> dict[int, str]:
         except (Gone, ProcessLookupError):
             pass
         except OSError as e:
-            problems[pid] = f"the kernel refused: {e.strerror}"
+            problems[pid] = f"a system call failed: {e.strerror}"
     return problems
 
 
@@ -351,11 +357,11 @@ def _serve(service: Service, row: bytes) -> dict[str, Any]:
         elif do == "close":
             result = service.close()
         else:
-            raise Refusal(f"the keeper does not know {do!r}")
+            raise Refusal(f"unknown clock tracer request {do!r}")
         if isinstance(result, dict):
             result["took_s"] = time.monotonic() - start
         return {"ok": result}
     except Refusal as e:
         return {"error": str(e)}
     except Exception as e:  # a bug: keep running, because other nodes' clocks depend on the tracer
-        return {"error": f"the keeper failed: {type(e).__name__}: {e}"}
+        return {"error": f"the clock tracer failed: {type(e).__name__}: {e}"}

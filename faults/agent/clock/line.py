@@ -38,14 +38,14 @@ class Line:
         """Parse the protocol dictionary. Omitted fields are 0; an invalid field raises Refusal."""
         unknown = set(values) - {f.name for f in fields(cls)}
         if unknown:
-            raise Refusal(f"a clock line has no field {min(unknown)!r}")
+            raise Refusal(f"unknown clock skew parameter {min(unknown)!r}")
         numbers: dict[str, int] = {}
         for name, value in values.items():
             if not isinstance(value, int) or isinstance(value, bool) or value not in _INT64:
-                raise Refusal(f"{name} of a clock line must be a whole number of 64 bits, not {value!r}")
+                raise Refusal(f"clock skew parameter {name} must be a 64-bit integer, not {value!r}")
             numbers[name] = value
         if numbers.get("strobe_half_ns", 0) < 0:
-            raise Refusal("strobe_half_ns of a clock line must not be negative")
+            raise Refusal("clock skew parameter strobe_half_ns must not be negative")
         return cls(**numbers)
 
     def describe(self) -> dict[str, int]:

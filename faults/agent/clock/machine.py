@@ -128,6 +128,8 @@ def patched(image: bytes, at: int, code: bytes) -> Patch:
     start = at // WORD * WORD
     head = at - start
     if head + len(code) > WORD:
-        raise Refusal(f"a function of this kernel's vDSO starts at {at:#x}, where no jump can be put safely")
+        raise Refusal(
+            f"the vDSO function at {at:#x} cannot be patched: a jump cannot be written there atomically"
+        )
     original = image[start : start + WORD]
     return Patch(start, original, original[:head] + code + original[head + len(code) :])

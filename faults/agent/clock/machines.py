@@ -21,5 +21,5 @@ def here() -> Processor:
     name = platform.machine()
     if name not in MACHINES or struct.calcsize("P") != 8:
         able = " or ".join(machine.name for machine in MACHINES.values())
-        raise Refusal(f"wrong clocks need a 64-bit program on {able}, and this is {name}")
+        raise Refusal(f"clock skew requires a 64-bit program on {able}, not {name}")
     return MACHINES[name]

@@ -69,9 +69,9 @@ class Mirror:
             self._socket.send(image)
             answer = self._socket.recv(_ANSWER.size)
         except OSError as e:
-            raise Refusal(f"the process that reads copied clocks does not answer ({e})") from None
+            raise Refusal(f"the clock measurement process does not respond ({e})") from None
         if len(answer) != _ANSWER.size:
-            raise Refusal("the process that reads copied clocks has died")
+            raise Refusal("the clock measurement process has died")
         at, offset, window, other = _ANSWER.unpack(answer)
         if abs(other) > SECOND // 50:
             raise Refusal(f"gettimeofday differs from clock_gettime by {other} ns")

@@ -225,7 +225,7 @@ class Hold:
                 self._over.add(tid)
             elif time.monotonic() - start > PATIENCE_S:
                 state = status_field(tid, "State") or "gone"
-                raise Refusal(f"its thread {tid} does not come to a stop (state {state})")
+                raise Refusal(f"its thread {tid} did not stop for ptrace (state {state})")
 
     def _collect(self, tid: int) -> bool:
         """Collect a pending stop or exit of the thread; return whether there was one."""
@@ -324,7 +324,7 @@ def seize(tid: int) -> bool:
             return True
         if other not in ("", "0"):
             name = status_field(int(other), "Name") or "unknown"
-            raise Refusal(f"it is being debugged already, by process {other} ({name})") from None
+            raise Refusal(f"it is already being traced by process {other} ({name})") from None
         raise Refusal(
-            f"it may not be traced ({e.strerror}): that takes the same user, or CAP_SYS_PTRACE"
+            f"ptrace was denied ({e.strerror}); run as the same user, or with CAP_SYS_PTRACE"
         ) from None

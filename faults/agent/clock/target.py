@@ -54,15 +54,13 @@ def recipe() -> Recipe:
     cave = -(-facts.end // 64) * 64
     if cave + len(machine.code) > len(image):
         free = max(0, len(image) - cave)
-        raise Refusal(
-            f"this kernel's vDSO leaves {free} bytes free, and wrong clocks need {len(machine.code)}"
-        )
+        raise Refusal(f"this kernel's vDSO has {free} free bytes, but clock skew needs {len(machine.code)}")
     blob, symbols = bytearray(machine.code), machine.symbols
     patches: list[Patch] = []
     inside: dict[int, int | None] = {}
     for i, function in enumerate(machine.functions):
         if function.name not in facts.functions:
-            raise Refusal(f"this kernel's vDSO has no {function.name}, so its clock cannot be bent")
+            raise Refusal(f"this kernel's vDSO has no {function.name}, so clock skew is unavailable")
         stub, place = symbols[f"stub_{function.part}"], symbols[f"original_{function.part}"]
         entry, size = facts.functions[function.name]
         made = machine.enter(image, Way(entry, size, cave + stub, cave + place, function.call))
@@ -103,7 +101,8 @@ class Target:
             raise Gone from None
         except PermissionError:
             raise Refusal(
-                "its memory may not be written: same user, or CAP_SYS_PTRACE and CAP_DAC_OVERRIDE"
+                "its memory is not writable; run as the same user, or with CAP_SYS_PTRACE and "
+                "CAP_DAC_OVERRIDE"
             ) from None
         except OSError as e:
             raise Refusal(f"its memory cannot be opened ({e.strerror})") from None
@@ -119,7 +118,7 @@ class Target:
             raise Gone
         base = vdso.address_in(auxv)
         if not base:
-            raise Refusal("the kernel gave it no vDSO")
+            raise Refusal("the process has no vDSO")
         return base
 
     def __enter__(self) -> Target:
@@ -187,7 +186,7 @@ class Target:
         if image != want.image:
             at = next(i for i, (a, b) in enumerate(zip(image, want.image)) if a != b)
             raise Refusal(
-                f"its vDSO differs from the kernel's at {at:#x}: a debugger's breakpoint, or another tool"
+                f"its vDSO differs from the kernel's at {at:#x}: a debugger or another tool has modified it"
             )
         return ours
 
@@ -201,7 +200,7 @@ class Target:
         saved = image[start : start + len(recipe().patches) * _SAVED.size]
         words = [(at, word) for at, _, word in _SAVED.iter_unpack(saved)]
         if length > len(image) - cave or any(at > len(image) - WORD for at, _ in words):
-            raise Refusal("what stands in its vDSO bears our mark but is damaged")
+            raise Refusal("Seatrial's patch in its vDSO is corrupt")
         return length, words
 
     def _undone(self, image: bytes) -> bytes:

@@ -49,7 +49,7 @@ def undo(record: Mapping[str, Any]) -> str | None:
         answer = said.read()
     os.waitpid(pid, 0)
     if not answer:
-        return f"the clock of {record['node']}: the process that was to restore it ended"
+        return f"the clock of {record['node']} was not restored: the cleanup process exited early"
     return "; ".join(json.loads(answer)) or None
 
 
@@ -66,7 +66,7 @@ def _restore(tell: int, record: Mapping[str, Any]) -> None:
         bent = _bent(int(record["inode"]))
         ours = {p: t for p, t in bent.items() if not t or t == record["keeper"]}
         free = [p for p, tracer in ours.items() if not tracer]
-        problems = [f"process {p} is still in the hands of its keeper ({t})" for p, t in ours.items() if t]
+        problems = [f"process {p} is still traced by the clock tracer ({t})" for p, t in ours.items() if t]
         if not free:
             break
         problems += service.set(str(record["node"]), int(record["inode"]), None, free)["problems"]

@@ -37,7 +37,8 @@ def parse(image: bytes) -> Vdso:
     machine = struct.unpack_from("<H", image, 18)[0]
     if image[4] != 2 or machine not in _MACHINES:
         raise Refusal(
-            f"its vDSO is not one of {' or '.join(_MACHINES.values())} (class {image[4]}, machine {machine})"
+            f"its vDSO is not built for {' or '.join(_MACHINES.values())} (class {image[4]}, machine "
+            f"{machine})"
         )
     try:
         return _parse(image)
@@ -57,7 +58,7 @@ def _parse(image: bytes) -> Vdso:
         elif kind == _DYNAMIC:
             dynamic = (offset, in_file)
     if bias is None:
-        raise ValueError("no loaded segment")
+        raise ValueError("the ELF image has no loadable segment")
     tags: dict[int, int] = {}
     for at in range(dynamic[0], sum(dynamic), 16):
         tag, value = struct.unpack_from("<QQ", image, at)
@@ -102,7 +103,7 @@ def address_in(auxv: bytes) -> int:
         if tag == AT_NULL:
             return 0
     if any(tag == AT_SYSINFO_EHDR for tag, _ in struct.iter_unpack("<II", auxv[: len(auxv) - len(auxv) % 8])):
-        raise Refusal("it is a 32-bit program; only 64-bit ones can be given a wrong clock")
+        raise Refusal("it is a 32-bit program; clock skew supports only 64-bit programs")
     return 0
 
 

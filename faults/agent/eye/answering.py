@@ -67,14 +67,14 @@ def answer(link: AgentStream, line: bytes, known: Mapping[str, Callable[[Request
     except (ValueError, RecursionError):
         fields = None
     if not isinstance(fields, dict):
-        link.send({"event": "problem", "at": monotonic(), "text": "a request that is not a JSON object"})
+        link.send({"event": "problem", "at": monotonic(), "text": "the request is not a JSON object"})
         return
     request = Request(link, fields.get("id"), fields)
     name = fields.get("do")
     call = known.get(name) if isinstance(name, str) else None
     try:
         if call is None:
-            raise Refused(f"{who} does not know how to do {name!r}")
+            raise Refused(f"{who} does not support the request {name!r}")
         call(request)
     except Refused as error:
         request.failed(error)

@@ -102,7 +102,7 @@ class Beats:
         wanted = list(dict.fromkeys(pairs))
         by_port = list(dict.fromkeys(ports))
         if not 1 <= hz <= 100:
-            raise Refused("hz must be between 1 and 100")
+            raise Refused("the heartbeat rate 'hz' must be between 1 and 100")
         for a, b, *_ in (*wanted, *by_port):
             if a == b:
                 raise Refused(f"a pair needs two nodes, not {a} twice")

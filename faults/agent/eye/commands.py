@@ -207,7 +207,7 @@ def spawn(
 def complaint(code: int, errors: bytes | bytearray) -> str:
     """Format a program's exit status and its last line of stderr."""
     said = excerpt(errors.decode(errors="replace").strip().rpartition("\n")[2].strip(), _LONGEST)
-    what = f"exit code {code}" if code >= 0 else f"ended by signal {-code}"
+    what = f"exit code {code}" if code >= 0 else f"killed by signal {-code}"
     return f"{what}: {said}" if said else what
 
 
@@ -217,12 +217,12 @@ def own_processes() -> Iterator[None]:
     home = os.open("/proc/self/ns/pid", os.O_RDONLY | os.O_CLOEXEC)
     try:
         if _libc.unshare(_NEW_PIDS):
-            raise OSError(ctypes.get_errno(), "no process namespace can be made")
+            raise OSError(ctypes.get_errno(), "cannot create a PID namespace")
         try:
             yield
         finally:
             if _libc.setns(home, _NEW_PIDS):
-                raise OSError(ctypes.get_errno(), "the eye cannot leave a process namespace")
+                raise OSError(ctypes.get_errno(), "the monitor process cannot leave a PID namespace")
     finally:
         os.close(home)
 

@@ -129,7 +129,7 @@ class Connection:
             answer, following, self.next = self._answer, self.next, None
             if not answer.keep or not data or self._out:
                 self.close()
-            why = f"it sends one on to {answer.elsewhere}" if answer.elsewhere else ""
+            why = f"it redirects to {answer.elsewhere}" if answer.elsewhere else ""
             exchange.settle(Fetched(monotonic(), answer.status, answer.body, why))
             if following is not None:
                 self._fetcher.again(following)

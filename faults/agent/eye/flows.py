@@ -55,7 +55,7 @@ class Flow:
             "delay_s": {k: None if late else _rounded(quantile(believed, q)) for k, q in _QUANTILES.items()},
             "rate_bit_s": _passed(self.train),
             "offered_bit_s": None if self.offered is None else round(self.offered),
-            "doubt": "this machine was too busy to read arrivals in time" if late else None,
+            "doubt": "this machine was too busy to read the probe packets in time" if late else None,
         }
 
     def _overtook(self) -> int:

@@ -337,7 +337,7 @@ class _Measurement:
     def _doubt(self, flow: Flow) -> str | None:
         lost = dropped(self._socks[flow.b]) - self._drops[flow.b]
         if lost:
-            return f"our own buffer at {flow.b} overflowed: {lost} packets were thrown away there"
+            return f"Seatrial's receive buffer at {flow.b} overflowed: {lost} probe packets were dropped"
         if flow.unsent > flow.sent:
             return f"this machine could not send {flow.unsent} of {flow.sent + flow.unsent} packets"
         return None

@@ -181,7 +181,7 @@ class WatchedNodes:
     def _opened(item: dict[str, Any]) -> tuple[str, int, tuple[int, int]]:
         name, address, path = str(item["name"]), str(item["address"]), str(item["ns"])
         if not is_address(address):
-            raise Refused(f"node {name}: {address!r} is not an address")
+            raise Refused(f"node {name}: {address!r} is not an IP address")
         if item.get("away"):
             return address, _AWAY, (0, 0)
         try:
@@ -253,9 +253,11 @@ class WatchedNodes:
         except OSError as error:
             sock.close()
             if error.errno == errno.EADDRNOTAVAIL:
-                raise Unaddressed(f"node {node.name} has no address {node.address} now", "failed") from None
+                raise Unaddressed(
+                    f"node {node.name} does not currently have the address {node.address}", "failed"
+                ) from None
             raise Refused(
-                f"node {node.name}: UDP port {node.port(port)} is needed for {purpose} but taken: "
+                f"node {node.name}: UDP port {node.port(port)} is needed for {purpose} but is in use: "
                 f"{error.strerror}",
                 "failed",
             ) from None

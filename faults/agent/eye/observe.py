@@ -206,7 +206,7 @@ class RoundObserver:
         def end(problem: str | None) -> None:
             self._sweeping = False
             if problem is not None:
-                self._emit({"event": "problem", "at": monotonic(), "text": f"sweep: {problem}"})
+                self._emit({"event": "problem", "at": monotonic(), "text": f"reachability scan: {problem}"})
             self._in(this)
 
         self._sweeper.sweep(None, lambda _: end(None), lambda error: end(str(error)))

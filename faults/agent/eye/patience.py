@@ -35,7 +35,7 @@ class Patience:
                 self._pairs[i, j] = float(slack), int(row)
         except (KeyError, TypeError, ValueError):
             raise Refused(
-                "'patience' must hold blocks of names, and pairs [i, j, slack_s, row] of them"
+                "'patience' must contain 'blocks' of node names and 'pairs' of the form [i, j, slack_s, row]"
             ) from None
 
     def of(self, a: str, b: str) -> tuple[float, int]:

@@ -101,7 +101,7 @@ class Entry:
 
     def __init__(self, described: Mapping[str, Any]) -> None:
         if not isinstance(described, Mapping):
-            raise Refused(f"what is fetched must be a mapping, not {described!r}")
+            raise Refused(f"a query must be a mapping, not {described!r}")
         self.node = _text(described, "node")
         self.key = _text(described, "key", self.node)
         self.every = _seconds(described, "every", self.node)
@@ -150,17 +150,17 @@ def read_command(node: str, described: Mapping[str, Any]) -> NodeCommand:
     """Parse ``{"command", "env", "cwd"}``. Raises Refused."""
     words = described["command"]
     if not isinstance(words, list) or not words or words[0] == "":
-        raise Refused(f"node {node}: 'command' must be a list: a program and its words")
+        raise Refused(f"node {node}: 'command' must be a list: a program and its arguments")
     if any(not isinstance(w, (str, int)) or "\0" in str(w) for w in words):  # a height is a number
-        raise Refused(f"node {node}: 'command' must be a list of texts")
+        raise Refused(f"node {node}: 'command' must be a list of strings")
     env = described.get("env") or {}
     if not isinstance(env, Mapping) or any(
         not isinstance(v, str) or "\0" in k + v or "=" in k or not k for k, v in env.items()
     ):
-        raise Refused(f"node {node}: 'env' must map names to texts")
+        raise Refused(f"node {node}: 'env' must map names to strings")
     cwd = described.get("cwd")
     if cwd is not None and not (isinstance(cwd, str) and os.path.isabs(cwd) and "\0" not in cwd):
-        raise Refused(f"node {node}: 'cwd' must be the whole path of a folder")
+        raise Refused(f"node {node}: 'cwd' must be an absolute path")
     return NodeCommand(node, tuple(map(str, words)), dict(env), cwd)
 
 
@@ -176,7 +176,7 @@ def read_request(node: str, described: Mapping[str, Any], most: int | None) -> Q
     if not path.startswith("/") or any(c <= " " or c > "~" for c in path):
         raise Refused(f"node {node}: {path!r} is not a path")
     if not is_address(host):
-        raise Refused(f"node {node}: the host must be an address, not {host!r}")
+        raise Refused(f"node {node}: the host must be an IP address, not {host!r}")
     lines = {"Host": f"[{host}]:{port}" if ":" in host else f"{host}:{port}", "Accept": "*/*"}
     lines["Accept-Encoding"] = "identity"  # compression is not supported
     body, sends = b"", "post" in described or described.get("body") is not None
@@ -189,17 +189,17 @@ def read_request(node: str, described: Mapping[str, Any], most: int | None) -> Q
         lines["Content-Length"] = str(len(body))
     headers = described.get("headers") or {}
     if not isinstance(headers, Mapping):
-        raise Refused(f"node {node}: 'headers' must map names to texts")
+        raise Refused(f"node {node}: 'headers' must map names to strings")
     own = {str(k).lower() for k in headers}
     lines = {k: v for k, v in lines.items() if k.lower() not in own} | {
         str(k): str(v) for k, v in headers.items()
     }
     head = "".join(f"{k}: {v}\r\n" for k, v in lines.items())
     if not head.isascii() or head.count("\n") != len(lines) or head.count("\r") != len(lines):
-        raise Refused(f"node {node}: headers must be plain text of one line")
+        raise Refused(f"node {node}: each header must be a single line of plain text")
     method = str(described.get("method") or ("POST" if sends else "GET"))
     if not method.isascii() or not method.isalpha():
-        raise Refused(f"node {node}: {method!r} is not a method of HTTP")
+        raise Refused(f"node {node}: {method!r} is not an HTTP method")
     return Question(node, host, port, f"{method} {path} HTTP/1.1\r\n{head}\r\n".encode() + body, most)
 
 
@@ -207,7 +207,7 @@ def _text(described: Mapping[str, Any], name: str, default: str | None = None) -
     value = described.get(name)
     value = default if value is None else str(value) if isinstance(value, int) else value
     if not isinstance(value, str) or not value:
-        raise Refused(f"what is fetched needs a {name!r} that is a text, not {value!r}")
+        raise Refused(f"the query field {name!r} must be a string, not {value!r}")
     return value
 
 
@@ -225,5 +225,5 @@ def _words(described: Mapping[str, Any], name: str, node: str) -> tuple[str, ...
     if words is None:
         return ()
     if not isinstance(words, list) or not all(isinstance(w, str) and w and "\0" not in w for w in words):
-        raise Refused(f"node {node}: {name!r} must be a list of words")
+        raise Refused(f"node {node}: {name!r} must be a list of strings")
     return tuple(words)

@@ -92,7 +92,7 @@ class Eye:
             part.close()
 
     def _take(self, line: bytes) -> None:
-        answer(self._link, line, self._known, "the eye")
+        answer(self._link, line, self._known, "the monitor process")
 
     def _heartbeat(self, event: dict[str, Any]) -> None:
         if event["event"] != "sending":
@@ -209,7 +209,7 @@ class Eye:
     def _do_probe(self, request: Request) -> None:
         fields = request.fields
         if fields.get("kind", "tcp") != "tcp":
-            raise Refused(f"probe: {fields['kind']!r} is not a kind of probe; there is 'tcp'")
+            raise Refused(f"probe: unknown kind {fields['kind']!r}; expected 'tcp'")
         to = str(fields["to"])
         if any(n.name == to for n in self._nodes):
             to = self._nodes.get(to).address

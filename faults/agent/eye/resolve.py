@@ -55,7 +55,7 @@ def resolve(
     """
     questions = {host: _name(host) for host in dict.fromkeys(hosts)}
     if not 1 <= len(questions) <= _MOST:
-        raise Refused(f"resolve: between 1 and {_MOST} hosts can be asked for at once")
+        raise Refused(f"resolve: between 1 and {_MOST} hosts can be queried at once")
     outcomes: dict[str, Outcome] = {}
 
     def settled(host: str, outcome: Outcome) -> None:
@@ -96,7 +96,8 @@ class _Server:
         except OSError as error:
             self._sock.close()
             raise Refused(
-                f"node {node.name}: no name server can be put on its loopback: {error.strerror}", "failed"
+                f"node {node.name}: cannot start a DNS server on its loopback interface: {error.strerror}",
+                "failed",
             ) from None
         loop.watch(self._sock.fileno(), select.EPOLLIN, lambda _: self._answer())
 
@@ -154,7 +155,7 @@ class _Question:
         try:
             self._sock.send(head + self._question)
         except ConnectionRefusedError:
-            self._why = "nobody listens there"
+            self._why = "no DNS server is listening"
         except OSError:
             self._why = "unreachable"
 
@@ -162,7 +163,7 @@ class _Question:
         try:
             data = self._sock.recv(4096)
         except ConnectionRefusedError:
-            self._why = "nobody listens there"
+            self._why = "no DNS server is listening"
             return
         except OSError:
             return

@@ -40,14 +40,16 @@ def _read_head(told: bytes) -> _Head:
     line = _STATUS.match(head)
     status = int(line[2]) if line else 101
     if status == 101:
-        raise Malformed("not an answer")
+        raise Malformed("not an HTTP response")
     if status < 200:
         return _Head(status)
     length, chunked, keep = _framing(head, status, newer=line is not None and line[1] == b"1")
     place = _LOCATION.search(told) if status // 100 == 3 else None
     for packed in _ENCODING.findall(head):
         if packed != b"identity":
-            raise Malformed(f"packed with {packed.decode(errors='replace')}, which was not asked for")
+            raise Malformed(
+                f"the response is compressed with {packed.decode(errors='replace')}, which was not requested"
+            )
     return _Head(status, length, chunked, keep, place[1].decode() if place else "")
 
 
@@ -55,7 +57,7 @@ def _framing(head: bytes, status: int, *, newer: bool) -> tuple[int | None, bool
     """Return the content length, whether the body is chunked, and whether keep-alive applies."""
     lengths, codings = set(_LENGTH.findall(head)), _CODING.findall(head)
     if head.count(b"\r\ncontent-length") > len(lengths) or len(lengths) > 1 or (lengths and codings):
-        raise Malformed("ambiguous length")
+        raise Malformed("the HTTP response has an ambiguous length")
     connection = b",".join(_CONNECTION.findall(head))
     keep = b"close" not in connection if newer else b"keep-alive" in connection
     if status in (204, 304):
@@ -111,7 +113,7 @@ class Response:
         if self._left is None or self._size < self._left:
             return False
         if self._size > self._left:
-            raise Malformed("more came than was announced")
+            raise Malformed("the HTTP response is longer than declared")
         return self._complete(b"".join(self._body))
 
     def end(self) -> bool:
@@ -133,7 +135,7 @@ class Response:
         stop = self._data.find(b"\r\n\r\n", 0, MOST_HEAD)
         if stop < 0:
             if len(self._data) >= MOST_HEAD or not b"HTTP/1.".startswith(self._data[:7]):
-                raise Malformed("not an answer")
+                raise Malformed("not an HTTP response")
             return False
         told, self._data = self._data[: stop + 2], self._data[stop + 4 :]
         head = _read_head(told)
@@ -158,13 +160,13 @@ class Response:
             if len(data) < start + length + 2:
                 break
             if data[start + length : start + length + 2] != b"\r\n":
-                raise Malformed("a chunk longer than its size")
+                raise Malformed("an HTTP chunk is longer than its declared size")
             self._body.append(data[start : start + length])
             self._size += length
             place = start + length + 2
         self._data = data = data[place:]
         if size is None and (b"\n" in data[:_MOST_SIZE] or len(data) >= _MOST_SIZE):
-            raise Malformed("a chunk without a size")
+            raise Malformed("an HTTP chunk has no valid size")
         return False
 
     def _trailer(self, start: int) -> bool:
@@ -175,5 +177,5 @@ class Response:
                 raise Malformed("too large")
             return False
         if len(rest) > stop:
-            raise Malformed("more came than was announced")
+            raise Malformed("the HTTP response is longer than declared")
         return self._complete(b"".join(self._body))

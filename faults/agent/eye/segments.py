@@ -90,7 +90,9 @@ def opened(nodes: WatchedNodes, node: WatchedNode, protocol: int) -> socket.sock
     except OSError as error:
         sock.close()
         if error.errno == errno.EADDRNOTAVAIL:
-            raise Unaddressed(f"node {node.name} has no address {node.address} now", "failed") from None
+            raise Unaddressed(
+                f"node {node.name} does not currently have the address {node.address}", "failed"
+            ) from None
         raise
     return sock
 

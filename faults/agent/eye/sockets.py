@@ -172,7 +172,7 @@ def crossing(blocks: list[list[str]], cut: Iterable[tuple[int, int]]) -> set[tup
     try:
         return {(a, b) for i, j in cut for a in blocks[i] for b in blocks[j] if a != b}
     except (IndexError, TypeError, ValueError):
-        raise Refused("'cut' must hold pairs of indexes into 'blocks'") from None
+        raise Refused("'cut' must contain pairs of indexes into 'blocks'") from None
 
 
 def ports_between(blocks: list[list[str]], cut: Iterable[Sequence[Any]]) -> dict[tuple[str, str], set[Port]]:

@@ -207,7 +207,7 @@ class Sweeper:
 
     def _still(self, group: _Group) -> None:
         if group not in self._groups.values():
-            raise Refused("a node's network namespace was replaced during the sweep", "failed")
+            raise Refused("a node's network namespace was replaced during the reachability scan", "failed")
 
     def _drain(self, group: _Group, seen: _Seen) -> None:
         take = self._receiver.take

@@ -54,7 +54,7 @@ def _read(buffer: bytearray, length: int, found: dict[int, int]) -> bool:
             named = named or what == _NAME
             peer = value if what == _PEER else peer
             if width < 4:
-                raise OSError(errno.EBADMSG, "the kernel's answer makes no sense")
+                raise OSError(errno.EBADMSG, "the kernel's sock_diag response is malformed")
             place += width + 3 & ~3
         if named and peer is not None:
             found[inode] = peer

@@ -76,4 +76,4 @@ def _read(raw: Mapping[str, Any], client: Sequence[str]) -> Contained:
 
 
 def _last(said: bytes) -> str:
-    return (said.decode(errors="replace").strip().splitlines() or ["it said nothing"])[-1]
+    return (said.decode(errors="replace").strip().splitlines() or ["no output"])[-1]

@@ -58,15 +58,17 @@ class Description(NamedTuple):
 def read_description(raw: Mapping[str, Any]) -> Description:
     """Parse ``{"pidfile": path}``, or the same with another key of ``WAYS``. Raises ValueError."""
     if len(raw) != 1 or next(iter(raw)) not in WAYS:
-        raise ValueError(f"a node is found by one of {', '.join(WAYS)}, not by {sorted(raw) or 'nothing'}")
+        raise ValueError(
+            f"node discovery needs exactly one of {', '.join(WAYS)}; got {sorted(raw) or 'nothing'}"
+        )
     way, value = next(iter(raw.items()))
     if not isinstance(value, str) or not value or "\0" in value:
-        raise ValueError(f"{way}: {value!r} names nothing")
+        raise ValueError(f"{way}: {value!r} is not a valid value for node discovery")
     if way == "command":
         try:
             re.compile(value)
         except re.error as problem:
-            raise ValueError(f"command: {value!r} is no regular expression: {problem}") from None
+            raise ValueError(f"command: {value!r} is not a valid regular expression: {problem}") from None
     return Description(way, value)
 
 
@@ -83,7 +85,7 @@ def _pidfile(path: str, foreign: Foreign) -> FoundProcesses:
         raise NotFound(f"the pid file {path} cannot be read: {problem.strerror}") from None
     number = text.split()[0] if text else ""
     if not number.isdecimal() or len(number) > _MOST_DIGITS:
-        raise NotFound(f"the pid file {path} holds no process id")
+        raise NotFound(f"the pid file {path} contains no process ID")
     return _process(int(number), foreign, f"the pid file {path}")
 
 
@@ -95,7 +97,7 @@ def _not_waiting(path: str, flags: int) -> int:
 def _process(pid: int, foreign: Foreign, named_by: str) -> FoundProcesses:
     member = read(pid, foreign)
     if member is None:
-        raise NotFound(f"{named_by} names process {pid}, which does not run, or runs Seatrial")
+        raise NotFound(f"{named_by} names process {pid}, which is not running or belongs to Seatrial")
     return FoundProcesses(member, f"/proc/{pid}/ns/net")
 
 
@@ -108,14 +110,16 @@ def _command(pattern: str, foreign: Foreign) -> FoundProcesses:
             fits = {pid for pid, line in lines.items() if wanted.search(line)}
     except TimeoutError:
         raise ValueError(
-            f"command: {pattern!r} takes more than {_SEARCH_S:g} s to look for; make it simpler"
+            f"command: matching {pattern!r} takes more than {_SEARCH_S:g} s; simplify the pattern"
         ) from None
     roots = sorted(pid for pid in fits if not _has_ancestor(pid, fits, known))
     if not roots:
-        raise NotFound(f"no process has a command line like {pattern!r}")
+        raise NotFound(f"no process has a command line that matches {pattern!r}")
     if len(roots) > 1:
         who = ", ".join(f"{pid} ({known[pid].comm})" for pid in roots[:8])
-        raise ValueError(f"{pattern!r} fits {len(roots)} processes: {who}; make it fit one")
+        raise ValueError(
+            f"{pattern!r} matches {len(roots)} processes: {who}; make the pattern match only one"
+        )
     return FoundProcesses(known[roots[0]], f"/proc/{roots[0]}/ns/net")
 
 
@@ -157,7 +161,7 @@ def _has_ancestor(pid: int, among: set[int], known: Mapping[int, Member]) -> boo
 def _netns(name: str, foreign: Foreign) -> FoundProcesses:
     path = name if name.startswith("/") else os.path.join(_NAMED, name)
     if not name.startswith("/") and ("/" in name or name in (".", "..")):
-        raise ValueError(f"netns: {name!r} is no name of a network namespace")
+        raise ValueError(f"netns: {name!r} is not a valid network namespace name")
     if not os.path.exists(path):
         raise NotFound(f"there is no network namespace {path}")
     return FoundProcesses(None, path)
@@ -168,7 +172,10 @@ def _cgroup(name: str, foreign: Foreign) -> FoundProcesses:
     if folder is None:
         raise NotFound(f"there is no cgroup {name}")
     if os.path.ismount(folder):
-        raise ValueError(f"cgroup: {name!r} is the root of a hierarchy: everything on this machine is in it")
+        raise ValueError(
+            f"cgroup: {name!r} is the root of a hierarchy and contains every process; specify the node's own"
+            " cgroup"
+        )
     there = [member for pid in pids_in(folder) if (member := read(pid, foreign))]
     if not there:
         raise NotFound(f"no process is in the cgroup {folder}")
@@ -217,7 +224,7 @@ def find_in(way: str, folder: str, foreign: Foreign) -> FoundProcesses:
 
 def _unit(name: str, foreign: Foreign) -> FoundProcesses:
     if not os.path.isdir(_SYSTEMD):
-        raise NotFound(f"the unit {name} cannot be looked for: no systemd runs here")
+        raise NotFound(f"the unit {name} cannot be looked up: systemd is not running on this host")
     try:
         said = subprocess.run(
             ["systemctl", "show", "--property=ControlGroup", "--value", "--", name],
@@ -227,10 +234,10 @@ def _unit(name: str, foreign: Foreign) -> FoundProcesses:
             check=False,
         )
     except (OSError, subprocess.TimeoutExpired) as problem:
-        raise NotFound(f"the unit {name} cannot be looked for: {problem}") from None
+        raise NotFound(f"the unit {name} cannot be looked up: {problem}") from None
     group = said.stdout.strip()
     if not group:
-        raise NotFound(f"systemd runs no unit {name}: {said.stderr.strip() or 'it has no cgroup'}")
+        raise NotFound(f"the systemd unit {name} is not running: {said.stderr.strip() or 'it has no cgroup'}")
     return _cgroup(group, foreign)
 
 

@@ -176,7 +176,7 @@ class Follow:
         if moved:
             return "it has left its network namespace" if place.away else "it is in another network namespace"
         if readdressed:
-            return "its addresses are others"
+            return "its addresses have changed"
         if place.main and (
             not before or (before.pid, before.started) != (place.main.pid, place.main.started)
         ):
@@ -196,7 +196,9 @@ class Follow:
     def _complain(self, node: Node, text: str) -> None:
         if self._complained.get(node.name) != text:
             self._complained[node.name] = text
-            self._emit("problem", text=f"{node.name} cannot be followed: {text}", node=node.name)
+            self._emit(
+                "problem", text=f"the processes of {node.name} cannot be tracked: {text}", node=node.name
+            )
 
     # --- processes
 

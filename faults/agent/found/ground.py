@@ -118,7 +118,7 @@ class Ground:
     def _read(self, raw: Mapping[str, Any], known: set[str]) -> Node:
         spec = read_spec({**raw, **_kept(raw), "restarts": "never", "spawner": None, "files": {}})
         if spec.name in known:
-            raise ValueError(f"there are two nodes {spec.name!r}")
+            raise ValueError(f"there are two nodes named {spec.name!r}")
         place = FoundPlace(
             spec.name,
             read_description(raw["find"]),
@@ -128,7 +128,9 @@ class Ground:
         node = Node(spec, place)
         node.begun = True
         if bool(spec.run) + bool(spec.back) + spec.supervised > 1:
-            raise ValueError(f"{spec.name}: 'run', 'back' and 'supervised' each say who starts it: give one")
+            raise ValueError(
+                f"{spec.name}: 'run', 'back' and 'supervised' are mutually exclusive; specify only one"
+            )
         if spec.back:
             node.revival = Revival(self._undo, place, {"back": list(spec.back)})
         elif spec.run:
@@ -143,13 +145,13 @@ class Ground:
         except ValueError as problem:
             raise ValueError(f"{node.name}: {problem}") from None
         except FileNotFoundError:
-            raise NotFound("it ended while it was looked at") from None
+            raise NotFound("its process exited during discovery") from None
         except OSError as problem:
             raise ValueError(f"{node.name}: {problem.strerror or problem} ({place.what.value})") from None
         place.see_addresses()
         if not place.addresses:
             raise ValueError(
-                f"{node.name}: its network namespace has no address but its loopback's; give 'addresses'"
+                f"{node.name}: its network namespace has only loopback addresses; specify 'addresses'"
             )
 
     def _refuse_twins(self, nodes: Sequence[Node]) -> None:
@@ -159,8 +161,8 @@ class Ground:
             place = _place(node)
             if place.shared and place.main is None:
                 raise ValueError(
-                    f"{node.name}: others live in its network namespace too, so its name does not tell "
-                    "whose processes are the node's: find it by pidfile, cgroup, unit or command"
+                    f"{node.name}: its network namespace is shared, so 'netns' does not identify its "
+                    "processes; find it by pidfile, cgroup, unit or command"
                 )
             key = place.group or (place.main.pid if place.main else place.inode)
             if key in owner:
@@ -192,7 +194,7 @@ def _kept(raw: Mapping[str, Any]) -> Mapping[str, Any]:
     except LookupError:
         return {}  # reported later, together with the other missing nodes
     if found.passing:
-        why = f"the container {name} is removed when it ends, and could not come back"
+        why = f"the container {name} is removed when it exits, so it cannot be restarted"
         raise ValueError(f"{raw['name']}: {why}: start it without --rm")
     return {**kept(found, name), "log": raw.get("log") or found.log}
 
@@ -215,5 +217,5 @@ def _address(name: str, value: Any) -> str:
     try:
         packed(str(value))
     except OSError:
-        raise ValueError(f"{name}: {value!r} is no address") from None
+        raise ValueError(f"{name}: {value!r} is not an IP address") from None
     return str(value)

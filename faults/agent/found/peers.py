@@ -32,7 +32,7 @@ def read_peers(
             for one in given:
                 packed(one)
         except (OSError, TypeError):
-            raise ValueError(f"{name}: {given!r} are no addresses") from None
+            raise ValueError(f"{name}: {given!r} is not a list of IP addresses") from None
         declared = ports.get(name)
         if isinstance(declared, list):
             declared = {str(port): port for port in declared}

@@ -189,7 +189,7 @@ class FoundPlace:
         fd = os.open(found.namespace, os.O_RDONLY | os.O_NONBLOCK | os.O_CLOEXEC)
         try:
             if os.fstat(fd).st_dev != os.stat("/proc/self/ns/net").st_dev:
-                raise OSError(f"{found.namespace} is no network namespace")
+                raise OSError(f"{found.namespace} is not a network namespace")
             with inside(fd):
                 links = Netlink(buffer=1 << 16)
         except BaseException:

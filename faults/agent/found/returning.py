@@ -27,7 +27,7 @@ def bring_back(loop: Loop, node: Node, awaited: Awaited) -> None:
     def over(why: str) -> None:
         if node.awaited is awaited:
             node.awaited = None
-            awaited(None, f"{node.name} was not brought back: {why}")
+            awaited(None, f"{node.name} was not restarted: {why}")
 
     def ended(why: str | None) -> None:
         if why and node.spec.back[0] in _LATER and now() < last:
@@ -35,7 +35,7 @@ def bring_back(loop: Loop, node: Node, awaited: Awaited) -> None:
         elif why:
             over(why)
         else:
-            loop.after(_SEEN_WITHIN_S, partial(over, "no process of it was seen"))
+            loop.after(_SEEN_WITHIN_S, partial(over, "none of its processes appeared"))
 
     def order() -> None:
         _give(loop, node, Order(node.spec.back, lambda: node.awaited is awaited, ended))
@@ -50,7 +50,9 @@ def leave_down(loop: Loop, node: Node, complain: Callable[[str], None]) -> None:
 
     def ended(why: str | None) -> None:
         if why:
-            complain(f"{node.name} may not stay down: {why}")
+            complain(
+                f"{node.name} might be restarted by its supervisor, because its stop command failed: {why}"
+            )
 
     if node.spec.down:
         _give(loop, node, Order(node.spec.down, lambda: node.want.status == DOWN, ended))

@@ -45,7 +45,7 @@ class Claims:
             for mine in rows:
                 if any(_same(mine, theirs) for theirs in holder["nodes"]):
                     self._say(before)
-                    raise Taken(f"{mine['name']} is in other hands: {held_by(holder)}")
+                    raise Taken(f"{mine['name']} is in use by another run: {held_by(holder)}")
 
     def follow(self, places: Iterable[FoundPlace]) -> None:
         """Update the claims after nodes have moved."""

@@ -168,7 +168,7 @@ class SocketChannel:
         if do == "holder":
             guest.send(encode({"id": number, "ok": self._describe()}))
         elif do != "hello":
-            _refuse(guest, number, "say hello first, with the id of the run", "refused")
+            _refuse(guest, number, "the first request must be 'hello', with the run ID", "refused")
         elif run != self._run and self.gives_way():
             return  # the next daemon replies, after this one has healed and exited
         elif run != self._run:
@@ -224,7 +224,10 @@ def held_by(holder: Mapping[str, Any]) -> str:
     text = f"this host is held by run {holder.get('run')}{owner} since {holder.get('since')}"
     if holder.get("client") is False:
         wait = float(holder.get("ends_in_s") or 0)
-        text += f"; its client is gone, and it heals within {wait:.0f} s: try again then, or heal the host"
+        text += (
+            f"; its runner has disconnected, and its faults heal within {wait:.0f} s: try again then, or "
+            "heal the host"
+        )
     return text
 
 

@@ -62,7 +62,9 @@ def start(folder: Folder, run: str, owner: str) -> str:
     os.close(tell)
     os.waitpid(pid, 0)
     with open(told, "rb") as said:
-        return said.read(4096).decode(errors="replace").strip() or f"it ended; see {folder.name}/{LOG}"
+        return (
+            said.read(4096).decode(errors="replace").strip() or f"the agent exited; see {folder.name}/{LOG}"
+        )
 
 
 def _become(folder: Folder, run: str, owner: str, tell: int) -> None:
@@ -210,7 +212,7 @@ class Daemon:
         if self._runner is None or (lives(self._runner[0]) and started(self._runner[0]) == self._runner[1]):
             return False
         self._gave_way = [{**record, "by": "agent"} for record in self._undo.open()]
-        self._end("the process of its run is dead")
+        self._end("the runner process has died")
         return True
 
     def _claim(self, nodes: Sequence[Row]) -> None:
@@ -226,7 +228,7 @@ class Daemon:
                 os.ftruncate(2, 0)
         alone = not self._channel.connected and now() - self._channel.gone_at > _ALONE_S
         if alone and not self._server.holds and not self._server.lease_left:
-            self._end("nobody is connected")
+            self._end("no runner is connected")
 
     def _heed_signals(self) -> None:
         wake, woken = os.pipe2(os.O_CLOEXEC | os.O_NONBLOCK)
@@ -236,7 +238,7 @@ class Daemon:
 
     def _signalled(self, wake: int) -> None:
         if signal.SIGTERM in os.read(wake, 4096):
-            self._server.emit("problem", text="the agent was told to end by SIGTERM: it heals")
+            self._server.emit("problem", text="the agent received SIGTERM and is healing all faults")
             self._end("SIGTERM")
 
     def _end(self, key: str) -> None:
@@ -257,7 +259,7 @@ class Daemon:
         try:
             self._watcher = watcher.start(self._folder, self._holder["run"])
         except OSError as problem:
-            self._server.emit("problem", text=f"no watcher can be started ({problem.strerror})")
+            self._server.emit("problem", text=f"the agent's watchdog cannot be started ({problem.strerror})")
             self._loop.after(1.0, self._next_watcher)
             return
         self._loop.when_readable(self._watcher[1], self._watcher_ended)

@@ -52,7 +52,10 @@ class Folder:
         except FileNotFoundError:
             raise
         except OSError as problem:
-            text = f"{self.name} is no folder of ours ({problem.strerror}); remove it, or use another --state"
+            text = (
+                f"{self.name} is not a usable state folder ({problem.strerror}); remove it, or use another "
+                "--state"
+            )
             raise FolderError(text) from None
         try:
             self._claim()
@@ -69,7 +72,7 @@ class Folder:
                     os.mkdir(self.name, 0o700)
             except OSError as problem:
                 raise FolderError(
-                    f"{self.name} cannot be made ({problem.strerror}); use another --state"
+                    f"{self.name} cannot be created ({problem.strerror}); use another --state"
                 ) from None
             with contextlib.suppress(FileNotFoundError):
                 return os.open(self.name, flags)
@@ -79,8 +82,8 @@ class Folder:
         found = os.fstat(self.fd)
         if found.st_uid != os.geteuid():
             raise FolderError(
-                f"{self.name} belongs to user {found.st_uid}, and we are {os.geteuid()}; "
-                "run as that user, or use another --state"
+                f"{self.name} belongs to user {found.st_uid}, but the agent runs as user {os.geteuid()}; run"
+                " as the owner, or use another --state"
             )
         if stat.S_IMODE(found.st_mode) != 0o700:
             os.fchmod(self.fd, 0o700)

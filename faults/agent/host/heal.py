@@ -82,7 +82,9 @@ def _take(folder: Folder, held: list[Record]) -> Lock | dict[str, Any]:
             held[:] = read_open(folder.path) or held
             _end(holder)  # an unresponsive daemon cannot be serving a client
         if waited > _LOCK_S:
-            raise TimeoutError(f"{folder.name} is held by {folder.holder()}, which does not let go")
+            raise TimeoutError(
+                f"{folder.name} is locked by {folder.holder()}, which does not release the lock"
+            )
         time.sleep(_AGAIN_S)
 
 

@@ -58,8 +58,8 @@ def _connected(folder: Folder, run: str, owner: str, until: float) -> socket.soc
         time.sleep(_AGAIN_S)
     holder = folder.holder() if why == daemon.HELD.decode().strip() else None
     if holder:
-        why = f"process {holder['pid']} holds {folder.name} and does not answer; heal the host"
-    raise Failed(f"no agent came up: {why}; its log is {folder.name}/{LOG}")
+        why = f"process {holder['pid']} has locked {folder.name} and does not respond; heal the host"
+    raise Failed(f"the agent did not start: {why}; its log is {folder.name}/{LOG}")
 
 
 def connect(folder: Folder) -> socket.socket | None:

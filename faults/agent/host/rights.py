@@ -13,6 +13,6 @@ def missing() -> str:
     if not lacking:
         return ""
     return (
-        f"an agent for nodes that others started needs {', '.join(lacking)}: run it as root, in a container "
-        "with --privileged --pid host"
+        f"the agent needs {', '.join(lacking)} to control existing nodes: run it as root, and in a container"
+        " use --privileged --pid host"
     )

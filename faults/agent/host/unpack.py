@@ -38,7 +38,7 @@ def unpack(folder: str, length: int) -> None:
 if __name__ == "__main__":
     if sys.version_info < OLDEST:
         sys.exit(
-            f"seatrial: the agent needs Python {'.'.join(map(str, OLDEST))} or newer, and this container has "
-            f"{sys.version.split()[0]}: name another image for it"
+            f"seatrial: the agent needs Python {'.'.join(map(str, OLDEST))} or newer, and this container has"
+            f" {sys.version.split()[0]}: use another image"
         )
     unpack(sys.argv[1], int(sys.argv[2]))

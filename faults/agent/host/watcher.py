@@ -79,7 +79,7 @@ def _watch(folder: Folder, parent: int, run: str) -> None:
     undo = Undo(folder.path)
     left = undo_open(folder, undo, "watcher")
     for record in left:
-        print(f"not undone: {record}", file=sys.stderr)
+        print(f"could not undo: {record}", file=sys.stderr)
     lock.release()
 
 

@@ -113,7 +113,7 @@ class Wanted:
         else:
             kinds = {float if isinstance(v, (int, float)) else type(v) for v in (value, wanted)}
             holds = kinds in ({float}, {str}) and _OPS[self._op](value, wanted)
-        where = _dotted(self._place) or "the answer"
+        where = _dotted(self._place) or "the response"
         return "" if holds else f"{where} is {excerpt(json.dumps(found), _LONGEST)}"
 
 
@@ -137,7 +137,7 @@ class Judge:
                 answer = json.loads(body)
             except (ValueError, RecursionError):
                 if succeeded and (self._needs_json or self._rpc):
-                    return UNKNOWN, "its answer is no JSON"
+                    return UNKNOWN, "the response is not JSON"
         may_explain = succeeded or self._rpc or (self._finding and status in (400, 422, 500))
         if may_explain and isinstance(answer, dict) and (failure := self._failure(answer, succeeded)):
             return failure

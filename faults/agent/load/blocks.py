@@ -47,7 +47,7 @@ class BlockSource:
         """The request for a block's hash, if blocks are fetched by hash."""
         self.node = self._entry.node
         if not (self._entry.by_height and (self._hash is None or self._hash.by_height)):
-            raise Refused(f"node {self.node}: blocks are read by a question with $height")
+            raise Refused(f"node {self.node}: the query that reads blocks must contain $height")
         parts = [described.get(part) for part in ("path", "post", "body", "command")]
         self._in_hex = f"0x{HEIGHT}" in json.dumps(parts)
         self._judge, self._hash_judge = Judge(described, finding=True), Judge({"rpc": True}, finding=True)

@@ -34,7 +34,7 @@ Key = tuple[int, int]
 def checked(prefix: object) -> str:
     """Validate and return a key prefix. Raises Refused."""
     if not isinstance(prefix, str) or _PREFIX.fullmatch(prefix) is None:
-        raise Refused(f"'prefix' must be a short word of letters and digits, not {prefix!r:.50}")
+        raise Refused(f"'prefix' must be a short alphanumeric string, not {prefix!r:.50}")
     return prefix
 
 

@@ -28,7 +28,7 @@ _TELL_S = 1.0
 _LOOK_S = 0.1
 """Interval between timeout checks."""
 _LEAST_EVERY_S = 1e-5
-_REPLACED = "its network was replaced"
+_REPLACED = "its network namespace was replaced"
 
 Emit = Callable[[dict[str, Any]], None]
 Ranges = Mapping[int, Sequence[range]]
@@ -90,7 +90,7 @@ class Load:
                 Walk(self._loop, self._asker, self._finder(described), described, self._timeout)
             )
         if len({walk.node for walk in self._walks}) < len(self._walks):
-            raise Refused("the blocks of a node are read twice for one load")
+            raise Refused("a workload has two block readers for the same node")
 
     def _finder(self, described: Mapping[str, Any]) -> KeyFinder:
         value, coded = value_of(described), described.get("coded")
@@ -101,12 +101,14 @@ class Load:
     def _stream(self, described: Mapping[str, Any], at: float, every: float) -> Stream:
         node, place, phase = str(described["node"]), described["stream"], described.get("phase", 0.0)
         if isinstance(place, bool) or not isinstance(place, int) or not 0 <= place <= 9999:
-            raise Refused(f"node {node}: a stream's place is a number up to 9999, not {place!r:.50}")
+            raise Refused(
+                f"node {node}: a request stream's 'place' must be an index up to 9999, not {place!r:.50}"
+            )
         if any(stream.node == node for stream in self._streams):
-            raise Refused(f"node {node} has two streams of one load")
+            raise Refused(f"node {node} has two request streams in one workload")
         number = described.get("number", 0)
         if isinstance(number, bool) or not isinstance(number, int) or number < 0:
-            raise Refused(f"node {node}: a stream begins with a request's number, not {number!r:.50}")
+            raise Refused(f"node {node}: a stream must start at a valid request number, not {number!r:.50}")
         times = {"first": at + float(phase), "every": every, "timeout": self._timeout}
         stream = Stream(node, place, self._prefix, number=number, **times)
         done, readers, controls = stream.done, self._reads.readers, self._controls
@@ -224,9 +226,9 @@ class Load:
         Raises Refused.
         """
         if self._sought is not None:
-            raise Refused(f"{self.name} is being looked for already")
+            raise Refused(f"the read-back of workload {self.name} is already running")
         if len({str(one["node"]) for one in asked}) < len(asked):
-            raise Refused("a node is asked twice for the same keys")
+            raise Refused("the read-back lists a node twice for the same keys")
         results: dict[str, bool | str] = {}
         until = monotonic() + within
         for walk in self._walks if not asked else ():

@@ -57,7 +57,7 @@ class LoadRelay:
     def ask(self, request: Request) -> None:
         """Forward a request about an existing workload. Raises Refused."""
         if self._stream is None:
-            raise Refused(f"there is no load {request.fields.get('load')!r}", "missing")
+            raise Refused(f"there is no workload {request.fields.get('load')!r}", "missing")
         self._send(request.fields, request)
 
     def follow(self, gone: list[str]) -> None:
@@ -97,7 +97,7 @@ class LoadRelay:
         if self._stream is None:
             return
         self.close()
-        text = "the process that sends loads has ended"
+        text = "the load generator has exited"
         self._link.send({"event": "problem", "at": monotonic(), "text": text})
         asked, self._asked = self._asked, {}
         for request in asked.values():

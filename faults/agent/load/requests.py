@@ -40,7 +40,7 @@ class Loads:
         }
 
     def _take(self, line: bytes) -> None:
-        answer(self._link, line, self._known, "a load")
+        answer(self._link, line, self._known, "the load generator")
 
     def _do_nodes(self, request: Request) -> None:
         self._nodes.put(request.fields["nodes"])
@@ -49,7 +49,7 @@ class Loads:
     def _do_load(self, request: Request) -> None:
         name = str(request.fields["load"])
         if name in self._loads:
-            raise Refused(f"there is a load {name!r} already")
+            raise Refused(f"the workload {name!r} already exists")
         streams = len(request.fields.get("streams") or ()) + len(request.fields.get("reads") or ()) + 1
         files = resource.getrlimit(resource.RLIMIT_NOFILE)[0] // 2
         most = max(4, min(_MOST_CONNECTIONS, files // streams))
@@ -64,7 +64,7 @@ class Loads:
         name = str(request.fields["load"])
         load = self._loads.get(name)
         if load is None:
-            raise Refused(f"there is no load {name!r}", "missing")
+            raise Refused(f"there is no workload {name!r}", "missing")
         return load
 
     def _do_unload(self, request: Request) -> None:

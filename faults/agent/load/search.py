@@ -20,7 +20,7 @@ _LAST_S = 1.0
 """The last round may take this long, or as long as the wait before it."""
 _GIVE_UP_S = 5.0
 """The last round ends early if the node gives no definite response for this long."""
-_LATE = "not all could be asked for in time"
+_LATE = "not all keys could be read back in time"
 _AT_ONCE = 16
 _PAUSE_S = 0.3
 

@@ -38,7 +38,7 @@ class Turns:
         # The loop's timers have epoll's 1 ms resolution, which is too coarse for measuring latency.
         self._fd = _libc.timerfd_create(_MONOTONIC, os.O_NONBLOCK | os.O_CLOEXEC)
         if self._fd < 0:
-            raise OSError(ctypes.get_errno(), "no timer can be made")
+            raise OSError(ctypes.get_errno(), "cannot create a timerfd")
         self._timer = _Timer()
         self._heap: list[tuple[float, int, Send]] = []
         self._order = count()

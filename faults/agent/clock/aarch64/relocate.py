@@ -25,7 +25,7 @@ def _word(image: bytes, at: int) -> int:
     try:
         word: int = struct.unpack_from("<I", image, at)[0]
     except struct.error:
-        raise Unknown("the function ends behind the image") from None
+        raise Unknown("the function extends past the end of the vDSO image") from None
     return word
 
 
@@ -41,7 +41,7 @@ def _field(word: int, low: int, bits: int) -> int:
 def _with(word: int, low: int, bits: int, value: int) -> int:
     """Return the instruction with a bit field set to ``value``. Raises Unknown on overflow."""
     if not -(1 << (bits - 1)) <= value < 1 << (bits - 1):
-        raise Unknown("what it refers to is too far from its new place")
+        raise Unknown("the target of the relocated instruction is out of range")
     mask = (1 << bits) - 1
     return word & ~(mask << low) | (value & mask) << low
 
@@ -86,7 +86,8 @@ def kept(image: bytes, entry: int, size: int) -> tuple[int, bytes, bytes]:
         place = _distance(other)
         if place and source + 4 * _field(other, *place) == at:
             raise Refusal(
-                f"a function of this kernel's vDSO at {entry:#x} comes back to its first instruction"
+                f"the vDSO function at {entry:#x} cannot be patched: it branches back to its first "
+                "instruction"
             )
     if undo is None:
         return at, b"", b""
@@ -101,7 +102,7 @@ def moved(word: int, source: int, place: int) -> int:
     where = _distance(word)
     if where:
         if word >> 26 == 0x25:
-            raise Unknown("bl: it would return to the trampoline at any time")
+            raise Unknown("cannot relocate a bl instruction: it could return to the trampoline at any time")
         goal = source + 4 * _field(word, *where)
         return _with(word, *where, (goal - place) >> 2)
     if word & 0x1F000000 == 0x10000000:  # adr, adrp
@@ -126,7 +127,7 @@ def moved(word: int, source: int, place: int) -> int:
         return word
     if word & 0xFFF00000 == 0xD5300000:  # mrs
         return word
-    raise Unknown(f"instruction {word:08x}")
+    raise Unknown(f"unsupported instruction {word:08x}")
 
 
 def move(image: bytes, at: int, place: int, pad: bytes = b"") -> bytes:

@@ -82,7 +82,7 @@ def _decode(code: bytes, start: int) -> Instruction:
         if 0x80 <= op <= 0x8F:
             return Instruction(at + 4 - start, "branch", distance=_signed(code, at, 4), condition=op & 15)
         if op not in _PLAIN_0F:
-            raise Unknown(f"opcode 0f {op:02x}")
+            raise Unknown(f"unsupported opcode 0f {op:02x}")
     elif op in _IMM8:
         immediate = 1
     elif op in _IMM32:
@@ -91,7 +91,7 @@ def _decode(code: bytes, start: int) -> Instruction:
         wide = 1 if op == 0xF6 else 2 if narrow else 4
         immediate = wide if code[at] >> 3 & 7 < 2 else 0
     elif not (op in _PLAIN or (op < 0x40 and op & 7 < 4)):  # the arithmetic on registers and memory
-        raise Unknown(f"opcode {op:02x}")
+        raise Unknown(f"unsupported opcode {op:02x}")
     length, relative = _operands(code, at)
     if relative:
         return Instruction(at + length + immediate - start, "memory", field=at + 1 - start)
@@ -139,14 +139,14 @@ def move(image: bytes, entry: int, place: int) -> Moved:
             raw = bytes((0x0F, 0x80 | one.condition)) + struct.pack("<i", goal - here - 6)
         elif one.kind == "jump":
             if at + one.length < entry + JUMP:
-                raise Unknown("what stands behind a jump may be reached from elsewhere")
+                raise Unknown("cannot relocate the code after a jump: it may be a branch target")
             raw = jump(here, goal)
         if one.kind in ("branch", "jump"):
             targets.append(goal)
         code, at = code + raw, at + one.length
     if any(entry < goal < at for goal in targets):
-        raise Unknown("it branches into its own first bytes")
+        raise Unknown("the function branches into its own first bytes")
     code += jump(place + len(code), at)
     if len(code) > TRAMPOLINE:
-        raise Unknown("its first instructions are too long")
+        raise Unknown("the function's first instructions are too long to relocate")
     return Moved(code, {old: new for old, new in starts.items() if entry < old < entry + JUMP})

@@ -102,7 +102,7 @@ def _any_of(senders: Iterable[FoundPlace], known: Addresses) -> dict[str, set[by
     found: dict[str, set[bytes]] = {}
     for sender in senders:
         if not sender.addresses:
-            raise ValueError(f"{sender.name} has no address: nobody can be cut from it")
+            raise ValueError(f"{sender.name} has no address, so it cannot be partitioned from other nodes")
         for address in (*known[sender.name], *sender.beside):
             found.setdefault("any6" if ":" in address else "any4", set()).add(packed(address))
     return found
@@ -113,8 +113,8 @@ def _to_and_from(
 ) -> dict[str, set[bytes]]:
     if not place.ports:
         raise ValueError(
-            f"{place.name} shares its network namespace with others and declares no ports: "
-            "it cannot be told from them, and so not be cut"
+            f"{place.name} cannot be partitioned: it shares its network namespace and declares no ports; "
+            "declare 'ports' to identify its traffic"
         )
     alike = sum(p.inode == place.inode and p.address == place.address for p in places.values())
     ports = [*place.ports.values(), *own_ports(alike)]
@@ -165,7 +165,7 @@ def _refuse_alike(blocks: Blocks, cut: Mapping[tuple[int, int], Hashable], known
             for other in names:
                 if one != other and how(one, other):
                     raise ValueError(
-                        f"{one} and {other} have the same address: they cannot be cut from each other"
+                        f"{one} and {other} have the same address: they cannot be partitioned from each other"
                     )
         for peer in known:
             if peer in names:
@@ -173,6 +173,6 @@ def _refuse_alike(blocks: Blocks, cut: Mapping[tuple[int, int], Hashable], known
             for ways in ({how(n, peer) for n in names}, {how(peer, n) for n in names}):
                 if len(ways) > 1:
                     raise ValueError(
-                        f"{' and '.join(names)} have the same address: "
-                        f"{peer} cannot be cut from one of them alone"
+                        f"{' and '.join(names)} have the same address: {peer} cannot be partitioned from "
+                        "only one of them"
                     )

@@ -27,7 +27,7 @@ class EndTable(LeasedTable):
     """The partition table in one network namespace. ``held`` is the current contents of its sets."""
 
     def __init__(self, run: str, undo: Undo, place: FoundPlace, spare: tuple[str, int] | None) -> None:
-        super().__init__(TABLE, mark(run), place, place.name, rules="that cut", kept="the cuts")
+        super().__init__(TABLE, mark(run), place, place.name, rules="for partitions", kept="the partitions")
         self._run = run
         self._spare = spare if place.shared else None
         self._undo = undo
@@ -41,7 +41,8 @@ class EndTable(LeasedTable):
         """
         if whose := self.others():
             raise OthersTable(
-                f"{self.where} has a table {TABLE!r} already, {whose}: end that run, or remove the table"
+                f"{self.where} already has an nftables table {TABLE!r} ({whose}); stop that run, or remove "
+                "the table"
             )
         if not self._number:
             self._number = self._undo.note("table", inode=self.inode, run=self._run)
@@ -56,7 +57,7 @@ class EndTable(LeasedTable):
     def _changed(self) -> str | None:
         for name in SETS:
             if self.nft.contents(TABLE, name, family=FAMILY).keys() != self.held.get(name, frozenset()):
-                return f"the set of cuts was changed by someone else in {self.where}"
+                return f"the nftables set of partitions was changed by another program in {self.where}"
         return None
 
     def remove(self) -> None:

@@ -38,11 +38,11 @@ TABLE = "seatrial"
 _ALIVE, _BLOCK, _CUT = ("alive", 1), ("block", 2), ("cut", 3)
 _PORT_BLOCK, _TO, _FROM = ("port_block", 4), ("to", 5), ("from", 6)
 _HELD = {
-    _CUT[0]: "the set of cuts",
-    _BLOCK[0]: "the map of nodes to blocks",
-    _PORT_BLOCK[0]: "the map of nodes to blocks for ports",
-    _TO[0]: "the set of ports that are cut",
-    _FROM[0]: "the set of ports that are cut",
+    _CUT[0]: "the nftables set of partitions",
+    _BLOCK[0]: "the nftables map of partition groups",
+    _PORT_BLOCK[0]: "the nftables map of port partition groups",
+    _TO[0]: "the nftables set of blocked ports",
+    _FROM[0]: "the nftables set of blocked ports",
 }
 """The sets and maps that a change replaces, with their descriptions for messages."""
 _PROTOCOL = bytes([nft.NFPROTO_IPV4])
@@ -194,17 +194,17 @@ class SwitchCuts:
 
     def _missing(self) -> str | None:
         if not self._nft.has_table(TABLE):
-            return f"the table {TABLE} is gone from the switch"
+            return f"the nftables table {TABLE} is gone from the switch"
         if self._nft.rules(TABLE) != self._rules:
-            return "the rules that cut were changed by someone else"
+            return "the nftables rules for partitions were changed by another program"
         try:
             for name, what in _HELD.items():
                 if self._nft.contents(TABLE, name) != self._held.held[name]:
-                    return f"{what} was changed by someone else"
+                    return f"{what} was changed by another program"
             if self._alive_until and not self._nft.contents(TABLE, _ALIVE[0]):
-                return "the element that keeps the cuts alive is gone"
+                return "the nftables lease element for the partitions is gone"
         except FileNotFoundError:
-            return "a set of ours is gone"
+            return "one of Seatrial's nftables sets is gone"
         return None
 
     def follow(self, places: Mapping[str, LabPlace], now: float) -> None:

@@ -52,7 +52,7 @@ def read(state: Mapping[str, Any]) -> WantedCuts:
     )
     for blocks, cut in ((wanted.blocks, wanted.cut), (wanted.port_blocks, port_cut)):
         if any(not 0 <= i < len(blocks) for pair in cut for i in pair[:2]):
-            raise ValueError("a cut names a block that is not listed")
+            raise ValueError("a partition refers to a node group that is not in 'blocks'")
     return wanted
 
 

@@ -58,7 +58,7 @@ def wire(host: str) -> tuple[bytes, bytes]:
         plain = b""
     labels = plain.split(b".")
     if not all(1 <= len(label) <= 63 for label in labels) or len(plain) > 253 or b" " in plain:
-        raise ValueError(f"{host!r} is no host name")
+        raise ValueError(f"{host!r} is not a valid host name")
     name = b"".join(bytes([len(label)]) + label.upper() for label in labels) + b"\0"
     # A label length is at most 63, so it is never mistaken for a letter.
     mask = bytes(0xDF if 0x41 <= byte <= 0x5A else 0xFF for byte in name)
@@ -77,7 +77,7 @@ class Silence(LeasedTable):
     def install(self, hosts: Iterable[str], left_s: float) -> None:
         """Create or replace the table for these host names, with ``left_s`` seconds of lease."""
         if whose := self.others():
-            raise OSError(f"{self.where} has a table {TABLE} already, {whose}")
+            raise OSError(f"{self.where} already has an nftables table {TABLE} ({whose})")
         self._number = self._number or self._undo.note("names", inode=self.inode, agent=Owner.name)
         self.make(_ruleset(hosts), left_s)
 
@@ -109,7 +109,8 @@ class DnsHolder:
                 raise LookupError(f"there is no node {name!r}")
             if self._nodes[name].place.shared:
                 raise ValueError(
-                    f"{name}: others share its network namespace, and their names would fail as well"
+                    f"{name}: its network namespace is shared, so a DNS failure would also affect other "
+                    "processes"
                 )
             for host in hosts:
                 wire(host)
@@ -143,7 +144,7 @@ class DnsHolder:
                     self._silences[name] = Silence(node, self._undo)
                 self._silences[name].install(hosts, self._alive_until - self._now)
         except OSError as problem:
-            return [f"{name}: its names cannot be made to fail: {problem.strerror or problem}"]
+            return [f"{name}: the DNS failure cannot be injected: {problem.strerror or problem}"]
         return []
 
     def follow(self, node: Node) -> None:
@@ -164,7 +165,7 @@ class DnsHolder:
             try:
                 why = silence.check(bool(self._alive_until))
             except OSError as problem:
-                why = f"it cannot be read back: {problem}"
+                why = f"the DNS failure rules cannot be read back: {problem}"
             if why:
                 found[name] = why
         return found
@@ -178,7 +179,11 @@ class DnsHolder:
             except FileNotFoundError:
                 continue  # a missing table is not recreated
             except OSError as problem:
-                self._emit("problem", text=f"{name}: {TABLE} cannot be renewed: {problem}", node=name)
+                self._emit(
+                    "problem",
+                    text=f"{name}: the lease of the nftables table {TABLE} cannot be renewed: {problem}",
+                    node=name,
+                )
 
     def can(self) -> Mapping[str, Any]:
         """Report whether this host supports DNS failures."""
@@ -197,14 +202,14 @@ def works() -> str | None:
     told, tell = os.pipe2(os.O_CLOEXEC)
     pid = os.fork()
     if pid == 0:
-        why = "it cannot be tried"
+        why = "support for DNS failures could not be tested"
         with contextlib.suppress(BaseException):
             try:
                 unshare(CLONE_NEWNET)
                 nft.Nft().commit([nft.table(TABLE, family=FAMILY), *_ruleset(["a"])])
                 why = ""
             except OSError as problem:
-                why = f"nf_tables of this kernel cannot tell DNS answers apart: {problem}"
+                why = f"this kernel's nf_tables cannot match DNS responses by host name: {problem}"
         os.write(tell, why.encode())
         os._exit(0)
     os.close(tell)

@@ -55,7 +55,7 @@ class Shrunk:
         try:
             reconfigure(self._volume.folder, size=str(self._volume.size))
         except OSError as problem:
-            return f"{self._volume.folder} cannot be given its size back: {problem.strerror}"
+            return f"{self._volume.folder} cannot be restored to its original size: {problem.strerror}"
         return None
 
 
@@ -77,7 +77,7 @@ class Ballast:
         told, tell = os.pipe2(os.O_CLOEXEC)
         self._child = os.fork()
         if self._child == 0:
-            said = "the ballast could not be written"
+            said = "the ballast file that fills the disk could not be written"
             with contextlib.suppress(BaseException):
                 said = _take(self.path) or ""
             os.write(tell, said.encode())
@@ -126,13 +126,13 @@ def undo_ballast(record: Mapping[str, Any]) -> str | None:
     """Undo a ``ballast`` record by deleting its ``path``; return an error message or None."""
     path = str(record["path"])
     if not os.path.basename(path).startswith(BALLAST):
-        return f"{path} is no ballast of ours"
+        return f"{path} is not one of Seatrial's ballast files"
     try:
         os.unlink(path)
     except FileNotFoundError:
         return None
     except OSError as problem:
-        return f"{path} is still there: {problem.strerror}"
+        return f"{path} could not be removed: {problem.strerror}"
     return None
 
 

@@ -55,8 +55,12 @@ def lacking(controller: str) -> str | None:
     """Return an error message if no mounted hierarchy has the controller, otherwise None."""
     if having(find(), controller) is not None:
         return None
-    old = " of version 1 (those of version 2 do not slow what was written before)" if controller == IO else ""
-    return f"this machine has no control groups for {controller}{old}"
+    old = (
+        " in cgroup v1 (cgroup v2 does not throttle files that were written earlier)"
+        if controller == IO
+        else ""
+    )
+    return f"this machine has no cgroup controller {controller}{old}"
 
 
 def works(controller: str) -> str | None:
@@ -104,7 +108,7 @@ class ControlGroup:
             with contextlib.suppress(FileExistsError):
                 os.mkdir(self.folder)
         except OSError as problem:
-            raise GroupError(f"no group can be made in {self._above}: {problem.strerror}") from None
+            raise GroupError(f"cannot create a cgroup in {self._above}: {problem.strerror}") from None
         try:
             for pid in self.was:
                 self._move(pid)
@@ -160,8 +164,8 @@ class ControlGroup:
                 write(folder + "/cgroup.subtree_control", "+" + controller)
         except OSError as problem:
             raise GroupError(
-                f"the controller {controller} is not handed down to {self._above} and cannot be enabled in "
-                f"{problem.filename}: {problem.strerror}"
+                f"the cgroup controller {controller} is not delegated to {self._above} and cannot be enabled"
+                f" in {problem.filename}: {problem.strerror}"
             ) from None
 
     def put(self, file: str, value: str) -> None:
@@ -169,7 +173,7 @@ class ControlGroup:
         try:
             write(f"{self.folder}/{file}", value)
         except OSError as problem:
-            text = f"{self.folder}/{file} does not take {value!r}: {problem.strerror}"
+            text = f"{self.folder}/{file} cannot be set to {value!r}: {problem.strerror}"
             raise GroupError(text) from None
 
     def get(self, file: str) -> str:
@@ -197,7 +201,7 @@ def put_back(record: Mapping[str, Any], *, patience_s: float) -> str | None:
     """
     folder, home = str(record["folder"]), str(record["home"])
     if not os.path.basename(folder).startswith(PREFIX):
-        return f"{folder} is no group of ours"
+        return f"{folder} is not one of Seatrial's cgroups"
     deadline = time.monotonic() + patience_s
     why: str | None = None
     while os.path.isdir(folder):
@@ -217,7 +221,7 @@ def put_back(record: Mapping[str, Any], *, patience_s: float) -> str | None:
         except FileNotFoundError:
             return None
         except OSError as problem:
-            why = f"{folder} is still there: {problem.strerror}"
+            why = f"the cgroup {folder} could not be removed: {problem.strerror}"
         if time.monotonic() >= deadline:
             return why
         time.sleep(_PAUSE_S)

@@ -65,11 +65,11 @@ class LimitsHolder:
     def _checked(self, node: Node, limits: Mapping[str, Any]) -> dict[str, Any]:
         unknown = set(limits) - _KEYS
         if unknown:
-            raise ValueError(f"{node.name}: there is no limit {sorted(unknown)[0]!r}")
+            raise ValueError(f"{node.name}: unknown resource limit {sorted(unknown)[0]!r}")
         if float(limits.get("cpu", 1.0)) < _LEAST_SHARE:
-            raise ValueError(f"{node.name}: a share of a core is {_LEAST_SHARE} at least")
+            raise ValueError(f"{node.name}: a CPU limit must be at least {_LEAST_SHARE} cores")
         if min(int(limits.get(k, 1)) for k in ("memory", "disk_bytes_s")) < _LEAST_BYTES:
-            raise ValueError(f"{node.name}: a limit in bytes is {_LEAST_BYTES} at least")
+            raise ValueError(f"{node.name}: a limit in bytes must be at least {_LEAST_BYTES}")
         for what, controller in _CONTROLLER.items():
             if what in limits and (why := self.cannot(controller)):
                 raise ValueError(f"{node.name}: {what} cannot be limited: {why}; {_REMEDY}")
@@ -93,7 +93,7 @@ class LimitsHolder:
         if node.spec.data is None:
             raise ValueError(f"{node.name} has no data folder")
         if disk is not None and slow and not disk["slow"]:
-            raise ValueError(f"{node.name}: its disk is in memory, which cannot be slow")
+            raise ValueError(f"{node.name}: its data folder is in memory (tmpfs), which cannot be throttled")
         if disk is not None:
             return
         try:

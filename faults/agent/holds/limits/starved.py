@@ -108,7 +108,9 @@ class Starved:
 
         Returns messages for whatever is still pending. Call again until the list is empty.
         """
-        problems = [f"{self.name}: process {pid} holds too much memory" for pid in self._ending()]
+        problems = [
+            f"{self.name}: process {pid} uses more memory than the limit allows" for pid in self._ending()
+        ]
         if not problems and "memory" in self.wanted and self.group(MEMORY):
             try:
                 self._put_memory(int(self.wanted["memory"]))
@@ -129,7 +131,7 @@ class Starved:
         for controller in WHATS[what]:
             tree = having(self._trees, controller)
             if tree is None and controller != ACCOUNT:
-                raise GroupError(f"this machine has no control groups for {controller}")
+                raise GroupError(f"this machine has no cgroup controller {controller}")
             if tree is not None:
                 self._join(tree, pids)
                 if controller != ACCOUNT:
@@ -154,7 +156,7 @@ class Starved:
                 self._records[tree.mount] = self._undo.note("group", node=self.name, **record)
             except OSError as problem:
                 raise GroupError(
-                    f"the undo record of a group cannot be written: {problem.strerror}"
+                    f"the undo record of a cgroup cannot be written: {problem.strerror}"
                 ) from None
             self._undo.done(former)
 
@@ -277,12 +279,12 @@ class Starved:
                 if (there := group.get(file) if group else "") != value:
                     return f"{group.folder if group else what}/{file} is {there or 'gone'}, not {value}"
         if self._astray:
-            return f"processes {sorted(set(self._astray))} were moved out of their group"
+            return f"processes {sorted(set(self._astray))} were moved out of their cgroup"
         io = self.group(IO)
         if self._device and not (io and throttle.slowed(io, self._device)):
-            return f"the limit on {self._device} is gone"
+            return f"the bandwidth limit on device {self._device} is gone"
         if self._through and self._data and not throttle.writes_through(self._data):
-            return f"{self._data} does not write through any more"
+            return f"{self._data} is no longer mounted with 'sync'"
         return None
 
     # --- lifting limits

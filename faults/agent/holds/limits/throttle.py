@@ -26,8 +26,8 @@ def device_of(folder: str) -> str:
     if not os.path.isdir(path):
         kind = mounted_at(folder)
         raise GroupError(
-            f"the data folder {folder} is on {kind or 'a file system'} without a disk of its own, whose "
-            "speed no kernel limits; put it on a disk (or an image on a loop device)"
+            f"the data folder {folder} is on {kind or 'a file system'} without a block device, so it cannot "
+            "be throttled; put it on a disk (or an image on a loop device)"
         )
     if os.path.exists(path + "/partition"):
         return read(os.path.realpath(path) + "/../dev")
@@ -49,8 +49,8 @@ def needs_mount(folder: str) -> None:
     """Raise GroupError unless the folder is a mount point."""
     if mounted_at(folder) is None:
         raise GroupError(
-            f"the data folder {folder} is no file system of its own, so that this would meet the host's: "
-            "mount one there (a disk, an image on a loop device; to fill it a tmpfs will do)"
+            f"the data folder {folder} is not a mount point, so the fault would affect the host's file "
+            "system; mount a disk or a loop device there (a tmpfs is enough for a full disk)"
         )
 
 
@@ -76,7 +76,9 @@ def write_through(folder: str, on: bool) -> None:
     try:
         reconfigure(folder, flag="sync" if on else "async")
     except OSError as problem:
-        raise GroupError(f"the file system at {folder} cannot be made to write through: {problem}") from None
+        raise GroupError(
+            f"the file system at {folder} cannot be remounted to change 'sync': {problem}"
+        ) from None
 
 
 def undo_through(record: Mapping[str, Any]) -> str | None:

@@ -86,7 +86,9 @@ class Volumes:
             try:
                 volume.keep()
             except OSError as problem:
-                problems.append(f"the data of {name} could not be kept: {problem.strerror or problem}")
+                problems.append(
+                    f"the data of {name} could not be copied from its volume: {problem.strerror or problem}"
+                )
         return problems
 
 
@@ -96,7 +98,7 @@ def read_disk(raw: Any) -> dict[str, Any] | None:
         return None
     size = raw.get("bytes") if isinstance(raw, dict) else None
     if not isinstance(size, int) or size < _LEAST:
-        raise ValueError(f"a disk has 'bytes', {_LEAST} at least, not {raw!r}")
+        raise ValueError(f"a disk needs 'bytes' of at least {_LEAST}, not {raw!r}")
     return {"bytes": size, "slow": bool(raw.get("slow"))}
 
 

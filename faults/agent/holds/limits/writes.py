@@ -59,12 +59,12 @@ class Write:
         self._timer = None
         with contextlib.suppress(ProcessLookupError):
             syscalls.pidfd_send_signal(self._pidfd, signal.SIGKILL)
-        self._answer(f"it took more than {WITHIN_S:g} s")
+        self._answer(f"the test write took more than {WITHIN_S:g} s")
 
     def _ended(self) -> None:
         if self._timer:
             self._timer.cancel()
-            self._answer("its writer was ended")
+            self._answer("the process of the test write was killed")
         self._loop.forget(self._pidfd)
         os.close(self._pidfd)
         os.close(self._told)
@@ -101,12 +101,12 @@ def _sizes(speed: int | None, free: int | None) -> tuple[int, int, str | None]:
         return _TRY, 0, None
     size = max(min(speed, MOST), 3 * _BLOCK)
     if speed > FASTEST:
-        return _TRY, 0, f"a speed above {FASTEST >> 20} MiB/s is not measured"
+        return _TRY, 0, f"a disk speed above {FASTEST >> 20} MiB/s is not measured"
     if free is not None and size > free // 4:
         return (
             _BLOCK,
             0,
-            f"there is too little room to measure the speed: it would take {size} of {free} bytes",
+            f"too little free space to measure the disk speed: the test needs {size} of {free} bytes",
         )
     first = max(size // _FIRST, _BLOCK)
     return first, size - first, None

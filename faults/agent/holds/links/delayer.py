@@ -63,9 +63,9 @@ class Delayer:
     def check(self, now: float) -> str | None:
         """Describe any failure of the engine, and send a ping whose reply a later call checks."""
         if self.ended:
-            return "the delay engine has ended: packets pass as they are"
+            return "the delay engine has exited: link faults no longer affect packets"
         if self._deaf or (self._asked is not None and now - self._asked > _PATIENCE_S):
-            return "the delay engine does not answer"
+            return "the delay engine does not respond"
         if self._asked is None:
             self._asked = now
             self._say({"ping": 1})
@@ -122,4 +122,4 @@ class Delayer:
         self.ended = True
         waiting, self._opening = self._opening, {}
         for opened in waiting.values():
-            opened("the delay engine has ended")
+            opened("the delay engine has exited")

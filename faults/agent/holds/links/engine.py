@@ -212,7 +212,7 @@ class PacketEngine:
             finally:
                 syscalls.setns(self._home)
         except OSError as problem:
-            return f"the queues {BULK} and {WHOLE} cannot be had: {problem}"
+            return f"the NFQUEUE queues {BULK} and {WHOLE} cannot be opened: {problem}"
         finally:
             os.close(namespace)
         self._shut(key)

@@ -120,7 +120,8 @@ class LinksHolder:
         own_rates = sum(len(links.blocks[i]) for i, _, c in links.shaped if c.rate_bit_s)
         if self._netem and own_rates > _MOST_RATES:
             raise ValueError(
-                f"at most {_MOST_RATES} nodes can send at rates of their own here, not {own_rates}"
+                f"at most {_MOST_RATES} nodes on this host can have their own bandwidth limit, not "
+                f"{own_rates}"
             )
         if not self._ground.central:
             places = {name: self._where(name) for name in links.names}
@@ -379,7 +380,7 @@ class LinksHolder:
             try:
                 wrong = place.check(now)
             except OSError as problem:
-                wrong = f"it cannot be read back: {problem}"
+                wrong = f"the traffic shaping state cannot be read back: {problem}"
             if wrong:
                 found[None if self._ground.central else place.names[0]] = wrong
         return found

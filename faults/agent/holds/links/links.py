@@ -71,7 +71,7 @@ def read_links(raw: Mapping[str, Any] | None) -> Links:
     shaped = []
     for i, j, parts in raw.get("shaped") or ():
         if not (0 <= i < len(blocks) and 0 <= j < len(blocks)):
-            raise ValueError("a link condition names a block that is not listed")
+            raise ValueError("a link condition refers to a node group that is not in 'blocks'")
         shaped.append((int(i), int(j), _condition(parts)))
     return Links(blocks, [one for one in shaped if any(one[2])])
 
@@ -79,12 +79,12 @@ def read_links(raw: Mapping[str, Any] | None) -> Links:
 def _condition(parts: Mapping[str, Any]) -> Impairment:
     unknown = set(parts) - set(Impairment._fields)
     if unknown:
-        raise ValueError(f"this agent knows no {', '.join(sorted(unknown))} of links")
+        raise ValueError(f"unknown link impairment: {', '.join(sorted(unknown))}")
     read = Impairment(**{name: float(value or 0.0) for name, value in parts.items()})
     for name, value in read._asdict().items():
         most = 1.0 if name in ("loss", "duplicate", "reorder", "corrupt") else 1e15
         if not 0 <= value <= most:
-            raise ValueError(f"{value:g} is no {name} of a link")
+            raise ValueError(f"{value:g} is not a valid {name} for a link")
     return read
 
 
@@ -166,13 +166,13 @@ def refuse_twins(namespaces: Mapping[str, int], addresses: Mapping[str, Iterable
     for name, inode in namespaces.items():
         if inode and first.setdefault(inode, name) != name:
             raise ValueError(
-                f"{first[inode]} and {name} share a network namespace: "
-                "what they send each other passes no link that can be shaped"
+                f"{first[inode]} and {name} share a network namespace, so the traffic between them cannot be"
+                " shaped"
             )
         for address in addresses[name]:
             if first.setdefault(address, name) != name:
                 both = f"{first[address]} and {name}"
-                raise ValueError(f"{both} share the address {address}: their links cannot be told apart")
+                raise ValueError(f"{both} share the address {address}: their traffic cannot be distinguished")
 
 
 def refuse_mixed(links: Links, *, by_source: bool) -> None:
@@ -189,6 +189,6 @@ def refuse_mixed(links: Links, *, by_source: bool) -> None:
     for block, classes_ in at.items():
         if any(c.duplicate for c, _ in classes_) and (len(classes_) > 1 or classes_[0][1] > 1):
             raise ValueError(
-                f"this kernel duplicates packets only where nothing else is shaped at the same interface: "
-                f"{', '.join(links.blocks[block])}"
+                "this kernel's netem cannot combine packet duplication with other link faults on one "
+                f"interface: {', '.join(links.blocks[block])}"
             )

@@ -45,9 +45,9 @@ class Means(NamedTuple):
     def why_not(self) -> str:
         """The error message for a host on which no mechanism works."""
         return (
-            f"this kernel can shape no links: netem: {self.netem or self.htb}; nfqueue: {self.nfqueue} "
-            "(as root: modprobe sch_netem, on Debian and Ubuntu in the package linux-modules-extra; or "
-            "modprobe nfnetlink_queue)"
+            f"this kernel does not support traffic shaping: netem: {self.netem or self.htb}; nfqueue: "
+            f"{self.nfqueue} (as root: modprobe sch_netem, on Debian and Ubuntu in the package "
+            "linux-modules-extra; or modprobe nfnetlink_queue)"
         )
 
 
@@ -58,7 +58,7 @@ class _Trial(threading.Thread):
         try:
             unshare(CLONE_NEWNET)
         except OSError as problem:
-            why = f"no network namespace can be made: {problem}"
+            why = f"cannot create a network namespace: {problem}"
             self.found = Means(why, why, why, "")
         else:
             self.found = _try_all()

@@ -86,7 +86,7 @@ class Rules:
     def others(self) -> str | None:
         """Return an error message if a foreign table of the same name exists, otherwise None."""
         if self._sets is None and self._nft.has_table(TABLE, family=self._spot.family):
-            return f"there is a table {TABLE} that is not of this run; `seatrial heal` removes it"
+            return f"the nftables table {TABLE} does not belong to this run; `seatrial heal` removes it"
         return None
 
     def commit(self, layout: Layout, whole: frozenset[int], now: float) -> None:
@@ -156,7 +156,7 @@ class Rules:
             return None
         if self._late_since is not None:
             self._late_since = None
-            return "nobody renewed the lease in time"
+            return "the lease was not renewed in time"
         return self._damage(now)
 
     def _damage(self, now: float) -> str | None:
@@ -173,18 +173,18 @@ class Rules:
     def _missing(self, sets: Sets, now: float) -> str | None:
         family = self._spot.family
         if not self._nft.has_table(TABLE, family=family):
-            return f"the table {TABLE} is gone"
+            return f"the nftables table {TABLE} is gone"
         if self._nft.rules(TABLE, family=family) != self._rules:
-            return "the rules that pick packets of shaped links were changed by someone else"
+            return "the nftables rules for traffic shaping were changed by another program"
         try:
             for name, content in sets.items():
                 if self._nft.contents(TABLE, name, family=family) != content:
-                    return f"the set {name} was changed by someone else"
+                    return f"the nftables set {name} was changed by another program"
             alive = self._nft.contents(TABLE, _ALIVE[0], family=family)
             if self._alive_until > now and not alive:
-                return "the elements that keep the rules alive are gone"
+                return "the nftables lease elements for traffic shaping are gone"
         except FileNotFoundError:
-            return "a set of ours is gone"
+            return "one of Seatrial's nftables sets is gone"
         return None
 
     def remove(self) -> None:

@@ -70,8 +70,8 @@ class Trees:
             if one.link in links and foreign:
                 whose = "left by an earlier run; `seatrial heal` removes it" if one.handle == ROOT else ""
                 return (
-                    f"interface {one.link} has a queueing discipline of its own ({one.kind} "
-                    f"{one.handle >> 16:x}:), which is not replaced" + (f" ({whose})" if whose else "")
+                    f"interface {one.link} already has a qdisc ({one.kind} {one.handle >> 16:x}:), which "
+                    "Seatrial does not replace" + (f" ({whose})" if whose else "")
                 )
         return None
 
@@ -135,9 +135,9 @@ class Trees:
         for (link, parent), one in self._seen.items():
             now = there.get((link, parent))
             if now is None:
-                wrong[link] = f"the {one.kind} of interface {link} is gone"
+                wrong[link] = f"the {one.kind} qdisc of interface {link} is gone"
             elif now != one:
-                wrong[link] = f"the {one.kind} of interface {link} was changed by someone else"
+                wrong[link] = f"the {one.kind} qdisc of interface {link} was changed by another program"
         return wrong
 
     def close(self) -> None:
@@ -187,7 +187,7 @@ def delete_root(socket_: Netlink, link: int) -> str | None:
     for one in netlink.disciplines(socket_, link):
         if one.parent == netlink.TC_ROOT and one.handle == ROOT:
             if one.kind != "htb":
-                return f"interface {link} has a {one.kind} {MAJOR:x}: that is not ours"
+                return f"interface {link} has a qdisc ({one.kind} {MAJOR:x}:) that Seatrial did not create"
             socket_.transact([netlink.delete_discipline(link, handle=ROOT)])
     return None
 
