@@ -78,8 +78,8 @@ def test_a_spawner_that_dies_is_told_and_its_nodes_are_still_minded(agent: Agent
     deadly = {"name": "b", "spawner": "tiny", "config": {"die": True}}
     agent.ask("create", nodes=[deadly])
     errors = agent.ask("start", nodes=["b"])["errors"]
-    assert "the spawner tiny ended" in errors["b"]
-    assert "tiny has ended" in agent.event("problem")["text"]
+    assert "the spawner tiny exited" in errors["b"]
+    assert "tiny has exited" in agent.event("problem")["text"]
     assert [m["pid"] for m in agent.members("a")] == [pid]
     agent.change(1, down("a"))
     assert agent.event("exited", node="a")["code"] is None

@@ -20,7 +20,7 @@ NS = 10**9
 def bending(request: pytest.FixtureRequest):
     with started_as(request.param) as agent:
         if not agent.ask("hello")["capabilities"]["vdso"]:
-            pytest.skip("clocks cannot be bent on this machine")
+            pytest.skip("clock skew is unavailable on this machine")
         yield agent
 
 
@@ -64,7 +64,7 @@ def test_running_new_and_restarted_processes_are_under_the_condition(bending: Ag
 def test_the_first_instruction_of_a_program_sees_the_bent_clock(agent: Agent, tmp_path: Path) -> None:
     """Held at exec: even a program that ends at once never sees the true time."""
     if not agent.ask("hello")["capabilities"]["vdso"]:
-        pytest.skip("clocks cannot be bent on this machine")
+        pytest.skip("clock skew is unavailable on this machine")
     log = tmp_path / "log"
     code = "import time; print(time.time_ns())"
     agent.ask("create", nodes=[node("a", sys.executable, "-I", "-S", "-c", code, log=str(log))])
@@ -77,7 +77,7 @@ def test_the_first_instruction_of_a_program_sees_the_bent_clock(agent: Agent, tm
 
 def test_a_clock_and_a_pause_and_a_kill_at_once(agent: Agent) -> None:
     if not agent.ask("hello")["capabilities"]["vdso"]:
-        pytest.skip("clocks cannot be bent on this machine")
+        pytest.skip("clock skew is unavailable on this machine")
     names = ["a", "b", "c"]
     agent.ask("create", nodes=[node(n, *program()) for n in names])
     agent.ask("start", nodes=names)
@@ -103,7 +103,7 @@ def test_a_clock_and_a_pause_and_a_kill_at_once(agent: Agent) -> None:
 def test_a_clock_that_others_put_back_has_lapsed(agent: Agent) -> None:
     """Known even where nobody measures it while it is wrong."""
     if not agent.ask("hello")["capabilities"]["vdso"]:
-        pytest.skip("clocks cannot be bent on this machine")
+        pytest.skip("clock skew is unavailable on this machine")
     names = ["a", "b"]
     agent.ask("create", nodes=[node(n, *program()) for n in names])
     pids = agent.ask("start", nodes=names)["pids"]

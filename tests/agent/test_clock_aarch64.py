@@ -115,9 +115,9 @@ def test_what_is_not_vouched_for_is_not_moved(word: int) -> None:
 def test_what_would_be_out_of_reach_is_not_moved() -> None:
     tbz = 0x36000000 | 0x1FFF << 5  # 32 KiB ahead
     assert moved(tbz, 0x1000, 0x1010) != tbz
-    with pytest.raises(Unknown, match="too far"):
+    with pytest.raises(Unknown, match="out of range"):
         moved(tbz, 0x1010, 0x1000)
-    with pytest.raises(Unknown, match="too far"):
+    with pytest.raises(Unknown, match="out of range"):
         branch(0, 1 << 28)
 
 
@@ -144,7 +144,7 @@ def test_landing_pads_stay(first: int, at: int, undo: bytes, pad: bytes) -> None
 
 def test_a_function_that_comes_back_to_its_entry_is_refused() -> None:
     loop = words(PACIASP, NOP, NOP, 0x54FFFFC1, RET)  # b.ne to the second
-    with pytest.raises(Refusal, match="comes back to its first instruction"):
+    with pytest.raises(Refusal, match="branches back to its first instruction"):
         kept(loop, 0, len(loop))
     assert kept(words(PACIASP, NOP, NOP, 0x54FFFFE1, RET), 0, 20)[0] == 4
     far = words(NOP, NOP, RET, 0x17FFFFFD)  # another function calls it

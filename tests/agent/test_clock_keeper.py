@@ -347,7 +347,7 @@ def test_a_program_that_asks_the_kernel_itself_is_reported(folder: Path, keeper:
     node = run(compiled(folder, "rawly", "-static", "-nostdlib", "-fno-stack-protector"))
     done = keeper.set("a", node.inode, {"offset_ns": HOUR})
     assert len(done["problems"]) == 1
-    assert "reads the true clock from the kernel" in done["problems"][0]
+    assert "reads the clock by system call" in done["problems"][0]
     (row,) = keeper.measure("a")
     assert (row["covered"], row["offset_ns"]) == (False, 0)
 
@@ -388,7 +388,7 @@ def test_a_debugged_process_is_refused_by_the_name_of_its_debugger(keeper: Keepe
     assert tracer.call(lambda: seize(node.pid))
     try:
         (text,) = keeper.set("a", node.inode, {"offset_ns": HOUR})["problems"]
-        assert "is being debugged already" in text
+        assert "is already being traced" in text
         assert not Target(node.pid).patched()
     finally:
         tracer.end()
@@ -396,7 +396,7 @@ def test_a_debugged_process_is_refused_by_the_name_of_its_debugger(keeper: Keepe
 
 
 def test_nonsense_is_refused_and_the_keeper_lives_on(keeper: Keeper) -> None:
-    with pytest.raises(Refusal, match="no field 'offset'"):
+    with pytest.raises(Refusal, match="unknown clock skew parameter 'offset'"):
         keeper.set("a", 1, {"offset": 3})
     with pytest.raises(Refusal, match="a shares the agent's own network namespace"):
         keeper.set("a", os.stat("/proc/self/ns/net").st_ino, {"offset_ns": 3})
@@ -415,7 +415,7 @@ def test_after_a_keeper_was_killed_another_restores(folder: Path, run) -> None:
     first.set("a", node.inode, {"offset_ns": HOUR})
     first.kill()
     waited(iter(lambda: not first.alive(), None))
-    with pytest.raises(Refusal, match="keeper process is gone"):
+    with pytest.raises(Refusal, match="clock tracer has exited"):
         first.set("a", node.inode, None)
     assert first.close()["restored"] is False
     assert_all_clocks(node.ask(), Line(HOUR))

@@ -120,10 +120,10 @@ def test_freezing_shows_the_reference_for_ever() -> None:
 @pytest.mark.parametrize(
     ("values", "words"),
     [
-        ({"offset": 3}, "has no field 'offset'"),
-        ({"offset_ns": 1.5}, "offset_ns of a clock line must be a whole number"),
-        ({"offset_ns": True}, "must be a whole number"),
-        ({"ref_ns": 1 << 63}, "ref_ns of a clock line must be a whole number of 64 bits"),
+        ({"offset": 3}, "unknown clock skew parameter 'offset'"),
+        ({"offset_ns": 1.5}, "offset_ns must be a 64-bit integer"),
+        ({"offset_ns": True}, "must be a 64-bit integer"),
+        ({"ref_ns": 1 << 63}, "ref_ns must be a 64-bit integer"),
         ({"strobe_half_ns": -1}, "must not be negative"),
     ],
 )

@@ -98,10 +98,10 @@ def packet_filter(lab: Lab):
     ("damage", "detail"),
     [
         ([nft.delete_table("seatrial")], "table seatrial is gone"),
-        ([nft.flush("seatrial", "cut")], "set of cuts"),
-        ([nft.flush("seatrial", "block")], "map of nodes"),
-        ([nft.flush("seatrial", "alive")], "keeps the cuts alive"),
-        ([nft.rule("seatrial", "forward", nft.verdict(nft.ACCEPT))], "rules that cut"),
+        ([nft.flush("seatrial", "cut")], "set of partitions"),
+        ([nft.flush("seatrial", "block")], "map of partition groups"),
+        ([nft.flush("seatrial", "alive")], "lease element for the partitions"),
+        ([nft.rule("seatrial", "forward", nft.verdict(nft.ACCEPT))], "rules for partitions"),
     ],
 )
 def test_what_others_take_away_is_reported_and_not_repaired(lab: Lab, damage: list, detail: str) -> None:

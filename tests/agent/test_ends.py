@@ -208,8 +208,8 @@ def test_who_cannot_be_told_apart_is_not_cut_and_named(mixed: Handmade, agent: F
     before = mixed.snapshot()
     for state, text in (
         (cuts([["n1"], ["n2"]], (0, 1)), "n1 and n2 have the same address"),
-        (cuts([["n3"], ["n2"]], (0, 1)), "n3 cannot be cut from one of them alone"),
-        (cuts([["n1"], ["n4"]], (0, 1)), "n4 cannot be cut from one of them alone"),
+        (cuts([["n3"], ["n2"]], (0, 1)), "n3 cannot be partitioned from only one of them"),
+        (cuts([["n1"], ["n4"]], (0, 1)), "n4 cannot be partitioned from only one of them"),
     ):
         with pytest.raises(Refused, match=text) as refused:
             agent.change(1, state)
@@ -223,7 +223,9 @@ def test_who_cannot_be_told_apart_is_not_cut_and_named(mixed: Handmade, agent: F
 def test_without_ports_a_node_of_a_shared_namespace_is_not_cut(mixed: Handmade, agent: FoundAgent) -> None:
     agent.attach(mixed, "n1", ports={})
     agent.attach(mixed, "n2", "n3")
-    with pytest.raises(Refused, match="n1 shares its network namespace with others and declares no ports"):
+    with pytest.raises(
+        Refused, match="n1 cannot be partitioned: it shares its network namespace and declares no ports"
+    ):
         agent.change(1, cuts([["n3"], ["n1"]], (0, 1)))
 
 
@@ -266,7 +268,7 @@ def test_a_table_of_another_run_is_not_touched_and_named(plain: Handmade, agent:
     before = plain.snapshot()
     agent.attach(plain)
     with pytest.raises(
-        Refused, match=r"namespace of n2 has a table 'seatrial' already, run of-somebody-else"
+        Refused, match=r"namespace of n2 already has an nftables table 'seatrial' \(run of-somebody-else"
     ):
         agent.change(1, halves(plain.names))
     agent.ask("bye")
@@ -280,9 +282,9 @@ def test_a_table_of_another_run_is_not_touched_and_named(plain: Handmade, agent:
             [nft.delete_table("seatrial", family=FAMILY)],
             "table seatrial is gone from the network namespace of n3",
         ),
-        ([nft.flush("seatrial", "any4", family=FAMILY)], "set of cuts"),
-        ([nft.flush("seatrial", "alive", family=FAMILY)], "keeps the cuts alive"),
-        ([nft.rule("seatrial", "ingress", nft.verdict(nft.ACCEPT), family=FAMILY)], "rules that cut"),
+        ([nft.flush("seatrial", "any4", family=FAMILY)], "set of partitions"),
+        ([nft.flush("seatrial", "alive", family=FAMILY)], "lease element for the partitions"),
+        ([nft.rule("seatrial", "ingress", nft.verdict(nft.ACCEPT), family=FAMILY)], "rules for partitions"),
     ],
 )
 def test_what_others_take_away_is_reported_and_not_repaired(

@@ -139,12 +139,12 @@ CASES: Mapping[str, Sequence[Case]] = {
         Case(lambda rng: {"of": some(rng), "disk": "300KiB/s..2MiB/s"}, disk="disk"),
         Case(
             lambda rng: {"of": some(rng), "disk": "1MiB/s"},
-            {"lab": "in memory, which cannot be slow", "found": "without a disk of its own"},
+            {"lab": "which cannot be throttled", "found": "without a block device"},
             disk="memory",
         ),
         Case(
             lambda rng: {"of": some(rng), "disk": "full"},
-            dict.fromkeys(STAGES, "no file system of its own"),
+            dict.fromkeys(STAGES, "is not a mount point"),
         ),
     ],
     "upgrade": [Case(lambda rng: {"of": some(rng), "to": "v2"}, {"found": "has no version 'v2'"})],

@@ -16,7 +16,7 @@ from tests.builders.eye_lab import Lab, address, possible
 
 pytestmark = [
     pytest.mark.lab,
-    pytest.mark.skipif(not possible(), reason="network namespaces cannot be made here"),
+    pytest.mark.skipif(not possible(), reason="network namespaces cannot be created here"),
 ]
 PORT = 8080
 
@@ -136,12 +136,12 @@ def test_the_connection_is_kept_and_opened_anew_when_the_node_closes_it(lab, eye
         ("/chunked", {"status": 200, "body": "one two"}),
         ("/slow", {"status": 200, "body": "at last"}),
         ("/absent", {"status": 404, "body": ""}),
-        ("/moved", {"status": 307, "body": "", "why": "it sends one on to /v2/Same"}),
-        ("/packed", {"status": 0, "why": "packed with gzip, which was not asked for"}),
+        ("/moved", {"status": 307, "body": "", "why": "it redirects to /v2/Same"}),
+        ("/packed", {"status": 0, "why": "the response is compressed with gzip, which was not requested"}),
         ("/large", {"status": 200, "body": "x" * (1 << 20)}),
         ("/giant", {"status": 0, "why": "too large"}),
         ("/cut-short", {"status": 0, "why": "reset"}),
-        ("/rubbish", {"status": 0, "why": "not an answer"}),
+        ("/rubbish", {"status": 0, "why": "not an HTTP response"}),
     ],
 )
 def test_answers_of_all_kinds(lab, eye, path, seen):

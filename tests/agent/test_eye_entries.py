@@ -14,7 +14,7 @@ from faults.agent.eye import entries
 from faults.agent.eye.tail import UNENDED_S
 from tests.builders.eye_lab import Lab, possible
 
-lab_needed = pytest.mark.skipif(not possible(), reason="network namespaces cannot be made here")
+lab_needed = pytest.mark.skipif(not possible(), reason="network namespaces cannot be created here")
 AT = "2026-01-01T00:00:00.123456789"
 
 

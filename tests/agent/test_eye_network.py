@@ -19,7 +19,7 @@ from tests.builders.eye_lab import EyeClient, Lab, address, in_thread, possible
 
 pytestmark = [
     pytest.mark.lab,
-    pytest.mark.skipif(not possible(), reason="network namespaces cannot be made here"),
+    pytest.mark.skipif(not possible(), reason="network namespaces cannot be created here"),
 ]
 ALL = ["n0", "n1", "n2", "n3"]
 

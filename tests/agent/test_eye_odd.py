@@ -8,7 +8,7 @@ from tests.builders.eye_lab import Lab, possible
 
 pytestmark = [
     pytest.mark.lab,
-    pytest.mark.skipif(not possible(), reason="network namespaces cannot be made here"),
+    pytest.mark.skipif(not possible(), reason="network namespaces cannot be created here"),
 ]
 ODD = [
     *(None, True, 0, -1, 1.5, 1e308, -1e308, 10**400, float("nan"), float("inf")),

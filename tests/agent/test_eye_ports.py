@@ -14,7 +14,7 @@ from tests.builders.eye_lab import EyeClient, Lab, address, possible
 
 pytestmark = [
     pytest.mark.lab,
-    pytest.mark.skipif(not possible(), reason="network namespaces cannot be made here"),
+    pytest.mark.skipif(not possible(), reason="network namespaces cannot be created here"),
 ]
 P2P = 7000
 WAYS = ["tcp to", "tcp from", "udp to", "udp from"]

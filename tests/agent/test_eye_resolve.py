@@ -13,7 +13,7 @@ from tests.builders.eye_lab import Lab, address, possible
 
 pytestmark = [
     pytest.mark.lab,
-    pytest.mark.skipif(not possible(), reason="network namespaces cannot be made here"),
+    pytest.mark.skipif(not possible(), reason="network namespaces cannot be created here"),
 ]
 
 
@@ -95,7 +95,7 @@ def test_a_server_that_is_not_there(lab, eye):
             "good.example"
         ]
 
-    assert ask(f"{address(0)}:53") == {"answered": False, "why": "nobody listens there"}
+    assert ask(f"{address(0)}:53") == {"answered": False, "why": "no DNS server is listening"}
     until_served(eye)
     lab.cut((0, 1))
     assert ask(address(1)) == {"answered": False, "why": "timeout"}

@@ -64,10 +64,10 @@ def test_no_content_has_no_body():
 @pytest.mark.parametrize(
     ("data", "why"),
     [
-        (b"SSH-2.0-OpenSSH\r\n", "not an answer"),
-        (b"HTTP/1.1 abc OK\r\n\r\n", "not an answer"),
-        (b"HTTP/1.1 101 Switching\r\n\r\n", "not an answer"),
-        (b"HTTP/1.1 200 OK\r\n" + b"A: b\r\n" * 10000, "not an answer"),
+        (b"SSH-2.0-OpenSSH\r\n", "not an HTTP response"),
+        (b"HTTP/1.1 abc OK\r\n\r\n", "not an HTTP response"),
+        (b"HTTP/1.1 101 Switching\r\n\r\n", "not an HTTP response"),
+        (b"HTTP/1.1 200 OK\r\n" + b"A: b\r\n" * 10000, "not an HTTP response"),
         (b"HTTP/1.1 200 OK\r\nContent-Length: 1\r\nContent-Length: 2\r\n\r\nab", "ambiguous length"),
         (b"HTTP/1.1 200 OK\r\nContent-Length: -1\r\n\r\nab", "ambiguous length"),
         (
@@ -75,13 +75,13 @@ def test_no_content_has_no_body():
             "ambiguous length",
         ),
         (b"HTTP/1.1 200 OK\r\nTransfer-Encoding: gzip\r\n\r\n", "unknown transfer coding"),
-        (b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\nxyz\r\n", "a chunk without a size"),
+        (b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\nxyz\r\n", "an HTTP chunk has no valid size"),
         (
             b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n1\r\nabc\r\n",
-            "a chunk longer than its size",
+            "an HTTP chunk is longer than its declared size",
         ),
-        (PLAIN + b"more", "more came than was announced"),
-        (CHUNKED + b"more", "more came than was announced"),
+        (PLAIN + b"more", "the HTTP response is longer than declared"),
+        (CHUNKED + b"more", "the HTTP response is longer than declared"),
         (b"HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n" % (MOST_BODY + 1), "too large"),
         (b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n%x\r\n" % (MOST_BODY + 1), "too large"),
         (b"HTTP/1.1 200 OK\r\n\r\n" + b"x" * (MOST_BODY + 1), "too large"),

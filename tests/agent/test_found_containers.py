@@ -243,7 +243,7 @@ def test_a_split_outlives_the_replacement_of_everybody_at_once(agent: FoundAgent
             agent.ask("refind", nodes={name: network.find(name)})
             agent.event("place", node=name, pids=[network.pids[name]])
         assert network.reach() == network.everything() - {("n1", "n2"), ("n2", "n1")}
-        assert not [e for e in agent.events if e["event"] == "problem" and "cuts" in e["text"]]
+        assert not [e for e in agent.events if e["event"] == "problem" and "partitions" in e["text"]]
         assert not [e for e in agent.events if e["event"] == "beat" and e["through"]], "it reached another"
 
 
@@ -274,7 +274,7 @@ def test_what_a_node_was_is_let_go_as_it_was(agent: FoundAgent) -> None:
 def test_nonsense_replaces_nothing(agent: FoundAgent) -> None:
     with Contained(1) as network:
         agent.ask("attach", nodes=described(network))
-        for nodes, why in (({"n1": {"pid": "7"}}, "found by one of"), ({"n9": None}, "no node 'n9'")):
+        for nodes, why in (({"n1": {"pid": "7"}}, "needs exactly one of"), ({"n9": None}, "no node 'n9'")):
             with pytest.raises(Refused, match=why):
                 agent.ask("refind", nodes={"n1": None} | nodes)
         assert agent.members("n1")

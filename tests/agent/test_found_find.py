@@ -81,7 +81,7 @@ def test_by_command_the_root_of_one_tree() -> None:
 
 
 def test_a_command_that_fits_several_is_refused_with_their_pids(network: Handmade) -> None:
-    with pytest.raises(ValueError, match="fits 3 processes") as refused:
+    with pytest.raises(ValueError, match="matches 3 processes") as refused:
         find(Description("command", rf"handmade\.py n\d .* {network.mark}$"), nobody())
     assert all(str(pid) in str(refused.value) for pid in network.pids.values())
 
@@ -92,7 +92,7 @@ def test_a_command_that_fits_several_is_refused_with_their_pids(network: Handmad
         ("pidfile", "/nonexistent/x.pid", "pid file /nonexistent/x.pid cannot be read: No such file"),
         ("cgroup", "/no/such/group", "there is no cgroup /no/such/group"),
         ("cgroup", "../../etc", "there is no cgroup"),
-        ("command", "no process is called like this, ever$", "no process has a command line like"),
+        ("command", "no process is called like this, ever$", "no process has a command line that matches"),
         ("netns", "no-such-name", "no network namespace /run/netns/no-such-name"),
     ],
 )
@@ -103,7 +103,7 @@ def test_what_is_not_there(way: str, value: str, text: str) -> None:
 
 @pytest.mark.skipif(os.path.isdir("/run/systemd/system"), reason="systemd runs here")
 def test_a_unit_without_systemd_is_missing_and_says_why() -> None:
-    with pytest.raises(NotFound, match=r"unit geth.service cannot be looked for: no systemd runs here"):
+    with pytest.raises(NotFound, match=r"unit geth.service cannot be looked up: systemd is not running"):
         find(Description("unit", "geth.service"), nobody())
 
 
@@ -111,7 +111,11 @@ def test_a_pid_file_of_a_process_that_ended(tmp_path: Path) -> None:
     ended = subprocess.Popen(["true"])
     ended.wait()
     file = tmp_path / "x.pid"
-    for text, why in ((str(ended.pid), "which does not run"), ("", "no process id"), ("x1", "no process id")):
+    for text, why in (
+        (str(ended.pid), "which is not running"),
+        ("", "no process ID"),
+        ("x1", "no process ID"),
+    ):
         file.write_text(text)
         with pytest.raises(NotFound, match=why):
             find(Description("pidfile", str(file)), nobody())
@@ -122,7 +126,7 @@ def test_pid_files_that_are_rubbish(tmp_path: Path) -> None:
     (tmp_path / "huge").write_text("9" * 40)
     (tmp_path / "bytes").write_bytes(bytes(range(256)))
     for name in ("pipe", "huge", "bytes", "/dev/zero"):
-        with pytest.raises(NotFound, match="holds no process id"):
+        with pytest.raises(NotFound, match="contains no process ID"):
             find(Description("pidfile", str(tmp_path / name)), nobody())
 
 
@@ -132,7 +136,7 @@ def test_an_expression_that_takes_for_ever_is_given_up() -> None:
     )
     try:
         assert wait_for(lambda: "a" * 60 in Path(f"/proc/{sleeper.pid}/cmdline").read_text()), "not begun"
-        with pytest.raises(ValueError, match="takes more than 2 s to look for"):
+        with pytest.raises(ValueError, match="takes more than 2 s; simplify"):
             find(Description("command", r"a(a|a)*\$"), nobody())
     finally:
         sleeper.kill()
@@ -141,7 +145,7 @@ def test_an_expression_that_takes_for_ever_is_given_up() -> None:
 
 def test_the_root_of_a_hierarchy_is_no_node() -> None:
     for name in (".", "/sys/fs/cgroup/pids", "/sys/fs/cgroup/pids/"):
-        with pytest.raises(ValueError, match="everything on this machine is in it"):
+        with pytest.raises(ValueError, match="contains every process"):
             find(Description("cgroup", name), nobody())
 
 
@@ -155,7 +159,7 @@ def test_descriptions_that_are_none(raw: dict[str, object]) -> None:
 
 @pytest.mark.parametrize("value", ["a/b", ".."])
 def test_names_that_lead_elsewhere(value: str) -> None:
-    with pytest.raises(ValueError, match="is no name of a network namespace"):
+    with pytest.raises(ValueError, match="is not a valid network namespace name"):
         find(Description("netns", value), nobody())
 
 
@@ -194,7 +198,7 @@ def test_two_nodes_are_not_the_same_processes(network: Handmade, agent: FoundAge
     same = [{"name": "again", "find": {"pidfile": str(network.pidfiles["n1"])}, "ports": {"api": 7000}}]
     with pytest.raises(Refused, match="n1 and again are the same processes"):
         agent.ask("attach", nodes=same)
-    with pytest.raises(Refused, match="its name does not tell"):
+    with pytest.raises(Refused, match="does not identify its processes"):
         agent.ask("attach", nodes=[{"name": "again", "find": {"netns": network.netns["n1"]}}])
     assert not agent.ask("attach", nodes=[])["nodes"]
 
@@ -202,10 +206,10 @@ def test_two_nodes_are_not_the_same_processes(network: Handmade, agent: FoundAge
 @pytest.mark.parametrize(
     ("fields", "text"),
     [
-        ({"find": {"pid": "7"}}, "found by one of"),
-        ({"ports": {"api": 70000}}, "is no port"),
-        ({"addresses": ["10.0.0"]}, "is no address"),
-        ({"name": "@x"}, "no name"),
+        ({"find": {"pid": "7"}}, "needs exactly one of"),
+        ({"ports": {"api": 70000}}, "is not a valid port"),
+        ({"addresses": ["10.0.0"]}, "is not an IP address"),
+        ({"name": "@x"}, "not a valid node name"),
     ],
 )
 def test_nonsense_is_refused_in_words(
@@ -214,7 +218,7 @@ def test_nonsense_is_refused_in_words(
     node = {"name": "n1", "find": {"pidfile": str(network.pidfiles["n1"])}, **fields}
     with pytest.raises(Refused, match=text):
         agent.ask("attach", nodes=[node])
-    with pytest.raises(Refused, match="this agent makes no nodes"):
+    with pytest.raises(Refused, match="does not support 'create'"):
         agent.ask("create", nodes=[{"name": "n1"}])
 
 
@@ -240,7 +244,7 @@ def test_what_is_no_network_namespace_is_named(agent: FoundAgent, tmp_path: Path
 
 def test_who_speaks_to_the_agent_is_no_node(agent: FoundAgent, tmp_path: Path) -> None:
     (tmp_path / "us").write_text(str(os.getpid()))
-    with pytest.raises(Refused, match="runs Seatrial") as refused:
+    with pytest.raises(Refused, match="belongs to Seatrial") as refused:
         agent.ask("attach", nodes=[{"name": "x", "find": {"pidfile": str(tmp_path / "us")}}])
     assert refused.value.kind == "missing"
     sleeper = subprocess.Popen(["sleep", "1000"], start_new_session=True)
@@ -306,7 +310,7 @@ def test_a_unit_is_its_cgroup(network: Handmade, tmp_path: Path, monkeypatch: py
     found = find(Description("unit", "geth.service"), nobody())
     assert found.main
     assert (found.main.pid, found.group) == (network.pids["n1"], group)
-    with pytest.raises(NotFound, match=r"systemd runs no unit other\.service"):
+    with pytest.raises(NotFound, match=r"unit other\.service is not running"):
         find(Description("unit", "other.service"), nobody())
     place = FoundPlace("n1", Description("unit", "geth.service"))
     place.see(found)

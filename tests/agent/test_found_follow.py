@@ -164,7 +164,7 @@ def test_a_wiping_restart_leaves_nobody_on_the_old_data(
 
 def test_start_needs_to_be_told_how(network: Handmade, agent: FoundAgent) -> None:
     agent.attach(network, "n1")
-    assert "not started by us" in agent.ask("start", nodes=["n1"])["errors"]["n1"]
+    assert "not started by Seatrial" in agent.ask("start", nodes=["n1"])["errors"]["n1"]
 
 
 def test_killed_and_started_again_as_it_was(network: Handmade, agent: FoundAgent) -> None:
@@ -385,7 +385,7 @@ def test_a_changed_address_is_cut_at_the_peers(network: Handmade, agent: FoundAg
             " ".join(["ip", "-n", network.netns[name], "addr", "add", address + net, "dev", link, *more])
         )
     network.addresses["n2"].append(new[:-1] + "8")
-    place = agent.event("place", node="n1", why="its addresses are others")
+    place = agent.event("place", node="n1", why="its addresses have changed")
     assert new in place["addresses"]
     assert place["leaked_s"] < 1.5
     agent.event("place", node="n2")

@@ -177,7 +177,7 @@ def test_nodes_that_another_run_has_found_in_another_way_are_its_own(tmp_path: P
         # Of n2 the first run knows nothing: all that lives in its namespace is n1 for it.
         for row in (rows[0], rows[1], {"name": "x", "find": {"netns": network.netns["n3"]}}):
             with pytest.raises(
-                Refused, match=rf"{row['name']} is in other hands: .* by run {RUN} "
+                Refused, match=rf"{row['name']} is in use by another run: .* by run {RUN} "
             ) as refused:
                 second.ask("attach", nodes=[row])
             assert refused.value.kind == "held"
@@ -189,7 +189,7 @@ def test_nodes_that_another_run_has_found_in_another_way_are_its_own(tmp_path: P
 
 def test_another_run_is_let_in_when_the_first_is_over(host: Host) -> None:
     host.client().cut()
-    with pytest.raises(Refused, match="its client is gone, and it heals within"):
+    with pytest.raises(Refused, match="its runner has disconnected, and its faults heal within"):
         host.client("run-2")
     assert host.ended(15)
     assert host.client("run-2").greeting["run"] == "run-2"
@@ -208,7 +208,7 @@ def test_the_same_run_takes_the_place_of_a_connection_that_hangs(host: Host) -> 
 def test_who_does_not_say_hello_is_refused(host: Host) -> None:
     host.client()
     stranger = host.client(hello=False)
-    with pytest.raises(Refused, match="say hello first"):
+    with pytest.raises(Refused, match="the first request must be 'hello'"):
         stranger.ask("bye")
     assert lives(host.daemon())
 
@@ -307,7 +307,7 @@ def test_a_pipe_that_is_cut_in_the_middle_of_a_request_costs_that_request_alone(
     first.cut()
     second = host.client()
     os.write(stdin(second), b"e\n")
-    assert second.event("problem")["text"] == "a line that is no request was ignored"
+    assert second.event("problem")["text"] == "the agent ignored a line that is not a valid request"
     assert second.ask("hello", run=RUN)["resumed"] is True
 
 
@@ -403,7 +403,7 @@ def test_without_the_rights_one_line_says_what_is_missing(tmp_path: Path) -> Non
 def test_a_link_in_the_place_of_the_folder_is_not_followed(tmp_path: Path) -> None:
     (tmp_path / "real").mkdir()
     (tmp_path / "link").symlink_to(tmp_path / "real")
-    refused(attach(tmp_path / "link"), "is no folder of ours")
+    refused(attach(tmp_path / "link"), "is not a usable state folder")
     assert list((tmp_path / "real").iterdir()) == []
 
 

@@ -322,9 +322,9 @@ def test_a_full_disk_is_refused_in_words_and_nothing_is_touched(tmp_path: Path, 
             fill(disk / "filler")
             began = client.change(1, {part: bad()[part] for part in ("status", "clocks")})
             text = "; ".join(began["problems"])
-            assert "the clock of a: what is to be undone cannot be written down" in text
+            assert "the clock of a: the undo record cannot be written" in text
             told = client.event("problem", node="c")
-            assert "c was not paused: what is to be undone cannot be written down" in told["text"]
+            assert "c was not paused: the undo record cannot be written" in told["text"]
             assert victims.spoilt() == []
             assert "seatrial" not in victims.tables()
             (disk / "filler").unlink()

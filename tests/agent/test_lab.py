@@ -72,8 +72,8 @@ def test_many_nodes_at_once(agent: Agent) -> None:
 @pytest.mark.parametrize(
     ("nodes", "said"),
     [
-        ([node("a"), node("a")], "two nodes 'a'"),
-        ([node("@switch")], "no name for a node"),
+        ([node("a"), node("a")], "two nodes named 'a'"),
+        ([node("@switch")], "not a valid node name"),
         ([node("a", restarts="often")], "'never' or 'always'"),
         ([{"run": ["x"]}], "'name' is missing"),
     ],

@@ -271,7 +271,7 @@ def test_a_speed_is_not_measured_where_that_would_cost_the_node_too_much(
 ) -> None:
     run(loaded, tmp_path, "import time; time.sleep(100)", disk={"bytes": 16 << 20, "slow": True})
     assert speeds(loaded, MIB)[0]
-    for asked, words in ((16 << 20, "too little room"), (1 << 30, "above 128 MiB/s")):
+    for asked, words in ((16 << 20, "too little free space"), (1 << 30, "above 128 MiB/s")):
         flushed, accepted, why = speeds(loaded, asked)
         assert (flushed, accepted) == (None, None)
         assert words in (why or "")
@@ -284,7 +284,7 @@ def test_a_disk_that_is_too_slow_to_measure_is_slower_than_that(loaded: Agent, t
     disk = loaded.ask("usage", speeds={"a": 800})["a"]["disk"]
     assert (disk["bytes_s"], disk["accepts_bytes_s"]) == (None, None)
     assert disk["most_bytes_s"] <= 8192 / 4
-    assert disk["why"] == "it took more than 4 s"
+    assert disk["why"] == "the test write took more than 4 s"
     loaded.change(2)
 
 
@@ -298,7 +298,7 @@ def test_what_a_file_system_keeps_back_is_not_slow(loaded: Agent, tmp_path: Path
     subprocess.run(words, check=True)
     flushed, accepted, _ = speeds(loaded, MIB)
     assert (flushed or 0) < 1.2 * MIB < 4 * MIB < (accepted or 0)
-    assert "does not write through" in loaded.event("lapsed", what="limits", node="a")["detail"]
+    assert "is no longer mounted with 'sync'" in loaded.event("lapsed", what="limits", node="a")["detail"]
     loaded.change(2)
 
 
@@ -323,20 +323,20 @@ def test_use_that_is_measured_while_limits_change_is_measured_again(loaded: Agen
 def test_what_cannot_be_is_refused_in_words(loaded: Agent, tmp_path: Path) -> None:
     run(loaded, tmp_path, BUSY)
     for limits, why in (
-        ({"disk_full": True}, "no file system of its own"),
-        ({"disk_bytes_s": 5}, "no file system of its own"),
-        ({"cpu": 0}, "a share of a core is"),
-        ({"memory": -4}, "a limit in bytes is"),
-        ({"sleep": 1}, "no limit 'sleep'"),
+        ({"disk_full": True}, "is not a mount point"),
+        ({"disk_bytes_s": 5}, "is not a mount point"),
+        ({"cpu": 0}, "a CPU limit must be"),
+        ({"memory": -4}, "a limit in bytes must be"),
+        ({"sleep": 1}, "unknown resource limit 'sleep'"),
     ):
         with pytest.raises(Refused, match=why):
             loaded.change(1, {"limits": {"a": limits}})
     with pytest.raises(Refused, match="no node 'b'"):
         loaded.change(1, {"limits": {"b": {"cpu": 0.1}}})
     loaded.ask("create", nodes=[program("c", tmp_path, BUSY, disk={"bytes": 4 << 20})])
-    with pytest.raises(Refused, match="in memory, which cannot be slow"):
+    with pytest.raises(Refused, match="which cannot be throttled"):
         loaded.change(1, {"limits": {"c": {"disk_bytes_s": 5}}})
-    with pytest.raises(Refused, match="a disk has 'bytes'"):
+    with pytest.raises(Refused, match="a disk needs 'bytes'"):
         loaded.ask("create", nodes=[program("d", tmp_path, BUSY, disk={"size": 4})])
 
 

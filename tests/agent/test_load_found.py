@@ -155,7 +155,7 @@ def test_a_disk_of_its_own_is_filled_and_slowed_and_is_as_before(
 
 def test_what_would_meet_the_host_is_refused(network: Handmade, agent: FoundAgent) -> None:
     for limits in ({"disk_full": True}, {"disk_bytes_s": 1000}):
-        with pytest.raises(Refused, match="no file system of its own"):
+        with pytest.raises(Refused, match="is not a mount point"):
             agent.change(1, {"limits": {"n1": limits}})
 
 

@@ -31,7 +31,7 @@ def test_a_name_on_the_wire() -> None:
     assert wire("a")[1] == b"\xff\xdf\xff"
     assert wire("bücher.example")[0] == b"\x0dXN--BCHER-KVA\7EXAMPLE\0"
     for wrong in ("", ".", "a..b", "x" * 64, "a b", ".".join(["x" * 60] * 5)):
-        with pytest.raises(ValueError, match="is no host name"):
+        with pytest.raises(ValueError, match="is not a valid host name"):
             wire(wrong)
 
 
@@ -134,7 +134,7 @@ def test_what_others_take_away_is_reported_and_not_repaired(lab: Lab, server: st
 
 
 def test_what_is_no_host_name_is_refused(lab: Lab) -> None:
-    with pytest.raises(Refused, match="is no host name"):
+    with pytest.raises(Refused, match="is not a valid host name"):
         lab.agent.change(1, {"dns": {"n1": ["a..b"]}})
     with pytest.raises(Refused, match="no node 'n9'"):
         lab.agent.change(1, {"dns": {"n9": ["a"]}})
@@ -202,7 +202,7 @@ def test_anothers_table_is_left_alone(found: tuple[Handmade, FoundAgent]) -> Non
     subprocess.run([*nft, "add", "table", "inet", "seatrial_dns"], check=True)
     before = network.snapshot()
     began = agent.change(1, STATE)
-    assert "has a table seatrial_dns already, of nobody who says so" in began["problems"][0]
+    assert "already has an nftables table seatrial_dns (unknown owner)" in began["problems"][0]
     agent.change(2)
     assert differences(before, network.snapshot()) == []
 
@@ -212,7 +212,7 @@ def test_nodes_that_share_a_namespace_are_not_told_apart() -> None:
         agent = FoundAgent()
         try:
             agent.attach(network)
-            with pytest.raises(Refused, match="others share its network namespace"):
+            with pytest.raises(Refused, match="its network namespace is shared"):
                 agent.change(1, STATE)
         finally:
             agent.close()

@@ -77,7 +77,7 @@ def test_who_was_never_told_of_is_refused_and_nobody_elses_processes_are_ours(ho
         east.change(1, {"cuts": {"blocks": [["n1"], ["n9"]], "cut": [[0, 1]]}})
     with pytest.raises(Refused, match="n3"):
         east.change(1, {"status": {"n3": {"is": "paused"}}})
-    with pytest.raises(Refused, match="no addresses"):
+    with pytest.raises(Refused, match="not a list of IP addresses"):
         east.ask("peers", peers={"n3": ["nowhere"]})
 
 

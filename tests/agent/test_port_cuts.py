@@ -68,7 +68,7 @@ def test_in_a_lab_only_these_ports_are_cut_and_only_that_way(lab: Lab) -> None:
         ("n1", 4000, "n2", P2P): False,  # a port of the receiver
         ("n1", 6999, "n2", 4000): False,  # a port of the sender
         ("n1", 4000, "n2", API): True,
-        ("n1", P2P, "n2", 4000): True,  # it is no port of n1
+        ("n1", P2P, "n2", 4000): True,  # it is not a valid port of n1
         ("n1", 4000, "n2", 6999): True,  # nor this one of n2
         ("n2", 4000, "n1", 6999): True,
         ("n2", P2P, "n1", 4000): True,
@@ -108,19 +108,19 @@ def test_both_kinds_of_cuts_hold_beside_each_other(lab: Lab) -> None:
 def test_what_nobody_can_mean_is_refused_in_words(lab: Lab) -> None:
     for ports, said in (
         (["p2p"], "none of n1, n2 has a port 'p2p'"),
-        ([], "ports are a list"),
-        ([70000], "70000 is no port"),
-        ("p2p", "ports are a list"),
+        ([], "'ports' must be a list"),
+        ([70000], "70000 is not a valid port"),
+        ("p2p", "'ports' must be a list"),
     ):
         with pytest.raises(Refused, match=said):
             lab.agent.change(1, cut(("n1", "n2"), ports=ports))
-    with pytest.raises(Refused, match="a block that is not listed"):
+    with pytest.raises(Refused, match="a node group that is not in 'blocks'"):
         lab.agent.change(1, {"port_cuts": {"blocks": [["n1"]], "cut": [[0, 1, [P2P]]]}})
 
 
 @pytest.mark.lab
 def test_a_port_that_is_none_is_refused_where_it_is_declared(agent: Agent) -> None:
-    with pytest.raises(Refused, match="n1: 0 is no port"):
+    with pytest.raises(Refused, match="n1: 0 is not a valid port"):
         agent.ask("create", nodes=[{**node("n1"), "ports": {"p2p": 0}}])
 
 

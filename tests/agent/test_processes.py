@@ -249,7 +249,7 @@ def test_a_short_life_is_told_from_its_start_to_its_end(agent: Agent) -> None:
 
 def test_starting_what_runs_already_is_an_error_of_that_node_alone(agent: Agent) -> None:
     running(agent, node("a"))
-    assert agent.ask("start", nodes=["a"])["errors"] == {"a": "a runs already"}
+    assert agent.ask("start", nodes=["a"])["errors"] == {"a": "a is already running"}
 
 
 def test_a_paused_process_let_go_by_others_is_reported_and_left_so(agent: Agent) -> None:
@@ -307,7 +307,7 @@ def test_a_command_gives_its_output_and_code(agent: Agent, tmp_path: Path) -> No
     assert sorted(log.read_text().splitlines()) == ["err", "out"]
     much = agent.ask("command", argv=["sh", "-c", "head -c 300000 /dev/zero"], node="a")
     assert len(much["out"]) == 64 << 10
-    with pytest.raises(Refused, match=r"sleep did not end within 0\.2 s"):
+    with pytest.raises(Refused, match=r"sleep did not exit within 0\.2 s"):
         agent.ask("command", argv=["sleep", "1000"], timeout=0.2)
     with pytest.raises(Refused, match="cannot run /no/such: No such file"):
         agent.ask("command", argv=["/no/such"])

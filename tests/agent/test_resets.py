@@ -131,7 +131,7 @@ def test_a_stream_that_one_side_has_closed_still_carries_data_and_is_reset(
 def test_what_is_no_pair_is_refused(lab: Lab) -> None:
     for events, why in (
         (event([["n1"], ["n9"]], (0, 1)), "no node 'n9'"),
-        (event([["n1"]], (0, 1)), "a block that is not listed"),
+        (event([["n1"]], (0, 1)), "a node group that is not in 'blocks'"),
         ([{"do": "reset"}], "'pairs' is missing"),
     ):
         with pytest.raises(Refused, match=why):

@@ -388,10 +388,10 @@ def by_hand(wires: Wires, *commands: bytes) -> None:
     [
         ([nft.delete_table(TABLE, family=nft.NFPROTO_INET)], "table seatrial_links is gone"),
         ([nft.flush(TABLE, "class4", family=nft.NFPROTO_INET)], "set class4"),
-        ([nft.flush(TABLE, "alive", family=nft.NFPROTO_INET)], "keep the rules alive"),
+        ([nft.flush(TABLE, "alive", family=nft.NFPROTO_INET)], "lease elements for traffic shaping"),
         (
             [nft.rule(TABLE, "shape", nft.verdict(nft.ACCEPT), family=nft.NFPROTO_INET)],
-            "rules that pick packets",
+            "rules for traffic shaping",
         ),
     ],
 )
@@ -429,7 +429,7 @@ def test_traffic_flows_when_the_engine_is_killed(wires: Wires) -> None:
     engine = wires.engine()
     os.kill(engine, signal.SIGKILL)
     lapsed = wires.agent.event("lapsed", what="links")
-    assert "engine has ended" in lapsed["detail"]
+    assert "engine has exited" in lapsed["detail"]
     passed = wires.send("n1", "n2", 30)
     assert len(passed.arrived) == 30
     assert passed.median < 0.02
@@ -444,7 +444,7 @@ def test_an_engine_that_stands_still_is_reported(wires: Wires) -> None:
     engine = wires.engine()
     os.kill(engine, signal.SIGSTOP)
     try:
-        assert "does not answer" in wires.agent.event("lapsed", what="links")["detail"]
+        assert "does not respond" in wires.agent.event("lapsed", what="links")["detail"]
     finally:
         os.kill(engine, signal.SIGCONT)
     assert wait_for(lambda: bool(wires.send("n1", "n2", 5).arrived), 5)
@@ -461,8 +461,8 @@ def test_the_engine_ends_with_its_agent(wires: Wires) -> None:
 def test_names_and_blocks_that_are_not_there_are_refused(wires: Wires) -> None:
     for links, said in (
         ({"blocks": [["n9"]], "shaped": [[0, 0, {"loss": 0.1}]]}, "there is no node 'n9'"),
-        ({"blocks": [["n1"]], "shaped": [[0, 3, {"loss": 0.1}]]}, "not listed"),
-        ({"blocks": [["n1"]], "shaped": [[0, 0, {"loss": 2}]]}, "2 is no loss"),
+        ({"blocks": [["n1"]], "shaped": [[0, 3, {"loss": 0.1}]]}, "not in 'blocks'"),
+        ({"blocks": [["n1"]], "shaped": [[0, 0, {"loss": 2}]]}, "2 is not a valid loss"),
     ):
         with pytest.raises(Refused, match=said):
             wires.agent.ask("reconcile", generation=50, changes=[{"at": 0, "state": {"links": links}}])

@@ -145,7 +145,7 @@ def test_a_table_of_anothers_is_not_touched(network: Handmade, agent: FoundAgent
     agent.attach(network)
     make = f'add table inet {TABLE} {{ comment "somebody" ; }}'
     network.inside("n2", lambda: subprocess.run(["nft", make], check=True))
-    with pytest.raises(Refused, match="not of this run"):
+    with pytest.raises(Refused, match="does not belong to this run"):
         agent.change(1, {"links": links(("1", "2", {"delay_s": 0.05}))})
     listed = network.inside(
         "n2", lambda: subprocess.run(["nft", "list", "tables"], capture_output=True, text=True, check=True)
@@ -279,9 +279,7 @@ def test_a_root_of_others_is_refused_and_stays(network: Handmade, trees: Trees) 
     argv = ["tc", "qdisc", "add", "dev", link, "root", "handle", "7:", "tbf", "rate", "1gbit"]
     network.inside("n1", lambda: subprocess.run([*argv, "burst", "100kb", "latency", "50ms"], check=True))
     before = network.snapshot()
-    with pytest.raises(
-        ValueError, match=r"n1: interface \d+ has a queueing discipline of its own \(tbf 7:\)"
-    ):
+    with pytest.raises(ValueError, match=r"n1: interface \d+ already has a qdisc \(tbf 7:\)"):
         trees.hold(links(("1", "2", {"rate_bit_s": 1e6})))
     assert differences(before, network.snapshot()) == []
 

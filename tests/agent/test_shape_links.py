@@ -48,10 +48,10 @@ class Numbers:
 @pytest.mark.parametrize(
     ("raw", "said"),
     [
-        ({"blocks": [["a"]], "shaped": [[0, 1, TEN_MS]]}, "not listed"),
-        ({"blocks": [["a"]], "shaped": [[0, 0, {"loss": 1.5}]]}, "1.5 is no loss"),
-        ({"blocks": [["a"]], "shaped": [[0, 0, {"delay_s": -1}]]}, "-1 is no delay_s"),
-        ({"blocks": [["a"]], "shaped": [[0, 0, {"smell": 1}]]}, "knows no smell"),
+        ({"blocks": [["a"]], "shaped": [[0, 1, TEN_MS]]}, "not in 'blocks'"),
+        ({"blocks": [["a"]], "shaped": [[0, 0, {"loss": 1.5}]]}, "1.5 is not a valid loss"),
+        ({"blocks": [["a"]], "shaped": [[0, 0, {"delay_s": -1}]]}, "-1 is not a valid delay_s"),
+        ({"blocks": [["a"]], "shaped": [[0, 0, {"smell": 1}]]}, "unknown link impairment: smell"),
     ],
 )
 def test_what_is_no_condition_is_refused_in_words(raw: dict, said: str) -> None:
@@ -149,7 +149,7 @@ def test_what_a_kernel_cannot_mix_is_refused() -> None:
     )
     refuse_mixed(alone, by_source=True)
     mixed = read_links({"blocks": blocks, "shaped": [[0, 1, double], [2, 1, TEN_MS]]})
-    with pytest.raises(ValueError, match="same interface: b"):
+    with pytest.raises(ValueError, match="one interface: b"):
         refuse_mixed(mixed, by_source=True)
     refuse_mixed(mixed, by_source=False)
 

@@ -81,13 +81,13 @@ def test_a_change_that_cannot_be_read_leaves_the_former_ones(ready: Agent) -> No
         ({"status": {"a": {"is": "tired"}}}, "'down' or 'paused'"),
         ({"status": {"a": {"is": "down", "signal": "nudge"}}}, "no signal 'nudge'"),
         ({"cuts": {"blocks": [["z"]], "cut": [[0, 0]]}}, "no node 'z'"),
-        ({"cuts": {"blocks": [["a"]], "cut": [[0, 1]]}}, "not listed"),
+        ({"cuts": {"blocks": [["a"]], "cut": [[0, 1]]}}, "not in 'blocks'"),
         ({"clocks": {"z": {}}}, "no node 'z'"),
     ]
     for state, said in bad:
         with pytest.raises(Refused, match=said):
             ready.ask("reconcile", generation=2, changes=[{"at": 0, "state": state}])
-    with pytest.raises(Refused, match="no event 'dance'"):
+    with pytest.raises(Refused, match="unknown event 'dance'"):
         ready.ask("reconcile", generation=2, changes=[{"at": 0, "events": [{"do": "dance", "nodes": ["a"]}]}])
     with pytest.raises(Refused, match="'at' is missing"):
         ready.ask("reconcile", generation=2, changes=[{"state": {}}])
@@ -137,7 +137,7 @@ def test_conditions_that_nobody_leased_end_by_themselves(ready: Agent) -> None:
 
 
 def test_nonsense_is_answered_in_words(agent: Agent) -> None:
-    with pytest.raises(Refused, match="no request 'dance'") as refused:
+    with pytest.raises(Refused, match="unknown request 'dance'") as refused:
         agent.ask("dance")
     assert refused.value.kind == "missing"
     with pytest.raises(Refused, match="'generation' is missing"):

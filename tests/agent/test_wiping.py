@@ -68,7 +68,7 @@ def test_a_program_that_keeps_its_data_elsewhere_has_lost_nothing(agent, tmp_pat
     assert lost["a"]["gone"] is False
     assert lost["a"]["why"].endswith(f": {home}/chain")
     assert (lost["b"]["gone"], "never written" in lost["b"]["why"]) == (None, True)
-    assert (lost["c"]["gone"], "where its data is" in lost["c"]["why"]) == (False, True)
+    assert (lost["c"]["gone"], "data folder is not specified" in lost["c"]["why"]) == (False, True)
 
 
 def test_a_node_that_is_down_already_loses_its_disk_as_well(agent, tmp_path):

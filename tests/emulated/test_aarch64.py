@@ -198,13 +198,13 @@ def test_half_done_work_is_completed_or_taken_out(of: Of, jumps: str) -> None:
 def test_what_cannot_be_done_is_said(of: Of) -> None:
     seen = of("refusing")
     (raw,) = seen["raw"]
-    assert "reads the true clock from the kernel" in raw
+    assert "reads the clock by system call" in raw
     (row,) = seen["raw_row"]
     assert (row["covered"], row["offset_ns"]) == (False, 0)
     (foreign,) = seen["foreign"]
     assert "differs from the kernel's at" in foreign
     assert seen["left_alone"] is True
     (debugged,) = seen["debugged"]
-    assert "is being debugged already" in debugged
+    assert "is already being traced" in debugged
     assert seen["let_go"] == []
     assert_all_clocks(seen["bent"], Line(HOUR))

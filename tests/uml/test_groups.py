@@ -26,7 +26,7 @@ def results(tmp_path_factory: pytest.TempPathFactory) -> dict[str, Any]:
 def test_what_works_is_found_out_by_doing_it(results: dict[str, Any]) -> None:
     works = results["works"]
     assert works["cpu"] is works["memory"] is None
-    assert "no control groups for blkio of version 1" in works["blkio"]
+    assert "no cgroup controller blkio in cgroup v1" in works["blkio"]
     assert results["works_same"]
 
 
@@ -74,4 +74,4 @@ def test_memory(results: dict[str, Any]) -> None:
 
 def test_what_this_kernel_lacks_is_said(results: dict[str, Any]) -> None:
     assert results["lacking"]["resets"] is False
-    assert "nf_tables of this kernel cannot tell DNS answers apart" in results["lacking"]["names"]
+    assert "nf_tables cannot match DNS responses" in results["lacking"]["names"]

@@ -126,7 +126,7 @@ def test_what_others_take_away_is_seen_and_a_new_order_brings_it_back(results: d
 
 
 def test_a_root_of_others_is_not_replaced(results: dict[str, Any]) -> None:
-    assert "queueing discipline of its own (netem" in results["refusing"]
+    assert "already has a qdisc (netem" in results["refusing"]
 
 
 def test_the_kernel_is_as_before_when_nothing_is_wanted(results: dict[str, Any]) -> None:

@@ -9,7 +9,7 @@ from tests.builders.eye_lab import Lab, possible
 
 pytestmark = [
     pytest.mark.lab,
-    pytest.mark.skipif(not possible(), reason="network namespaces cannot be made here"),
+    pytest.mark.skipif(not possible(), reason="network namespaces cannot be created here"),
 ]
 WALK = {"node": "n0", "port": PORT, "path": "/block/$height", "from": 0}
 

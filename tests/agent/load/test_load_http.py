@@ -12,7 +12,7 @@ from tests.builders.eye_lab import Lab, possible
 
 pytestmark = [
     pytest.mark.lab,
-    pytest.mark.skipif(not possible(), reason="network namespaces cannot be made here"),
+    pytest.mark.skipif(not possible(), reason="network namespaces cannot be created here"),
 ]
 PUT = {"path": "/put/$key"}
 
@@ -50,7 +50,11 @@ def ok(place, op, value):
         ({**PUT, "ok": ok(["header", "revision"], ">", 6)}, "acked", None),
         ({**PUT, "ok": ok(["header", "revision"], ">", 7)}, "refused", 'header.revision is "7"'),
         ({**PUT, "ok": ok(["result"], "==", None)}, "acked", None),
-        ({"path": "/say", "body": "$key", "ok": ok(["code"], "==", 0)}, "unknown", "its answer is no JSON"),
+        (
+            {"path": "/say", "body": "$key", "ok": ok(["code"], "==", 0)},
+            "unknown",
+            "the response is not JSON",
+        ),
         (rpc(-32602), "refused", "error -32602: no"),
         (rpc(-32603), "unknown", "error -32603: no"),
         ({**rpc(-32602), "rpc": False}, "refused", "error -32602: no"),

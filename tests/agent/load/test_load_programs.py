@@ -13,7 +13,7 @@ from tests.builders.eye_lab import Lab, address, possible
 
 pytestmark = [
     pytest.mark.lab,
-    pytest.mark.skipif(not possible(), reason="network namespaces cannot be made here"),
+    pytest.mark.skipif(not possible(), reason="network namespaces cannot be created here"),
 ]
 PROGRAM = """
 import os, sys, time
@@ -151,7 +151,7 @@ def test_nothing_is_left_whoever_is_killed(lab, eye):
     with open(f"/proc/{there[0]}/comm") as comm:
         assert comm.read() == "seatrial-load\n"
     os.kill(there[0], signal.SIGKILL)
-    assert eye.event("problem")["text"] == "the process that sends loads has ended"
+    assert eye.event("problem")["text"] == "the load generator has exited"
     assert gone(there)
     assert eye.refused("unload", load="it")["kind"] == "missing"
     pid = start(lab, eye, 0)
