@@ -193,8 +193,8 @@ def test_a_node_that_is_not_there_is_bad_input(file, run, tmp_path):
 @pytest.mark.parametrize(
     ("find", "said"),
     [
-        ('{command: "(($name"}', "is no regular expression"),
-        ('{command: "python|$name"}', "make it fit one"),
+        ('{command: "(($name"}', "is not a valid regular expression"),
+        ('{command: "python|$name"}', "make the pattern match only one"),
     ],
 )
 def test_a_description_that_cannot_be_used_is_bad_input(tmp_path, run, find, said):
