@@ -137,7 +137,9 @@ def test_the_rule_that_hands_packets_to_the_engine_is_taken_out(trial, scenario)
     ended = live.end()
     assert ended.code == 3, str(ended)
     assert {f["name"]: f["effective"] for f in ended.verdict["faults"]} == {"apart": True, "slow": False}
-    assert any("'slow'" in r and "changed by someone else" in r for r in ended.verdict["reasons"]), str(ended)
+    assert any("'slow'" in r and "changed by another program" in r for r in ended.verdict["reasons"]), str(
+        ended
+    )
 
 
 def test_limits_of_groups_lifted_by_hand_and_put_back(trial, scenario):
