@@ -11,11 +11,12 @@ from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any, Protocol
 
 from faults.activity import Activity
 from faults.toolkit import told, within_s
 from runner.engine.activity_process import ActivityProcess, Reply
+from runner.engine.interfaces import EventLoop, Timeline
 from runner.judge.that import probes
 from runner.networks.link import LinkError
 from runner.plan.make import finish
@@ -25,15 +26,23 @@ from runner.scenario.model import Scenario
 from runner.scenario.problems import Problem
 from runner.scenario.toolkit import lost
 
-if TYPE_CHECKING:
-    from runner.engine.live import Live
-
 EVERY_S = 1.0
 """Polling interval of each probe, unless the probe takes longer."""
 CHECK_S = 40.0
 ALL = "*"
 """The ``about`` value of a problem that affects every activity."""
 ENDED_WITHIN_S = 3.0
+
+
+class ActivityContext(EventLoop, Timeline, Protocol):
+    """The parts of a run that activities use."""
+
+    @property
+    def is_up(self) -> bool:
+        """Whether the agents have been connected."""
+
+    def after_sample(self) -> None:
+        """Evaluate triggers and abort conditions against the latest observations."""
 
 
 @dataclass
@@ -53,12 +62,12 @@ class Activities:
     """
 
     def __init__(
-        self, live: Live, scenario: Scenario, log: Path, put: Callable[[Mapping[str, Any]], None]
+        self, live: ActivityContext, scenario: Scenario, log: Path, put: Callable[[Mapping[str, Any]], None]
     ) -> None:
         self._live, self._scenario = live, scenario
         toolkit = scenario.chaostoolkit
         home, run = Path(scenario.home).resolve(), log.parents[1]
-        self._homeless = "" if home.is_dir() else f" (the scenario's folder is not here: {home})"
+        self._homeless = "" if home.is_dir() else f" (the scenario's folder does not exist: {home})"
         settings = {
             "title": scenario.name,
             "configuration": toolkit.configuration,
@@ -86,8 +95,8 @@ class Activities:
             return problems
         if gone := ", ".join(lost(self._scenario.chaostoolkit.secrets)):
             text = (
-                f"a run directory does not keep secrets that are written out ({gone}): run this file itself, "
-                "or take them from the environment: {type: env, key: NAME}"
+                f"inline secrets ({gone}) are not stored in a run directory: run the original scenario file,"
+                f" or read them from the environment: {{type: env, key: NAME}}"
             )
             return [str(Problem(self._scenario.file, 0, 0, text))]
 
@@ -188,7 +197,7 @@ class Activities:
         try:
             live.go_on_with(finish(live.scheduler.plan, trial, live.clock.timeline()))
         except PlanError as error:
-            live.end("abort", f"what follows '{trial}' could not be decided: {error}")
+            live.end("abort", f"the steps after '{trial}' could not be scheduled: {error}")
         live.after_sample()
 
     def _said(self, answer: Reply, asked: float | None) -> Result:
@@ -226,7 +235,11 @@ class Activities:
         if not live.stop.urgent:
             self._run(activity, answers.append, keep=True)  # a restarted service must survive
             self._wait(lambda: bool(answers) or live.stop.urgent)
-        answer = answers[0] if answers else {"status": "unfinished", "why": "the run was to end at once"}
+        answer = (
+            answers[0]
+            if answers
+            else {"status": "unfinished", "why": "the run was interrupted twice and stopped immediately"}
+        )
         said, status = self._said(answer, since), answer["status"]
         live.write("activity", trial=None, name=name, of="rollback", status=status, **said)
         return [] if status == "succeeded" else [f"rollback '{name}': {answer['why']}"]

@@ -105,7 +105,9 @@ class ActivityProcess:
             if self._starts < STARTS:
                 self.open(self._reopened)
             else:
-                self._why = f"the program that runs activities ended {self._starts} times"
+                self._why = (
+                    f"the activity worker process exited {self._starts} times and is not restarted again"
+                )
         self._send(do, then, limit_s, fields)
 
     def _reopened(self, answer: Reply) -> None:
@@ -167,8 +169,8 @@ class ActivityProcess:
             with suppress(ValueError):  # the worker was killed in the middle of a line
                 self._put({"event": "beside", "answer": json.loads(line)})
         code = process.wait()
-        how = f"was killed by {signal.Signals(-code).name}" if code < 0 else f"ended with exit code {code}"
-        why = f"the program that runs activities {how}; see {os.path.join(*self._log.parts[-2:])}"
+        how = f"was killed by {signal.Signals(-code).name}" if code < 0 else f"exited with code {code}"
+        why = f"the activity worker process {how}; see {os.path.join(*self._log.parts[-2:])}"
         self._put({"event": "beside", "process": process, "why": why})
 
 

@@ -4,14 +4,17 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any, Protocol
 
-from runner.engine.control_requests import ControlRequests
-from runner.engine.witness import reach_of
+from runner.engine.activities import Activities
+from runner.engine.interfaces import EventLoop
+from runner.engine.loads import Loads
+from runner.engine.logs import Logs
+from runner.engine.observation import Observation
+from runner.engine.readiness import Readiness
+from runner.engine.scheduler import Scheduler
+from runner.engine.witness import Witness, reach_of
 from runner.records.events.writing import relay
-
-if TYPE_CHECKING:
-    from runner.engine.live import Live
 
 UNEXPECTED = "the agent ended unexpectedly; see logs/agent.log in the run directory"
 PASSED_ON = (
@@ -23,10 +26,28 @@ LONGEST_WAIT_S = 360.0
 INSTANTS = ("at", "from", "to", "since", "lost", "back")
 
 
+class EventConsumers(EventLoop, Protocol):
+    """The components to which agent events are dispatched."""
+
+    activities: Activities
+    loads: Loads
+    logs: Logs
+    observation: Observation
+    readiness: Readiness
+    scheduler: Scheduler
+    witness: Witness
+
+    def after_sample(self) -> None:
+        """Evaluate triggers and abort conditions against the latest observations."""
+
+    def lease_ended(self) -> None:
+        """End the run because the lease expired and the agents healed all faults."""
+
+
 class AgentEvents:
     """The handlers for agent events, and the state derived from them."""
 
-    def __init__(self, live: Live) -> None:
+    def __init__(self, live: EventConsumers) -> None:
         self._live = live
         self.runs: dict[str, bool] = {}
         """Node → whether its process is alive, for nodes that have been started."""
@@ -61,7 +82,6 @@ class AgentEvents:
             "exec-exit": self._command_ended,
             "moved": self._has_moved,
             "beside": lambda event: live.activities.take(event),
-            "control": lambda event: ControlRequests(live).take(event["message"], event["reply"]),
             **dict.fromkeys(PASSED_ON, self._of_node),
         }
 
@@ -110,7 +130,9 @@ class AgentEvents:
         since = self._time(event["at"] if event["since"] is None else event["since"])
         leaked_s = max(0.0, done - since) if self._live.scheduler.concerns(event["node"]) else 0.0
         told = {k: event[k] for k in ("node", "host", "addresses", "pids", "netns")}
-        self._live.write("place", t=done, **told, why="it is on another host", leaked_s=round(leaked_s, 6))
+        self._live.write(
+            "place", t=done, **told, why="the node moved to another host", leaked_s=round(leaked_s, 6)
+        )
 
     def _of_node(self, event: Mapping[str, Any]) -> None:
         """Update state from a node or host event, and journal the event."""

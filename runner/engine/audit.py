@@ -68,7 +68,7 @@ class _NodeAudit:
         self._hashes: dict[int, str] = {}
         self._reasons: dict[int, str] = {}
         self._failures = 0
-        self._silence = "" if self._heights else silence or f"it does not report '{chain.fact}'"
+        self._silence = "" if self._heights else silence or f"the node does not report '{chain.fact}'"
 
     def next_height(self) -> int | None:
         if self._failures >= MAX_FAILURES:

@@ -71,10 +71,10 @@ def _ask(
                 break
             data += more
     except TimeoutError:
-        raise ControlError(f"the network of {run} did not answer within {within_s} s") from None
+        raise ControlError(f"the live network in {run} did not respond within {within_s} s") from None
     except OSError as error:
         raise ControlError(f"no live network in {run}: {error.strerror or error}") from None
-    reply: Mapping[str, Any] = json.loads(data or b'{"error": "the network ended"}')
+    reply: Mapping[str, Any] = json.loads(data or b'{"error": "the network ended before it replied"}')
     if "error" in reply:
         raise ControlError(str(reply["error"]), refused=bool(reply.get("refused")))
     return reply

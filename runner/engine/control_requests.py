@@ -3,27 +3,40 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from typing import TYPE_CHECKING, Any
+from typing import Any, Protocol
 
 from faults.fault import ChoiceError
+from runner.engine.agent_events import AgentEvents
 from runner.engine.run_control import RequestRefused
-from runner.engine.timeline_requests import TimelineRequests
+from runner.engine.stop import Stop
+from runner.engine.timeline_requests import TimelineContext, TimelineRequests
+from runner.networks.base import Driver
 from runner.networks.link import LinkError
 from runner.plan import growing
 from runner.plan.model import PlanError
-
-if TYPE_CHECKING:
-    from runner.engine.live import Live
 
 Reply = Callable[[Mapping[str, Any]], None]
 JOINS = ("inject", "heal", "withdraw")
 """Requests that change the timeline."""
 
 
+class ControlContext(TimelineContext, Protocol):
+    """The parts of a run that control requests use."""
+
+    agent_events: AgentEvents
+    driver: Driver
+    stop: Stop
+    is_down: bool
+
+    @property
+    def settles(self) -> bool:
+        """Whether the run is ending and its network may be kept; injections are deferred meanwhile."""
+
+
 class ControlRequests:
     """Handles control requests, each with exactly one reply."""
 
-    def __init__(self, live: Live) -> None:
+    def __init__(self, live: ControlContext) -> None:
         self._live = live
 
     def take(self, message: Mapping[str, Any], reply: Reply) -> None:
@@ -41,7 +54,7 @@ class ControlRequests:
             }
             known = do.get(str(message.get("do")))
             if known is None:
-                raise RequestRefused(f"there is no request '{message.get('do')}'")
+                raise RequestRefused(f"unknown control request '{message.get('do')}'")
             known(message, reply)
         except LinkError as error:
             reply({"error": str(error)})
@@ -54,7 +67,7 @@ class ControlRequests:
         A fault injected into a run that is ending would be healed with the run, or never.
         """
         if self._live.is_down:
-            reply({"error": "the run is over, and its network is gone", "refused": True})
+            reply({"error": "the run is over, and its network has been shut down", "refused": True})
             return True
         if self._live.settles:
             return False
@@ -76,7 +89,7 @@ class ControlRequests:
             k: message[k] for k in ("node", "argv", "stdin", "stdout", "stderr", "env", "cwd") if k in message
         }
         if not fields.get("argv"):
-            raise RequestRefused("nothing to execute")
+            raise RequestRefused("no command to execute was given")
         started = self._live.driver.link.request("exec", **fields)
         self._live.agent_events.waiting[started["pid"]] = []
         reply({"pid": started["pid"]})
@@ -88,8 +101,8 @@ class ControlRequests:
         elif pid in self._live.agent_events.waiting:
             self._live.agent_events.waiting[pid].append(reply)
         else:
-            raise RequestRefused(f"no command with pid {pid} was started here")
+            raise RequestRefused(f"no command with PID {pid} was started in this network")
 
     def _down(self, message: Mapping[str, Any], reply: Reply) -> None:
-        self._live.ask_to_end("taken down by hand")
+        self._live.stop.ask("stopped by 'seatrial down'")
         reply({})

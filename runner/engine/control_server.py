@@ -61,9 +61,9 @@ class ControlServer:
             try:
                 message = json.loads(data)
                 if not isinstance(message, dict):
-                    raise ValueError("not a mapping")
+                    raise ValueError("expected a JSON object")
             except ValueError as error:
-                link.sendall(json.dumps({"error": f"not a request: {error}"}).encode() + b"\n")
+                link.sendall(json.dumps({"error": f"invalid control request: {error}"}).encode() + b"\n")
                 return
             reply = self._answered(message)
             if "whose" in reply:

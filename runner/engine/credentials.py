@@ -32,7 +32,7 @@ def missing(asks: Iterable[Observe], what: str = "observe") -> list[str]:
     ]
     names = {one["env"] for one in written if isinstance(one, Mapping) and "env" in one}
     return [
-        f"'{what}' needs {name} from the environment, where it is not set"
+        f"'{what}' needs the environment variable {name}, which is not set"
         for name in sorted(names - os.environ.keys())
     ]
 

@@ -4,25 +4,34 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from concurrent.futures import ThreadPoolExecutor, wait
-from typing import TYPE_CHECKING, Any
+from typing import Any, Protocol
 
+from runner.engine.activities import Activities
+from runner.engine.interfaces import EventLoop
+from runner.engine.observation import Observation
+from runner.engine.scheduler import Scheduler
 from runner.networks.link import LinkError
-
-if TYPE_CHECKING:
-    from runner.engine.live import Live
 
 BUDGET = 3
 """The time limit, in request timeouts."""
 POLL_S = 0.05
 
 
-def run_audit(live: Live) -> None:
+class AuditContext(EventLoop, Protocol):
+    """The parts of a run that the final audit uses."""
+
+    activities: Activities
+    observation: Observation
+    scheduler: Scheduler
+
+
+def run_audit(live: AuditContext) -> None:
     """Write an ``audit`` event for each fact that can be queried by height. A signal cuts the audit short."""
     link, began, pool = live.driver.link, live.clock.now(), ThreadPoolExecutor(1, "audit")
 
     def must_stop(timeout_s: float) -> bool:
         late = live.clock.now() - began > BUDGET * timeout_s
-        return late or bool(live.stop.asked or live.agent_events.gone)
+        return late or bool(live.stop.asked or live.agent_lost)
 
     def fetch(gets: list[dict[str, Any]], timeout_s: float) -> Mapping[str, Any] | None:
         if must_stop(timeout_s):

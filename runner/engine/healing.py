@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import Protocol
 
+from runner.engine.activities import Activities
+from runner.engine.agent_events import AgentEvents
+from runner.engine.interfaces import EventLoop
+from runner.engine.scheduler import Scheduler
+from runner.engine.witness import Witness
 from runner.networks.link import LinkError
-
-if TYPE_CHECKING:
-    from runner.engine.live import Live
 
 HEAL_WITHIN_S = 5.0
 LAST_LOOK_S = 0.6
@@ -17,7 +19,16 @@ MEASURED_WITHIN_S = 10.0
 """Time limit for the measurements after the final heal."""
 
 
-def heal(live: Live) -> list[str]:
+class HealContext(EventLoop, Protocol):
+    """The parts of a run that the final heal uses."""
+
+    activities: Activities
+    agent_events: AgentEvents
+    scheduler: Scheduler
+    witness: Witness
+
+
+def heal(live: HealContext) -> list[str]:
     """Heal the network as soon as its agents are reachable; describe anything left unhealed."""
     link, left = live.driver.link, list[str]()
     while _goes_on(live):
@@ -34,18 +45,18 @@ def heal(live: Live) -> list[str]:
     return left
 
 
-def _goes_on(live: Live) -> bool:
+def _goes_on(live: HealContext) -> bool:
     return not live.agent_events.gone and not live.stop.urgent
 
 
-def _await_hosts(live: Live, hosts: frozenset[str]) -> None:
+def _await_hosts(live: HealContext, hosts: frozenset[str]) -> None:
     """Wait until one of the hosts reconnects, or heals itself because its lease expired."""
     while live.driver.link.awaited >= hosts and hosts and _goes_on(live):
         live.take_events()
         live.while_there(live.lease.keep_up)
 
 
-def _heal_and_watch(live: Live) -> list[str]:
+def _heal_and_watch(live: HealContext) -> list[str]:
     live.witness.end()
     key = live.scheduler.heal()
     until = live.clock.now() + HEAL_WITHIN_S
@@ -65,7 +76,7 @@ def _heal_and_watch(live: Live) -> list[str]:
     return []
 
 
-def _is_looked_at(live: Live, since_s: float) -> bool:
+def _is_looked_at(live: HealContext, since_s: float) -> bool:
     """Return whether to keep observing, ``since_s`` seconds after the heal."""
     unseen = (
         live.clock.zero is not None and live.agent_events.sampled < live.agent_events.risen + SEEN_AFTER_S

@@ -73,8 +73,9 @@ def lease_lost(lease_s: float) -> str:
     """Return the message for an expired lease, with the load average and a remedy."""
     load, processors = os.getloadavg()[0], len(os.sched_getaffinity(0))
     return (
-        f"nothing was heard of the runner for {lease_s:g} s, so that all healed (the load of this machine is "
-        f"{load:.0f}, its processors are {processors}; '--lease {4 * lease_s:.0f}s' bears longer pauses)"
+        f"the runner did not renew its lease for {lease_s:g} s, so the agents healed all faults (load"
+        f" average {load:.0f} on {processors} CPUs; use '--lease {4 * lease_s:.0f}s' to tolerate longer"
+        " stalls)"
     )
 
 

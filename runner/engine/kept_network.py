@@ -2,25 +2,24 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
+from runner.engine.interfaces import EventLoop
+from runner.engine.readiness import Readiness
+from runner.engine.scheduler import Scheduler
+from runner.engine.witness import Witness
 from runner.plan import growing
 
-if TYPE_CHECKING:
-    from runner.engine.live import Live
 
-
-def stay(live: Live) -> None:
+def stay(live: EventLoop, scheduler: Scheduler, readiness: Readiness, reachability: Witness) -> None:
     """Keep the network up until a signal, ``seatrial down`` or the agent's exit."""
-    asked, live.followed = live.stop.asked, live.scheduler.plan
-    live.scheduler.set_plan(growing.cleared(live.scheduler.plan, live.clock.timeline()))
+    asked = live.stop.asked
+    scheduler.set_plan(growing.cleared(scheduler.plan, live.clock.timeline()))
 
     def go_on() -> None:
         live.lease.keep_up()
-        live.readiness.look()
-        live.scheduler.send_ahead()
-        live.witness.do_due()
+        readiness.look()
+        scheduler.send_ahead()
+        reachability.do_due()
 
-    while live.stop.asked == asked and not live.agent_events.gone:
+    while live.stop.asked == asked and not live.agent_lost:
         live.take_events()
         live.while_there(go_on)

@@ -16,6 +16,7 @@ from runner.engine import credentials, journal_entries
 from runner.engine.activities import Activities
 from runner.engine.agent_events import AgentEvents
 from runner.engine.clock import Events, RunClock
+from runner.engine.control_requests import ControlRequests
 from runner.engine.control_server import ControlServer
 from runner.engine.early_end import Early, EarlyEnd
 from runner.engine.final_audit import run_audit
@@ -230,7 +231,7 @@ class Live:
             elif limit is not None and now > limit:
                 self.end("timeout", f"the run took longer than {limit:g} s")
             elif now - self.agent_events.seen > blind:
-                self.end("abort", f"nothing could be observed for {blind:g} s")
+                self.end("abort", f"no samples arrived from the agents for {blind:g} s")
             else:
                 self.while_there(self._turn)
         if self.ended_by in ("plan", "decided"):
@@ -323,7 +324,10 @@ class Live:
         The lease is renewed between events, so a backlog cannot make it expire.
         """
         while (event := self.clock.next_event(self._events, wait_s)) is not None:
-            self.agent_events.take(event)
+            if event["event"] == "control":
+                ControlRequests(self).take(event["message"], event["reply"])
+            else:
+                self.agent_events.take(event)
             if self.lease.is_kept:
                 self.while_there(self.lease.keep_up)
             wait_s = 0.0
@@ -351,9 +355,10 @@ class Live:
         """End the run because the lease expired and the agents healed all faults."""
         self.end("lease", journal_entries.lease_lost(self.lease.lasts_s))
 
-    def ask_to_end(self, why: str) -> None:
-        """End as if a signal had come."""
-        self.stop.ask(why)
+    @property
+    def agent_lost(self) -> bool:
+        """Whether an agent is permanently lost."""
+        return bool(self.agent_events.gone)
 
     @property
     def expected(self) -> tuple[Expectation, ...]:
@@ -398,7 +403,7 @@ class Live:
             left = heal(self) if self.is_up else []
         finally:
             self._over = self.clock.now()
-        confirm_coverage(self, self._over)
+        confirm_coverage(self, self.logs, self._over)
         return left
 
     def take_down(self) -> list[str]:
@@ -421,4 +426,5 @@ class Live:
 
     def stay(self) -> None:
         """Keep the network up until a signal, ``seatrial down`` or the agent's exit."""
-        stay(self)
+        self.followed = self.scheduler.plan
+        stay(self, self.scheduler, self.readiness, self.witness)

@@ -11,12 +11,13 @@ from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from hashlib import blake2b
 from pathlib import Path
-from typing import TYPE_CHECKING, Any
+from typing import Any, Protocol
 
 from faults.fault import Pool
 from faults.fields import Targets
 from faults.select import select
 from runner.engine.credentials import missing
+from runner.engine.interfaces import EventLoop
 from runner.engine.load_orders import Orders, Sending
 from runner.engine.observation import REFUSED
 from runner.engine.warm_up import WarmUp
@@ -27,9 +28,6 @@ from runner.records.events.writing import relay
 from runner.scenario.model import Scenario
 from runner.scenario.windows import lengths
 from runner.workload.load import Load
-
-if TYPE_CHECKING:
-    from runner.engine.live import Live
 
 AHEAD_S = 0.3
 """Start delay, so that a workload begins on all hosts at the same time."""
@@ -47,6 +45,14 @@ COMPLETE = ("plan", "end", "decided")
 """End reasons after which writes are read back; an interrupted run skips the read-back."""
 
 
+class WorkloadContext(EventLoop, Protocol):
+    """The parts of a run that workloads use."""
+
+    @property
+    def ended_by(self) -> str:
+        """The end reason, as written to the journal."""
+
+
 class _Interrupted(Exception):
     """The run must end immediately."""
 
@@ -54,7 +60,7 @@ class _Interrupted(Exception):
 class Loads:
     """Controls a run's workloads, which run inside the agents and end with them."""
 
-    def __init__(self, live: Live, scenario: Scenario, run: str, seed: int) -> None:
+    def __init__(self, live: WorkloadContext, scenario: Scenario, run: str, seed: int) -> None:
         self._live, self._run, self._seed = live, run, seed
         self._loads, self._folder = scenario.workload, Path(scenario.folder)
         self._heights: dict[str, int] = {}
@@ -123,7 +129,7 @@ class Loads:
             if what := warm_up.awaited_control(now):
                 reasons.append(f"workload '{name}' needs {what}")
             elif now < warm_up.ready + hold_s:
-                reasons.append(f"it must hold for {hold_s:.1f} s under the workload")
+                reasons.append(f"the 'before' expectations must hold for {hold_s:.1f} s under the workload")
         return reasons[0] if reasons else ""
 
     def begin(self, zero: float) -> None:
@@ -250,7 +256,9 @@ class Loads:
                 if sending is not None:
                     self._finish(load, sending)
             except (LinkError, NetworkError) as error:
-                self._live.write("problem", text=f"what became of '{load.name}' is not known: {error}")
+                self._live.write(
+                    "problem", text=f"the results of workload '{load.name}' could not be collected: {error}"
+                )
             except _Interrupted:
                 return
 
@@ -286,5 +294,5 @@ class Loads:
     def _meanwhile(self) -> None:
         self._live.take_events(0)
         self._live.while_there(self._live.lease.keep_up)
-        if self._live.stop.asked or self._live.agent_events.gone:
+        if self._live.stop.asked or self._live.agent_lost:
             raise _Interrupted

@@ -20,7 +20,7 @@ from runner.predicates.predicate import Point
 
 LATE = 2
 """Number of consecutive missed polls after which a query's facts expire."""
-NOT_YET = "has not answered yet"
+NOT_YET = "has not responded yet"
 OWN_LIMITS = {
     "too large": "its response is too large for Seatrial; query a smaller endpoint",
     "status 429": "status 429: it rate-limits Seatrial's polling; increase 'every'",
@@ -232,7 +232,7 @@ def why_of(said: Sequence[Answered]) -> str:
         return first.why
     for one in said[1:]:
         if one.why and not one.question.on_demand:
-            return one.why if one.answers else f"nothing from {one.question.observer.name}: {one.why}"
+            return one.why if one.answers else f"query {one.question.observer.name} failed: {one.why}"
     return ""
 
 

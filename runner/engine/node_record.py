@@ -11,7 +11,7 @@ from runner.engine.node_facts import Answered, WallOf, event_times, together, wh
 from runner.engine.questions import Watched
 from runner.records.events.observations import NodeEntry
 
-NO_PROCESS = "no process of it runs"
+NO_PROCESS = "no process is running"
 
 
 class NodeRecord:

@@ -52,7 +52,7 @@ class JournalRecord:
             same = False
         if not same:
             return f"the run directory {path} has been deleted or replaced"
-        return "" if os.access(path, os.W_OK) else f"the run directory {path} cannot be written to any more"
+        return "" if os.access(path, os.W_OK) else f"the run directory {path} is no longer writable"
 
     def __iter__(self) -> Iterator[Mapping[str, Any]]:
         """Yield all events so far in order. May be called repeatedly."""

@@ -101,7 +101,9 @@ def run_scenario(
     try:
         plan = plan_of(scenario, options)
     except PlanError as error:
-        return Outcome(BAD_INPUT, "the plan is refused", problems=tuple(map(str, error.problems)))
+        return Outcome(
+            BAD_INPUT, "the scenario's timeline cannot be planned", problems=tuple(map(str, error.problems))
+        )
     directory = RunDirectory.named(out, options.name or folder_name(scenario.name))
     directory.write_scenario(replace(scenario, resolved=without_secrets(scenario.resolved)))
     directory.write_plan(as_json(plan))
@@ -155,7 +157,7 @@ def _refused(error: Impossible | Missing, left: list[str], directory: RunDirecto
     problems = error.problems if isinstance(error, Impossible) else (str(error),)
     if left:
         return Outcome(NOT_HEALED, "; ".join(left), problems=problems)
-    return Outcome(BAD_INPUT, "it cannot be run here; nothing was touched", problems=problems)
+    return Outcome(BAD_INPUT, "the scenario cannot be run here; nothing was changed", problems=problems)
 
 
 def _write(live: Live, scenario: Scenario, directory: RunDirectory, verdict: Verdict) -> None:

@@ -3,22 +3,46 @@
 from __future__ import annotations
 
 import re
-from typing import TYPE_CHECKING
+from typing import Any, Protocol
 
-from runner.networks.base import group_of
-
-if TYPE_CHECKING:
-    from runner.engine.live import Live
-
+from runner.engine.agent_events import AgentEvents
+from runner.engine.clock import RunClock
+from runner.engine.loads import Loads
+from runner.engine.run_control import RunControl
+from runner.judge.live import Watch
+from runner.networks.base import Driver, group_of
+from runner.records.events.writing import Write
 
 ANNOUNCE_AFTER_S = 3.0
 """A shorter wait is not announced, and announcements are at least this far apart."""
 
 
+class SteadyStateContext(Protocol):
+    """The parts of a run that the wait for the steady state uses."""
+
+    agent_events: AgentEvents
+    clock: RunClock
+    driver: Driver
+    loads: Loads
+    run_control: RunControl
+    watch: Watch
+    write: Write
+
+    @property
+    def over(self) -> bool:
+        """Whether the run has ended; its network may still be there."""
+
+    def begin_timeline(self, now: float, learnt: Any) -> None:
+        """Record the steady state as the timeline's origin, and journal the planned steps."""
+
+    def end(self, why: str, detail: str) -> None:
+        """Mark the run as ended; the first reason wins."""
+
+
 class SteadyStateWait:
     """Starts the workloads, then the timeline, and announces what is awaited meanwhile."""
 
-    def __init__(self, live: Live) -> None:
+    def __init__(self, live: SteadyStateContext) -> None:
         self._live = live
         self._warm_up_s = 0.0
         """The time spent waiting for workloads, which does not count against the network's deadline."""
@@ -57,7 +81,7 @@ class SteadyStateWait:
             self._live.write("progress", text=f"waiting for the steady state: {reason}", awaited=reason)
 
 
-def _refuse_dead(live: Live) -> None:
+def _refuse_dead(live: SteadyStateContext) -> None:
     """End the run if a node exited before the steady state, since results would be meaningless."""
     gone = [n for n, runs in live.agent_events.runs.items() if not runs]
     gone = [n for n in gone if group_of(live.driver.network, n).restarts != "always"]

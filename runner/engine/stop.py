@@ -50,7 +50,7 @@ class Stop:
         if leader:
             die_with_parent(signal.SIGTERM)
             if str(os.getppid()) != leader:
-                self.ask("the end of the program that led the run")
+                self.ask("the controlling Seatrial process exited")
 
     def _take(self, number: int, frame: FrameType | None) -> None:
         self.ask("Ctrl-C" if number == signal.SIGINT else signal.Signals(number).name)

@@ -5,32 +5,56 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import replace
 from itertools import count
-from typing import TYPE_CHECKING, Any
+from typing import Any, Protocol
 
 from faults.activity import IDLE
 from runner.engine import journal_entries
-from runner.engine.run_control import RequestRefused
+from runner.engine.interfaces import Timeline
+from runner.engine.run_control import RequestRefused, RunControl
+from runner.engine.triggers import Triggers
 from runner.engine.windows import judged_at
+from runner.engine.witness import Witness
+from runner.judge.live import Watch
 from runner.plan import growing
 from runner.plan.make import opens_at, why_open
 from runner.plan.model import Plan
 from runner.predicates.predicate import Answer
 from runner.scenario import source
-from runner.scenario.model import Expectation
+from runner.scenario.model import Expectation, Scenario
 from runner.scenario.windows import lengths, waited_until
-
-if TYPE_CHECKING:
-    from runner.engine.live import Live
 
 ALIKE_S = 0.002
 """Tolerance for matching a change to its scheduled time."""
 Reply = Callable[[Mapping[str, Any]], None]
 
 
+class TimelineContext(Timeline, Protocol):
+    """The parts of a run that timeline requests use."""
+
+    run_control: RunControl
+    triggers: Triggers
+    watch: Watch
+    witness: Witness
+    followed: Plan | None
+    judged: Scenario
+
+    @property
+    def expected(self) -> tuple[Expectation, ...]:
+        """The scenario's expectations."""
+
+    @property
+    def over(self) -> bool:
+        """Whether the run has ended; its network may still be there."""
+
+    @property
+    def why(self) -> str:
+        """The explanation of a premature end; empty if the run completed."""
+
+
 class TimelineRequests:
     """Handles timeline requests, each with one immediate or deferred reply."""
 
-    def __init__(self, live: Live) -> None:
+    def __init__(self, live: TimelineContext) -> None:
         self._live = live
 
     def requests(self) -> dict[str, Callable[[Mapping[str, Any], Reply], None]]:
@@ -55,15 +79,15 @@ class TimelineRequests:
         known = {s.name for s in plan.scenario.timeline}
         known |= {t.step for t in live.watch.history.trials.values()}
         steps = [_plain(s) for s in message.get("steps") or [message.get("step") or {}]]
-        his = live.run_control.present.get(str(message["whose"])) if "whose" in message else set()
-        if his is None:
+        session_steps = live.run_control.present.get(str(message["whose"])) if "whose" in message else set()
+        if session_steps is None:
             raise RequestRefused("the experiment is over")
         for step in steps:
             step.setdefault("at", f"{(now if 'when' in step else soon) - since:.3f}s")
             if step.setdefault("name", _free(known)) in known:
                 raise RequestRefused(
-                    f"there is a step '{step['name']}' already: give this one another name "
-                    "(an experiment can take it again once that one is over)"
+                    f"a step named '{step['name']}' already exists: choose another name (a later experiment"
+                    " can reuse the name once that step has ended)"
                 )
             known.add(step["name"])
         grown = growing.with_steps(
@@ -75,15 +99,18 @@ class TimelineRequests:
         )
         names = {s["name"] for s in steps}
         if any(s.fault.beside for s in grown.scenario.timeline if s.name in names):
-            raise RequestRefused("an activity is run by a scenario's own timeline: write it there")
+            raise RequestRefused(
+                "an activity cannot be injected into a live network: add it to the scenario's timeline"
+            )
         new = [t for t in grown.trials if t.step in names]
         late = next((t for t in new if t.start_s < now), None)
         if late is not None:
             raise RequestRefused(
-                f"'{late.name}' would have begun at {late.start_s:g}s, and it is {now:.1f}s by now"
+                f"'{late.name}' is scheduled in the past: it starts at {late.start_s:g}s, and the timeline"
+                f" is at {now:.1f}s"
             )
         live.go_on_with(grown)
-        his |= names
+        session_steps |= names
         live.scheduler.send_ahead()
         reply(_joined(grown, steps[0]["name"]))
 
@@ -104,7 +131,7 @@ class TimelineRequests:
                 raise RequestRefused(why)
             if name in plan.withdrawn:
                 raise RequestRefused(
-                    f"'{name}' does not come any more: it was withdrawn, or what it hangs on"
+                    f"'{name}' will not start: this step, or a step that it depends on, was cancelled"
                 )
             if trial is None and name not in plan.open_steps:
                 raise RequestRefused(f"there is no step '{name}'")
@@ -132,7 +159,7 @@ class TimelineRequests:
                 return True
             until = waited_until(waits.within, scenario.network.units, opens)
             if now > until:
-                raise RequestRefused(f"not within {until - opens:g} s: {found.reason}")
+                raise RequestRefused(f"condition not met within {until - opens:g} s: {found.reason}")
             return False
 
         self._later(answered, reply)
@@ -140,15 +167,19 @@ class TimelineRequests:
     def _heal(self, message: Mapping[str, Any], reply: Reply) -> None:
         """End all active faults. Pending steps remain, except those of the session ``whose``."""
         live, at = self._live, self._soon()
-        his = live.run_control.present.get(str(message.get("whose")), set())
-        plan = growing.withdrawn(live.scheduler.plan, his, at) if his else live.scheduler.plan
+        session_steps = live.run_control.present.get(str(message.get("whose")), set())
+        plan = (
+            growing.withdrawn(live.scheduler.plan, session_steps, at)
+            if session_steps
+            else live.scheduler.plan
+        )
         self._end_with(growing.ended(plan, at), at, reply)
 
     def _withdraw(self, message: Mapping[str, Any], reply: Reply) -> None:
         """End a session's active faults and cancel its pending steps."""
         live, at = self._live, self._soon()
-        his = live.run_control.present.get(str(message.get("whose")), set())
-        self._end_with(growing.withdrawn(live.scheduler.plan, his, at), at, reply)
+        session_steps = live.run_control.present.get(str(message.get("whose")), set())
+        self._end_with(growing.withdrawn(live.scheduler.plan, session_steps, at), at, reply)
 
     def _leave(self, message: Mapping[str, Any], reply: Reply) -> None:
         """Withdraw a session's steps and close the session."""
@@ -195,7 +226,7 @@ class TimelineRequests:
             def answered() -> bool:
                 self._refuse_if_over()
                 if live.watch.steady(live.clock.now()).reached:
-                    reply({"verdict": "held", "reason": "it is the steady state"})
+                    reply({"verdict": "held", "reason": "the network is in its steady state"})
                     return True
                 return False
 
@@ -223,7 +254,9 @@ class TimelineRequests:
                 return True
             if now > asked + within and not (since and since[0] <= asked + within):
                 verdict = "unknown" if found.answer is Answer.UNKNOWN else "violated"
-                reply({"verdict": verdict, "reason": f"not within {within:g} s: {found.reason}"})
+                reply(
+                    {"verdict": verdict, "reason": f"condition not met within {within:g} s: {found.reason}"}
+                )
                 return True
             return False
 
@@ -272,7 +305,9 @@ class TimelineRequests:
         """
         live = self._live
         if not live.run_control.led:
-            raise RequestRefused("this network has no run that could be finished: take it down")
+            raise RequestRefused(
+                "this network has no externally controlled run to finish: use 'seatrial down' to stop it"
+            )
         why = str(message.get("why") or "")
         failed = "; ".join(map(str, message.get("failed") or ()))
         if not live.over:
@@ -323,7 +358,7 @@ def _plain(step: Mapping[str, Any] | str) -> dict[str, Any]:
         return dict(step)
     document = source.read(step, "step")
     if document.problems or not isinstance(document.data, dict):
-        why = "; ".join([*map(str, document.problems), "that is no step"])
+        why = "; ".join([*map(str, document.problems), "not a valid step"])
         raise RequestRefused(f"{why}: write partition=halves for=10s, or '{{for: 10s, partition: halves}}'")
     return document.data
 

@@ -63,7 +63,7 @@ class Triggers:
         try:
             return self._look(plan)
         except PlanError as error:
-            return TriggerOutcome(unmet=f"a step could not be decided: {error}")
+            return TriggerOutcome(unmet=f"a step could not be scheduled: {error}")
 
     def _look(self, plan: Plan) -> TriggerOutcome:
         now = self._clock.timeline()
@@ -113,7 +113,7 @@ class Triggers:
         try:
             return planning.activate(plan, step.name, at_s, facts=self._watch.facts()), ""
         except PlanError as error:
-            return plan, f"a step could not be decided: {error}"
+            return plan, f"a step could not be scheduled: {error}"
 
     def _until(self, plan: Plan, step: Step, now: float) -> Plan:
         for trial in plan.trials:
@@ -145,8 +145,8 @@ class Triggers:
                 self._write("trigger", step=step.name, when=finding.reason, met=False)
                 return (
                     plan,
-                    f"'{step.name}' stopped at {', '.join(names)}: not met within {within} "
-                    f"({finding.reason})",
+                    f"the rolling fault '{step.name}' stopped at {', '.join(names)}: its 'next' condition"
+                    f" was not met within {within} ({finding.reason})",
                 )
         return plan, ""
 

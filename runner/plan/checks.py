@@ -44,8 +44,12 @@ def _circles(plan: Plan) -> Iterator[PlanProblem]:
             path[name] = None
             name = waits.get(name)
         if name == step.name:
-            way = " begins when ".join(f"'{n}'" for n in [*list(path)[1:], name])
-            yield PlanProblem(f"it begins when {way} does: nothing ever begins", step.name, step.line)
+            way = ", which waits for ".join(f"'{n}'" for n in [*list(path)[1:], name])
+            yield PlanProblem(
+                f"dependency cycle: this step waits for {way}; give one of these steps a fixed 'at'",
+                step.name,
+                step.line,
+            )
         else:
             outside.update([step.name] if name in path else path)
 
@@ -58,7 +62,10 @@ def _late(plan: Plan) -> Iterator[PlanProblem]:
     for trial in plan.trials:
         if trial.start_s >= end:
             yield _problem(
-                plan, trial, f"it begins at {trial.start_s:g}s, when the run is over (limits: time: {limit})"
+                plan,
+                trial,
+                f"the step starts at {trial.start_s:g}s, after the run's time limit (limits: time:"
+                f" {limit}); start it earlier or raise the limit",
             )
 
 
@@ -73,7 +80,7 @@ def _conflicts(plan: Plan) -> Iterator[PlanProblem]:
             both = [n for n in one.chosen.targets if n in others]
             why = one.fault.conflict(two.fault, both)
             if why:
-                yield _problem(plan, one, f"{why}, with '{two.name}'")
+                yield _problem(plan, one, f"{why}: this step overlaps '{two.name}'")
         before.add(one)
 
 
@@ -91,7 +98,7 @@ def _versions(plan: Plan) -> Iterator[PlanProblem]:
         if lack:
             there = ", ".join(sorted(map(str, known.get(lack[0], ())))) or "none"
             who = f"{lack[0]} and {len(lack) - 1} more have" if len(lack) > 1 else f"{lack[0]} has"
-            text = f"{who} no version '{wanted[lack[0]].name}' (its group has: {there})"
+            text = f"{who} no version '{wanted[lack[0]].name}' (the group defines: {there})"
             yield _problem(plan, trial, text)
 
 
@@ -129,10 +136,12 @@ def _too_many(plan: Plan) -> Iterator[PlanProblem]:
             worst = (len(hit), at, trials)
     count, at, trials = worst
     if count > limit * len(plan.nodes) + 1e-9:
-        together = " with " + ", ".join(t.name for t in trials[:-1]) if len(trials) > 1 else ""
+        together = " together with " + ", ".join(t.name for t in trials[:-1]) if len(trials) > 1 else ""
         share = 100 * count / len(plan.nodes)
-        text = f"at {at:g}s it hits{together} {count} of {len(plan.nodes)} nodes ({share:.3g}%)"
-        yield _problem(plan, trials[-1], f"{text}, more than limits: hit: {100 * limit:g}% allows")
+        text = f"at {at:g}s this step{together} affects {count} of {len(plan.nodes)} nodes ({share:.3g}%)"
+        yield _problem(
+            plan, trials[-1], f"{text}, which exceeds the blast radius limit (limits: hit: {100 * limit:g}%)"
+        )
 
 
 def _hit(trial: PlannedTrial, at: float) -> set[str]:
@@ -169,11 +178,11 @@ def _no_quorum(plan: Plan) -> Iterator[PlanProblem]:
         left = sum(stake[n] for n in model.nodes if model.status_of(n).status is not Status.DOWN)
         if 2 * left <= total:
             told.add(killers[-1].name)
-            together = " with " + ", ".join(t.name for t in killers[:-1]) if len(killers) > 1 else ""
+            together = " together with " + ", ".join(t.name for t in killers[:-1]) if len(killers) > 1 else ""
             counted = "stake" if set(stake.values()) != {1.0} else "nodes"
             yield _problem(
                 plan,
                 killers[-1],
-                f"at {at:g}s it leaves{together} {left:g} of {total:g} {counted} "
-                "running, no majority: pick fewer, or write 'limits: {lose_quorum: true}'",
+                f"at {at:g}s this step{together} leaves {left:g} of {total:g} {counted} running, which is"
+                f" not a majority: target fewer nodes, or set 'limits: {{lose_quorum: true}}'",
             )

@@ -16,12 +16,12 @@ def unknown_disks(plan: Plan) -> Iterator[str]:
         return
     unknown = {name for group in network.groups if group.data is None for name in group.members}
     can_be_said = keys.groups is None or "data" not in keys.groups.refused
-    remedy = "say where their 'data' is, or 'wipe: false'" if can_be_said else "say 'wipe: false'"
+    remedy = "set 'data' in the node group, or set 'wipe: false'" if can_be_said else "set 'wipe: false'"
     for trial in plan.trials:
         whose = [n for n in trial.chosen.targets if n in unknown]
         if whose and getattr(trial.fault, "wipe", False):
             who = ", ".join(whose[:5]) + (" …" if len(whose) > 5 else "")
             yield (
-                f"{trial.name}: the disk of {who} cannot be wiped, since nobody knows its place, so that the "
-                f"trial will be inconclusive: {remedy}"
+                f"{trial.name}: the disk of {who} cannot be wiped because the data directory is unknown, so"
+                f" the trial will be inconclusive: {remedy}"
             )

@@ -53,7 +53,7 @@ def warnings(plan: Plan) -> list[str]:
         unanswered(plan),
         unknown_disks(plan),
     )
-    return list(dict.fromkeys(doubt for kind in found for doubt in kind))
+    return list(dict.fromkeys(warning for kind in found for warning in kind))
 
 
 def _idle(plan: Plan) -> Iterator[str]:
@@ -69,7 +69,7 @@ def _idle(plan: Plan) -> Iterator[str]:
             _idle_event(plan, trial) if trial.fault.momentary else _idle_effect(plan, trial, moments, shaped)
         )
         if why or (why := _idle_version(plan, trial)):
-            yield f"{trial.name}: it changes nothing: {why}"
+            yield f"{trial.name}: the fault has no effect: {why}"
 
 
 def _idle_event(plan: Plan, trial: PlannedTrial) -> str:
@@ -84,7 +84,9 @@ def _idle_event(plan: Plan, trial: PlannedTrial) -> str:
         elif targets - down - waiting:
             return ""
     starts = "started" in trial.fault.claims()
-    return "all of its nodes run already" if starts else "none of its nodes runs at that time"
+    return (
+        "all of its targets are already running" if starts else "none of its targets is running at that time"
+    )
 
 
 def _idle_version(plan: Plan, trial: PlannedTrial) -> str:
@@ -94,7 +96,7 @@ def _idle_version(plan: Plan, trial: PlannedTrial) -> str:
     own = {m: g.version for g in plan.scenario.network.groups for m in g.members}
     wanted = trial.fault.effect(healthy(plan, trial.start_s), Hit(trial.chosen, 0.0)).on_nodes(Version)
     same = wanted and all(own.get(n) == version.name for n, version in wanted.items())
-    return "its nodes are of that version" if same else ""
+    return "its targets already run that version" if same else ""
 
 
 def _idle_clock(trial: PlannedTrial) -> str:
@@ -109,7 +111,7 @@ def _idle_clock(trial: PlannedTrial) -> str:
         clocks = bent.on_nodes(ClockCondition).values()
         if any(clock.differs(ClockCondition(), span.start_s, end) for clock in clocks):
             return ""
-    return "its effect is none, for no clock is ever wrong by it"
+    return "the clock skew is zero for its whole duration"
 
 
 def _idle_effect(plan: Plan, trial: PlannedTrial, moments: Sequence[float], shaped: bool) -> str:
@@ -129,11 +131,15 @@ def _idle_effect(plan: Plan, trial: PlannedTrial, moments: Sequence[float], shap
     if not trial.spans:
         return ""
     if hidden:
-        return "its links are cut all that time"
+        return "other faults cut its links for its whole duration"
     if not idle:
-        return "what it does is done already by other faults of that time"
+        return "overlapping faults already have the same effect"
     waiting = set(trial.chosen.targets) - set(healthy(plan, trial.start_s).nodes)
-    return "its nodes have not been started" if waiting == set(trial.chosen.targets) else "its effect is none"
+    return (
+        "its targets have not been started"
+        if waiting == set(trial.chosen.targets)
+        else "its settings leave the network unchanged"
+    )
 
 
 def _alike(one: NetworkModel, other: NetworkModel, shaped: bool) -> bool:
@@ -163,13 +169,13 @@ def _short(plan: Plan) -> Iterator[str]:
         least = SHORTEST_S if step.flap is not None else max(needed, default=SHORTEST_S)
         ons = [s.end_s - s.start_s for s in trial.spans if s.end_s is not None and s.end_s > s.start_s]
         if ons and min(ons) < least - 1e-9:
-            short = f"too short to prove that it took effect (at least {least:g}s)"
-            yield f"{trial.name}: it lasts {min(ons):g}s, {short}"
+            short = f"too short to verify that it took effect (minimum: {least:g}s)"
+            yield f"{trial.name}: the fault lasts {min(ons):g}s, {short}"
         if step.flap is not None:
             offs = [b.start_s - a.end_s for a, b in pairwise(trial.spans) if a.end_s is not None]
             if offs and min(offs) < SHORTEST_S - 1e-9:
-                short = f"too short to prove that it was gone (at least {SHORTEST_S:g}s)"
-                yield f"{trial.name}: it pauses for {min(offs):g}s, {short}"
+                short = f"too short to verify that it was healed (minimum: {SHORTEST_S:g}s)"
+                yield f"{trial.name}: the flapping fault is off for {min(offs):g}s, {short}"
 
 
 def _empty_windows(plan: Plan) -> Iterator[str]:
@@ -178,8 +184,9 @@ def _empty_windows(plan: Plan) -> Iterator[str]:
             for window in trial_windows(plan, expectation):
                 if window.empty:
                     yield (
-                        f"{expectation.name}: 'within: {expectation.within}' leaves nothing of "
-                        f"'{window.trial}', whose heal begins at {window.closes_s:g}s: it is never looked at"
+                        f"{expectation.name}: 'within: {expectation.within}' outlasts the fault"
+                        f" '{window.trial}', which starts to heal at {window.closes_s:g}s, so the"
+                        " expectation is never evaluated; shorten 'within' or lengthen the fault"
                     )
 
 
@@ -199,10 +206,10 @@ def _entered_windows(plan: Plan) -> Iterator[str]:
                 if trial.name == window.trial or not window.opens_s <= trial.start_s < window.closes_s:
                     continue
                 yield (
-                    f"{expectation.name}: recovery is awaited from {window.opens_s:g}s to "
-                    f"{window.closes_s:g}s (within and hold), and '{trial.name}' begins in that time, at "
-                    f"{trial.start_s:g}s: let it begin later, shorten 'within' or 'hold', or write "
-                    f"'despite: {trial.step}'"
+                    f"{expectation.name}: the recovery window (within + hold) lasts from {window.opens_s:g}s"
+                    f" to {window.closes_s:g}s, and the fault '{trial.name}' starts inside it, at"
+                    f" {trial.start_s:g}s: start that fault later, shorten 'within' or 'hold', or add"
+                    f" 'despite: {trial.step}'"
                 )
 
 
@@ -217,7 +224,10 @@ def _quorum_killed(plan: Plan, predicted: Sequence[PlannedPhase]) -> Iterator[st
         left = sum(stake[n] for n in phase.model.nodes if n not in down)
         killers = [n for n in phase.active if "down" in plan.index.called(n)[0].fault.claims()]
         if down and killers and not holds_quorum(left, total, plan):
-            yield f"{', '.join(killers)}: no quorum runs while it lasts ({left:g} of {total:g})"
+            yield (
+                f"{', '.join(killers)}: the running nodes have no quorum during this fault (stake: {left:g}"
+                f" of {total:g})"
+            )
 
 
 def _impossible(plan: Plan, predicted: Sequence[PlannedPhase]) -> Iterator[str]:
@@ -271,12 +281,12 @@ def _contradicts(plan: Plan, that: Is | Named, phase: PlannedPhase, trial: Plann
     if predicate.name in DECIDES:
         deciding = frozenset().union(*phase.quorate)
         if lost := [n for n in nodes if n not in deciding]:
-            whom = "nobody has a quorum" if not deciding else f"{_some(lost)} cannot have a quorum"
+            whom = "no node can reach a quorum" if not deciding else f"{_some(lost)} cannot reach a quorum"
             return f"expects '{that.text or predicate.name}', but {whom} {_when(phase)}"
     if predicate.name == "connected":
         parts = {i for n in nodes for i, c in enumerate(phase.components) if n in c}
         if len(parts) > 1:
-            how = f"the network is in {len(parts)} parts {_when(phase)}"
+            how = f"the network is split into {len(parts)} components {_when(phase)}"
             return f"expects '{that.text or predicate.name}', but {how}"
     return ""
 
@@ -288,11 +298,13 @@ def _wrong_number(that: Is, phase: PlannedPhase) -> str:
         return ""
     if narrows(that) or compare(bound, len(phase.components), {}).holds:
         return ""
-    return f"expects '{bound}', but there are {len(phase.components)} {_when(phase)}"
+    return (
+        f"expects '{bound}', but the predicted number of components is {len(phase.components)} {_when(phase)}"
+    )
 
 
 def _when(phase: PlannedPhase) -> str:
-    until = "on" if phase.end_s is None else f"to {phase.end_s:g}s"
+    until = "onwards" if phase.end_s is None else f"to {phase.end_s:g}s"
     by = f" ({', '.join(phase.active)})" if phase.active else ""
     return f"from {phase.start_s:g}s {until}{by}"
 

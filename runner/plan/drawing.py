@@ -79,7 +79,7 @@ def svg(plan: Plan) -> str:
             bracket = f"M{left} {y + 3}v{BAR - 6}M{left} {middle}H{right}M{right} {y + 3}v{BAR - 6}"
             parts.append(f'<path class="window" d="{bracket}"/>')
         y += LANE
-    parts.append(_label("parts of the network", y, soft=True))
+    parts.append(_label("network components", y, soft=True))
     parts += _parts(phases(plan), y, horizon, x)
     return "\n".join([*parts, "</svg>"]) + "\n"
 

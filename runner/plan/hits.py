@@ -41,7 +41,7 @@ class Hits(Mapping[str, tuple[str, ...]]):
         elif coming and coming.at_s <= self._at_s:
             raise Undecided(word)
         if not trials:
-            raise ChoiceError(f"'{word}': there is no such trial")
+            raise ChoiceError(f"'{word}': the step has no such occurrence")
         begun = [t for t in trials if t.start_s <= self._at_s]
         chosen = (begun[-1] if begun else trials[0]).chosen
         if not rest:

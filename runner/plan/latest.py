@@ -7,7 +7,7 @@ from faults.toolkit import within_s
 from runner.plan.make import finish
 from runner.plan.model import Plan, PlanError
 
-SAID = "what waits for the end of an activity is drawn at its latest"
+SAID = "steps that wait for an activity are shown at their latest possible time"
 
 
 def at_latest(plan: Plan) -> Plan:

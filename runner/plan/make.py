@@ -124,7 +124,7 @@ def why_open(plan: Plan, step_name: str) -> str:
         return str(waits)
     except times.TimeError:
         pass
-    return "facts of the nodes"
+    return "node facts, to select its targets"
 
 
 def _trial(plan: Plan, name: str) -> PlannedTrial:
@@ -222,7 +222,8 @@ def _trials(step: Step, book: _Book) -> list[PlannedTrial]:
         if last is not None and not (last.pending or step.fault.beside):
             if last.end_s is None or (last.end_s > at and not late):
                 raise times.TimeError(
-                    f"it is repeated every {every:g}s, but each trial lasts longer than that"
+                    f"the step repeats every {every:g}s, but each occurrence lasts longer than that;"
+                    " increase 'every' or shorten 'for'"
                 )
             at = max(at, last.end_s)
         at = book.plan.activated.get(name, at) if made else at
@@ -283,7 +284,7 @@ def _choose(
         return step.fault.choose(pool)
     if missing := set(reused.targets) - set(pool.names):
         raise ChoiceError(
-            f"the former run hit {', '.join(sorted(missing))}, which this network does not have"
+            f"the replayed run targeted {', '.join(sorted(missing))}, which this network does not have"
         )
     return reused if reused.draws else _with_draws(step, reused, pool)
 
@@ -357,24 +358,29 @@ def _check(step: Step, timing: spans.Timing) -> None:
     lasting, flap, onset = timing.lasting_s, timing.flap, timing.onset
     if step.fault.momentary:
         if step.flap is not None or step.heal is not None:
-            raise times.TimeError(f"{step.kind} is momentary: it has no 'flap' and no 'heal'")
+            raise times.TimeError(f"'{step.kind}' is instantaneous, so it does not accept 'flap' or 'heal'")
         return
     if lasting is not None and lasting <= 0:
-        raise times.TimeError("it lasts no time at all: 'for' must be above zero")
+        raise times.TimeError("the fault has no duration: 'for' must be above zero")
     if step.fault.timed and (step.roll or step.onset or step.heal or flap):
-        raise times.TimeError(f"'{step.kind}' has moments of its own: no 'roll', 'onset', 'heal' and 'flap'")
+        raise times.TimeError(
+            f"'{step.kind}' has its own schedule, so it does not accept 'roll', 'onset', 'heal' or 'flap'"
+        )
     if flap is not None:
         if lasting is None:
-            raise times.TimeError("'flap' needs a 'for' that ends")
+            raise times.TimeError("'flap' needs a finite duration in 'for'")
         if not 0 < flap[1] <= flap[0]:
-            raise times.TimeError(f"it cannot be on for {flap[1]:g}s of every {flap[0]:g}s")
+            raise times.TimeError(
+                f"'flap' cannot be active for {flap[1]:g}s of every {flap[0]:g}s: its 'for' must be above"
+                " zero and at most its 'every'"
+            )
         if onset or timing.heal or step.roll:
-            raise times.TimeError("'flap' does not go together with 'onset', 'heal' or 'roll'")
+            raise times.TimeError("'flap' cannot be combined with 'onset', 'heal' or 'roll'")
     if step.roll is not None and (onset or timing.heal):
-        raise times.TimeError("'roll' does not go together with 'onset' or 'heal'")
+        raise times.TimeError("'roll' cannot be combined with 'onset' or 'heal'")
     if timing.roll_every_s is not None and timing.roll_every_s <= 0:
-        raise times.TimeError("'roll' needs a time above zero")
+        raise times.TimeError("the interval of 'roll' must be above zero")
     if onset is not None and lasting is not None and onset.over_s >= lasting and timing.stop_s is None:
         raise times.TimeError(
-            f"its onset of {onset.over_s:g}s takes as long as the {lasting:g}s that it lasts"
+            f"the onset ({onset.over_s:g}s) must be shorter than the fault's duration ({lasting:g}s)"
         )

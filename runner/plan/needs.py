@@ -45,37 +45,37 @@ class _Way:
     assumed: bool = False
 
 
-_CGROUP = "the {} controller of cgroups must be writable: run as root, or give the container its own cgroup"
+_CGROUP = "the cgroup {} controller must be writable: run as root, or give the container its own cgroup"
 _WAYS: Mapping[str, _Way] = {
-    "cut": _Way("cut links", (("nft",),), "it takes the kernel's nf_tables and the right CAP_NET_ADMIN"),
+    "cut": _Way("cut links", (("nft",),), "this requires nf_tables in the kernel and CAP_NET_ADMIN"),
     "shape": _Way(
-        "delay, lose, change or slow down packets",
+        "shape traffic (latency, packet loss, corruption, bandwidth)",
         (("netem", "htb"), ("nfqueue",)),
         "load the kernel modules sch_netem and sch_htb, or nfnetlink_queue (as root: modprobe sch_netem)",
     ),
     "clock": _Way(
-        "change what programs see of the time",
+        "inject clock skew",
         (("vdso",),),
-        "it takes the right to trace them (CAP_SYS_PTRACE)",
+        "this requires permission to trace the node processes (CAP_SYS_PTRACE)",
     ),
-    "starve_cpu": _Way("bound processor time", (("cgroup_cpu",),), _CGROUP.format("cpu")),
-    "starve_memory": _Way("bound memory", (("cgroup_memory",),), _CGROUP.format("memory")),
-    "disk_rate": _Way("bound the rate of a disk", (("cgroup_io",),), _CGROUP.format("io (v1: blkio)")),
+    "starve_cpu": _Way("limit CPU", (("cgroup_cpu",),), _CGROUP.format("cpu")),
+    "starve_memory": _Way("limit memory", (("cgroup_memory",),), _CGROUP.format("memory")),
+    "disk_rate": _Way("limit disk throughput", (("cgroup_io",),), _CGROUP.format("io (v1: blkio)")),
     "disk_full": _Way(
         "fill a node's disk",
         (("ballast",),),
-        "give the data folders a file system of their own, or run as root",
+        "put the data directories on a separate file system, or run as root",
     ),
-    "dns": _Way("let names fail", (("dns",),), "leave the step out", assumed=True),
+    "dns": _Way("inject DNS failures", (("dns",),), "remove the step", assumed=True),
     "reset": _Way(
         "reset connections",
         (("diag_destroy",),),
-        "it takes a kernel with CONFIG_INET_DIAG_DESTROY and the right CAP_NET_ADMIN",
+        "this requires a kernel with CONFIG_INET_DIAG_DESTROY, and CAP_NET_ADMIN",
     ),
     "keep_down": _Way(
         "keep a node down",
         (("keep_down",),),
-        "use 'restart', after which the place's own supervisor decides",
+        "use 'restart', which lets the node's own supervisor start it again",
         assumed=True,
     ),
 }
@@ -152,8 +152,11 @@ def disagree(wanted: Mapping[str, Need], hosts: Mapping[str, Mapping[str, Any]])
     by = {str(can.get("links") or ""): name for name, can in hosts.items()}
     if "shape" not in wanted or len(by) < 2:
         return []
-    ways = " and ".join(f"{name} by {way or 'nothing'}" for way, name in by.items())
-    text = f"links between hosts cannot be shaped: {ways}; load the same kernel modules on all of them"
+    ways = " and ".join(f"{name} uses {way or 'none'}" for way, name in by.items())
+    text = (
+        f"links between hosts cannot be shaped because the hosts use different backends: {ways}; load the"
+        " same kernel modules on all of them"
+    )
     return [PlanProblem(text, wanted["shape"].step, wanted["shape"].line)]
 
 
@@ -161,8 +164,8 @@ def _why_not(need: str, capabilities: Mapping[str, Any]) -> str:
     way = _WAYS[need]
     machine = capabilities.get("machine", CLOCK_MACHINES[0])
     if need == "clock" and machine not in CLOCK_MACHINES:
-        only = f"the clock patch has no blob for {machine}, only for {' and '.join(CLOCK_MACHINES)}"
-        return f"{only}: leave the step out, or run on such a machine"
+        only = f"the vDSO clock patch does not support {machine}, only {' and '.join(CLOCK_MACHINES)}"
+        return f"{only}: remove the step, or run on a supported architecture"
     lacking = [[n for n in names if capabilities.get(n, way.assumed) is not True] for names in way.by]
     if not all(lacking):
         return ""
@@ -171,4 +174,4 @@ def _why_not(need: str, capabilities: Mapping[str, Any]) -> str:
 
 
 def _said(value: Any) -> str:
-    return value if isinstance(value, str) and value else "not there"
+    return value if isinstance(value, str) and value else "not available"

@@ -29,12 +29,12 @@ def text(plan: Plan, width: int = 100) -> str:
     width = max(width, NARROWEST)
     parts = [
         f"{plan.scenario.name}: {len(plan.nodes)} nodes, seed {plan.seed}",
-        *_section("links when all is well", list(_links(plan, width))),
-        *_section("who is hit, and when", list(_chosen(plan, width))),
-        *_section("what is sent to it", list(_loads(plan, width))),
-        *_section("beside the network", list(_programs(plan, width))),
+        *_section("baseline link conditions", list(_links(plan, width))),
+        *_section("faults and targets", list(_chosen(plan, width))),
+        *_section("workloads", list(_loads(plan, width))),
+        *_section("external programs", list(_programs(plan, width))),
         *_section("timeline", list(_timeline(plan, width))),
-        *_section("what is predicted", list(_phases(plan, width))),
+        *_section("predicted network state", list(_phases(plan, width))),
         *_section("warnings", [line for w in warnings(plan) for line in _wrapped(w, "  ! ", width)]),
     ]
     return "\n".join(line.rstrip() for line in parts) + "\n"
@@ -61,7 +61,9 @@ def _chosen(plan: Plan, width: int) -> Iterator[str]:
         yield from _wrapped(f"{step.name}: {wording.what(step.fault)}", "  ", width)
         manner = wording.manner(step)
         if step.name in plan.open_steps:
-            yield from _wrapped(f"open: waits for {make.why_open(plan, step.name)}", "      ", width)
+            yield from _wrapped(
+                f"scheduled at run time: waits for {make.why_open(plan, step.name)}", "      ", width
+            )
             for line in wording.ranges(step.fault):
                 yield from _wrapped(line, "      ", width)
         elif manner and len(trials) > 1:
@@ -80,14 +82,14 @@ def _loads(plan: Plan, width: int) -> Iterator[str]:
     for load in plan.scenario.workload:
         text = f"{load.name}: {load.about} to {describe(load.to)}"
         if load.find is None:
-            text += "; nothing says how it is looked for afterwards"
+            text += "; no 'find' is set, so writes are not read back"
         yield from _wrapped(text, "  ", width)
 
 
 def _programs(plan: Plan, width: int) -> Iterator[str]:
     """List the external programs, except activities, which are shown with their steps."""
-    when = {"probe": "asked once a second", "rollback": "at the end", "control": "around each activity"}
-    when["workload"] = "for each node, from the steady state on"
+    when = {"probe": "polled once a second", "rollback": "at the end", "control": "around each activity"}
+    when["workload"] = "one process per node"
     for program in {(p.kind, p.runs): p for p in plan.scenario.programs}.values():
         if program.kind != "activity":
             text = f"{program.kind} {program.name}: {program.runs}, {when.get(program.kind, 'at the start')}"
@@ -127,7 +129,9 @@ def _timeline(plan: Plan, width: int) -> Iterator[str]:
             if trial.step == step.name:
                 _draw(bar, trial, scale)
         if step.name in plan.open_steps:
-            bar = list(f"open: waits for {make.why_open(plan, step.name)}".ljust(scale.columns))
+            bar = list(
+                f"scheduled at run time: waits for {make.why_open(plan, step.name)}".ljust(scale.columns)
+            )
         yield f"  {_fit(step.name, label)}  {''.join(bar[: scale.columns])}"
     for name in dict.fromkeys(w.expectation for w in windows):
         bar = [" "] * (scale.columns + 1)
@@ -210,7 +214,7 @@ def _bracket(bar: list[str], window: PlannedWindow, scale: _Scale) -> None:
 
 def _phases(plan: Plan, width: int) -> Iterator[str]:
     rows = list(_joined(phases(plan), plan))
-    yield f"  {'from':>9} {'to':>9}  {'parts':<6}{'sizes':<16}{'quorum':<16}not well; faults"
+    yield f"  {'from':>9} {'to':>9}  {'parts':<6}{'sizes':<16}{'quorum':<16}conditions; faults"
     for phase, unwell in rows[:MOST_PHASES]:
         end = "end" if phase.end_s is None else wording.time(phase.end_s)
         head = (
@@ -268,7 +272,7 @@ def _unwell(phase: PlannedPhase, plan: Plan) -> list[str]:
         suffering = phase.model.on_nodes(kind)
         called = sorted(condition.called() for node, condition in suffering.items() if node in present)
         counts |= Counter(called)
-    counts["bad links"] = shaping.bent_links(phase, plan)
+    counts["degraded links"] = shaping.bent_links(phase, plan)
     counts |= ports.closed(phase.model)
     return [f"{count} {how}" for how, count in counts.items() if how and count]
 

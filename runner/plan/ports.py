@@ -26,7 +26,7 @@ def refused(plan: Plan, trial: PlannedTrial) -> Iterator[str]:
     ports = ports_of(plan)
     for port in trial.fault.ports:
         if port in OURS:
-            yield f"port {port} is what Seatrial itself watches links by: it cannot be closed alone"
+            yield f"port {port} cannot be blocked individually: Seatrial uses it to monitor links"
         if not isinstance(port, str):
             continue
         one, two = ([n for n in side if port not in ports.get(n, {})] for side in trial.chosen.sides.values())
@@ -34,8 +34,8 @@ def refused(plan: Plan, trial: PlannedTrial) -> Iterator[str]:
         if lacking is not None:
             known = ", ".join(sorted({name for n in lacking for name in ports.get(n, {})})) or "none"
             yield (
-                f"neither {lacking[0]} nor {lacking[1]} has a port '{port}' (they have: {known}): name it "
-                f"under their 'ports'"
+                f"neither {lacking[0]} nor {lacking[1]} has a port '{port}' (defined ports: {known}): add it"
+                " to their 'ports'"
             )
 
 

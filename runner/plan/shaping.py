@@ -82,14 +82,14 @@ def doubts(plan: Plan, predicted: Sequence[PlannedPhase]) -> Iterator[str]:
         for name, what in CHANCES.items():
             asked = getattr(step.fault, name, None) if "shaped" in step.fault.claims() else None
             if asked is not None and asked.base < RARE:
-                few = "the few hundred packets that are measured can hardly show it"
-                yield f"{step.name}: a {what} of {asked} is rare: {few}"
+                few = "a few hundred probe packets may not be enough to verify it"
+                yield f"{step.name}: a {what} rate of {asked} is very low: {few}"
     for trial in plan.trials:
         if "starved" in trial.fault.claims():
             least = min(trial.chosen.draws.get("memory", {}).values(), default=SMALL_MEMORY)
             if least < SMALL_MEMORY:
                 what = f"{in_bytes(least)} of memory is less than most programs need to start"
-                yield f"{trial.name}: {what}: the kernel ends them"
+                yield f"{trial.name}: {what}: expect an OOM kill"
 
 
 def _late(plan: Plan, predicted: Sequence[PlannedPhase]) -> Iterator[str]:
@@ -107,8 +107,8 @@ def _late(plan: Plan, predicted: Sequence[PlannedPhase]) -> Iterator[str]:
             told.add(whose)
             late = wording.time(max(delays))
             yield (
-                f"{whose}: packets come up to {late} late one way, heartbeats too: these are waited for that "
-                f"much longer, so that a cut there is seen up to {late} later"
+                f"{whose}: packets, including Seatrial's heartbeats, are delayed by up to {late} one way, so"
+                f" a partition on these links is detected up to {late} later"
             )
 
 

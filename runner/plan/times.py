@@ -19,7 +19,7 @@ def seconds(duration: Duration, units: Mapping[str, float]) -> float:
     try:
         return duration.seconds(units)
     except KeyError:
-        known = f" (it has {', '.join(sorted(units))})" if units else " (its 'units' are empty)"
+        known = f" (defined units: {', '.join(sorted(units))})" if units else " (define it in 'units')"
         raise TimeError(f"the network has no unit '{duration.unit}'{known}") from None
 
 
@@ -44,7 +44,7 @@ def instant(moment: Moment, trials: PlannedTrials, units: Mapping[str, float]) -
         raise Undecided(f"the end of '{moment.name}'")
     last = max(hits, key=lambda t: t.end_s or 0.0) if hits[-1].fault.beside else hits[-1]
     if last.end_s is None:
-        raise TimeError(f"'{moment}': {last.name} lasts to the end of the run")
+        raise TimeError(f"'{moment}' never occurs: {last.name} lasts to the end of the run")
     if last.pending:
         raise Undecided(moment.name)
     return tick(last.end_s + plus)

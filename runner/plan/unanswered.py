@@ -52,7 +52,7 @@ def unanswered(plan: Plan) -> Iterator[str]:
     for expectation in plan.scenario.expect:
         for that in _leaves(expectation.that):
             if why := _why(that, known):
-                yield f"{expectation.name}: nothing can answer '{_text(that)}': {why}"
+                yield f"{expectation.name}: '{_text(that)}' cannot be evaluated: {why}"
 
 
 def _nowhere(network: Network) -> Iterator[str]:
@@ -86,14 +86,17 @@ def _why(that: Is | Named, known: list[_Known]) -> str:
     if not isinstance(fact, str):
         return ""
     if isinstance(that, Named) and subject.name in POINTS and not any(fact in k.points for k in known):
-        return f"no node is asked for '{fact}' as a point, which is {fact}: [HEIGHT, HASH] in 'observe'"
+        return (
+            f"no node is queried for the height and hash of '{fact}'; add {fact}: [HEIGHT, HASH] to the"
+            " facts in 'observe'"
+        )
     for name in (fact, getattr(subject, "per", None)):
         mute = [k.group for k in known if name and not k.tells(name)]
         everybody = getattr(subject, "share", "all") == "all" and not _narrows(subject)
         everybody = everybody and getattr(subject, "name", "") not in OF_WHOEVER_TELLS
         if mute and (everybody or len(mute) == len(known)):
             whom = "no node is" if len(mute) == len(known) else f"the nodes of {', '.join(mute)} are not"
-            return f"{whom} asked for '{name}'"
+            return f"{whom} queried for '{name}'"
     return ""
 
 

@@ -20,14 +20,14 @@ def warnings(plan: Plan) -> list[str]:
 
 def _unasked(plan: Plan) -> Iterator[str]:
     if not plan.scenario.expect:
-        yield "nothing is expected, so that the run can show nothing: say under 'expect' what must hold"
+        yield "the scenario has no expectations, so the run checks nothing: add them under 'expect'"
         return
     looks_until_s = max(_looks_until(plan, expectation) for expectation in plan.scenario.expect)
     unseen = [t.step for t in plan.trials if t.start_s >= looks_until_s and not t.fault.beside]
     for step in dict.fromkeys(unseen):
         yield (
-            f"{step}: nothing is expected during or after it, so that the run cannot show how the "
-            f"network took it: expect something 'after: {step}', or 'always'"
+            f"{step}: no expectation applies during or after this fault, so its impact is not checked: add"
+            f" one with 'after: {step}' or 'always'"
         )
 
 

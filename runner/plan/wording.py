@@ -132,7 +132,7 @@ def whom(trial: PlannedTrial, plan: Plan) -> list[str]:
     nodes = len(plan.nodes)
     lines = [f"{side} ({len(members)}): {names(members)}" for side, members in trial.chosen.sides.items()]
     if not lines or "rest" in trial.chosen.sides:
-        lines.insert(0, f"hits {len(trial.chosen.targets)} of {nodes}: {names(trial.chosen.targets)}")
+        lines.insert(0, f"targets {len(trial.chosen.targets)} of {nodes}: {names(trial.chosen.targets)}")
     return lines + (moments(trial) if trial.fault.timed else draws(trial.chosen))
 
 
@@ -144,9 +144,9 @@ def moments(trial: PlannedTrial) -> list[str]:
         if span.end_s == span.start_s:
             joins.append(f"{whom} at {time(span.start_s)}")
         else:
-            until = "on" if span.end_s is None else f"to {time(span.end_s)}"
+            until = "onwards" if span.end_s is None else f"to {time(span.end_s)}"
             away.append(f"{whom} from {time(span.start_s)} {until}")
-    return [f"{what}: {', '.join(told)}" for what, told in (("away", away), ("join", joins)) if told]
+    return [f"{what}: {', '.join(told)}" for what, told in (("absent", away), ("join", joins)) if told]
 
 
 def lasts(trial: PlannedTrial) -> str:
@@ -179,11 +179,11 @@ def manner(step: Step) -> list[str]:
     if step.flap:
         told.append(f"on for {step.flap.lasting} every {step.flap.every}")
     if step.fault.stays and step.lasting is None:
-        told.append("and it stays")
+        told.append("not reverted")
     if step.repeat:
         told.append(
             f"{step.repeat.times} times, every {step.repeat.every}"
-            + (", drawn anew" if step.repeat.redraw else "")
+            + (", with new targets each time" if step.repeat.redraw else "")
         )
     if step.until is not None:
         told.append("or until its condition holds")

@@ -14,9 +14,13 @@ def counted(name: str, load: Mapping[str, Any]) -> str:
     """Format a workload's request counts by outcome."""
     parts = [f"{count(load['sent'], 'request')}", f"{load['acknowledged']} acknowledged"]
     parts += [f"{load[what]} {what}" for what in ("refused", "unknown") if load[what]]
-    parts += [f"{load[what]} {what}" for what in ("lost", "doubled") if load.get(what)]
+    parts += [
+        f"{load[key]} {label}"
+        for key, label in (("lost", "lost"), ("doubled", "duplicated"))
+        if load.get(key)
+    ]
     if load.get("lost") is None:
-        parts.append("losses not known")
+        parts.append("lost writes unknown")
     return f"{clean(name)}: {', '.join(parts)}"
 
 
@@ -25,9 +29,9 @@ def felt(load: Mapping[str, Any]) -> str:
     parts = []
     outage, alone = load.get("outage"), load.get("node_outage")
     if outage:
-        parts.append(f"nobody was served for {_span(outage)}")
+        parts.append(f"outage of all nodes for {_span(outage)}")
     if alone:
-        parts.append(f"{clean(alone['node'])} served nobody for {_span(alone)}")
+        parts.append(f"outage of {clean(alone['node'])} for {_span(alone)}")
     seen = [(phase, load["latency"][phase]) for phase in PHASES if phase in load.get("latency", {})]
     if seen:
         medians = ", ".join(f"{latency(one['p50_ms'])} {phase}" for phase, one in seen)

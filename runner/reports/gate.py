@@ -8,7 +8,7 @@ from typing import Any
 from runner.reports.wording import Paint, clean, count, fit, length, wrap
 
 TONES = {"launch": "green", "do not launch": "red", "cannot tell": "yellow"}
-HEADING = ("scenario", "held", "holds in", "recovered after", "before")
+HEADING = ("scenario", "held", "pass rate", "recovered after", "baseline")
 RULE_HEADING = ("rule", "status", "evidence")
 _STATUS_TONES = {"passed": "green", "failed": "red"}
 
@@ -31,7 +31,7 @@ def screen(gate: Mapping[str, Any], *, directory: str, width: int = 80, paint: P
     rows = [row(one) for one in gate["series"]]
     name = min(max(len(r[0]) for r in [HEADING, *rows]), max(width - 54, 12))
     lines += ["", paint(_line(HEADING, name), "dim"), *(_line(row, name) for row in rows)]
-    lines += ["", *(f"  {text}" for text in notes(gate)), f"  more there: {clean(directory)}"]
+    lines += ["", *(f"  {text}" for text in notes(gate)), f"  details: {clean(directory)}"]
     return "\n".join(lines) + "\n"
 
 
@@ -115,7 +115,7 @@ def notes(gate: Mapping[str, Any]) -> list[str]:
     if unwell:
         out.append(f"{count(unwell, 'trial')} found the network unhealthy")
     if interrupted := gate.get("interrupted"):
-        out.append(f"stopped with the gate and not counted: {count(len(interrupted), 'trial')}")
+        out.append(f"interrupted and not counted: {count(len(interrupted), 'trial')}")
     if gate.get("baseline"):
         out.append(f"baseline: {clean(gate['baseline'])}")
     return out

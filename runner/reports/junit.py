@@ -109,20 +109,22 @@ def _fault(suite: str, row: Mapping[str, Any]) -> ET.Element:
     problems = []
     if row.get("effective") is not True:
         problems.append(
-            "it did not take effect" if row.get("effective") is False else "not proved to have taken effect"
+            "the fault did not take effect"
+            if row.get("effective") is False
+            else "the fault's effect was not verified"
         )
     if row.get("healed") is False:
-        problems.append("it was not healed")
+        problems.append("the fault was not healed")
     elif row.get("healed") is None and not row.get("permanent"):
-        problems.append("not proved to be gone")
+        problems.append("the heal was not verified")
     evidence = [
-        f"{e.get('what')}: expected {e.get('expected')}, seen {e.get('seen')} (at {e.get('at_s')} s)"
+        f"{e.get('what')}: expected {e.get('expected')}, observed {e.get('seen')} (at {e.get('at_s')} s)"
         for e in row.get("evidence", ())
     ]
     name = f"{row['name']} ({row.get('kind')}) took effect and is gone"
     if row.get("kind") == "activity":
         name = f"{row['name']} (activity) ended without an error"
-        problems = [str(row.get("reason") or "it is not known how it ended")] if problems else []
+        problems = [str(row.get("reason") or "the activity's result is unknown")] if problems else []
     return _case(f"{suite}.faults", name, "error" if problems else "", "; ".join(problems), evidence)
 
 

@@ -106,7 +106,7 @@ def _nodes(scene: Scene, width: int, paint: Paint) -> list[str]:
         ("down", [n for n in scene.names if status[n] == "down"], "yellow"),
         ("skewed", [n for n in scene.names if scene.skewed(n)], "yellow"),
         (
-            "not answering",
+            "not responding",
             [n for n in scene.names if status[n] == "running" and scene.answers.get(n) is False],
             "red",
         ),
@@ -148,7 +148,7 @@ def _missing(scene: Scene, width: int, paint: Paint) -> list[str]:
     if settled:
         answers = [str(r["answer"]) for r in settled]
         words = [f"{answers.count(a)} {a}" for a in ("held", "violated", "unknown") if a in answers]
-        lines.append(f" expected    {', '.join(words)} so far")
+        lines.append(f" results     {', '.join(words)} so far")
     return lines
 
 

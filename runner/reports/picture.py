@@ -47,7 +47,7 @@ def picture(events: Iterable[Mapping[str, Any]], verdict: Mapping[str, Any]) -> 
     _heading(sheet, verdict)
     _faults(sheet, faults)
     _plot(sheet, "components (connected)", _components_drawer(series.components, series.end_s))
-    _plot(sheet, "components (reach)", _components_drawer(series.reached, series.end_s))
+    _plot(sheet, "components (reachable)", _components_drawer(series.reached, series.end_s))
     _plot(sheet, "height", _heights_drawer(series))
     _expectations(sheet, expectations, faults)
     sheet.axis()
@@ -125,14 +125,14 @@ def _faults(sheet: Sheet, faults: Sequence[Mapping[str, Any]]) -> None:
                 sheet.y + 4,
                 13,
                 "fault",
-                f"{fault['name']}: commanded {length(start)} to {length(end)}",
+                f"{fault['name']}: applied from {length(start)} to {length(end)}",
             )
             if span.get("effective_s") is not None:
                 healed = _first(span.get("healed_s"), end if fault.get("permanent") else None)
                 until = _first(healed, end)
-                sheet.bar(span["effective_s"], until, sheet.y + 7, 7, "force", "proved in force")
+                sheet.bar(span["effective_s"], until, sheet.y + 7, 7, "force", "verified active")
         if fault.get("effective") is not True or fault.get("healed") is False:
-            word = "not healed" if fault.get("healed") is False else "not proved"
+            word = "not healed" if fault.get("healed") is False else "not verified"
             last = _first((fault.get("intervals") or [{}])[-1].get("ended_s"), sheet.end_s)
             sheet.beside(last, sheet.y + 14, word, "violated small")
         sheet.y += LANE

@@ -133,18 +133,20 @@ def _notes(groups: Sequence[Group]) -> list[str]:
     found = [r for g in groups for r in g["recoveries"].values()]
     several = [r["confidence"] for r in found if r["trials"] > 1]
     trials = sorted({g["trials"] for g in groups})
-    out = ["Rings: trials; filled marks: medians" if found else "Filled marks: shares of trials"]
+    out = [
+        "Rings: trials; filled marks: medians" if found else "Filled marks: percentage of trials that held"
+    ]
     if several:
-        out[0] += f" with the interval in which they lie ({min(several):.0%} sure or more)"
+        out[0] += f" with confidence intervals (at least {min(several):.0%})"
     if any(r["never"] for r in found):
         out.append("Open triangles: not recovered within the limit")
     if trials:
         many = f"{trials[0]}" if len(trials) == 1 else f"{trials[0]} to {trials[-1]}"
         out.append(f"{many} trials for each value" if trials != [1] else "One trial for each value")
     if silent := sum(g["inconclusive"] for g in groups):
-        out.append(f"{silent} of all told nothing")
+        out.append(f"Inconclusive trials: {silent}")
     if sampled := max((g["sampled_s"] for g in groups), default=0.0):
-        out.append(f"Samples were {length(sampled)} apart")
+        out.append(f"Sampling interval: {length(sampled)}")
     return out if groups else ["There are no trials to show"]
 
 

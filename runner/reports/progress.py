@@ -126,10 +126,10 @@ class Narrator:
     def _on_link(self, event: Event) -> list[ProgressLine]:
         host = event["host"]
         if event.get("back") is not None:
-            return [self._line(f"the agent of {host} is in reach again")]
+            return [self._line(f"the agent on {host} is reachable again")]
         if event.get("why"):
             return [self._line(f"host {host} is lost: {event['why']}", "bad")]
-        return [self._line(f"the agent of {host} is out of reach: how its nodes are is not known", "warn")]
+        return [self._line(f"the agent on {host} is unreachable: the state of its nodes is unknown", "warn")]
 
     def _on_problem(self, event: Event) -> list[ProgressLine]:
         return [self._line(str(event.get("text", "")), "bad")]
@@ -209,19 +209,19 @@ class Narrator:
         n = proof.of
         if proof.began:
             seen = {
-                "cut": f"{n} of {n} watched pairs cut",
-                "down": f"{count(n, 'node')} gone",
-                "paused": f"{count(n, 'node')} stopped",
-                "clock": f"the error measured on {count(n, 'node')}",
+                "cut": f"{n} of {n} monitored pairs cut",
+                "down": f"{count(n, 'node')} down",
+                "paused": f"{count(n, 'node')} paused",
+                "clock": f"clock skew measured on {count(n, 'node')}",
             }[proof.claim]
-            return self._line(f"{proof.trial} in force (proved: {seen})", "", proof.since)
+            return self._line(f"{proof.trial} active (verified: {seen})", "", proof.since)
         seen = {
-            "cut": f"{n} of {n} watched pairs pass",
-            "down": f"{count(n, 'node')} started again",
-            "paused": f"{count(n, 'node')} going on",
-            "clock": f"the true time on {count(n, 'node')}",
+            "cut": f"{n} of {n} monitored pairs reachable",
+            "down": f"{count(n, 'node')} restarted",
+            "paused": f"{count(n, 'node')} resumed",
+            "clock": f"clock restored on {count(n, 'node')}",
         }[proof.claim]
-        return self._line(f"{proof.trial} healed (proved: {seen})", "", proof.since)
+        return self._line(f"{proof.trial} healed (verified: {seen})", "", proof.since)
 
     def _on_beat(self, event: Event) -> list[ProgressLine]:
         pair, through = (str(event["pair"][0]), str(event["pair"][1])), bool(event["through"])
@@ -236,7 +236,7 @@ class Narrator:
             return []
         self._swept = self.scene.state
         tone = "" if both == every else "bad"
-        return [self._line(f"every pair probed: {both} of {every} pairs that should be cut are cut", tone)]
+        return [self._line(f"reachability scan: {both} of {every} pairs that should be cut are cut", tone)]
 
     def _on_down(self, event: Event) -> list[ProgressLine]:
         node = str(event["node"])
@@ -270,7 +270,7 @@ class Narrator:
             return []
         name, answer = event.get("name"), shown(event.get("output"))
         if met is None:
-            return [self._line(f"{name} could not be asked: {event.get('why')}", "warn")]
+            return [self._line(f"probe {name} could not be run: {event.get('why')}", "warn")]
         within = "is within its tolerance again" if met else "is not within its tolerance"
         return [self._line(f"{name} {within}: {answer}", "" if met else "warn")]
 
@@ -278,7 +278,9 @@ class Narrator:
         node = f" of {event['node']}" if event.get("node") else ""
         return [
             self._line(
-                f"lapsed: {event.get('what')}{node}: {event.get('detail', '')}", "bad", event.get("from")
+                f"fault interrupted: {event.get('what')}{node}: {event.get('detail', '')}",
+                "bad",
+                event.get("from"),
             )
         ]
 
@@ -293,8 +295,8 @@ class Narrator:
         if event.get("expected"):
             return []
         code = event.get("code")
-        how = f"by signal {-code}" if isinstance(code, int) and code < 0 else f"with code {code}"
-        return [self._line(f"{event['node']} ended by itself, {how}", "bad")]
+        how = f"killed by signal {-code}" if isinstance(code, int) and code < 0 else f"with code {code}"
+        return [self._line(f"{event['node']} exited unexpectedly, {how}", "bad")]
 
     def _on_sample(self, event: Event) -> list[ProgressLine]:
         silent = {
@@ -306,10 +308,14 @@ class Narrator:
             have, of = sum(a is True for a in self.scene.answers.values()), len(self.scene.names)
             first = next((n for n in self.scene.names if n in silent and self.scene.whys.get(n)), None)
             silence = f" ({first}: {self.scene.whys[first]})" if first else ""
-            missing = f"{have} of {count(of, 'node')} answer{silence}"
+            missing = f"{have} of {count(of, 'node')} responding{silence}"
             if have == of and (self.scene.standing or self._awaited):
                 open_ = [str(r["reason"]) for r in self.scene.standing if r["answer"] != "held"]
-                missing = "; ".join(dict.fromkeys(open_)) or self._awaited or "it is there, and has to last"
+                missing = (
+                    "; ".join(dict.fromkeys(open_))
+                    or self._awaited
+                    or "its conditions are met and must keep holding"
+                )
             return self._now_and_then(f"waiting for the steady state: {missing}")
         lost = [n for n in self.scene.names if n in silent - self._silent]
         back = [n for n in self.scene.names if n in self._silent - silent and self.scene.answers.get(n)]
@@ -317,10 +323,10 @@ class Narrator:
         lines = []
         if lost:
             why = self.scene.whys.get(lost[0])
-            verb = "does not answer" if len(lost) == 1 else "do not answer"
+            verb = "is not responding" if len(lost) == 1 else "are not responding"
             lines.append(self._line(f"{names(lost)} {verb}{f' ({why})' if why else ''}", "warn"))
         if back:
-            lines.append(self._line(f"{names(back)} {'answers' if len(back) == 1 else 'answer'} again"))
+            lines.append(self._line(f"{names(back)} {'is' if len(back) == 1 else 'are'} responding again"))
         return lines
 
     def _on_crashed(self, event: Event) -> list[ProgressLine]:
@@ -339,7 +345,7 @@ class Narrator:
         return [self._line(f"a sample was missed: {event.get('why', '')}", "warn")]
 
     def _on_lease(self, event: Event) -> list[ProgressLine]:
-        return [self._line("the lease ran out: everything was healed", "bad")]
+        return [self._line("the lease expired, so the agent healed all faults", "bad")]
 
     # --- verdicts and the end ---------------------------------------------------------------------
 
@@ -381,7 +387,7 @@ class Narrator:
         return [self._line(f"{words}{f': {detail}' if detail else ''}", "" if why == "plan" else "bad")]
 
 
-_EARLY = {"violated": "an expectation is violated for good", "decided": "all that was awaited has held"}
+_EARLY = {"violated": "an expectation is definitively violated", "decided": "all recovery expectations held"}
 """Normal reasons for a trial to end before its plan does."""
 
 
@@ -396,7 +402,7 @@ def _what(step: Event) -> str:
     """
     kind = str(step.get("text") or step.get("kind", ""))
     if "undisturbed" in step.get("claims", ()):
-        return f"{kind}, left out"
+        return f"{kind}, skipped in this control trial"
     if step.get("kind") == "activity":
         return "an activity begins"
     sides = step.get("sides") or {}
@@ -416,7 +422,7 @@ def _ports(step: Event, change: Event) -> str:
     closed = (change.get("state") or {}).get(PortCut.key) or {"blocks": [], PortCut.pairs: []}
     hit = {i for i, block in enumerate(closed["blocks"]) if set(block) & set(step.get("targets", ()))}
     ports = dict.fromkeys(str(p) for i, j, of in closed[PortCut.pairs] if {i, j} <= hit for p in of)
-    return f"; only {', '.join(map(clean, ports))}" if ports else ""
+    return f"; blocked ports: {', '.join(map(clean, ports))}" if ports else ""
 
 
 def _drawn(field: str, of: Mapping[str, float]) -> str:

@@ -17,7 +17,7 @@ from runner.reports.wording import Paint, clean, count, fault_label, fit, length
 
 Verdict = Mapping[str, Any]
 
-AGAIN = "  again: seatrial judge (or replay) "
+AGAIN = "  next: seatrial judge (or replay) "
 REMEDIES = 2
 LOADS = 2
 """Maximum number of workloads in the summary."""
@@ -72,7 +72,7 @@ def _expectations(
     An expectation that did not hold is followed by its reason, unless that is already in ``told``.
     """
     if not rows:
-        return ["", "  nothing was expected: the verdict is about the faults alone"]
+        return ["", "  no expectations: the verdict covers only fault injection and healing"]
     wide = min(max([len("expectation"), *(len(clean(r["name"])) for r in rows)]), width - 36)
     lines = ["", paint(f"  {'expectation':<{wide}}  {'verdict':<8}  {'recovered':>10}  {'within':>8}", "dim")]
     first = sorted(rows, key=lambda r: -_GRAVITY.get(r["verdict"], 1))
@@ -126,7 +126,7 @@ def _faults(rows: Sequence[Mapping[str, Any]], width: int, room: int, paint: Pai
         return []
     labels = [clean(fault_label(r)) for r in rows]
     wide = min(max(len("fault"), *map(len, labels)), width - 54)
-    heading = f"  {'fault':<{wide}}  {'hit':>8}  {'in force':<13} {'healed':<14} {'leak':>6}"
+    heading = f"  {'fault':<{wide}}  {'targets':>8}  {'active':<13} {'healed':<14} {'leak':>6}"
     lines = ["", paint(heading, "dim")]
     order = sorted(
         range(len(rows)),
@@ -149,22 +149,22 @@ def proof_words(row: Mapping[str, Any]) -> tuple[tuple[str, str], tuple[str, str
     effective = next((s["effective_s"] for s in spans if s.get("effective_s") is not None), None)
     healed = next((s["healed_s"] for s in reversed(spans) if s.get("healed_s") is not None), None)
     shown = row.get("effective")
-    force = ("not proved", "yellow")
+    force = ("not verified", "yellow")
     if shown is not None:
         force = (moment(effective), "green") if shown else ("DISPROVED", "red")
     elif not spans:
         force = ("never began", "yellow")
-    gone = ("not proved", "yellow")
+    gone = ("not verified", "yellow")
     if row.get("permanent"):
         # The fault is either permanent by design or was undone only when the run ended.
-        gone = ("stays" if row.get("ended_by", "plan") == "plan" else "not looked at", "dim")
+        gone = ("stays" if row.get("ended_by", "plan") == "plan" else "not checked", "dim")
     if shown is None and not spans:
         gone = ("–", "dim")
     if row.get("healed") is not None:
         gone = (moment(healed), "green") if row["healed"] else ("NOT HEALED", "red")
     if row.get("kind") == "activity" and shown is None and spans:
         # An activity's effects are unknown, so its end does not count as a heal.
-        force, gone = ("failed" if row.get("healed") else "not over", "yellow"), ("–", "dim")
+        force, gone = ("failed" if row.get("healed") else "unfinished", "yellow"), ("–", "dim")
     return force, gone
 
 
@@ -187,7 +187,7 @@ def _disproof(row: Mapping[str, Any]) -> str:
         return clean(row["reason"])
     for item in row.get("evidence", ()):
         if not item.get("agrees", item.get("expected") == item.get("seen")):
-            return clean(f"{item['what']}: expected {item.get('expected')}, seen {item.get('seen')}")
+            return clean(f"{item['what']}: expected {item.get('expected')}, observed {item.get('seen')}")
     return ""
 
 
@@ -217,10 +217,10 @@ def _foot(verdict: Verdict, directory: str, width: int, paint: Paint) -> list[st
         lines.append(f"  {fit(counted(name, load), width - 2)}")
         lines += [f"    {part}" for part in wrap(felt(load), width - 4, lines=2)]
     if len(loads) > LOADS:
-        lines.append(f"  … and {count(len(loads) - LOADS, 'more load')} (verdict.json)")
+        lines.append(f"  … and {count(len(loads) - LOADS, 'more workload')} (verdict.json)")
     run = clean(directory)
     lines.append(f"  run: {fit(run, width - 7)}")
-    more = "  more there: report.html for a browser, verdict.json, journal.jsonl, logs/"
+    more = "  files: report.html, verdict.json, journal.jsonl, logs/"
     lines.append(paint(fit(more, width), "dim"))
     lines.append(paint(AGAIN + run, "dim"))
     return lines
@@ -240,7 +240,7 @@ def _measured(verdict: Verdict) -> str:
         key=lambda e: float(e["since_planned_s"]),
         default=None,
     )
-    text = f" (give or take {length(every)})"
+    text = f" (±{length(every)})"
     if slowest is not None and slowest["since_planned_s"] - slowest["recovery_s"] > every:
         text += f"; {length(slowest['since_planned_s'])} after the planned end"
     return text
@@ -294,7 +294,7 @@ def counts(verdicts: Sequence[Verdict | None]) -> str:
     times = [t for v in verdicts if v and (t := slowest_recovery(v)) is not None]
     if times:
         three = [length(t) for t in (min(times), statistics.median(times), max(times))]
-        text += f"\n  recovered after {' / '.join(three)} (least / median / most)"
+        text += f"\n  recovered after {' / '.join(three)} (min / median / max)"
     return text
 
 

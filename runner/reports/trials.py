@@ -9,7 +9,7 @@ from runner.reports.gate import cell
 from runner.reports.values import varied
 from runner.reports.wording import Paint, clean, count, fit, length
 
-HEADING = ("trials", "held", "holds in", "expected", "recovered after", "never")
+HEADING = ("trials", "held", "pass rate", "expectation", "recovered after", "never")
 MOST_UNREAD = 8
 
 
@@ -17,7 +17,7 @@ def screen(summary: Mapping[str, Any], *, width: int = 80, paint: Paint | None =
     """Format the table as text, followed by notes and unreadable runs."""
     paint = paint or Paint()
     table = rows(summary)
-    room = width - 55
+    room = width - 56
     sizes = [
         min(max(len(r[i]) for r in [HEADING, *table]), most) for i, most in ((0, room * 3 // 5), (3, room))
     ]
@@ -26,15 +26,18 @@ def screen(summary: Mapping[str, Any], *, width: int = 80, paint: Paint | None =
     def line(row: Sequence[str]) -> str:
         name, held, holds, of, recovered, never = row
         return (
-            f"  {fit(name, sizes[0]):<{sizes[0]}}  {held:>8}  {holds:>8}  "
+            f"  {fit(name, sizes[0]):<{sizes[0]}}  {held:>8}  {holds:>9}  "
             f"{fit(of, expected):<{expected}}  {recovered:>21}  {never:>5}"
         ).rstrip()
 
     lines = [paint(line(HEADING), "dim"), *map(line, table)] if table else []
     said = notes(summary)
-    unread = [f"not read: {clean(u['path'])}: {clean(u['why'])}" for u in summary["unread"]]
+    unread = [f"skipped: {clean(u['path'])}: {clean(u['why'])}" for u in summary["unread"]]
     if len(unread) > MOST_UNREAD:
-        unread = [*unread[: MOST_UNREAD - 1], f"… and {len(unread) - MOST_UNREAD + 1} more, named by --json"]
+        unread = [
+            *unread[: MOST_UNREAD - 1],
+            f"… and {len(unread) - MOST_UNREAD + 1} more; use --json to list all",
+        ]
     return "\n".join([*lines, *([""] if table and (said or unread) else []), *said, *unread]) + "\n"
 
 
@@ -42,7 +45,7 @@ def markdown(summary: Mapping[str, Any]) -> str:
     """Format the table and its notes as Markdown."""
     lines = [f"| {' | '.join(HEADING)} |", "|---" * len(HEADING) + "|"]
     lines += [f"| {' | '.join(map(cell, row))} |" for row in rows(summary)]
-    said = [*notes(summary), *(f"not read: {u['path']}: {u['why']}" for u in summary["unread"])]
+    said = [*notes(summary), *(f"skipped: {u['path']}: {u['why']}" for u in summary["unread"])]
     return "\n".join([*lines, *([""] if said else []), *(f"- {cell(note)}" for note in said)]) + "\n"
 
 
@@ -94,11 +97,9 @@ def notes(summary: Mapping[str, Any]) -> list[str]:
         for g in summary.get("gates", ())
     ]
     if several:
-        out.append(
-            f"recovered after: the median, and between which times it lies ({min(several):.0%} sure or more)"
-        )
+        out.append(f"recovered after: median and its confidence interval (at least {min(several):.0%})")
     if sampled:
-        out.append(f"samples were {length(sampled)} apart: no recovery is known better")
+        out.append(f"recovery times are accurate to the sampling interval, {length(sampled)}")
     if silent:
-        out.append(f"{count(silent, 'trial')} told nothing")
+        out.append(f"inconclusive: {count(silent, 'trial')}")
     return out

@@ -87,11 +87,11 @@ def names(nodes: Iterable[str], most: int = 6) -> str:
     """Format node names with ranges (``n1–n4 n7``); beyond ``most`` items, add the total instead."""
     words = _runs([clean(n) for n in nodes])
     if not words:
-        return "nobody"
+        return "no nodes"
     if len(words) <= most:
         return " ".join(words)
     shown = words[: most - 1]
-    return f"{' '.join(shown)} … ({sum(_weight(w) for w in words)} in all)"
+    return f"{' '.join(shown)} … ({sum(_weight(w) for w in words)} in total)"
 
 
 def _runs(nodes: Sequence[str]) -> list[str]:

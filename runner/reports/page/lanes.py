@@ -83,8 +83,8 @@ def told(name: str, load: Mapping[str, Any]) -> dict[str, Any]:
     whys = list((load.get("whys") or {}).items())
     seen = load.get("latency") or {}
     outages = [
-        f"{'nobody was served' if one['node'] is None else one['node'] + ' served nobody'} for "
-        f"{length(one['to_s'] - one['from_s'])} from {moment(one['from_s'])}"
+        f"outage of {one['node'] or 'all nodes'} for {length(one['to_s'] - one['from_s'])} from"
+        f" {moment(one['from_s'])}"
         for one in (load.get("outage"), load.get("node_outage"))
         if one
     ]
@@ -92,7 +92,7 @@ def told(name: str, load: Mapping[str, Any]) -> dict[str, Any]:
         "name": name,
         "about": load.get("about", ""),
         **{key: load[key] for key in ("sent", "acknowledged", "refused", "unknown")},
-        **{key: "not known" if load.get(key) is None else load[key] for key in ("lost", "doubled")},
+        **{key: "unknown" if load.get(key) is None else load[key] for key in ("lost", "doubled")},
         "tone": "violated" if load.get("lost") or load.get("doubled") else "",
         "latency": [
             f"{phase}: {' / '.join(latency(seen[phase][key]) for key in ('p50_ms', 'p95_ms', 'p99_ms'))}"
@@ -103,8 +103,8 @@ def told(name: str, load: Mapping[str, Any]) -> dict[str, Any]:
         "whys": [f"{many} × {why}" for why, many in whys[:MOST_WHYS]],
         "late": length(load["late_s"]) if load.get("late_s") else "",
         "astray": [
-            f"{one['key']}, acknowledged by {one['acknowledged_by']} at {moment(one['acknowledged_s'])}: "
-            f"{'missing' if load.get('lost') else 'twice'} at {names(one['at'])}"
+            f"{one['key']}, acknowledged by {one['acknowledged_by']} at {moment(one['acknowledged_s'])}:"
+            f" {'missing' if load.get('lost') else 'duplicated'} at {names(one['at'])}"
             for one in load.get("astray", ())
         ],
     }

@@ -1,20 +1,20 @@
 "use strict";
-// What moves on the page of a run: lanes over time, the network at a moment, and the nodes as a table.
-// All words of nodes go through textContent or a canvas; none becomes markup.
+// The interactive parts of a run's report: per-node lanes, the connection graph and the node table.
+// Text from nodes is rendered only through textContent or a canvas, never as markup.
 
 const MISSING = null;
 const CHAINS = 8;
 const FEW = 60;
 const $ = (id) => document.getElementById(id);
 
-async function unpacked(id) {
+async function unpack(id) {
   const bytes = Uint8Array.from(atob($(id).textContent.trim()), (c) => c.charCodeAt(0));
   const stream = new Blob([bytes]).stream().pipeThrough(new DecompressionStream("gzip"));
   return JSON.parse(await new Response(stream).text());
 }
 
-// A track's rows are steps: samples since the last change, and by how much the value changed.
-function expanded(track, samples) {
+// Decode a delta-encoded track. Each row holds pairs: samples since the last change, and the difference.
+function decodeTrack(track, samples) {
   const rows = track.rows.map((row) => {
     const out = new Float64Array(samples).fill(NaN);
     let at = 0, value = 0;
@@ -33,7 +33,7 @@ class Run {
   constructor(data) {
     Object.assign(this, { names: data.names, times: data.times, states: data.states, edges: data.edges, graph: data.graph });
     this.samples = data.times.length;
-    this.tracks = data.tracks.map((t) => expanded(t, this.samples));
+    this.tracks = data.tracks.map((t) => decodeTrack(t, this.samples));
     const track = (key) => this.tracks.find((t) => t.key === key);
     this.state = track("state");
     this.chain = track("chain");
@@ -41,7 +41,7 @@ class Run {
     if (this.graph) this.tracks.splice(1, 0, this.peers());
   }
 
-  // How many others each node is joined to.
+  // Build a track with each node's peer count.
   peers() {
     const now = new Float64Array(this.names.length);
     const of = this.names.map(() => new Float64Array(this.samples).fill(NaN));
@@ -56,10 +56,10 @@ class Run {
     return { key: "peers", label: "Peers", kind: "number", unit: "", per: 1, texts: [], of };
   }
 
-  // Who is joined to whom at a sample, as pairs of numbers.
-  joined(at) {
-    if (this.joinedAt === undefined || at < this.joinedAt) { this.pairs = new Map(); this.nextEdge = 0; this.version = 0; }
-    this.joinedAt = at;
+  // Return the connections at a sample, as pairs of node indexes.
+  connectionsAt(at) {
+    if (this.connectionsSample === undefined || at < this.connectionsSample) { this.pairs = new Map(); this.nextEdge = 0; this.version = 0; }
+    this.connectionsSample = at;
     for (; this.nextEdge < this.edges.length && this.edges[this.nextEdge][0] <= at; this.nextEdge++) {
       const [, came, went] = this.edges[this.nextEdge], size = this.names.length;
       for (let i = 0; i < came.length; i += 2) this.pairs.set(came[i] * size + came[i + 1], [came[i], came[i + 1]]);
@@ -77,7 +77,7 @@ class Run {
     return low;
   }
 
-  said(track, node, at) {
+  formatValue(track, node, at) {
     const value = track.of[node][at];
     if (Number.isNaN(value)) return "–";
     if (track.kind === "state") return this.states[value];
@@ -112,13 +112,13 @@ class Colours {
   }
 }
 
-// Lanes: a row a node, time from left to right, in the columns of the timeline above.
+// One row per node, on the same time axis as the fault timeline.
 class Lanes {
   constructor(run, from, to) {
     Object.assign(this, { run, from, to, canvas: $("lanes"), names: $("names"), track: run.state });
     this.order = run.names.map((_, i) => i);
     if (run.names.length > FEW) {
-      // Too thin to be told apart: who had the same to go through stands together.
+      // Single rows are too thin to read, so group the nodes that have the same history.
       const story = (i) => [run.chain, run.state].map((t) => (t ? t.rowOf[i] : 0));
       const stories = this.order.map(story);
       this.order.sort((a, b) => stories[a][0] - stories[b][0] || stories[a][1] - stories[b][1] || a - b);
@@ -153,7 +153,7 @@ class Lanes {
     this.high = high;
   }
 
-  // The colour of a node at a sample: states as they are, numbers from pale to strong, texts apart.
+  // Return a function from node and sample to a colour: a gradient for numbers, otherwise one per value.
   painter(colours) {
     const { run, track } = this;
     if (track.kind === "state" || track.kind === "chain") return (i, at) => colours.node(i, at);
@@ -161,20 +161,20 @@ class Lanes {
       const value = track.of[i][at];
       return Number.isNaN(value) ? colours.of("unseen") : colours.chains[value % CHAINS];
     };
-    const grows = track.key === "height" || track.key === "finalized", top = grows ? this.tops() : null;
+    const grows = track.key === "height" || track.key === "finalized", top = grows ? this.maxima() : null;
     const size = (i, at) => (top ? top[at] - track.of[i][at] : Math.abs(track.of[i][at]));
     let most = 0;
     for (let i = 0; i < run.names.length; i++) for (let at = 0; at < run.samples; at++) most = Math.max(most, size(i, at) || 0);
-    const shades = Array.from({ length: 17 }, (_, i) => mixed(colours.of("low"), colours.of("high"), i / 16));
+    const shades = Array.from({ length: 17 }, (_, i) => mixColours(colours.of("low"), colours.of("high"), i / 16));
     const unseen = colours.of("unseen"), scale = most || 1;
-    this.scale = [grows ? "at the top" : "0", `${Number(most.toFixed(2))} ${grows ? "behind" : track.unit}`.trim()];
+    this.scale = [grows ? "highest" : "0", `${Number(most.toFixed(2))} ${grows ? "behind" : track.unit}`.trim()];
     return (i, at) => {
       const value = size(i, at);
       return Number.isNaN(value) ? unseen : shades[Math.ceil((16 * value) / scale)];
     };
   }
 
-  tops() {
+  maxima() {
     const top = new Float64Array(this.run.samples).fill(-Infinity);
     for (const row of this.track.of) for (let at = 0; at < top.length; at++) if (row[at] > top[at]) top[at] = row[at];
     return top;
@@ -193,12 +193,12 @@ class Lanes {
   }
 }
 
-function mixed(a, b, share) {
+function mixColours(a, b, share) {
   const from = bytesOf(a), to = bytesOf(b);
   return `rgb(${[0, 1, 2].map((i) => Math.round(from[i] + (to[i] - from[i]) * share)).join(",")})`;
 }
 
-// The network at a moment: who is connected stands together, colours are chains, a ring means cut off.
+// The connection graph at one sample, grouped by component. Colours are forks; a ring marks a partitioned node.
 class Graph {
   constructor(run) { Object.assign(this, { run, canvas: $("graph"), places: [] }); }
 
@@ -206,7 +206,7 @@ class Graph {
     const { run } = this, parent = run.names.map((_, i) => i);
     const root = (i) => { while (parent[i] !== i) i = parent[i] = parent[parent[i]]; return i; };
     const away = (i) => run.state.of[i][at] === 2 || run.state.of[i][at] === 3;
-    if (run.graph) for (const [a, b] of run.joined(at).values()) if (!away(a) && !away(b)) parent[root(a)] = root(b);
+    if (run.graph) for (const [a, b] of run.connectionsAt(at).values()) if (!away(a) && !away(b)) parent[root(a)] = root(b);
     const found = new Map();
     run.names.forEach((_, i) => {
       const key = away(i) ? "away" : run.graph ? root(i) : "all";
@@ -219,8 +219,8 @@ class Graph {
     return gone.length ? [...all, gone] : all;
   }
 
-  // Each group has a cell of the width that its size asks for, and its nodes a ring, or a disc where they are many.
-  place(groups, width, height) {
+  // Give each component a cell that grows with its size. Its nodes form a circle, or a disc if there are many.
+  layOut(groups, width, height) {
     const weights = groups.map((g) => Math.sqrt(g.length) + 0.6), rows = [[]];
     const room = weights.reduce((a, b) => a + b, 0), lines = Math.max(1, Math.round(Math.sqrt((groups.length * height) / width)));
     let used = 0;
@@ -251,13 +251,13 @@ class Graph {
     canvas.style.height = `${height}px`;
     canvas.width = Math.round(width * ratio); canvas.height = Math.round(height * ratio);
     const groups = this.groups(at), pen = canvas.getContext("2d");
-    this.place(groups, width, height);
+    this.layOut(groups, width, height);
     pen.scale(ratio, ratio);
     pen.lineWidth = few ? 1.2 : 0.5;
     pen.strokeStyle = colours.of("soft");
     pen.globalAlpha = few ? 0.6 : 0.18;
     pen.beginPath();
-    if (run.graph) for (const [a, b] of run.joined(at).values()) { pen.moveTo(...this.places[a]); pen.lineTo(...this.places[b]); }
+    if (run.graph) for (const [a, b] of run.connectionsAt(at).values()) { pen.moveTo(...this.places[a]); pen.lineTo(...this.places[b]); }
     pen.stroke();
     pen.globalAlpha = 1;
     const size = few ? 9 : Math.max(2, 8 - Math.log2(run.names.length / 60) * 1.4);
@@ -289,8 +289,8 @@ class Page {
     Object.assign(this.slider, { min: this.first, max: run.samples - 1, step: 1 });
     this.slider.addEventListener("input", () => this.show(Number(this.slider.value)));
     document.querySelectorAll("[data-at]").forEach((b) => b.addEventListener("click", () => this.show(run.sampleAt(Number(b.dataset.at)))));
-    $("lanes").addEventListener("pointermove", (event) => this.point(event));
-    $("lanes").addEventListener("click", (event) => this.show(this.under(event)[1]));
+    $("lanes").addEventListener("pointermove", (event) => this.showTooltip(event));
+    $("lanes").addEventListener("click", (event) => this.show(this.hitTest(event)[1]));
     $("play").addEventListener("click", () => this.play());
     $("all-nodes").addEventListener("toggle", () => this.table());
     this.choices();
@@ -317,14 +317,14 @@ class Page {
   pick(track) {
     this.lanes.track = track;
     this.lanes.draw();
-    this.key(track);
+    this.drawLegend(track);
   }
 
-  // What the colours of the lanes mean.
-  key(track) {
+  // Draw the legend of the lanes.
+  drawLegend(track) {
     const colours = new Colours(this.run), entries = [];
     if (track.kind === "text") track.texts.slice(0, 12).forEach((text, i) => entries.push([colours.chains[i % CHAINS], text]));
-    else if (track.kind === "number") entries.push([colours.of("low"), this.lanes.scale[0]], [colours.of("high"), this.lanes.scale[1]], [colours.of("unseen"), "not told"]);
+    else if (track.kind === "number") entries.push([colours.of("low"), this.lanes.scale[0]], [colours.of("high"), this.lanes.scale[1]], [colours.of("unseen"), "not reported"]);
     else {
       const seen = (row) => new Set(row.flatMap((r) => [...new Set(r)]));
       const chains = this.run.chain ? [...seen(this.run.chain.of)].filter((c) => !Number.isNaN(c)).sort((a, b) => a - b) : [];
@@ -350,7 +350,7 @@ class Page {
     const chains = run.chain ? new Set(run.names.map((_, i) => run.chain.of[i][at]).filter((c) => !Number.isNaN(c))).size : 0;
     const parts = groups.filter((g) => g.some((i) => ![2, 3].includes(run.state.of[i][at]))).length;
     const words = run.states.map((state, i) => [count((n) => run.state.of[n][at] === i), state]).filter(([n]) => n).map(([n, state]) => `${n} ${state}`);
-    if (run.graph) words.push(parts === 1 ? "all connected" : `in ${parts} parts`);
+    if (run.graph) words.push(parts === 1 ? "all connected" : `${parts} components`);
     if (chains > 1) words.push(`${chains} chains`);
     const cut = run.cut ? count((n) => run.cut.of[n][at] > 0) : 0;
     if (cut) words.push(`${cut} cut off from others`);
@@ -368,19 +368,19 @@ class Page {
       return row;
     };
     $("nodes").replaceChildren(cells("th", ["node", ...run.tracks.map((t) => (t === run.state ? "state" : t.label.toLowerCase()))]),
-      ...run.names.map((name, i) => cells("td", [name, ...run.tracks.map((t) => run.said(t, i, at))])));
+      ...run.names.map((name, i) => cells("td", [name, ...run.tracks.map((t) => run.formatValue(t, i, at))])));
   }
 
-  under(event) {
+  hitTest(event) {
     const box = $("lanes").getBoundingClientRect(), share = (event.clientX - box.left) / box.width;
     const node = Math.floor((event.clientY - box.top) / this.lanes.high);
     return [this.lanes.order[Math.max(0, Math.min(node, this.run.names.length - 1))], this.run.sampleAt(this.from + share * (this.to - this.from))];
   }
 
-  point(event) {
-    const [node, at] = this.under(event), { run } = this;
-    const said = run.tracks.map((t) => `${t === run.state ? "state" : t.label.toLowerCase()}: ${run.said(t, node, at)}`);
-    $("lanes").title = `${run.names[node]} at ${run.times[at].toFixed(1)} s\n${said.join("\n")}`;
+  showTooltip(event) {
+    const [node, at] = this.hitTest(event), { run } = this;
+    const lines = run.tracks.map((t) => `${t === run.state ? "state" : t.label.toLowerCase()}: ${run.formatValue(t, node, at)}`);
+    $("lanes").title = `${run.names[node]} at ${run.times[at].toFixed(1)} s\n${lines.join("\n")}`;
   }
 
   play() {
@@ -395,6 +395,6 @@ class Page {
   }
 }
 
-unpacked("recording").then((data) => new Page(new Run(data))).catch((error) => {
-  $("summary").textContent = `What moves cannot be shown by this browser (${error.message}); all that was concluded stands below.`;
+unpack("recording").then((data) => new Page(new Run(data))).catch((error) => {
+  $("summary").textContent = `This browser cannot display the interactive charts (${error.message}); all results are in the tables below.`;
 });

@@ -23,7 +23,7 @@ from runner.scenario.model import Scenario
 MOST = 2400
 """Maximum number of time buckets in a report; longer runs are downsampled."""
 MOST_FACTS = 8
-STATES = ("up", "starting", "paused", "down", "silent", "not seen")
+STATES = ("up", "starting", "paused", "down", "silent", "not observed")
 """Node states from best to worst. A bucket shows the worst state of its samples."""
 _CHAIN = frozenset(["height", "head", "clock_error"])
 
@@ -37,7 +37,7 @@ class Recording:
     state: Track = field(default_factory=lambda: Track("state", "State and chain", "state"))
     chain: Track = field(default_factory=lambda: Track("chain", "Chain", "chain"))
     cut: Track = field(default_factory=lambda: Track("cut", "Cut off from", "number", "nodes"))
-    clock: Track = field(default_factory=lambda: Track("clock_error", "Clock error", "number", "s"))
+    clock: Track = field(default_factory=lambda: Track("clock_error", "Clock skew", "number", "s"))
     height: Track = field(default_factory=lambda: Track("height", "Height", "number"))
     times: list[float] = field(default_factory=list)
     edges: dict[str, list[list[Any]]] = field(default_factory=dict)
@@ -150,7 +150,7 @@ def _state(node: NodeView) -> int:
     if node.status != "running":
         return STATES.index(node.status) if node.status in STATES else STATES.index("down")
     if node.answers is None:
-        return STATES.index("not seen")
+        return STATES.index("not observed")
     return STATES.index("up" if node.answers else "silent")
 
 

@@ -71,8 +71,10 @@ def _about(
     programs = sorted({str(v) for v in (verdict.get("versions") or {}).values()})
     found = {
         "run": verdict.get("run"),
-        "began": str(header.get("wall") or "")[:19].replace("T", " ") + " UTC" if header.get("wall") else "",
-        "took": length(times[-1] - times[0]) if times else "",
+        "started": str(header.get("wall") or "")[:19].replace("T", " ") + " UTC"
+        if header.get("wall")
+        else "",
+        "duration": length(times[-1] - times[0]) if times else "",
         "network": f"{count(len(header.get('nodes', ())), 'node')}, {scenario.network.driver}",
         "seed": verdict.get("seed"),
         "seatrial": verdict.get("seatrial"),
@@ -142,6 +144,6 @@ def _evidence(item: Mapping[str, Any]) -> dict[str, Any]:
     return {
         **{k: str(item.get(k, "")) for k in ("what", "expected", "seen")},
         "tone": TONES[agrees],
-        "word": {True: "as expected", False: "otherwise", None: "not measured"}[agrees],
+        "word": {True: "as expected", False: "mismatch", None: "not measured"}[agrees],
         "when": "" if item.get("at_s") is None else f" at {moment(item['at_s'])}",
     }

@@ -87,21 +87,21 @@ def _fault(fault: Mapping[str, Any], scale: Scale) -> dict[str, Any]:
         if start is None:
             continue
         end = scale.end_s if end is None else end
-        bars.append(scale.bar(start, end, "fault", f"commanded {length(start)} to {length(end)}"))
+        bars.append(scale.bar(start, end, "fault", f"applied from {length(start)} to {length(end)}"))
         effective = span.get("effective_s")
         if effective is not None:
             healed = span.get("healed_s")
-            bars.append(scale.bar(effective, end if healed is None else healed, "force", "proved in force"))
+            bars.append(scale.bar(effective, end if healed is None else healed, "force", "verified active"))
         at = at if number else (start if effective is None else effective)
         last = end
     words = ""
     if fault.get("effective") is not True:
-        words = "not proved"
+        words = "not verified"
     if fault.get("healed") is False:
         words = "not healed"
     return _row(
         fault_label(fault),
-        f"Show the network when {fault['name']} was in force",
+        f"Show the network while {fault['name']} was active",
         at + 0.5 if bars else 0.0,
         bars,
         tone="unknown" if words else "",
@@ -126,4 +126,11 @@ def _expectation(one: Mapping[str, Any], faults: Sequence[Mapping[str, Any]], sc
         words, at = f"recovered after {length(recovery)}", start + recovery
         bars.append(scale.bar(at, at, "mark", words))
     shown = at if word == "held" else _told(one, max(start, end))
-    return _row(name, f"Show the network then: {name}", shown, bars, tone=word, **_beside(scale, at, words))
+    return _row(
+        name,
+        f"Show the network at the time of this result: {name}",
+        shown,
+        bars,
+        tone=word,
+        **_beside(scale, at, words),
+    )
