@@ -105,9 +105,7 @@ class ActivityProcess:
             if self._starts < STARTS:
                 self.open(self._reopened)
             else:
-                self._why = (
-                    f"the activity worker process exited {self._starts} times and is not restarted again"
-                )
+                self._why = f"the activity worker process exited {self._starts} times"
         self._send(do, then, limit_s, fields)
 
     def _reopened(self, answer: Reply) -> None:

@@ -89,8 +89,8 @@ def test_one_that_ends_each_time_is_not_started_for_ever(asked, monkeypatch):
         answers = asked.run("true")
         asked.until(answers)
         said.append(answers[0]["why"])
-    assert "ended with exit code 7" in said[0]
-    assert said[-1] == f"the program that runs activities ended {activity_process.STARTS} times"
+    assert "exited with code 7" in said[0]
+    assert said[-1] == f"the activity worker process exited {activity_process.STARTS} times"
 
 
 def test_who_still_waits_when_it_is_closed_is_told_so(asked):

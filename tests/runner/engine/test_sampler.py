@@ -93,7 +93,7 @@ def test_a_node_that_hangs_is_unknown_until_its_question_times_out_and_silent_fr
     take(sampler, sample({n: status(1) for n in NAMES}))
     out = [take(sampler, sample({}, answers=asked))["nodes"].get("n2") for _ in range(3)]
     assert out[0]["observed"]["height"] == 1.0
-    assert out[1:] == [{"answers": None, "why": "has not answered yet"}, None]
+    assert out[1:] == [{"answers": None, "why": "has not responded yet"}, None]
     take(sampler, sample({}, answers={**asked, "n2": "timeout"}))
     out = [take(sampler, sample({}, answers=asked))["nodes"].get("n2") for _ in range(9)]
     assert out == [None] * 9, "the next question is open: it has still not answered"
@@ -131,7 +131,7 @@ def test_what_a_node_said_counts_for_one_sample_that_it_misses_and_no_longer(sam
     others = {"n1": True, "n3": True}
     assert take(sampler, sample({}, answers=others), t=1.5)["nodes"]["n2"].keys() == {"observed"}
     late = take(sampler, sample({}, answers=others), t=2.0)["nodes"]
-    assert late == {"n2": {"answers": None, "why": "has not answered yet"}}
+    assert late == {"n2": {"answers": None, "why": "has not responded yet"}}
     assert take(sampler, sample({}, answers=others), t=2.5)["nodes"] == {}
     silent = take(sampler, sample({}, answers={**others, "n2": "timeout"}), t=3.0)["nodes"]
     assert silent == {"n2": {"answers": False, "why": "timeout"}}
@@ -144,7 +144,7 @@ def test_where_nothing_can_be_asked_a_running_process_is_the_answer():
     runs = {"n1": True, "n2": False}
     out = sampler.take(nothing, 1.0, lambda name, at: at, None, runs)["nodes"]
     assert out["n1"] == {"answers": True}
-    assert out["n2"] == {"answers": False, "why": "no process of it runs"}
+    assert out["n2"] == {"answers": False, "why": "no process is running"}
     assert "n3" not in out, "it was never started"
 
 
@@ -200,7 +200,7 @@ def test_the_first_question_tells_whether_a_node_answers_and_another_only_of_its
     sampler = asked(STATUS, PEERS)
     take(sampler, said([True, True], n1={"height": 5, "leader": "a"}, n1_1={"n": 3, "leader": "b"}))
     out = take(sampler, said([True, "timeout"]))["nodes"]["n1"]
-    assert out == {"answers": True, "why": "nothing from /peers: timeout", "facts": {"peers": None}}
+    assert out == {"answers": True, "why": "query /peers failed: timeout", "facts": {"peers": None}}
     out = take(sampler, said(["refused", True]))["nodes"]["n1"]
     assert out == {"answers": False, "why": "refused"}
 

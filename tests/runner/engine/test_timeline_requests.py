@@ -55,8 +55,8 @@ def test_a_name_is_given_once_and_a_moment_that_has_passed_is_refused(run):
     unknown = run.ask(10.0, "begun", step="nobody")
     run.end()
     assert [said["refused"] for _, said in (*twice, *late, *unknown)] == [True] * 3
-    assert "there is a step 'split' already" in twice[0][1]["error"]
-    assert "'cut' would have begun at 1s" in late[0][1]["error"]
+    assert "a step named 'split' already exists" in twice[0][1]["error"]
+    assert "'cut' is scheduled in the past: it starts at 1s" in late[0][1]["error"]
     assert unknown[0][1]["error"] == "there is no step 'nobody'"
 
 
@@ -66,7 +66,7 @@ def test_a_moment_is_awaited_and_refused_when_it_does_not_come(run):
     run.end()
     assert comes[0][0] == pytest.approx(15.3, abs=0.3)
     assert fails[0][0] == pytest.approx(15.1, abs=0.1)
-    assert fails[0][1]["error"].startswith("not within 5 s: ")
+    assert fails[0][1]["error"].startswith("condition not met within 5 s: ")
 
 
 def test_an_expectation_is_answered_with_when_it_can_be_judged(run):

@@ -64,7 +64,9 @@ def test_a_roll_whose_next_does_not_come_ends_the_run_and_says_where(monkeypatch
     with driven(monkeypatch, tmp_path, timeline=[roll]) as run:
         why, detail = run.end()
         assert why == "abort"
-        assert detail.startswith("'rolling' stopped at n1: not met within 4s")
+        assert detail.startswith(
+            "the rolling fault 'rolling' stopped at n1: its 'next' condition was not met within 4s"
+        )
 
 
 def test_an_abort_condition_must_hold_for_its_time_without_a_break(monkeypatch, tmp_path):

@@ -88,26 +88,26 @@ def test_an_action_in_a_time_of_recovery_is_doubtful_a_question_is_not():
     after = expect("after", "split", CONNECTED, "10s", "3s")
     split = step("split", "partition", "halves", "2s", "5s")
     (doubt,) = plan(split, drain(), expectations=[after]).warnings
-    assert "'drain' begins in that time" in doubt
+    assert "'drain' starts inside it" in doubt
     asks = step("ask", "activity", {**RUN, "type": "probe"}, "10s")
     assert plan(split, asks, expectations=[after]).warnings == ()
 
 
 def test_steps_that_wait_for_each_other_are_refused():
-    with pytest.raises(PlanError, match="nothing ever begins"):
+    with pytest.raises(PlanError, match="dependency cycle"):
         plan(drain("one", "end of two"), drain("two", "end of one"))
 
 
 def test_one_after_the_end_of_the_run_is_refused():
-    with pytest.raises(PlanError, match="when the run is over"):
+    with pytest.raises(PlanError, match="after the run's time limit"):
         plan(drain(at="70s"), limits=Limits(time=Duration(60)))
 
 
 def test_the_plan_says_what_is_run():
     told = text(plan(drain(), kill("end of drain")))
     assert "drain: activity ./drain.sh\n      at 10s, for 25s at most\n" in told
-    assert "crash: kill of n1\n      open: waits for the end of 'drain'\n" in told
-    assert "hits 0" not in told
+    assert "crash: kill of n1\n      scheduled at run time: waits for the end of 'drain'\n" in told
+    assert "targets 0" not in told
     assert "at 10s\n" not in text(finish(plan(drain()), "drain", 12.0))
 
 
@@ -118,13 +118,13 @@ def test_what_waits_for_its_end_is_drawn_at_its_latest():
     assert times(late) == {"drain": (0.0, 25.0), "second": (30.0, 55.0)}
     assert [(w.opens_s, w.closes_s) for w in trial_windows(late, after)] == [(55.0, 65.0)]
     drawn = text(made).partition("\ntimeline\n")[2].splitlines()
-    assert "drawn at its latest" in drawn[0]
+    assert "shown at their latest" in drawn[0]
     assert [line.split()[0] for line in drawn[2:5]] == ["drain", "second", after.name.split()[0]]
     assert ">second<" in svg(made)
-    assert "drawn at its latest" not in text(plan(drain(), kill("20s")))
+    assert "shown at their latest" not in text(plan(drain(), kill("20s")))
 
 
 def test_the_latest_that_would_be_refused_is_not_drawn():
     made = plan(drain(at="0s"), kill("end of drain"), limits=Limits(time=Duration(20)))
     assert at_latest(made).open_steps == ("crash",)
-    assert "crash  open: waits for the end of 'drain'" in text(made)
+    assert "crash  scheduled at run time: waits for the end of 'drain'" in text(made)

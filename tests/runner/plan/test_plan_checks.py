@@ -24,7 +24,7 @@ def refused(*steps, **rest):
 def test_two_strobes_on_one_node_are_refused():
     one = step("s", "clock", {"of": "n1", "strobe": "200ms", "every": "100ms"}, "10s", "20s")
     two = step("t", "clock", {"of": ["n1", "n2"], "strobe": "50ms", "every": "1s"}, "20s", "20s", line=9)
-    assert refused(one, two) == [("t", 9, "two strobes at once on n1, with 's'")]
+    assert refused(one, two) == [("t", 9, "two strobes at once on n1: this step overlaps 's'")]
     apart = step("t", "clock", {"of": "n1", "strobe": "50ms", "every": "1s"}, "30s", "20s")
     assert plan(one, apart).trials
 
@@ -36,7 +36,7 @@ def test_more_nodes_than_the_limit_are_refused_at_their_worst_instant():
     ]
     [(name, line, text)] = refused(*steps, limits=Limits(hit="40%"))
     assert (name, line) == ("b", 3)
-    assert "at 20s it hits with a 4 of 9 nodes (44.4%)" in text
+    assert "at 20s this step together with a affects 4 of 9 nodes (44.4%)" in text
     assert plan(*steps, limits=Limits(hit="45%")).trials
     assert plan(
         step("p", "partition", {"sides": ["30%", "rest"]}, "1s", "5s"), limits=Limits(hit="34%")
@@ -49,16 +49,16 @@ def test_killing_half_of_the_network_needs_leave():
     kill = step("k", "kill", {"pick": 5}, "10s", "5s", line=6)
     [(name, line, text)] = refused(kill)
     assert (name, line) == ("k", 6)
-    assert "leaves 4 of 9 nodes running, no majority" in text
+    assert "leaves 4 of 9 nodes running, which is not a majority" in text
     assert plan(kill, limits=FREE).trials
     assert plan(step("k", "kill", {"pick": "minority"}, "10s", "5s")).trials
     two = [step("a", "kill", ["n1", "n4"], "10s", "20s"), step("b", "kill", ["n2", "n3", "n5"], "20s", "5s")]
-    assert "leaves with a 4 of 9" in refused(*two)[0][2]
+    assert "together with a leaves 4 of 9" in refused(*two)[0][2]
     assert refused(step("k", "kill", "n1", "1s", "5s"), stakes=[10] + [1] * 8)
 
 
 def test_killing_a_quorum_is_told():
-    told = "k: no quorum runs while it lasts (6 of 9)"
+    told = "k: the running nodes have no quorum during this fault (stake: 6 of 9)"
     kill = step("k", "kill", {"pick": "f+1"}, "10s", "5s")
     assert told in plan(kill).warnings
     assert told not in plan(kill, limits=FREE).warnings
@@ -70,8 +70,8 @@ def test_a_fault_that_begins_while_recovery_is_awaited_is_told():
     after = expect("after", "split", CONNECTED, "15s", "3s", line=8)
     crash = step("crash", "kill", "n1", "end of split + 10s", "5s")
     [text] = plan(SPLIT, crash, expectations=[after]).warnings
-    assert "awaited from 30s to 48s" in text
-    assert "'crash' begins in that time, at 40s" in text
+    assert "lasts from 30s to 48s" in text
+    assert "'crash' starts inside it, at 40s" in text
     assert "despite: crash" in text
     despite = expect("after", "split", CONNECTED, "15s", despite=("crash",))
     assert not plan(SPLIT, crash, expectations=[despite]).warnings
@@ -85,13 +85,13 @@ def test_what_the_run_itself_decides_is_told_as_well():
         step("x", "kill", "n1", None, "5s", when=All(())),
         expectations=[expect("after", "split", CONNECTED, "15s")],
     )
-    assert "'x' begins in that time, at 40s" in activate(one, "x", 40).warnings[-1]
+    assert "'x' starts inside it, at 40s" in activate(one, "x", 40).warnings[-1]
 
 
 def test_a_step_after_the_end_of_the_run_is_refused():
     [(name, _, text)] = refused(step("x", "kill", "n1", "100s", "5s"), limits=Limits(time=duration("1m")))
     assert name == "x"
-    assert "when the run is over (limits: time: 1m)" in text
+    assert "after the run's time limit (limits: time: 1m)" in text
 
 
 def test_what_chaos_mesh_cannot_do_is_refused_where_it_is_to_do_it():
@@ -105,7 +105,7 @@ def test_what_chaos_mesh_cannot_do_is_refused_where_it_is_to_do_it():
 def test_steps_that_wait_for_each_other_are_refused():
     found = refused(step("a", "kill", "n1", "end of b", "5s"), step("b", "kill", "n2", "a + 5s", "5s"))
     assert [p[0] for p in found] == ["a", "b"]
-    assert "it begins when 'b' begins when 'a' does" in found[0][2]
+    assert "this step waits for 'b', which waits for 'a'" in found[0][2]
 
 
 @pytest.mark.parametrize(
@@ -113,39 +113,39 @@ def test_steps_that_wait_for_each_other_are_refused():
     [
         (
             [step("x", "cut", {"from": "split.a", "to": "split.b"}, "15s", "5s")],
-            "x: it changes nothing: what it does is done",
+            "x: the fault has no effect: overlapping faults",
         ),
         (
             [step("k", "kill", "n1", "12s", "9s"), step("x", "kill", "n1", "14s", "5s")],
-            "x: it changes nothing: what it does is",
+            "x: the fault has no effect: overlapping faults",
         ),
         (
             [step("k", "kill", "n1", "12s", "9s"), step("x", "pause", "n1", "14s", "5s")],
-            "x: it changes nothing",
+            "x: the fault has no effect",
         ),
         (
             [step("k", "kill", "n1", "12s", "9s"), step("x", "restart", "n1", "14s")],
-            "none of its nodes runs at that time",
+            "none of its targets is running at that time",
         ),
         (
             [step("x", "clock", {"of": "n1", "offset": "+0s"}, "15s", "5s")],
-            "x: it changes nothing: its effect is none",
+            "x: the fault has no effect: the clock skew is zero",
         ),
-        ([step("x", "clock", {"of": "n1", "drift": "+0ppm"}, "15s", "5s")], "no clock is ever wrong by it"),
+        ([step("x", "clock", {"of": "n1", "drift": "+0ppm"}, "15s", "5s")], "the clock skew is zero"),
         (
             [step("x", "clock", {"of": "n1", "strobe": "0ms", "every": "100ms"}, "15s", "5s")],
-            "no clock is ever wrong by it",
+            "the clock skew is zero",
         ),
         (
             [step("x", "clock", {"of": "n1", "strobe": "20s", "every": "5s"}, "15s", "5s")],
-            "no clock is ever wrong by it",
+            "the clock skew is zero",
         ),
         (
             [step("x", "clock", {"of": "n1", "strobe": "1s", "every": "1s"}, "15s", "9s", flap=("2s", "1s"))],
-            "no clock is ever wrong by it",
+            "the clock skew is zero",
         ),
-        ([step("x", "start", "n1", "15s")], "all of its nodes run already"),
-        ([step("x", "kill", "j1", "15s", "5s")], "its nodes have not been started"),
+        ([step("x", "start", "n1", "15s")], "all of its targets are already running"),
+        ([step("x", "kill", "j1", "15s", "5s")], "its targets have not been started"),
     ],
 )
 def test_faults_that_change_nothing_are_told(steps, said):
@@ -174,14 +174,14 @@ def test_faults_that_change_something_are_not_told():
     [
         (
             step("x", "cut", {"from": "n1", "to": "n2"}, "1s", "400ms"),
-            "lasts 0.4s, too short to prove that it took effect",
+            "lasts 0.4s, too short to verify that it took effect",
         ),
         (step("x", "kill", "n1", "1s", "200ms"), "lasts 0.2s"),
         (step("x", "pause", "n1", "1s", "200ms"), "lasts 0.2s"),
         (step("x", "isolate", "n1", "1s", "9s", flap=("2s", "200ms")), "lasts 0.2s"),
         (
             step("x", "isolate", "n1", "1s", "9s", flap=("2s", "1800ms")),
-            "pauses for 0.2s, too short to prove that it was gone",
+            "is off for 0.2s, too short to verify that it was healed",
         ),
     ],
 )
@@ -198,17 +198,23 @@ def test_times_long_enough_are_not_told():
 @pytest.mark.parametrize(
     ("expectation", "said"),
     [
-        (expect("during", "split", progress(), "2s"), "nobody has a quorum from 10s to 30s (split)"),
+        (expect("during", "split", progress(), "2s"), "no node can reach a quorum from 10s to 30s (split)"),
         (
             expect("during", "split", All((CONNECTED, components(2))), "2s"),
-            "the network is in 2 parts from 10s to 30s",
+            "the network is split into 2 components from 10s to 30s",
         ),
-        (expect("during", "split", components(3), "2s"), "expects 'components == 3', but there are 2"),
+        (
+            expect("during", "split", components(3), "2s"),
+            "expects 'components == 3', but the predicted number of components is 2",
+        ),
         (
             expect("during", "split", components(2), "20s"),
-            "leaves nothing of 'split', whose heal begins at 30s",
+            "outlasts the fault 'split', which starts to heal at 30s",
         ),
-        (expect("always", "", CONNECTED), "always expects 'connected', but the network is in 2 parts"),
+        (
+            expect("always", "", CONNECTED),
+            "always expects 'connected', but the network is split into 2 components",
+        ),
     ],
 )
 def test_expectations_that_cannot_be_met_are_told(expectation, said):
@@ -237,17 +243,17 @@ def test_progress_is_asked_of_those_who_can_decide():
     fine = expect("during", "split", progress({"fact": "finalized", "of": "split.big"}), "2s")
     assert plan(lopsided, expectations=[fine]).warnings == ()
     wrong = expect("during", "split", progress({"fact": "finalized", "of": "split.small"}), "2s")
-    assert "cannot have a quorum" in plan(lopsided, expectations=[wrong]).warnings[0]
+    assert "cannot reach a quorum" in plan(lopsided, expectations=[wrong]).warnings[0]
     killed = step("k", "kill", {"pick": "f+1"}, "10s", "5s")
     during = expect("during", "k", progress(), "1s")
-    assert "nobody has a quorum" in plan(killed, expectations=[during], limits=FREE).warnings[0]
+    assert "no node can reach a quorum" in plan(killed, expectations=[during], limits=FREE).warnings[0]
     assert plan(step("k", "kill", {"pick": "f"}, "10s", "5s"), expectations=[during]).warnings == ()
 
 
 def test_recovery_that_another_fault_forbids_is_told():
     ring = step("long", "partition", "halves", "20s", "100s")
     warnings = plan(SPLIT, ring, expectations=[expect("after", "split", CONNECTED, "15s")]).warnings
-    assert ["the network is in 2 parts from 30s to 120s (long)" in w for w in warnings] == [True]
+    assert ["the network is split into 2 components from 30s to 120s (long)" in w for w in warnings] == [True]
 
 
 def test_recovery_that_is_possible_in_a_part_of_the_window_is_not_told():

@@ -123,7 +123,7 @@ def test_waves_hit_others_each_time():
 
 def test_leaving_until_no_majority_is_left_needs_leave():
     leave = step("out", "churn", {"leave": 5}, "10s", "5s", line=3)
-    with pytest.raises(PlanError, match="it leaves 4 of 9 nodes running, no majority"):
+    with pytest.raises(PlanError, match="this step leaves 4 of 9 nodes running, which is not a majority"):
         planned(leave)
     assert planned(leave, limits=FREE).trials
 
@@ -145,7 +145,7 @@ def test_churn_that_is_ended_early_ends_what_was_to_come():
     "modifier", [{"roll": "5s"}, {"onset": "1s"}, {"heal": "1s"}, {"flap": ("4s", "2s")}]
 )
 def test_churn_takes_no_other_times(modifier):
-    with pytest.raises(PlanError, match="moments of its own"):
+    with pytest.raises(PlanError, match="its own schedule"):
         planned(step("churn", "churn", "6/m", "10s", "60s", **modifier), count=12)
 
 
@@ -154,10 +154,10 @@ def test_churn_is_told_in_full():
     trial = of(plan, "churn")
     [who] = trial.chosen.targets
     assert wording.what(trial.fault) == "churn leave: 1, join: 1, of [n1, n2]"
-    assert wording.whom(trial, plan)[1:] == [f"away: {who} from 10s to 15s", f"join: {who} at 15s"]
+    assert wording.whom(trial, plan)[1:] == [f"absent: {who} from 10s to 15s", f"join: {who} at 15s"]
     for_good = planned(step("churn", "churn", {"leave": 1}, "10s", "5s"))
     assert wording.whom(for_good.trials[0], for_good)[1:] == [
-        f"away: {for_good.trials[0].chosen.targets[0]} from 10s on"
+        f"absent: {for_good.trials[0].chosen.targets[0]} from 10s on"
     ]
 
 
@@ -183,17 +183,17 @@ def test_an_upgrade_without_one_stays_and_is_over_at_once():
     assert fold(plan, 1000.0).describe().get("versions", {}) == {"n1": "v2", "n2": "v2"}
     assert plan.warnings == ()
     assert wording.lasts(plan.trials[0]) == "at 10s"
-    assert wording.manner(plan.scenario.timeline[0]) == ["and it stays"]
+    assert wording.manner(plan.scenario.timeline[0]) == ["not reverted"]
 
 
 def test_an_upgrade_to_what_the_nodes_are_anyway_is_doubted():
     plan = upgrades(step("up", "upgrade", {"of": ["n1", "n2"], "to": "v1"}, "10s"))
-    assert plan.warnings == ("up: it changes nothing: its nodes are of that version",)
+    assert plan.warnings == ("up: the fault has no effect: its targets already run that version",)
 
 
 def test_an_upgrade_hits_nodes_when_they_are_restarted_for_it():
     up = {"of": ["n1", "n2", "n3", "n4"], "to": "v2"}
-    with pytest.raises(PlanError, match="at 10s it hits 4 of 6 nodes"):
+    with pytest.raises(PlanError, match="at 10s this step affects 4 of 6 nodes"):
         upgrades(step("up", "upgrade", up, "10s"), limits=Limits(hit="40%"))
     assert upgrades(step("up", "upgrade", up, "10s", "20s", roll="2s"), limits=Limits(hit="20%")).trials
 
@@ -256,7 +256,7 @@ def test_two_upgrades_of_a_node_at_once_are_refused(at, lasting, refused):
     with pytest.raises(PlanError) as error:
         upgrades(one, two)
     assert [(p.step, p.line, p.text) for p in error.value.problems] == [
-        ("two", 8, "two upgrades at once of n1, with 'one'")
+        ("two", 8, "two upgrades at once of n1: this step overlaps 'one'")
     ]
 
 
@@ -265,7 +265,7 @@ def test_a_version_that_a_node_has_not_is_refused():
     with pytest.raises(PlanError) as error:
         upgrades(up)
     assert [(p.line, p.text) for p in error.value.problems] == [
-        (4, "n1 and 1 more have no version 'v9' (its group has: v1, v2, v3)")
+        (4, "n1 and 1 more have no version 'v9' (the group defines: v1, v2, v3)")
     ]
-    with pytest.raises(PlanError, match="its group has: none"):
+    with pytest.raises(PlanError, match="the group defines: none"):
         planned(up)

@@ -51,7 +51,7 @@ def test_where_is_decided_by_the_facts_of_that_moment():
     )
     assert one.open_steps == ("headless", "x")
     assert opens_at(one, "headless") == 10
-    assert why_open(one, "headless") == "facts of the nodes"
+    assert why_open(one, "headless") == "node facts, to select its targets"
     facts = {"n1": {"leader": False}, "n4": {"leader": True}}
     done = activate(one, "headless", 10, facts=facts)
     assert [(t.name, t.chosen.targets) for t in done.trials] == [("headless", ("n4",)), ("x", ("n4",))]
@@ -171,7 +171,7 @@ def test_choices_of_a_former_run_are_reused():
     )
     assert [t.chosen.targets for t in one.trials] == [("n1", "n2", "n3"), ("n9",), ("n1",)]
     assert fold(one, 41).on_nodes(ClockCondition)["n9"].offset_s == 1
-    with pytest.raises(PlanError, match="the former run hit n77"):
+    with pytest.raises(PlanError, match="the replayed run targeted n77"):
         plan(step("skew", "kill", "n1", "1s", "5s"), choices={"skew": Chosen(("n77",))})
 
 

@@ -86,15 +86,15 @@ def said(kind, written, **lacking):
     ("kind", "written", "lacking", "words"),
     [
         ("partition", "halves", {"nft": "denied"}, ["host2 cannot cut links: nft: denied", "nf_tables"]),
-        ("starve", {"cpu": "5%"}, {"cgroup_cpu": "read-only"}, ["processor time", "read-only", "cgroups"]),
-        ("starve", {"memory": "1GiB"}, {"cgroup_memory": False}, ["bound memory", "not there", "as root"]),
-        ("starve", {"disk": "1MiB/s"}, {"cgroup_io": "no io"}, ["rate of a disk", "no io", "blkio"]),
+        ("starve", {"cpu": "5%"}, {"cgroup_cpu": "read-only"}, ["limit CPU", "read-only", "cgroup cpu controller"]),
+        ("starve", {"memory": "1GiB"}, {"cgroup_memory": False}, ["limit memory", "not available", "as root"]),
+        ("starve", {"disk": "1MiB/s"}, {"cgroup_io": "no io"}, ["disk throughput", "no io", "blkio"]),
         ("starve", {"disk": "full"}, {"ballast": "tmpfs"}, ["fill a node's disk", "tmpfs"]),
         ("reset", {"between": ["n1", "n2"]}, {"diag_destroy": False}, ["connections", "INET_DIAG_DESTROY"]),
         ("kill", "n1", {"keep_down": "a service"}, ["keep a node down", "a service", "'restart'"]),
-        ("dns", {"fail": "a.example"}, {"dns": "no mounts"}, ["let names fail", "no mounts"]),
+        ("dns", {"fail": "a.example"}, {"dns": "no mounts"}, ["inject DNS failures", "no mounts"]),
         ("clock", {"offset": "+1s"}, {"vdso": "ptrace_scope is 3"}, ["ptrace_scope is 3", "CAP_SYS_PTRACE"]),
-        ("link", {"rate": "1mbit"}, {"htb": False, "nfqueue": "none"}, ["htb: not there; nfqueue: none;"]),
+        ("link", {"rate": "1mbit"}, {"htb": False, "nfqueue": "none"}, ["htb: not available; nfqueue: none;"]),
     ],
     ids=str,
 )  # fmt: skip
@@ -108,14 +108,14 @@ def test_one_of_two_ways_is_enough():
     assert not said("link", written, netem="no sch_netem")
     assert not said("link", written, nfqueue=False)
     [text] = said("link", written, netem="no sch_netem", nfqueue=False)
-    assert "netem: no sch_netem; nfqueue: not there; load" in text
+    assert "netem: no sch_netem; nfqueue: not available; load" in text
     assert not said("link", {"rate": "1mbit"}, htb=False)
-    assert "htb: not there" in said("link", {"rate": "1mbit"}, htb=False, nfqueue=False)[0]
+    assert "htb: not available" in said("link", {"rate": "1mbit"}, htb=False, nfqueue=False)[0]
 
 
 def test_no_clock_patch_for_another_machine():
     [text] = said("clock", {"offset": "+1s"}, machine="riscv64")
-    assert "the clock patch has no blob for riscv64, only for x86_64 and aarch64" in text
+    assert "the vDSO clock patch does not support riscv64, only x86_64 and aarch64" in text
     assert not said("partition", "halves", machine="riscv64")
 
 
@@ -129,7 +129,7 @@ def test_every_machine_with_a_blob_is_able(machine):
 def test_what_an_agent_says_nothing_of_it_cannot_do():
     made = plan(step("x", "starve", {"cpu": "5%"}, "10s", "20s"))
     [problem] = lacks(needs(made), {"nft": True})
-    assert "this machine cannot bound processor time: cgroup_cpu: not there" in problem.text
+    assert "this machine cannot limit CPU: cgroup_cpu: not available" in problem.text
 
 
 def test_the_disks_that_a_plan_fills_or_slows():
@@ -148,6 +148,6 @@ def test_hosts_that_shape_at_different_ends_cannot_shape_what_is_between_them():
     shaped = needs(plan(step("x", "link", {"delay": "40ms"}, "10s", "20s", line=7)))
     hosts = {"east": {"links": "netem"}, "west": {"links": "nfqueue"}}
     [problem] = disagree(shaped, hosts)
-    assert "east by netem and west by nfqueue" in problem.text
+    assert "east uses netem and west uses nfqueue" in problem.text
     assert disagree(shaped, {**hosts, "west": hosts["east"]}) == []
     assert disagree(needs(plan(step("x", "partition", "halves", "10s", "20s", line=7))), hosts) == []

@@ -30,8 +30,8 @@ def quiet(written=None, ports="p2p", **rest):
 @pytest.mark.parametrize(
     ("ports", "why"),
     [
-        ("gossip", "neither n1 nor n3 has a port 'gossip' (they have: p2p, status)"),
-        (["p2p", 9], "port 9 is what Seatrial itself watches links by"),
+        ("gossip", "neither n1 nor n3 has a port 'gossip' (defined ports: p2p, status)"),
+        (["p2p", 9], "port 9 cannot be blocked individually"),
     ],
 )
 def test_ports_that_cannot_be_closed_are_refused(ports, why):
@@ -46,14 +46,14 @@ def test_the_plan_says_what_is_closed_and_that_all_are_connected():
     told = text(plan(quiet()), width=120)
     assert "cut between: [[n1, n2], [n3, n4]], ports: [p2p]" in told
     assert "8 links without p2p; quiet" in told
-    assert "1     9" in told.split("what is predicted")[1]
+    assert "1     9" in told.split("predicted network state")[1]
 
 
 def test_ports_of_links_that_are_cut_all_that_time_are_told_to_change_nothing():
     whole = step("split", "cut", {"between": HALVES}, "5s", "30s")
-    assert any(w.startswith("quiet: it changes nothing") for w in plan(quiet(), whole).warnings)
+    assert any(w.startswith("quiet: the fault has no effect") for w in plan(quiet(), whole).warnings)
     later = step("split", "cut", {"between": HALVES}, "15s", "30s")
-    assert not any("changes nothing" in w for w in plan(quiet(), later).warnings)
+    assert not any("has no effect" in w for w in plan(quiet(), later).warnings)
 
 
 def probes(*steps):

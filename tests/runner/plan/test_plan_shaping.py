@@ -106,7 +106,7 @@ def test_links_that_are_cut_cannot_be_slow():
     split = step("split", "partition", {"sides": [["n1", "n2"], "rest"]}, "10s", "20s")
     between = {"between": [["n1", "n2"], ["n3", "n4"]], "delay": "50ms"}
     within = step("slow", "link", between, "12s", "10s")
-    told = "slow: it changes nothing: its links are cut all that time"
+    told = "slow: the fault has no effect: other faults cut its links for its whole duration"
     assert told in plan(split, within, count=4).warnings
     assert told in linked(split, within).warnings
     for other in (
@@ -120,21 +120,27 @@ def test_a_rate_that_another_has_already_bounded_changes_nothing():
     narrow = step("narrow", "link", {"rate": "1mbit"}, "10s", "20s")
     wide = step("wide", "link", {"of": "n1", "rate": "10mbit"}, "10s", "20s")
     [told] = plan(narrow, wide).warnings
-    assert told == "wide: it changes nothing: what it does is done already by other faults of that time"
+    assert told == "wide: the fault has no effect: overlapping faults already have the same effect"
 
 
 def test_long_delays_are_told_with_what_they_mean_for_evidence():
     def late(*steps, **rest):
-        return [w for w in linked(*steps, **rest).warnings if "late one way" in w]
+        return [w for w in linked(*steps, **rest).warnings if "are delayed by" in w]
 
     slow = step("slow", "link", {"delay": "200ms", "jitter": "10ms"}, "10s", "20s")
     [told] = late(slow)
-    assert told.startswith("slow: packets come up to 0.254s late one way, heartbeats too")
+    assert told.startswith(
+        "slow: packets, including Seatrial's heartbeats, are delayed by up to 0.254s one way"
+    )
     assert not late(slow, links=())
     more = step("more", "link", {"of": "n1", "delay": "100ms"}, "15s", "5s")
-    assert late(slow, more, links=())[0].startswith("slow, more: packets come up to 0.31s late")
+    assert late(slow, more, links=())[0].startswith(
+        "slow, more: packets, including Seatrial's heartbeats, are delayed by up to 0.31s one way"
+    )
     moon = Links(between=(Targets(), Targets()), delay="1300ms")
-    assert late(links=[moon])[0].startswith("links: packets come up to 1.3s late")
+    assert late(links=[moon])[0].startswith(
+        "links: packets, including Seatrial's heartbeats, are delayed by up to 1.3s one way"
+    )
 
 
 def test_what_is_too_rare_or_too_little_is_told():
@@ -142,11 +148,11 @@ def test_what_is_too_rare_or_too_little_is_told():
         return plan(step("x", kind, written, "10s", "20s")).warnings
 
     [rare] = told("link", {"loss": "0.5%", "duplicate": "5%"})
-    assert rare.startswith("x: a loss of 0.5% is rare")
+    assert rare.startswith("x: a loss rate of 0.5% is very low")
     assert not told("link", {"loss": "2%"})
     [small] = told("starve", {"memory": "8MiB..12MiB"})
     assert small.startswith("x: 8.")
-    assert small.endswith("less than most programs need to start: the kernel ends them")
+    assert small.endswith("less than most programs need to start: expect an OOM kill")
     assert not told("starve", {"memory": "64MiB", "cpu": "1%"})
 
 
@@ -157,7 +163,7 @@ def test_times_too_short_to_be_measured_are_told():
         ("dns", {"fail": "a.example"}),
     ):
         [told] = plan(step("x", kind, written, "10s", "900ms")).warnings
-        assert "too short to prove that it took effect (at least 1s)" in told
+        assert "too short to verify that it took effect (minimum: 1s)" in told
         assert not plan(step("x", kind, written, "10s", "1s")).warnings
 
 
@@ -210,7 +216,7 @@ def test_every_amount_is_printed_in_full():
         "reset from: n1, to: nodes",
         "1 starved",
         "2 without some names",
-        "6 bad links",
+        "6 degraded links",
     ):
         assert words in said
 

@@ -27,17 +27,17 @@ def warned(that, place="l"):
 @pytest.mark.parametrize(
     ("that", "why"),
     [
-        ("{no_conflict: height}", "no node is asked for 'height' as a point"),
-        ("prefix_intact", "no node is asked for 'finalized' as a point"),
-        ("[connected, {not: fresh_final}]", "no node is asked for 'finalized'"),
-        ("finality_age < 5s", "no node is asked for 'finality_age'"),
-        ("{agree: leader}", "the nodes of b are not asked for 'leader'"),
-        ("{agree: {fact: height, per: hash}}", "the nodes of b are not asked for 'hash'"),
+        ("{no_conflict: height}", "no node is queried for the height and hash of 'height'"),
+        ("prefix_intact", "no node is queried for the height and hash of 'finalized'"),
+        ("[connected, {not: fresh_final}]", "no node is queried for 'finalized'"),
+        ("finality_age < 5s", "no node is queried for 'finality_age'"),
+        ("{agree: leader}", "the nodes of b are not queried for 'leader'"),
+        ("{agree: {fact: height, per: hash}}", "the nodes of b are not queried for 'hash'"),
     ],
 )
 def test_what_has_no_answer_is_said_before(that, why):
     (one,) = warned(that)
-    assert "nothing can answer" in one
+    assert "cannot be evaluated" in one
     assert why in one
 
 

@@ -11,7 +11,7 @@ CRASH = step("crash", "kill", "n1", "40s", "5s")
 
 def test_a_scenario_that_expects_nothing_is_told_once():
     (told,) = warnings(plan(SPLIT, CRASH))
-    assert told.startswith("nothing is expected")
+    assert told.startswith("the scenario has no expectations")
 
 
 @pytest.mark.parametrize(
@@ -29,11 +29,11 @@ def test_a_scenario_that_expects_nothing_is_told_once():
     ids=lambda value: getattr(value, "name", None),
 )
 def test_a_fault_that_no_expectation_follows_is_told(asked, mute):
-    told = [w for w in warnings(plan(SPLIT, CRASH, expectations=[asked])) if "nothing is expected" in w]
+    told = [w for w in warnings(plan(SPLIT, CRASH, expectations=[asked])) if "no expectation" in w]
     assert [w.partition(":")[0] for w in told] == mute
 
 
 def test_what_runs_beside_the_network_needs_no_expectation():
     beside = step("note", "activity", {"provider": {"type": "process", "path": "true"}}, "60s")
     asked = expect("after", "split", CONNECTED, "5s")
-    assert not [w for w in warnings(plan(SPLIT, beside, expectations=[asked])) if "nothing is expected" in w]
+    assert not [w for w in warnings(plan(SPLIT, beside, expectations=[asked])) if "no expectation" in w]

@@ -47,7 +47,7 @@ def test_nodes_and_components(run):
     assert "5 running" in text
     assert "1 down (n2)" in text
     assert "1 skewed (n5)" in text
-    assert "1 not answering (n5)" in text, "n2 is down by our own hand, that it is silent is no news"
+    assert "1 not responding (n5)" in text, "n2 is down by our own hand, that it is silent is no news"
     assert "components  2 (3 + 3)" in "\n".join(seen(run, 12.0))
 
 
@@ -67,7 +67,7 @@ def test_what_is_missing_for_recovery(run):
     events = [e for e in run if e["t"] <= ZERO + 22] + [event(ZERO + 22.0, "standing", expectations=rows)]
     text = "\n".join(seen(events, 22.0))
     assert "waiting     after-split: n4 is 3 behind (13.0 s left)" in text
-    assert "expected    1 held so far" in text
+    assert "results     1 held so far" in text
 
 
 def test_comes_and_goes(run, monkeypatch):

@@ -28,7 +28,7 @@ def test_each_trial_is_there_and_who_never_recovered_too():
     assert {"recovery after split (s)", "lasting (s)", "10", "30", "trials that held (%)"} <= set(words)
     note = " ".join(words[-4:])
     assert "3 trials for each value" in note
-    assert "Samples were 0.5 s apart" in note
+    assert "Sampling interval: 0.5 s" in note
 
 
 def test_different_limits_are_not_called_one():

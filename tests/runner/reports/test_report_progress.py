@@ -22,8 +22,8 @@ def test_whole_run(run, snapshot):
 def test_in_force_only_when_every_watched_pair_is_silent(run):
     silent = [e for e in run if e["event"] == "beat" and not e["through"]]
     lines = told([e for e in run if e is not silent[-1]])
-    assert not any("split in force" in line for line in lines)
-    assert any("split in force (proved: 4 of 4 watched pairs cut)" in line for line in told(run))
+    assert not any("split active" in line for line in lines)
+    assert any("split active (verified: 4 of 4 monitored pairs cut)" in line for line in told(run))
 
 
 def test_a_cut_that_is_not_complete_is_said(run):
@@ -71,7 +71,7 @@ def test_a_cut_of_some_ports_says_which():
     blocks = [["n1"], ["n2"], ["n3"], ["n4"]]
     state = {"port_cuts": {"blocks": blocks, "cut": [[0, 1, ["p2p", 26657]], [2, 3, ["status"]]]}}
     lines = told([start, event(ZERO, "steady", zero=ZERO), quiet, model(5.0, state, "x")])
-    assert any(line.endswith("quiet: cut: from = n1, to = n2; only p2p, 26657") for line in lines)
+    assert any(line.endswith("quiet: cut: from = n1, to = n2; blocked ports: p2p, 26657") for line in lines)
 
 
 def test_an_activity_is_told_when_it_begins_and_when_it_is_over():
@@ -108,7 +108,7 @@ def test_a_probe_is_told_where_its_answer_changes():
     ]
     assert [line.split("  ", 1)[1].strip() for line in map(str.strip, told(probes))] == [
         "api is not within its tolerance: status 503",
-        "api could not be asked: x",
+        "probe api could not be run: x",
         "api is within its tolerance again: status 200",
     ]
 
@@ -118,7 +118,7 @@ def test_waiting_says_why_nobody_answers():
     silent = {"n1": {"answers": False, "why": "refused"}}
     samples = [event(float(t), "sample", n=t, key=True, nodes=silent) for t in range(1, 9)]
     started = event(0.1, "started", node="n1", pid=1, why="first")
-    assert any("0 of 1 node answer (n1: refused)" in line for line in told([start, started, *samples]))
+    assert any("0 of 1 node responding (n1: refused)" in line for line in told([start, started, *samples]))
 
 
 def test_waiting_says_what_is_missing_where_all_answer():
@@ -132,18 +132,21 @@ def test_waiting_says_what_is_missing_where_all_answer():
     assert [line.split("steady state: ")[1] for line in told(events)[2:]] == [
         "api could not be asked: Connection refused",
         "api could not be asked: Connection refused",
-        "it is there, and has to last",
+        "its conditions are met and must keep holding",
     ]
 
 
 @pytest.mark.parametrize(
     ("given", "said"),
     [
-        (event(9, "exited", node="n3", pid=1, code=-11, expected=False), "n3 ended by itself, by signal 11"),
-        (event(9, "exited", node="n3", pid=1, code=3, expected=False), "n3 ended by itself, with code 3"),
+        (
+            event(9, "exited", node="n3", pid=1, code=-11, expected=False),
+            "n3 exited unexpectedly, killed by signal 11",
+        ),
+        (event(9, "exited", node="n3", pid=1, code=3, expected=False), "n3 exited unexpectedly, with code 3"),
         (
             event(9, "lapsed", what="cuts", node=None, **{"from": 8.0, "to": None}, detail="rules gone"),
-            "lapsed: cuts",
+            "fault interrupted: cuts",
         ),
         (event(9, "trigger", step="late", when="x", met=False), "late: its condition was not met in time"),
         (event(9, "heal", why="interrupt"), "healing everything (interrupt)"),

@@ -62,7 +62,7 @@ def test_colours_only_when_wanted(held):
 
 def test_without_expectations_and_faults(held):
     held.update(expectations=[], faults=[], recovery={})
-    assert any("nothing was expected" in line for line in lines_of(held))
+    assert any("no expectations" in line for line in lines_of(held))
 
 
 def test_permanent_and_unmeasured_faults(held):
@@ -70,7 +70,7 @@ def test_permanent_and_unmeasured_faults(held):
     held["faults"][1].update(effective=None, healed=None, reason="no heartbeat crossed the cut")
     text = "\n".join(lines_of(held))
     assert "stays" in text
-    assert "not proved" in text
+    assert "not verified" in text
     assert "no heartbeat crossed the cut" in text
 
 
@@ -88,7 +88,7 @@ def test_a_fault_that_never_began(held):
     )
     line = next(x for x in lines_of(held) if x.lstrip().startswith(held["faults"][1]["name"]))
     assert "never began" in line
-    assert "not proved" not in line
+    assert "not verified" not in line
 
 
 def test_a_long_run_directory_is_named_in_full(held):
@@ -118,7 +118,7 @@ def test_counts_give_least_median_and_most(held):
         one["expectations"][2]["recovery_s"] = seconds
         one["expectations"][3]["recovery_s"] = 0.5
         runs.append(one)
-    assert counts(runs) == "3 runs: 3 held\n  recovered after 1.0 s / 2.0 s / 4.0 s (least / median / most)"
+    assert counts(runs) == "3 runs: 3 held\n  recovered after 1.0 s / 2.0 s / 4.0 s (min / median / max)"
 
 
 def test_recovery_is_of_what_comes_after_a_fault(held):
@@ -132,7 +132,7 @@ def test_an_activity_hits_nobody(held):
     assert line.split()[:3] == ["drain", "(activity)", "–"]
 
 
-@pytest.mark.parametrize(("healed", "word"), [(True, "failed"), (None, "not over")])
+@pytest.mark.parametrize(("healed", "word"), [(True, "failed"), (None, "unfinished")])
 def test_an_activity_that_failed_is_neither_in_force_nor_healed(held, healed, word):
     held["faults"][0].update(name="drain", kind="activity", targets=[], effective=None, healed=healed)
     (line,) = [line for line in summary(held, directory="r").splitlines() if "drain (" in line]
@@ -151,7 +151,7 @@ def test_what_clients_saw(held):
     text = "\n".join(lines_of(held, width=180))
     assert "payments: 1650 requests, 1363 acknowledged, 137 refused, 150 unknown, 3 lost\n" in text
     assert (
-        "nobody was served for 3.0 s from +10.0 s; n4 served nobody for 8.0 s from +22.0 s; "
+        "outage of all nodes for 3.0 s from +10.0 s; outage of n4 for 8.0 s from +22.0 s; "
         "p50 latency: 3.9 ms before, 39 ms during, 2.4 s after faults" in text
     )
 
@@ -159,6 +159,6 @@ def test_what_clients_saw(held):
 def test_many_loads_leave_room(held):
     held["workload"] = {f"load{i}": {**LOAD, "lost": None, "outage": None} for i in range(5)}
     text = "\n".join(lines_of(held))
-    assert "load1: 1650 requests, 1363 acknowledged, 137 refused, 150 unknown, losses" in text
+    assert "load1: 1650 requests, 1363 acknowledged, 137 refused, 150 unknown, lost" in text
     assert "… and 3 more loads" in text
     assert len(text.splitlines()) <= 23
