@@ -1,14 +1,11 @@
-"""Writes the parts of the reference that come from the code; with ``--check`` it only says what is stale
-(exit code 1).
-"""
+"""Generate the reference pages from the code. With ``--check``, only list stale pages (exit code 1)."""
 
 from __future__ import annotations
 
 import json
 import re
 import sys
-import textwrap
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -20,20 +17,21 @@ DEVNET = """# The built-in network and its known bugs
 
 {note}
 
-`use: devnet` starts a small real chain: processes that gossip over TCP with at most eight peers, propose
-a block a layer by the wall clock, vote, finalize at more than two thirds of the stake, keep their state
-on disk, sync, and refuse clocks too far off. `layer: 500ms` sets the time of a layer (default 1 s).
-Status: `GET /status` on port 7001; peers on port 7000.
+`use: devnet` starts a small, real blockchain. Each node gossips over TCP with up to eight peers, stores its
+state on disk, and rejects clocks with too much skew. One block is proposed per layer, timed by the wall
+clock, and is finalized by votes from more than two thirds of the stake. `layer: 500ms` sets the block
+interval (default 1 s). Peers connect on port 7000, and the HTTP API is on port 7001.
 
-`POST /transactions` on port 7001 takes a transaction, `{{"key": "…"}}` or that text alone: up to 128
-printable ASCII characters, no quotes and no backslashes. `{{"accepted": true}}` says that the node has it on
-disk: it will be in the finalized chain of all, once however often it is sent. If the node is killed just
-then, that is when it is back. 503 says that 10,000 wait already. `GET /blocks/HEIGHT` answers
-`{{"height", "hash", "transactions"}}`, and 404 until that height is final.
+- `GET /status` returns the node's status.
+- `POST /transactions` submits a transaction, as `{{"key": "…"}}` or as the bare key: up to 128 printable
+  ASCII characters, without quotes or backslashes. `{{"accepted": true}}` means that it is on disk and will be
+  finalized exactly once, even if it is resubmitted. If the node is killed first, that happens after its
+  restart. Status 503 means that 10,000 transactions are already pending.
+- `GET /blocks/HEIGHT` returns `{{"height", "hash", "transactions"}}`, or 404 until that height is final.
 
-Each bug is switched on by name (`--set network.nodes.bugs=[NAME]`) and makes its scenario fail: the proof
-that the oracle can fail a network. `network.nodes.bugs_path` adds a folder of your own, one file a bug,
-written like those in `runner/devnet/bugs/`.
+Enable a bug with `--set network.nodes.bugs=[NAME]`. Each bug violates an expectation of its scenario, which
+shows that Seatrial detects the defect. To add your own, set `network.nodes.bugs_path` to a folder with one
+file per bug, like `runner/devnet/bugs/`.
 
 | bug | what it does | caught by | expectation |
 |---|---|---|---|
@@ -41,33 +39,57 @@ written like those in `runner/devnet/bugs/`.
 """
 
 
-def broken(line: str) -> str:
-    """A line of a reference, broken where it is too long to be read in a block of code."""
-    head = re.match(r" *\S+ {2,}(?=\S)| *", line)
-    indent = " " * (len(head[0]) if head else 0)
-    line = line.replace("``", "'")
-    return "\n".join(textwrap.wrap(line, 110, subsequent_indent=indent, break_on_hyphens=False))
+def table(header: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
+    """Format a Markdown table."""
+    lines = [header, ["---"] * len(header), *rows]
+    return "\n".join("| " + " | ".join(cell.replace("|", r"\|") for cell in line) + " |" for line in lines)
 
 
-def explained(title: str, about: str, *kinds: str) -> str:
-    """A page of everything of some kinds that ``seatrial explain`` knows."""
-    from runner.scenario.explain import explain, text, topics
+def _field_row(field: Mapping[str, Any]) -> list[str]:
+    def link(match: re.Match[str]) -> str:
+        page = "faults" if match[2] == "activity" else "scenarios"
+        label = match[2] if match[1] == "mapping" else match[1]
+        return f"[{label}]({page}.md#{match[2].replace(' ', '-')})"
 
-    parts = [f"# {title}", NOTE, about]
-    for name in (name for kind in kinds for name in topics()[kind]):
-        body = "\n".join(broken(line) for line in text(explain(name)).splitlines()[2:]).strip()
-        parts += [f"## {name}", f"```text\n{body}\n```"]
-    return "\n\n".join(parts) + "\n"
+    takes = re.sub(r"(mapping|node selector) \(see '([^']+)'\)", link, field["takes"])
+    default = "required" if field["required"] else field["default_text"] or "none"
+    return [f"`{field['name']}`", takes, default, field["about"]]
+
+
+def entry(topic: Mapping[str, Any]) -> str:
+    """Format one topic of ``seatrial explain`` as a Markdown section."""
+    parts = [f"## {topic['topic']}", topic["about"]]
+    if topic.get("fields"):
+        parts.append(table(["field", "type", "default", "meaning"], map(_field_row, topic["fields"])))
+    if topic.get("targets"):
+        parts.append("Select nodes with the [target fields](scenarios.md#targets).")
+    if topic.get("short"):
+        parts.append(f"Short form: `{topic['topic']}: VALUE` sets `{topic['short']}`.")
+    if regions := topic.get("regions"):
+        names = [region["name"] for region in regions[:-1]]
+        rows = ([r["name"], r["place"], *(str(r["rtt_ms"].get(n, "")) for n in names)] for r in regions)
+        parts += ["Round-trip times in milliseconds:", table(["region", "location", *names], rows)]
+    text = "\n\n".join(parts).replace("``", "`")
+    examples = f"- {topic['example']}" if topic.get("example") else "\n".join(topic.get("examples", ()))
+    return f"{text}\n\n```text\n{examples}\n```" if examples else text
+
+
+def topics_page(title: str, about: str, *kinds: str) -> str:
+    """Build a page with all ``seatrial explain`` topics of the given kinds."""
+    from runner.scenario.explain import explain, topics
+
+    entries = [entry(explain(name)) for kind in kinds for name in topics()[kind]]
+    return "\n\n".join([f"# {title}", NOTE, about, *entries]) + "\n"
 
 
 def observers() -> str:
-    """The presets that say how nodes are asked for facts, each as its file."""
+    """Build the page of observer presets."""
     from runner.scenario.observing import TRIED, all_presets
 
     about = (
-        "`observe: NAME` asks every node as the preset of that name says. Each is written in the language\n"
-        "of scenarios: copy one into yours and change it where your network differs. `seatrial explain\n"
-        "NAME` prints the same, `seatrial explain observe` the language."
+        "`observe: NAME` polls every node with the queries of a preset. Presets use scenario syntax, so "
+        "you can copy one into your scenario and adapt it. `seatrial explain NAME` prints a preset; "
+        "[observe](scenarios.md#observe) describes the fields."
     )
     parts = ["# Observers", NOTE, about]
     for name, preset in all_presets().items():
@@ -80,14 +102,14 @@ def observers() -> str:
 
 
 def workloads() -> str:
-    """The presets that say what is sent to a network, each as its file."""
+    """Build the page of workload presets."""
     from runner.scenario.observing import TRIED
     from runner.scenario.workload import load_preset, presets
 
     about = (
-        "`workload: {send: NAME}` sends what the preset of that name says, and looks for it afterwards as\n"
-        "it says. Copy one into your scenario and change it where your network differs; `seatrial explain\n"
-        "workload` prints the language."
+        "`workload: {send: NAME}` sends a preset's writes and reads them back at the end of the run. You "
+        "can copy a preset into your scenario and adapt it; [workload](scenarios.md#workload) describes "
+        "the fields."
     )
     parts = ["# Workloads", NOTE, about]
     for preset in map(load_preset, presets()):
@@ -100,7 +122,7 @@ def workloads() -> str:
 
 
 def devnet() -> str:
-    """The built-in network's known bugs."""
+    """Build the page of the devnet and its known bugs."""
     from runner.devnet.bugs import as_json
 
     rows = [
@@ -111,7 +133,7 @@ def devnet() -> str:
 
 
 def command_line() -> str:
-    """Every command's help."""
+    """Build the page with the help of every command."""
     import typer.main
 
     from runner.cli.app import app
@@ -124,7 +146,7 @@ def command_line() -> str:
 
 
 def _commands(name: str, group: Any) -> Iterator[tuple[str, Any]]:
-    """Every command below a group by its whole name."""
+    """Yield every command of a group, recursively, with its full name."""
     for word, command in sorted(group.commands.items()):
         if hasattr(command, "commands"):
             yield from _commands(f"{name} {word}", command)
@@ -133,37 +155,40 @@ def _commands(name: str, group: Any) -> Iterator[tuple[str, Any]]:
 
 
 def schema() -> str:
-    """The JSON Schema of scenario files."""
+    """Serialize the JSON Schema of scenario files."""
     from runner.scenario.json_schema import schema
 
     return json.dumps(schema(), indent=1, ensure_ascii=False) + "\n"
 
 
 PAGES: dict[str, Callable[[], str]] = {
-    "reference/scenario.schema.json": schema,  # first, as by 'seatrial schema': no model was built before
-    "reference/faults.md": lambda: explained(
-        "Faults", "One step of a timeline is one fault. `seatrial explain NAME` prints the same.", "faults"
+    "reference/scenario.schema.json": schema,  # first, before other pages build models, like 'seatrial schema'
+    "reference/faults.md": lambda: topics_page(
+        "Faults",
+        "Each timeline [step](scenarios.md#step) injects one fault. `seatrial explain NAME` prints an "
+        "entry of this page.",
+        "faults",
     ),
-    "reference/predicates.md": lambda: explained(
+    "reference/predicates.md": lambda: topics_page(
         "Predicates",
-        "What an expectation may ask. Bounds on facts (`height >= 100`, `lag <= 2`, `components == 2`) are "
-        "predicates too.",
+        "Predicates are the conditions that expectations check. A comparison of a "
+        "[fact](scenarios.md#facts), such as `height >= 100` or `components == 2`, is also a predicate.",
         "predicates",
     ),
-    "reference/scenarios.md": lambda: explained(
+    "reference/scenarios.md": lambda: topics_page(
         "Scenarios",
-        "The parts of a scenario file and the values in it; [faults](faults.md) and\n"
-        "[predicates](predicates.md) have pages of their own, and `seatrial schema` prints the\n"
-        "[JSON Schema](scenario.schema.json).",
+        "The sections and value types of a scenario file. Start with the [top-level keys](#scenario). "
+        "[Faults](faults.md) and [predicates](predicates.md) have their own pages, and `seatrial schema` "
+        "prints the [JSON Schema](scenario.schema.json).",
         "parts",
         "values",
     ),
-    "reference/regions.md": lambda: explained(
+    "reference/regions.md": lambda: topics_page(
         "Region sets",
-        "How far apart the regions of a cloud are, for `links: [{use: NAME}]` of a network: every node has\n"
-        "a zone that is one of the regions (`zones: [eu-west-1, us-east-1]`), and a link between two of\n"
-        "them is delayed by half their round trip, one way. Links within a region are left as they are, and\n"
-        "nothing is lost: another item of `links` adds what is wanted of loss, or of delay with jitter.",
+        "A region set emulates the latency between cloud regions. Set `links: [{use: NAME}]` in the "
+        "network and assign each node a region (`zones: [eu-west-1, us-east-1]`). Each direction of a link "
+        "is delayed by half the round-trip time. Links within a region are unchanged. For packet loss or "
+        "jitter, add another item to `links`.",
         "regions",
     ),
     "reference/observers.md": observers,
@@ -174,7 +199,7 @@ PAGES: dict[str, Callable[[], str]] = {
 
 
 def main() -> int:
-    """Write, or check."""
+    """Write or check the pages, and return the exit code."""
     stale = []
     for name, make in PAGES.items():
         page, made = HERE / name, make()

@@ -15,31 +15,27 @@ IDLE = {"provider": {"type": "process", "path": "true"}}
 
 
 class Activity(Fault, Called, kind="activity", momentary=True):
-    """An action or a probe of Chaos Toolkit is run once, written in the toolkit's own syntax; an event,
-    without ``for``.
+    """Runs a Chaos Toolkit action or probe once, written in Chaos Toolkit syntax. It takes no ``for``.
 
-    ``provider`` is a function of an extension (``python``), a program (``process``) or a request (``http``).
-    It runs beside the network and off the timeline: what begins at a moment begins then, however long it
-    takes. A step ``at: end of STEP`` begins when it is over. It is ended at its ``timeout`` (in seconds; else
-    60). ``${name}`` is replaced by the toolkit, from its ``configuration`` and the scenario's parameters.
-    Relative paths start in the folder of the scenario's file.
+    The activity runs in the background and does not delay other steps; use ``at: end of STEP`` to wait for
+    it. Chaos Toolkit replaces ``${name}`` from its ``configuration`` and the scenario's parameters. Relative
+    paths are resolved against the scenario's folder. It requires ``--allow-exec``.
 
-    An action whose program ends with another status than 0, or whose request is answered with 400 or more,
-    has failed, though the toolkit itself only warns of that.
-
-    That it ended without an error is all that is proved: what it did to the network is for expectations to
-    say. Where it failed, the run is inconclusive. ``run`` starts it only with ``--allow-exec``.
+    An action fails if its program exits with a non-zero code or its HTTP status is 400 or higher, although
+    Chaos Toolkit itself only warns. A failed activity makes the run inconclusive. Seatrial verifies only that
+    the activity succeeded; use expectations to check its effect on the network.
     """
 
     beside: ClassVar[bool] = True
     type: Literal["action", "probe"] = "action"
+    """Chaos Toolkit activity type."""
     _step: str = PrivateAttr(default="activity")
 
     @model_validator(mode="before")
     @classmethod
     def _refuse_tolerance(cls, value: Any) -> Any:
         if isinstance(value, dict) and "tolerance" in value:
-            text = "an activity is run, and not judged: 'tolerance' belongs to a 'probe' in 'expect'"
+            text = "an activity's result is not checked: 'tolerance' belongs to a 'probe' in 'expect'"
             raise problem("tolerance", text)
         return value
 

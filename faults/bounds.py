@@ -47,7 +47,7 @@ def compare(bound: Bound, value: Any, units: Mapping[str, float]) -> Compared:
     if bound.op is None:
         yes = _yes(value)
         if yes is None:
-            raise Incomparable(f"reports {bound.fact} {shown(value)}, which is not yes or no")
+            raise Incomparable(f"reports {bound.fact} {shown(value)}, which is not a boolean")
         return Compared(yes != bound.negated, yes)
     wanted: Any = bound.value
     if isinstance(wanted, Duration):

@@ -24,7 +24,7 @@ EDGE = 0.1
 
 @dataclass(frozen=True)
 class Rate:
-    """So many, once (``per`` empty) or in each unit of the clock: ``10%/m``, ``2/m``, ``30%``."""
+    """A number of nodes per time unit (``10%/m``, ``2/m``), or in one wave if ``per`` is empty (``30%``)."""
 
     amount: Amount
     per: str = ""
@@ -56,11 +56,11 @@ def parse_rate(value: Any) -> Rate:
     else:
         raise problem(
             "rate",
-            "{v} is not a rate: write 10%/m, 2/m or 1/s, or an amount that goes at once such as 3 or 30%",
+            "{v} is not a rate: write 10%/m, 2/m or 1/s, or an amount for a single wave, such as 3 or 30%",
             v=shown(value),
         )
     if rate.amount.kind in ("count", "percent") and not rate.amount.value:
-        raise problem("rate", "{v} is nobody", v=shown(value))
+        raise problem("rate", "the churn rate {v} selects no nodes: use a value above 0", v=shown(value))
     return rate
 
 
@@ -79,20 +79,25 @@ RateField = Annotated[
 
 
 class Churn(Fault, Targets, kind="churn", short="leave", timed=True):
-    """Nodes leave for good and new ones join, at a rate or in waves; a rate alone is short for both.
+    """Removes nodes permanently and adds new ones, at a rate or in waves.
 
-    One that leaves is killed and stays away. One that joins takes the place (name and address) of the one
-    that left first, with an empty disk (``wipe: false``: with what it held), or, where nobody has left, is a
-    node of a group with ``waits: true`` in ``of``. ``leave: 10%/m`` and ``join: 2/m`` are spread over ``for``
-    (percentages are of the nodes in ``of`` that do not wait); who and when is drawn by the seed, in an order
-    that keeps a quorum where one does. An amount without a rate is a wave: all leave at the start of the
-    step; all join at its start, or, where the step lets some leave, at its end. Whoever has left and was not
-    replaced stays away to the end of the run, unless a later ``churn`` lets others join.
+    A leaving node is killed. A joining node takes the name and address of the node that left first; if none
+    has left, it is a target from a group with ``waits: true``. A node that is not replaced stays down until
+    the end of the run, or until a later ``churn`` replaces it.
+
+    Rates are spread over ``for``. Percentages are relative to the targets that are not waiting. The seed
+    determines nodes and times, preserving the quorum where possible. The short form sets both ``leave`` and
+    ``join``.
     """
 
     leave: RateField | None = None
+    """Rate at which nodes leave. An amount without a time unit leaves at the start of the step."""
     join: RateField | None = None
+    """Rate at which nodes join. An amount without a time unit joins at the end of the step if ``leave`` is
+    set, otherwise at its start.
+    """
     wipe: bool = True
+    """Whether a replacement node starts with an empty data folder."""
 
     @model_validator(mode="before")
     @classmethod
@@ -127,13 +132,13 @@ class Churn(Fault, Targets, kind="churn", short="leave", timed=True):
         """Reject counts that exceed the available nodes. ``free`` counts departed and waiting nodes."""
         both = self.leave is not None and self.leave.per and self.join is not None and self.join.per
         if leaves > present + (joins if both else 0):
-            raise ChoiceError(f"{describe(self)}: {leaves} would leave, and only {present} are there")
+            raise ChoiceError(f"{describe(self)}: {leaves} nodes would leave, but only {present} are present")
         if joins > leaves + free:
             if pool.left is None:
-                raise Undecided("whoever has left by then")
+                raise Undecided("the nodes that have left by then")
             raise ChoiceError(
-                f"{describe(self)}: {joins} would join, and there is room for {leaves + free}: they take the "
-                "places of those that have left, and of nodes that wait"
+                f"{describe(self)}: {joins} nodes would join, but there is room for {leaves + free}: a "
+                "joining node must replace a node that left, or belong to a group with 'waits: true'"
             )
 
     def _counts(self, size: int, pool: Pool) -> tuple[int, int]:
@@ -141,11 +146,11 @@ class Churn(Fault, Targets, kind="churn", short="leave", timed=True):
         counts = []
         for rate in (self.leave, self.join):
             if rate is not None and rate.per and pool.lasting_s is None:
-                raise ChoiceError(f"'{rate}' is a rate: it needs a 'for' that ends")
+                raise ChoiceError(f"'{rate}' is a rate: the step needs a finite duration in 'for'")
             count = 0 if rate is None else rate.count(size, pool.lasting_s or 0.0, pool.quorum)
             if rate is not None and not count:
                 long = f" in {pool.lasting_s:g}s" if rate.per else ""
-                raise ChoiceError(f"{describe(self)}: {rate} of {size}{long} is nobody")
+                raise ChoiceError(f"{describe(self)}: {rate} of {size} nodes{long} rounds to zero nodes")
             counts.append(count)
         if sum(counts) > MAX_EVENTS:
             raise ChoiceError(
@@ -165,7 +170,9 @@ class Churn(Fault, Targets, kind="churn", short="leave", timed=True):
         if self.join is None or self.join.per:
             joins = 0
         if joins and self.leave is not None and pool.lasting_s is None:
-            raise ChoiceError(f"'join: {self.join}' comes at the end of the step: it needs a 'for' that ends")
+            raise ChoiceError(
+                f"'join: {self.join}' comes at the end of the step: the step needs a finite duration in 'for'"
+            )
         at = pool.lasting_s or 0.0 if self.leave is not None else 0.0
         return (0 if self.leave is None or self.leave.per else leaves), joins, at
 

@@ -14,34 +14,35 @@ from faults.select import select
 
 
 class Clock(Fault, Targets, kind="clock"):
-    """The chosen nodes' wall clock is wrong for ``for``, then right again; at least one of the four ways is
-    given.
+    """Skews the wall clock of the targets, and restores it when the step ends.
 
-    ``offset: +30s`` is added; ``drift: +500ppm`` grows from the start on; ``freeze: true`` stops the clock;
-    ``strobe: 200ms`` with ``every: 100ms`` makes it jump forward and back again, one jump each ``every``,
-    the first one after the first ``every``. A range such as ``-2s..+2s`` is drawn for each node by the
-    seed.
+    Set at least one of ``offset``, ``drift``, ``freeze`` and ``strobe``. A range such as ``-2s..+2s`` gives
+    each node a random value, determined by the seed.
 
-    Waits for a length of time stay as long as they are. Those until a moment of the wall clock
-    (``sem_timedwait``, ``wait_until`` with ``system_clock``) are the kernel's, whose clock stays right: a
-    program whose clock is 30 s ahead asks it for a moment that is 30 s too late, and sleeps until then, also
-    when its clock has long been right again; one whose clock is behind does not wait at all.
+    Relative sleeps are not affected. Waits for an absolute wall-clock time (``sem_timedwait``, ``wait_until``
+    with ``system_clock``) use the kernel's clock, which is not skewed. A process that is 30 s ahead therefore
+    waits 30 s too long, even after the fault heals, and a process that is behind wakes early.
     """
 
     offset: OffsetField | None = None
+    """Constant amount added to the clock."""
     drift: DriftField | None = None
+    """Rate at which the skew grows from the start of the fault."""
     freeze: bool = False
+    """Whether to stop the clock."""
     strobe: StrobeField | None = None
+    """Amount by which the clock alternately jumps forward and back. Requires ``every``."""
     every: DurationField | None = None
+    """Interval between strobe jumps, and the delay before the first jump."""
 
     @model_validator(mode="after")
     def _some_error(self) -> Clock:
         if self.offset is None and self.drift is None and self.strobe is None and not self.freeze:
             raise ValueError("give at least one of 'offset', 'drift', 'strobe' and 'freeze: true'")
         if (self.strobe is None) != (self.every is None):
-            raise ValueError("'strobe' and 'every' go together: strobe: 200ms, every: 100ms")
+            raise ValueError("'strobe' and 'every' must be set together, as in strobe: 200ms, every: 100ms")
         if self.every is not None and (self.every.is_protocol or self.every.seconds() <= 0):
-            raise ValueError("'every' is a time of the clock above zero, such as 100ms")
+            raise ValueError("'every' must be a positive duration in ms, s, m or h, such as 100ms")
         return self
 
     def choose(self, pool: Pool) -> Chosen:
@@ -72,7 +73,7 @@ class Clock(Fault, Targets, kind="clock"):
         """Reject two simultaneous strobes on one clock."""
         shared = list(nodes)
         if shared and isinstance(other, Clock) and self.strobe and other.strobe:
-            return f"two strobes at once on {', '.join(shared[:5])}{' …' if len(shared) > 5 else ''}"
+            return f"two clock strobes overlap on {', '.join(shared[:5])}{' …' if len(shared) > 5 else ''}"
         return None
 
     def claims(self) -> frozenset[str]:

@@ -21,7 +21,7 @@ def _port(value: object) -> Port:
         return value
     if isinstance(value, int) and not isinstance(value, bool) and 1 <= value <= 65535:
         return value
-    what = "{v} is no port: write a number, or a name under 'ports' of the nodes, such as p2p"
+    what = "{v} is not a valid port: write a number, or a name under 'ports' of the nodes, such as p2p"
     raise problem("ports", what, v=shown(value))
 
 
@@ -40,19 +40,16 @@ PortsField = Annotated[
 
 
 class Cut(TwoSets, kind="cut"):
-    """Every link from ``from`` to ``to`` is cut in that direction, or every link ``between`` two sets in
-    both.
+    """Drops packets between two sets of nodes, in one direction (``from``, ``to``) or both (``between``).
 
-    Each set is a name, a list or a mapping of target fields. Sides: ``from`` and ``to``, or ``a`` and
-    ``b``. Under ``onset`` and ``heal`` links come in and go out one by one, with ``between`` both
-    directions of a link together.
-
-    ``ports`` cuts these alone, by number or by the name that the network gives them: what is sent to such a
-    port of the receiver, or from such a port of the sender, is lost. Everything else passes, so that nodes
-    still count as reaching each other: ``ports: p2p`` stops gossip while the API answers.
+    The step's sides are named ``from`` and ``to``, or ``a`` and ``b``. ``onset`` and ``heal`` apply link by
+    link; with ``between``, both directions of a link change together.
     """
 
     ports: PortsField | None = None
+    """Port numbers or names to block: packets to these ports of the receiver, or from these ports of the
+    sender. Other traffic passes, so the nodes still count as reachable. Default: all ports.
+    """
 
     @model_validator(mode="after")
     def _one_form(self) -> Cut:

@@ -22,12 +22,22 @@ def _host(value: Any) -> str:
         if re.fullmatch(HOST, value) and len(value) <= LONGEST_NAME:
             return value.lower().removesuffix(".")
         if "*" in value:
-            raise problem("hosts", "{v}: names are given one by one, without '*'", v=shown(value))
+            raise problem(
+                "hosts", "{v}: wildcards are not supported: list each host name, without '*'", v=shown(value)
+            )
         if "/" in value or ":" in value:
-            raise problem("hosts", "{v} is not a host's name: write it bare, api.example.com", v=shown(value))
+            raise problem(
+                "hosts",
+                "{v} is not a host name: omit the scheme, port and path, as in api.example.com",
+                v=shown(value),
+            )
     if isinstance(value, str) and _is_address(value):
-        raise problem("hosts", "{v} is an address, which nobody looks up: cut its links", v=shown(value))
-    raise problem("hosts", "{v} is not a host's name: write api.example.com", v=shown(value))
+        raise problem(
+            "hosts",
+            "{v} is an IP address, which needs no DNS lookup: give a host name, or use the 'cut' fault",
+            v=shown(value),
+        )
+    raise problem("hosts", "{v} is not a host name: write a name such as api.example.com", v=shown(value))
 
 
 def _is_address(text: str) -> bool:
@@ -54,13 +64,13 @@ HostsField = Annotated[
 
 
 class Dns(Fault, Targets, kind="dns"):
-    """The chosen nodes cannot resolve the host names in ``fail``; every other name goes on as before.
+    """Makes DNS lookups of specific host names fail on the targets.
 
-    What a program has resolved already, or keeps in a cache of its own, it still knows; connections that are
-    open stay open. Names are compared whole, without regard to case.
+    Other names, cached results and open connections are not affected.
     """
 
     fail: HostsField
+    """Host names that fail to resolve. Whole names are matched, ignoring case."""
 
     def effect(self, model: NetworkModel, hit: Hit) -> NetworkModel:
         """Make the host names unresolvable for the targets."""

@@ -9,13 +9,14 @@ from faults.select import describe, select
 
 
 class Eclipse(Fault, Targets, kind="eclipse"):
-    """Each chosen node is cut off from everybody but ``peers``; everybody else sees each other as before.
+    """Simulates an eclipse attack: each target can reach only the nodes in ``peers``.
 
-    Two chosen nodes see each other only if both are among the peers. Sides: ``peers`` and ``rest`` (all
-    others).
+    Links between other nodes are not affected. Two targets reach each other only if both are in ``peers``.
+    The step's sides are named ``peers`` and ``rest`` (all other nodes).
     """
 
     peers: SetField
+    """Nodes that the targets can still reach."""
 
     def choose(self, pool: Pool) -> Chosen:
         """Select the targets and the sides ``peers`` and ``rest``."""
@@ -24,7 +25,10 @@ class Eclipse(Fault, Targets, kind="eclipse"):
         peers = select(self.peers, pool, avoid_busy=False)
         rest = tuple(n for n in pool.names if n not in hit and n not in peers)
         if not rest and hit <= set(peers):
-            raise ChoiceError(f"peers: {describe(self.peers)} leaves nobody to hide from {describe(self)}")
+            raise ChoiceError(
+                f"peers: {describe(self.peers)} covers all nodes, so no node would be hidden from "
+                f"{describe(self)}"
+            )
         return Chosen(targets, {"peers": peers, "rest": rest})
 
     def effect(self, model: NetworkModel, hit: Hit) -> NetworkModel:

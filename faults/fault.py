@@ -130,7 +130,7 @@ class Fault(Values):
         Raises ChoiceError (empty or impossible selection) and Undecided (facts are needed).
         """
         if not isinstance(self, Targets):
-            raise NotImplementedError(f"{self.kind} must say whom it chooses")
+            raise NotImplementedError(f"fault {self.kind} must implement choose() or inherit from Targets")
         return Chosen(select(self, pool))
 
     def units(self, chosen: Chosen) -> Sequence[Unit]:

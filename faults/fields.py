@@ -97,7 +97,7 @@ class Moment:
 
 @dataclass(frozen=True)
 class Amount:
-    """How many of a set: a count, a share of it, or a word that hangs on its size or on the quorum."""
+    """A number of nodes: a count, a percentage, or a keyword that depends on the set size or quorum."""
 
     kind: Literal["count", "percent", "minority", "majority", "f", "f+1", "rest"]
     value: float = 0
@@ -153,8 +153,8 @@ def parse_duration(value: Any) -> Duration:
             if m[2] in {"block", "blocks", "height", "heights"}:
                 raise problem(
                     "counted",
-                    "{v} counts blocks, and a halted chain never gets there: write a time, "
-                    "or 'until: height >= N' beside 'for'",
+                    "{v} counts blocks, which would never elapse on a halted chain: write a duration, or "
+                    "'until: height >= N' together with 'for'",
                     v=repr(value),
                 )
             if m[2] not in {"ms", "s", "m", "h"}:
@@ -166,7 +166,7 @@ def parse_duration(value: Any) -> Duration:
         hint = f" (did you mean {m[1]}{'ms' if m[2].startswith(('milli', 'ms')) else m[2][0]}?)"
     raise problem(
         "duration",
-        "{v} is not a time: write 500ms, 10s, 2m, 1h or protocol time such as '2 layers'{hint}",
+        "{v} is not a duration: write 500ms, 10s, 2m, 1h or protocol time such as '2 layers'{hint}",
         v=shown(value),
         hint=hint,
     )
@@ -197,8 +197,8 @@ def parse_moment(value: Any) -> Moment:
         return Moment("steady", plus=parse_duration(value))
     raise problem(
         "moment",
-        "{v} is not a moment: write 10s (since the steady state), split + 5s, end of split + 10s, "
-        "next epoch or epoch 3",
+        "{v} is not a valid start time: write 10s (since the steady state), split + 5s, end of split + "
+        "10s, next epoch or epoch 3",
         v=shown(value),
     )
 
@@ -212,7 +212,7 @@ def parse_amount(value: Any) -> Amount:
     if isinstance(value, str):
         if m := re.fullmatch(rf"({NUMBER})%", value):
             if float(m[1]) > 100:
-                raise problem("amount", "{v} is more than all of them", v=repr(value))
+                raise problem("amount", "the amount {v} exceeds 100% of the nodes", v=repr(value))
             return Amount("percent", float(m[1]))
         if value in ("minority", "majority", "f", "f+1", "rest"):
             return Amount(value)  # type: ignore[arg-type]
@@ -235,7 +235,8 @@ def parse_bound(value: Any) -> Bound:
             return Bound(value)
     raise problem(
         "bound",
-        "{v} is not a bound: write 'height >= 100', 'finality_age > 10m' or a yes/no fact by its name",
+        "{v} is not a valid comparison: write 'height >= 100', 'finality_age > 10m' or the name of a "
+        "boolean fact",
         v=shown(value),
     )
 
@@ -261,7 +262,7 @@ def _ranged(one: str, read: Callable[[str], float], code: str, how: str) -> Call
             if len(ends) == 2 and all(re.fullmatch(one, e) for e in ends):
                 low, high = (read(e) for e in ends)
                 if low > high:
-                    raise problem(code, "{v} is empty: the lower end comes first", v=repr(value))
+                    raise problem(code, "the range {v} is empty: write the lower end first", v=repr(value))
                 return Range(low, high)
         raise problem(code, "{v} is not " + how, v=shown(value))
 
@@ -388,7 +389,7 @@ NamesField = Annotated[
 
 
 class Values(BaseModel):
-    """Base of all that is read from scenario text: frozen, no unknown keys, aliases as written."""
+    """Base of all scenario models. Instances are frozen, and unknown keys are rejected."""
 
     model_config = ConfigDict(
         extra="forbid",
@@ -400,21 +401,30 @@ class Values(BaseModel):
 
 
 class Targets(Values):
-    """Whom something concerns. The fields narrow in this order: of, zone, host, label, where, but, pick.
+    """Selects the nodes that a fault or predicate applies to.
 
-    ``of`` names nodes, groups, ``nodes`` (all), a step (whom it hit) or a side of one (``split.a``).
-    ``where`` compares a fact (``height >= 100``) when the step is decided, ``but`` leaves out, ``pick`` draws
-    an amount by the seed (``by: stake``: that share of the stake).
+    The filters apply in this order: ``of``, ``zone``, ``host``, ``label``, ``where``, ``but``, ``pick``. A
+    field that takes a node selector accepts a mapping of these fields, or just the value of ``of``.
     """
 
     of: NamesField | None = None
+    """Names of nodes or groups, a prefix (``v*``), ``nodes`` (all), a step (its targets), or a side of a step
+    (``split.a``). Default: all nodes.
+    """
     zone: NamesField | None = None
+    """Keeps only nodes in these zones."""
     host: NamesField | None = None
+    """Keeps only nodes on these hosts."""
     label: dict[str, str] | None = None
+    """Keeps only nodes that have all these labels."""
     where: BoundField | None = None
+    """Keeps only nodes whose fact satisfies this comparison at the time of selection."""
     but: NamesField | None = None
+    """Excludes these nodes. It accepts the same names as ``of``."""
     pick: AmountField | None = None
+    """Number of matching nodes to choose at random, determined by the seed. Default: all."""
     by: Literal["stake"] | None = None
+    """Measures percentages and keywords such as ``minority`` by stake instead of by node count."""
 
 
 def narrows(targets: Targets) -> bool:

@@ -9,9 +9,9 @@ from faults.select import select
 
 
 class Isolate(Fault, Targets, kind="isolate", short="of"):
-    """Each chosen node is cut off from every other, in both directions, also from the other chosen ones.
+    """Cuts each target off from all other nodes, including other targets, in both directions.
 
-    The nodes that stay together are ``STEP.rest``.
+    The remaining nodes form the side ``STEP.rest``.
     """
 
     def choose(self, pool: Pool) -> Chosen:

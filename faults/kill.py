@@ -12,17 +12,17 @@ Signal = Literal["kill", "term", "int", "quit", "abrt"]
 
 
 class Kill(Fault, Targets, kind="kill", short="of"):
-    """The chosen nodes' processes are ended with ``signal`` and kept down for ``for``; then the nodes are
-    started again.
+    """Crashes the targets: terminates their processes, and restarts them when the step ends.
 
-    ``wipe: true`` empties the data folder before that start. With ``flap`` it is a crash loop: the nodes are
-    up for a moment and killed again (``flap: {every: 4s, for: 3s}`` has them up for one second of four). That
-    is one fault, judged once: every single kill and start must be seen, and ``after`` begins with the last
-    start.
+    Add ``flap`` for a crash loop: with ``flap: {every: 4s, for: 3s}`` the nodes run for one second in four.
+    The loop counts as one fault. Every kill and restart must be verified, and ``after`` starts at the last
+    restart.
     """
 
     signal: Signal = "kill"
+    """Signal to send: SIGKILL, SIGTERM, SIGINT, SIGQUIT or SIGABRT."""
     wipe: bool = False
+    """Whether to empty the node's data folder before the restart."""
 
     def effect(self, model: NetworkModel, hit: Hit) -> NetworkModel:
         """Mark the targets as down."""

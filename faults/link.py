@@ -15,20 +15,17 @@ from faults.sides import Links, TwoSets, check_sets
 
 
 class Link(Shape, TwoSets, Targets, kind="link"):
-    """Packets on the chosen links are delayed, lost, doubled, reordered, corrupted or slowed down; on top of
-    what the network's ``links`` do and of other faults.
+    """Adds latency, jitter, packet loss, duplication, reordering, corruption or a bandwidth limit.
 
-    The links are those ``from`` one set ``to`` another, or ``between`` two in both directions, or all links
-    of the nodes that the target fields (``of`` …) choose: from and to everybody, chosen or not, in both
-    directions, each once (links among a set alone: ``between: [X, X]``). Without any of these it is every
-    link there is.
+    Select links with ``from`` and ``to``, with ``between``, or with target fields, which select all links to
+    and from the targets. For the links within one set, write ``between: [X, X]``. The default is all links.
 
-    All values are for one way: ``delay: 50ms`` on both directions adds 100 ms to a round trip. ``jitter``
-    is at most the delay; ``reorder`` needs one, since it is the share of packets that skip it. Delays,
-    jitters add up over overlapping faults, chances combine as independent ones, the narrowest ``rate`` wins.
+    All values apply per direction: ``delay: 50ms`` in both directions adds 100 ms to a round trip. The fault
+    combines with ``network.links`` and with other faults: delays and jitters add up, probabilities are
+    independent, and the lowest ``rate`` applies.
 
-    Under ``onset``, ``heal`` and ``roll`` links come in one by one (``between``: both directions together);
-    with target fields node by node, a link between two chosen nodes with its sender.
+    ``onset``, ``heal`` and ``roll`` apply link by link (both directions together with ``between``). With
+    target fields they apply node by node, and a link between two targets changes with its sender.
     """
 
     @model_validator(mode="after")
@@ -38,7 +35,8 @@ class Link(Shape, TwoSets, Targets, kind="link"):
             pass
         elif chosen:
             raise ValueError(
-                f"'{chosen[0]}' means all links of those nodes: give that, or 'from' and 'to', or 'between'"
+                f"'{chosen[0]}' selects all links of those nodes and cannot be combined with 'from', 'to' "
+                "or 'between'"
             )
         else:
             check_sets(self)
@@ -53,7 +51,7 @@ class Link(Shape, TwoSets, Targets, kind="link"):
         if not self._at_nodes():
             return super().choose(pool)
         if len(pool.nodes) < 2:
-            raise ChoiceError(f"{describe(self)}: one node alone has no link")
+            raise ChoiceError(f"{describe(self)}: a single-node network has no links")
         return Chosen(select(self, pool, avoid_busy=self.pick is not None))
 
     def units(self, chosen: Chosen) -> Sequence[Unit]:

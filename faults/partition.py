@@ -43,7 +43,9 @@ def _sides(value: Any) -> Any:
     if isinstance(value, list | tuple):
         value = dict(zip(LETTERS, value, strict=False))
     if not isinstance(value, dict) or len(value) < 2:
-        raise problem("sides", "sides are at least two: write [30%, rest] or {small: 30%, big: rest}")
+        raise problem(
+            "sides", "a partition needs at least two sides: write [30%, rest] or {small: 30%, big: rest}"
+        )
     return value
 
 
@@ -80,38 +82,47 @@ else:
 
 
 class Partition(Fault, Targets, kind="partition", short="shape"):
-    """The nodes are parted into sides that do not reach each other; within a side all goes on as before.
+    """Creates a network partition: nodes on different sides cannot reach each other.
 
-    Shapes: ``halves`` (a, b), ``thirds`` (a, b, c), ``minority`` (small: most under half; big), ``zones``
-    (one side a zone, named as it), ``random`` (a, b, of random size), ``bridge`` (a, b, and ``over``, who
-    sees both: side ``bridge``), ``majorities_ring`` (each sees a majority, no two the same). Or ``sides:
-    [30%, rest]`` (a, b, …), ``sides: {small: 30%, big: rest}``, where a side is an amount, ``rest``, a
-    name, a list or a mapping of target fields. ``by: stake`` weighs instead of counting.
+    Set either ``shape`` or ``sides``. With ``by: stake``, sides are sized by stake instead of by node count.
+    Other steps and expectations refer to a side as ``STEP.SIDE``. With ``onset`` and ``heal``, nodes are cut
+    off from the other sides, and reconnected, one at a time.
 
-    Nodes outside ``of`` follow ``others``: they join the last side (``rest``), all sides in proportion
-    (``spread``), or see everybody (``bridge``; in a ring always). Under ``onset`` and ``heal`` a node that
-    has come in does not reach the other sides.
+    The shapes ``halves`` and ``random`` (random sizes) have the sides ``a`` and ``b``, and ``thirds`` adds
+    ``c``. ``minority`` has ``small`` (just under half) and ``big``. ``zones`` has one side per zone, named
+    after the zone. ``bridge`` has ``a``, ``b``, and the side ``bridge``, which reaches both. In
+    ``majorities_ring``, every node reaches a different majority.
     """
 
     shape: Shape | None = None
+    """Predefined layout of the partition."""
     sides: Sides | None = None
+    """Explicit sides, each an amount, ``rest`` or a node selector. A list (``[30%, rest]``) names them ``a``,
+    ``b`` and so on; a mapping (``{small: 30%, big: rest}``) sets their names.
+    """
     over: SetField | None = None
+    """Nodes that reach both sides in the shape ``bridge``. Default: one random node."""
     others: Literal["rest", "spread", "bridge"] = "rest"
+    """Placement of unselected nodes: on the last side (``rest``), on all sides in proportion (``spread``), or
+    connected to every side (``bridge``, which ``majorities_ring`` always uses).
+    """
 
     @model_validator(mode="after")
     def _one_form(self) -> Partition:
         if (self.shape is None) == (self.sides is None):
-            raise ValueError("give a shape (halves, thirds, …) or 'sides', one of both")
+            raise ValueError("a partition needs exactly one of 'shape' (halves, thirds, …) and 'sides'")
         if self.over is not None and self.shape != "bridge":
-            raise ValueError("'over' names the bridge of shape 'bridge'; this partition has none")
+            raise ValueError("'over' selects the bridge nodes and requires 'shape: bridge'")
         if self.sides is not None:
             rests = [
                 name for name, side in self.sides.items() if isinstance(side, Amount) and side.kind == "rest"
             ]
             if len(rests) > 1:
-                raise ValueError(f"only one side can be the rest, not {' and '.join(rests)}")
+                raise ValueError(f"only one side of a partition can be 'rest', not {' and '.join(rests)}")
             if BRIDGE in self.sides:
-                raise ValueError("'bridge' is what nodes on no side are called; give the side another name")
+                raise ValueError(
+                    "'bridge' is reserved for nodes that reach all sides; give the side another name"
+                )
         return self
 
     def choose(self, pool: Pool) -> Chosen:
@@ -126,7 +137,7 @@ class Partition(Fault, Targets, kind="partition", short="shape"):
         sides = self._listed(base, pool) if self.sides is not None else self._shaped(base, pool)
         for name, members in sides.items():
             if not members:
-                raise ChoiceError(f"side '{name}' would be empty ({len(base)} nodes to part)")
+                raise ChoiceError(f"side '{name}' would be empty ({len(base)} nodes to partition)")
         placed = {n for members in sides.values() for n in members} | set(bridge)
         outside = [n for n in pool.names if n not in placed]
         bridge += self._place(outside, sides, pool)
@@ -268,10 +279,10 @@ def _zones(base: Sequence[str], pool: Pool) -> dict[str, list[str]]:
     sides: dict[str, list[str]] = {}
     for node in base:
         if not zone[node]:
-            raise ChoiceError(f"{node} is in no zone")
+            raise ChoiceError(f"cannot partition by zones: {node} has no zone")
         sides.setdefault(zone[node], []).append(node)
     if len(sides) < 2:
-        raise ChoiceError(f"all nodes are in one zone, {next(iter(sides))}")
+        raise ChoiceError(f"cannot partition by zones: all nodes are in one zone, {next(iter(sides))}")
     return sides
 
 

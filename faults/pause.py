@@ -8,8 +8,9 @@ from faults.model import NetworkModel, NodeStatus, Status
 
 
 class Pause(Fault, Targets, kind="pause", short="of"):
-    """All processes of the chosen nodes are stopped (SIGSTOP) for ``for``, then continued; their
-    connections stay open.
+    """Suspends all processes of the targets (SIGSTOP), and resumes them when the step ends.
+
+    Their connections stay open.
     """
 
     def effect(self, model: NetworkModel, hit: Hit) -> NetworkModel:

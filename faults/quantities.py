@@ -55,29 +55,36 @@ def read_quantity(text: str) -> Quantity:
 
 def parse_chance(value: Any) -> Quantity:
     """Parse a per-packet probability such as ``0.1%``, strictly between 0% and 100%."""
-    read = _single(value, PERCENT, "a share of the packets: write 5% or 0.1%")
+    read = _single(value, PERCENT, "a percentage of packets: write 5% or 0.1%")
     if not 0 < read.value < 100:
-        every = "that is every packet: links that let nothing pass are cut (fault 'cut')"
+        every = "it must be below 100%; to drop every packet, use the fault 'cut'"
         raise problem(
-            "chance", "{v} is out of range: {why}", v=f"'{read}'", why=every if read.value else "that is none"
+            "chance",
+            "{v} is out of range: {why}",
+            v=f"'{read}'",
+            why=every if read.value else "it must be above 0%",
         )
     return read
 
 
 def parse_share(value: Any) -> Quantity:
     """Parse a duplication probability such as ``5%``, above 0% and at most 100%."""
-    read = _single(value, PERCENT, "a share of the packets: write 5% or 0.1%")
+    read = _single(value, PERCENT, "a percentage of packets: write 5% or 0.1%")
     if not 0 < read.value <= 100:
-        why = "that is none" if read.value == 0 else "there are not more than 100%"
+        why = "it must be above 0%" if read.value == 0 else "the maximum is 100%"
         raise problem("chance", "{v} is out of range: {why}", v=f"'{read}'", why=why)
     return read
 
 
 def parse_bit_rate(value: Any) -> Quantity:
     """Parse a bandwidth limit such as ``10mbit`` (10,000,000 bit/s)."""
-    read = _single(value, BIT_RATE, "a rate of a link: write bits a second as 500kbit, 10mbit or 1gbit")
+    read = _single(value, BIT_RATE, "a bandwidth: write bits per second as 500kbit, 10mbit or 1gbit")
     if read.base < 1000:
-        raise problem("rate", "{v} is less than 1kbit: links that let nothing pass are cut", v=f"'{read}'")
+        raise problem(
+            "rate",
+            "the bandwidth {v} is less than 1kbit: to block a link, use the fault 'cut'",
+            v=f"'{read}'",
+        )
     return read
 
 
@@ -88,7 +95,7 @@ def _single(value: Any, expression: str, how: str) -> Quantity:
     if isinstance(value, str) and re.fullmatch(expression, value):
         return read_quantity(value)
     if isinstance(value, str) and ".." in value:
-        how = "one value, and of links nothing is drawn: ranges are for what single nodes suffer"
+        how = "a single value: link settings do not accept ranges"
     raise problem("quantity", "{v} is not {how}{hint}", v=shown(value), how=how, hint=_meant(value))
 
 
@@ -130,9 +137,11 @@ def _drawn(expression: str, how: str, check: Callable[[float], str]) -> Callable
             if len(ends) <= 2 and all(re.fullmatch(expression, e) for e in ends):
                 low, high = (read_quantity(e).base for e in (ends[0], ends[-1]))
                 if low > high:
-                    raise problem("range", "{v} is empty: the lower end comes first", v=f"'{value}'")
+                    raise problem(
+                        "range", "the range {v} is empty: write the lower end first", v=f"'{value}'"
+                    )
                 if why := check(low):
-                    raise problem("range", "{v} is too little: {why}", v=f"'{value}'", why=why)
+                    raise problem("range", "{v} is too low: {why}", v=f"'{value}'", why=why)
                 return Range(low, high)
         raise problem("quantity", "{v} is not {how}{hint}", v=shown(value), how=how, hint=_meant(value))
 
@@ -144,18 +153,18 @@ LEAST_MEMORY = 2**20
 
 parse_cpu = _drawn(
     PERCENT,
-    "a share of a core: write 20%, 150% (one and a half) or a range 10%..30%",
-    lambda share: "" if share >= LEAST_CPU else "nothing runs on less than 1% of a core",
+    "a CPU limit: write 20% (of one core), 150% (1.5 cores) or a range 10%..30%",
+    lambda share: "" if share >= LEAST_CPU else "the minimum is 1% of a core",
 )
 parse_memory = _drawn(
     SIZE,
     "a size: write 512MiB, 2GiB or a range 256MiB..512MiB",
-    lambda size: "" if size >= LEAST_MEMORY else "no program fits into less than 1MiB",
+    lambda size: "" if size >= LEAST_MEMORY else "the minimum is 1MiB",
 )
 parse_byte_rate = _drawn(
     BYTE_RATE,
-    "a disk's condition: write full, a rate such as 1MiB/s, or a range of rates",
-    lambda rate: "" if rate >= SIZES["KiB"] else "the least is 1KiB/s; a disk that takes nothing is 'full'",
+    "a disk limit: write full, a rate such as 1MiB/s, or a range of rates",
+    lambda rate: "" if rate >= SIZES["KiB"] else "the minimum is 1KiB/s; to make writes fail, use 'full'",
 )
 
 

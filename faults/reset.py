@@ -12,12 +12,11 @@ from faults.sides import TwoSets, check_sets
 
 
 class Reset(TwoSets, kind="reset", momentary=True):
-    """Every TCP connection between nodes of two sets is destroyed at both ends, as if it had been reset; an
-    event, without ``for``. New connections are not hindered.
+    """Resets every TCP connection between two sets of nodes, at both ends. It takes no ``for``.
 
-    A connection has no direction: ``from`` and ``to`` mean the same ones as ``between``, whoever opened them.
-    Sides: ``from`` and ``to``, or ``a`` and ``b``. Under ``roll`` the nodes of the smaller set lose their
-    connections one after another.
+    New connections are not blocked. Direction is ignored: ``from`` and ``to`` select the same connections as
+    ``between``. The step's sides are named ``from`` and ``to``, or ``a`` and ``b``. With ``roll``, the nodes
+    of the smaller set lose their connections one after another.
     """
 
     @model_validator(mode="after")

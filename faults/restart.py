@@ -10,14 +10,12 @@ from faults.kill import Signal
 
 
 class Restart(Fault, Targets, kind="restart", short="of", momentary=True):
-    """The chosen nodes' processes are ended with ``signal`` and started again at once; an event, without
-    ``for``.
-
-    ``wipe: true`` empties the data folder in between.
-    """
+    """Terminates the targets' processes and restarts them immediately. It takes no ``for``."""
 
     signal: Signal = "kill"
+    """Signal to send: SIGKILL, SIGTERM, SIGINT, SIGQUIT or SIGABRT."""
     wipe: bool = False
+    """Whether to empty the node's data folder before the restart."""
 
     def event(self, chosen: Chosen) -> dict[str, Any]:
         """Build the event that restarts the targets."""

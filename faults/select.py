@@ -35,18 +35,18 @@ def select(wanted: Targets, pool: Pool, *, avoid_busy: bool = True) -> tuple[str
         out = _named(wanted.but, pool)[1]
         nodes = [n for n in nodes if n.name not in out]
     if not nodes:
-        raise ChoiceError(f"{describe(wanted)}: nobody fits")
+        raise ChoiceError(f"{describe(wanted)}: no node matches")
     nodes = [n for n in nodes if n.name in named or n.name not in pool.absent]
     if not nodes:
         gone = bool(pool.left) and pool.absent <= (pool.left or frozenset())
-        why = "have left for good" if gone else "are still waiting to be started"
-        raise ChoiceError(f"{describe(wanted)}: all of them {why}")
+        why = "have left the network permanently" if gone else "are still waiting to be started"
+        raise ChoiceError(f"{describe(wanted)}: all matching nodes {why}")
     busy = pool.busy if avoid_busy else frozenset()
     if wanted.pick is None:
         left = [n for n in nodes if n.name in named or n.name not in busy]
         if not left:
             raise ChoiceError(
-                f"{describe(wanted)}: an overlapping step of the same kind hits all of them already"
+                f"{describe(wanted)}: an overlapping step of the same kind already targets all matching nodes"
             )
         return tuple(n.name for n in left)
     return _pick(wanted, nodes, named, busy, pool)
@@ -70,18 +70,18 @@ def _pick(
     else:
         count = how_many(wanted.pick, len(nodes), pool.quorum)
         if count > len(nodes):
-            raise ChoiceError(f"{describe(wanted)}: there are only {len(nodes)} to pick from")
+            raise ChoiceError(f"{describe(wanted)}: there are only {len(nodes)} nodes to pick from")
         if count > len(candidates):
             raise ChoiceError(
-                f"{describe(wanted)}: of {len(nodes)}, only {len(candidates)} are not hit already "
+                f"{describe(wanted)}: only {len(candidates)} of {len(nodes)} nodes are not already targeted "
                 "by an overlapping step of the same kind"
             )
         chosen = [n.name for n in candidates[:count]]
     if not chosen:
-        raise ChoiceError(f"{describe(wanted)}: {wanted.pick} of {len(nodes)} is nobody")
+        raise ChoiceError(f"{describe(wanted)}: {wanted.pick} of {len(nodes)} nodes rounds to zero nodes")
     if len(chosen) == len(nodes) > 1:
         raise ChoiceError(
-            f"{describe(wanted)}: that is all {len(nodes)} of them: leave 'pick' out to mean all"
+            f"{describe(wanted)}: 'pick' selects all {len(nodes)} nodes: omit 'pick' to target all nodes"
         )
     kept = set(chosen)
     return tuple(n.name for n in nodes if n.name in kept)
@@ -236,7 +236,7 @@ def _named(words: Sequence[str], pool: Pool) -> tuple[frozenset[str], frozenset[
         else:
             near = difflib.get_close_matches(word, [*everybody, *groups, *pool.hits, "nodes"], 1)
             hint = f" (nearest: {near[0]})" if near else ""
-            raise ChoiceError(f"'{word}' is no node, group or earlier step{hint}")
+            raise ChoiceError(f"'{word}' is not a node, group or earlier step{hint}")
     return frozenset(named), frozenset(named | meant)
 
 
@@ -275,7 +275,7 @@ def _meet(bound: Bound, nodes: Sequence[NodeInfo], pool: Pool) -> list[NodeInfo]
         except Incomparable as error:
             why = why or f"{node.name} {error}"
     if why and not fits:
-        raise ChoiceError(f"where '{bound}': nobody fits: {why}")
+        raise ChoiceError(f"where '{bound}': no node matches: {why}")
     return fits
 
 

@@ -17,12 +17,16 @@ LONGEST_S = 60.0
 
 def _parse_delay(value: Any) -> Duration:
     if isinstance(value, str) and ".." in value:
-        raise problem("delay", "'{v}' is a range: links have one delay, and 'jitter' spreads it", v=value)
+        raise problem("delay", "'{v}' is a range: give a single delay, and use 'jitter' to vary it", v=value)
     read = parse_duration(value)
     if read.is_protocol:
-        raise problem("delay", "'{v}' is protocol time: links are delayed by 40ms or 1s", v=str(read))
+        raise problem(
+            "delay", "'{v}' is protocol time: write link delays in ms or s, such as 40ms", v=str(read)
+        )
     if not 0 < read.seconds() <= LONGEST_S:
-        raise problem("delay", "{v} is out of range: more than 0ms, at most 60s", v=str(read))
+        raise problem(
+            "delay", "{v} is out of range: a delay must be more than 0ms and at most 60s", v=str(read)
+        )
     return read
 
 
@@ -34,20 +38,22 @@ DelayField = Annotated[
 
 
 class Shape(Values):
-    """What packets suffer, one way; at least one of the fields is given.
-
-    Every packet is late by ``delay``, give or take ``jitter`` (evenly spread); ``loss`` is the share of
-    packets lost, ``duplicate`` that sent twice, ``reorder`` that sent at once instead of delayed, ``corrupt``
-    that in which a bit is turned. ``rate`` is the most that a link carries.
-    """
+    """Traffic shaping for one direction of a link. At least one field must be set."""
 
     delay: DelayField | None = None
+    """One-way latency added to every packet, at most 60s."""
     jitter: DelayField | None = None
+    """Uniform random variation (±) of the delay. Requires ``delay`` and must not exceed it."""
     loss: ChanceField | None = None
+    """Percentage of packets that are dropped."""
     rate: BitRateField | None = None
+    """Bandwidth limit in bits per second."""
     duplicate: ShareField | None = None
+    """Percentage of packets that are sent twice."""
     reorder: ChanceField | None = None
+    """Percentage of packets that skip the delay and so arrive out of order. Requires ``delay``."""
     corrupt: ChanceField | None = None
+    """Percentage of packets in which one bit is flipped."""
 
     def condition(self) -> LinkCondition:
         """Convert the fields to the model's link condition."""
@@ -76,13 +82,13 @@ def check_shape(shape: Shape) -> None:
         raise ValueError(f"give at least one of {', '.join(SHAPE_KEYS)}")
     if shape.jitter is not None:
         if shape.delay is None:
-            raise problem("jitter", "'jitter' spreads a delay: give 'delay' as well")
+            raise problem("jitter", "'jitter' varies a delay: give 'delay' as well")
         if shape.jitter.seconds() > shape.delay.seconds():
             raise problem(
                 "jitter",
-                "a jitter of {jitter} is more than the delay of {delay}: no packet arrives before it is sent",
+                "a jitter of {jitter} is more than the delay of {delay}: lower 'jitter' or raise 'delay'",
                 jitter=str(shape.jitter),
                 delay=str(shape.delay),
             )
     if shape.reorder is not None and shape.delay is None:
-        raise problem("reorder", "'reorder' sends packets at once instead of delayed: give 'delay' as well")
+        raise problem("reorder", "'reorder' lets some packets skip the delay: give 'delay' as well")

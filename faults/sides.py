@@ -26,8 +26,11 @@ class TwoSets(Fault):
 
     undated: ClassVar[bool] = True
     from_: SetField | None = Field(default=None, alias="from")
+    """Nodes at the sending end of the links. Requires ``to``."""
     to: SetField | None = None
+    """Nodes at the receiving end of the links. Requires ``from``."""
     between: tuple[SetField, SetField] | None = None
+    """Two sets of nodes whose links are affected in both directions. Replaces ``from`` and ``to``."""
 
     def choose(self, pool: Pool) -> Chosen:
         """Select both sets. The targets are their union."""
@@ -89,6 +92,8 @@ def check_sets(fault: TwoSets) -> None:
     """Raise ValueError unless the fault has either ``from`` and ``to``, or ``between``."""
     if fault.between is not None:
         if fault.from_ is not None or fault.to is not None:
-            raise ValueError("give 'from' and 'to' (one way) or 'between' (both), not all of them")
+            raise ValueError(
+                "give 'from' and 'to' (one way) or 'between' (both directions), but do not combine them"
+            )
     elif fault.from_ is None or fault.to is None:
-        raise ValueError("give both 'from' and 'to' (one way), or 'between: [X, Y]' (both)")
+        raise ValueError("give both 'from' and 'to' (one way), or 'between: [X, Y]' (both directions)")

@@ -11,7 +11,7 @@ from faults.select import select
 
 
 class Start(Fault, Targets, kind="start", short="of", momentary=True):
-    """The chosen nodes of a group with ``waits: true`` are started; an event, without ``for``."""
+    """Starts nodes of a group that has ``waits: true``. It takes no ``for``."""
 
     def choose(self, pool: Pool) -> Chosen:
         """Select the targets, including waiting nodes that are not named individually."""

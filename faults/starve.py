@@ -34,19 +34,20 @@ DiskField = Annotated[
 
 
 class Starve(Fault, Targets, kind="starve"):
-    """The chosen nodes have little processor time, memory or disk for ``for``; at least one of the three is
-    given.
+    """Limits the CPU, memory or disk of the targets.
 
-    ``cpu: 20%`` is a fifth of one core for all processes of a node together. ``memory: 512MiB`` is the most
-    that they may hold: who holds or needs more is ended, as by the kernel, and runs again if somebody starts
-    it (``restarts: always``). ``disk: full`` leaves no room in the node's
-    data folder, ``disk: 1MiB/s`` is the most that is read from and written to it in a second. A range such as
-    ``10%..30%`` is drawn for each node by the seed. Of overlapping limits the smallest holds.
+    Set at least one limit. A range such as ``10%..30%`` gives each node a random value, determined by the
+    seed. If limits overlap, the lowest applies.
     """
 
     cpu: CpuField | None = None
+    """CPU limit for all processes of a node together, as a percentage of one core."""
     memory: MemoryField | None = None
+    """Memory limit. A node that exceeds it is OOM-killed, and runs again only if it has a restart policy,
+    such as ``restarts: always``.
+    """
     disk: DiskField | None = None
+    """Read and write throughput limit of the data folder, or ``full`` to leave it no free space."""
 
     @model_validator(mode="after")
     def _some_limit(self) -> Starve:

@@ -22,10 +22,13 @@ _SCHEMA = {
 def check_tolerance(value: Any) -> Any:
     """Return the tolerance unchanged, or raise a validation error whose code is the invalid key."""
     if isinstance(value, float):
-        text = "{v} is compared to the last digit, and so never met: write {type: range, range: [LOW, HIGH]}"
+        text = (
+            "the tolerance {v} would need exact floating-point equality: write {type: range, range: [LOW, "
+            "HIGH]}"
+        )
         raise problem("tolerance", text, v=shown(value))
     if value is None or value == [] or not isinstance(value, bool | int | str | list | dict):
-        text = "{v} is no tolerance: write what the answer must be, such as 200, true, 'ok' or [1, 5]"
+        text = "{v} is not a valid tolerance: write the expected result, such as 200, true, 'ok' or [1, 5]"
         raise problem("tolerance", text, v=shown(value))
     if isinstance(value, dict):
         _check_mapping(value)
@@ -38,7 +41,7 @@ def _check_mapping(value: dict[str, Any]) -> None:
         known = "regex, jsonpath, range or probe"
         if kind is None:
             raise problem("tolerance", "a tolerance with fields needs a 'type': {known}", known=known)
-        raise problem("type", "{v} is no type of tolerance: {known}", v=shown(kind), known=known)
+        raise problem("type", "{v} is not a tolerance type: expected {known}", v=shown(kind), known=known)
     key = _NEEDS[kind]
     inner = value.get(key)
     if inner in (None, ""):
@@ -59,9 +62,9 @@ def _check_mapping(value: dict[str, Any]) -> None:
 def _check_range(value: Any) -> None:
     ends = value if isinstance(value, list) else []
     if len(ends) != 2 or not all(isinstance(e, int | float) and not isinstance(e, bool) for e in ends):
-        raise problem("range", "{v} is no range: write two numbers, [LOW, HIGH]", v=shown(value))
+        raise problem("range", "{v} is not a range: write two numbers, [LOW, HIGH]", v=shown(value))
     if ends[0] > ends[1]:
-        raise problem("range", "the range is empty: the lower end comes first")
+        raise problem("range", "the range is empty: write the lower end first")
 
 
 def _check_provider(value: Any) -> None:
@@ -73,13 +76,13 @@ def _check_provider(value: Any) -> None:
         key = first["loc"][-1] if first["loc"] else ""
         why = {
             "missing": f"'{key}' is missing",
-            "extra_forbidden": f"there is no '{key}'",
-            "union_tag_invalid": "its type is python, process or http",
-            "union_tag_not_found": "its type is python, process or http",
+            "extra_forbidden": f"unknown key '{key}'",
+            "union_tag_invalid": "'type' must be python, process or http",
+            "union_tag_not_found": "'type' must be python, process or http",
         }.get(first["type"], f"'{key}' cannot be {shown(first['input'])}")
-        raise problem("provider", "this is to judge the answer, and cannot: {why}", why=why) from None
+        raise problem("provider", "invalid provider in the tolerance probe: {why}", why=why) from None
     if not isinstance(value.get("arguments"), dict):
-        text = "it needs arguments: {value: null}, where the answer is put in"
+        text = "a tolerance probe needs arguments: {value: null}, which receives the result to check"
         raise problem("provider", text)
 
 

@@ -41,7 +41,7 @@ def _seconds(value: Any) -> Any:
         return value
     found = re.fullmatch(r"(\d+(?:\.\d+)?) ?(?:s|secs?|seconds?)?", value) if isinstance(value, str) else None
     hint = f" (did you mean {found[1]}?)" if found else ""
-    text = "{v} is no time as Chaos Toolkit writes it: a number of seconds, without a unit{hint}"
+    text = "{v} is not a Chaos Toolkit duration: write a number of seconds, without a unit{hint}"
     raise problem("seconds", text, v=shown(value), hint=hint)
 
 
@@ -49,7 +49,8 @@ def _plain_seconds(value: Any) -> Any:
     """Validate seconds in a field where Chaos Toolkit does not substitute variables."""
     if _is_variable(value):
         text = (
-            "{v} is not replaced here, only in the 'timeout' of an http provider: write a number of seconds"
+            "{v} is not substituted here; variables work only in the 'timeout' of an http provider: write "
+            "a number of seconds"
         )
         raise problem("seconds", text, v=shown(value))
     return _seconds(value)
@@ -77,74 +78,107 @@ Names = Annotated[Any, WithJsonSchema({"anyOf": [{"type": "array"}, {"type": "ob
 
 
 class Provider(Values):
-    """How it is done."""
+    """Base of the providers that implement a Chaos Toolkit activity."""
 
     model_config = ConfigDict(populate_by_name=False)
     secrets: Names = None
+    """Groups of ``chaostoolkit.secrets`` to pass to the provider."""
     configuration: Names = None
+    """Entries of ``chaostoolkit.configuration`` that the provider uses."""
 
 
 class PythonProvider(Provider):
-    """A function of a module that can be imported where Seatrial runs."""
+    """Calls a Python function. Its module must be importable on the machine that runs Seatrial."""
 
     type: Literal["python"]
+    """Provider type."""
     module: Text = Field(description="the module that has the function, such as chaosk8s.node.actions")
+    """Module that contains the function, such as ``chaosk8s.node.actions``."""
     func: Text = Field(description="the name of the function in that module")
+    """Name of the function."""
     arguments: dict[str, Any] = Field(default_factory=dict)
+    """Keyword arguments for the function."""
     timeout: Timeouts = None
+    """Timeout in seconds."""
 
 
 class ProcessProvider(Provider):
-    """A program that is run where Seatrial runs."""
+    """Runs a program on the machine that runs Seatrial."""
 
     type: Literal["process"]
+    """Provider type."""
     path: Text = Field(description="the program to run")
+    """Name or path of the program."""
     arguments: str | list[Any] | dict[str, Any] = ""
+    """Command-line arguments."""
     timeout: Seconds = None
+    """Timeout in seconds."""
 
 
 class HttpProvider(Provider):
-    """A request that is sent from where Seatrial runs."""
+    """Sends an HTTP request from the machine that runs Seatrial."""
 
     type: Literal["http"]
-    url: Text = Field(description="the address that is asked")
+    """Provider type."""
+    url: Text = Field(description="the URL to request")
+    """URL of the request."""
     method: str = "GET"
+    """HTTP method."""
     headers: dict[str, Any] = Field(default_factory=dict)
+    """HTTP request headers."""
     arguments: Any = None
+    """Query parameters for GET, otherwise the request body."""
     timeout: Timeouts = None
+    """Timeout in seconds, or a list of the connect and read timeouts."""
     verify_tls: bool = True
+    """Whether to verify the server's TLS certificate."""
     max_retries: int = 0
+    """Number of retries after a connection failure."""
 
 
 ProviderField = Annotated[PythonProvider | ProcessProvider | HttpProvider, Field(discriminator="type")]
 
 
 class Pauses(Values):
-    """{before, after}: seconds to wait around it."""
+    """Delays before and after a Chaos Toolkit activity."""
 
     before: SecondsOrVariable = None
+    """Seconds to wait before the activity."""
     after: SecondsOrVariable = None
+    """Seconds to wait after the activity."""
 
 
 class Called(Values):
-    """What activities and probes have in common. ``raw`` is what was written."""
+    """The fields common to Chaos Toolkit activities and probes. The original input is preserved."""
 
     model_config = ConfigDict(populate_by_name=False)
     called: Text | None = Field(default=None, alias="name")
-    provider: ProviderField = Field(description="how it is done: {type: python | process | http, …}")
+    """Name shown in the journal and in reports."""
+    provider: ProviderField = Field(
+        description="the function, program or request to run: {type: python | process | http, …}"
+    )
+    """Python function, program or HTTP request to run."""
     timeout: Seconds = None
+    """Seconds after which the activity is terminated. If unset, the provider's timeout plus 5 applies, or
+    else 60 (10 for a probe).
+    """
     pauses: Pauses | None = None
+    """Delays before and after the activity."""
     background: bool = False
+    """Accepted for Chaos Toolkit compatibility. Activities never block the timeline."""
     controls: list[dict[str, Any]] = Field(default_factory=list)
+    """Chaos Toolkit controls that apply only to this activity."""
     secrets: Names = None
+    """Groups of ``chaostoolkit.secrets`` that the activity uses."""
     configuration: Names = None
+    """Entries of ``chaostoolkit.configuration`` that the activity uses."""
     _raw: dict[str, Any] = PrivateAttr(default_factory=dict)
 
     @model_validator(mode="wrap")
     @classmethod
     def _keep_raw(cls, value: Any, handler: ModelWrapValidatorHandler[Self]) -> Self:
         if isinstance(value, Mapping) and "ref" in value:
-            text = "there is nothing that 'ref' could refer to in a scenario: write the activity out"
+            text = "'ref' is not supported in a scenario: write the activity out in full"
             raise problem("ref", text)
         made = handler(value)
         if isinstance(value, Mapping):

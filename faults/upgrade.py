@@ -13,16 +13,16 @@ from faults.model import NetworkModel
 
 
 class Upgrade(Fault, Targets, kind="upgrade", stays=True):
-    """The chosen nodes are ended gently, one of ``versions`` of their group is started in their place, and
-    their data is kept.
+    """Stops the targets gracefully and starts another version of their program, keeping their data.
 
-    ``roll`` upgrades one after another, ``roll: {next: synced, within: 30s}`` the next one once the last is
-    synced. With ``for`` each node goes back after that time. Without, it stays upgraded: then the step has
-    ended once all of its nodes are upgraded, and a later upgrade may lead on. A node that is killed or
-    restarted meanwhile comes back in the version that it should have then.
+    Add ``roll`` for a rolling upgrade: ``roll: {next: synced, within: 30s}`` waits for each node to sync.
+    With ``for``, each node is rolled back after that time. Without it, the upgrade is permanent, the step
+    ends once all targets are upgraded, and further upgrades may follow. A node that is killed or restarted
+    returns with the version scheduled for that time.
     """
 
     to: Annotated[str, Field(pattern=f"^{NAME}$")]
+    """Name of the version to run, from the group's ``versions``."""
 
     def effect(self, model: NetworkModel, hit: Hit) -> NetworkModel:
         """Set the targets' version."""

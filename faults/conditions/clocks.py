@@ -22,7 +22,7 @@ class ClockCondition(OnNodes, key="clocks"):
     existing and new processes of the node.
     """
 
-    words: ClassVar[str] = "with a wrong clock"
+    words: ClassVar[str] = "with clock skew"
 
     offset_s: float = 0.0
     drifts: tuple[tuple[float, float], ...] = ()

@@ -13,7 +13,7 @@ from faults.conditions.condition import OnNodes
 class Unresolved(OnNodes, key="dns"):
     """The host names that a node cannot resolve."""
 
-    words: ClassVar[str] = "without some names"
+    words: ClassVar[str] = "with DNS failures"
 
     hosts: frozenset[str] = frozenset()
 

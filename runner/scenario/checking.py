@@ -92,7 +92,7 @@ class Checker:
             check_upgrades(drafts, read.network.groups, self.context)
         self._links(read)
         if not self.report.found and (read.network is None or top is None):
-            self.report.add(("network",), "the network cannot be used as it is written")
+            self.report.add(("network",), "the 'network' section is invalid: see 'seatrial explain network'")
         if self.report.found or read.network is None:
             return None
         return self._made(top, read, drafts, expected, aborts, limits, toolkit, sweep, workload)
@@ -100,11 +100,11 @@ class Checker:
     def _top(self) -> TopFields | None:
         version = self.data.get("seatrial")
         if "seatrial" not in self.data and not misspelt("seatrial", self.data, TOP_KEYS):
-            self.report.add((), "'seatrial: 1' is missing: it says which language this is")
+            self.report.add((), "'seatrial: 1' is missing: add it to declare the scenario format version")
         elif "seatrial" in self.data and (version != 1 or isinstance(version, bool)):
             self.report.add(
                 ("seatrial",),
-                f"{shown(version)} is no version of the language that is known: write seatrial: 1",
+                f"{shown(version)} is not a supported scenario format version: write seatrial: 1",
             )
         if "network" not in self.data and not misspelt("network", self.data, TOP_KEYS):
             self.report.add(
@@ -120,7 +120,9 @@ class Checker:
     def _define(self) -> None:
         raw = self.data.get("define")
         if raw is not None and not isinstance(raw, dict):
-            self.report.add(("define",), "definitions are a mapping: {healthy: [connected, {agree: head}]}")
+            self.report.add(
+                ("define",), "'define' must be a mapping, such as {healthy: [connected, {agree: head}]}"
+            )
         for name in self.context.defined:
             used = name in self.context.used_definitions
             read_that(name, ("define", name), self.context)
@@ -152,7 +154,7 @@ class Checker:
         if raw is None:
             return []
         if not isinstance(raw, list):
-            self.report.add((key,), f"'{key}' is a list: every item begins with '- '")
+            self.report.add((key,), f"'{key}' must be a list: begin each item with '- '")
             return []
         made = (read(one, (key, i)) for i, one in enumerate(raw))
         return [m for m in made if m is not None]

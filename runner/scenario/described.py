@@ -1,15 +1,19 @@
-"""Extraction of class and field descriptions from docstrings."""
+"""Descriptions of models and their fields, for ``explain``, the reference and the JSON Schema.
+
+A field is described by the docstring below it. A final ``Default: ….`` sentence gives its effective default.
+The source is parsed on demand, because pydantic's ``use_attribute_docstrings`` would slow down every command.
+"""
 
 from __future__ import annotations
 
+import ast
 import inspect
 import re
+import sys
+from functools import cache
+from itertools import pairwise
 
 from pydantic import BaseModel
-
-from faults.fault import Fault
-from runner.predicates.predicate import Predicate
-from runner.scenario.examples import FIELDS, VALUES
 
 
 def docstring(cls: type) -> str:
@@ -20,29 +24,28 @@ def docstring(cls: type) -> str:
 
 def first_sentence(text: str) -> str:
     """Return the first sentence of a text."""
-    return _sentences(" ".join(text.split("\n\n")[0].split()))[0]
+    return re.split(r"(?<=\.)\s+", " ".join(text.split("\n\n")[0].split()))[0]
 
 
-def of_field(cls: type[BaseModel], key: str) -> str:
-    """Return the docstring sentence about a field, searching the class and then its bases.
-
-    Falls back to the key's generic description, which may be empty.
-    """
-    code = (rf"``{re.escape(key)}(?:``|:)", rf"``[^`]*\b{re.escape(key)}\b")
-    for made_of in cls.__mro__[: cls.__mro__.index(BaseModel)]:
-        if made_of in (Fault, Predicate):
-            continue  # their docstrings are for subclass authors
-        sentences = _sentences(docstring(made_of))
-        for pattern in code:
-            if found := next((s for s in sentences if re.search(pattern, s)), ""):
-                return found.replace("``", "'")
-    return word(key)
+def field_descriptions(cls: type[BaseModel]) -> dict[str, str]:
+    """Return the description of each field by its scenario key. It is empty for an undocumented field."""
+    found: dict[str, str] = {}
+    for base in reversed(cls.__mro__[: cls.__mro__.index(BaseModel)]):
+        found |= _attribute_docstrings(base.__module__).get(base.__name__, {})
+    return {f.alias or name: found.get(name, f.description or "") for name, f in cls.model_fields.items()}
 
 
-def word(key: str) -> str:
-    """Return the generic description of a key, or an empty string if it has none."""
-    return FIELDS.get(key) or first_sentence(VALUES[key][0] if key in VALUES else "")
-
-
-def _sentences(text: str) -> list[str]:
-    return re.split(r"(?<=\.)\s+", text)
+@cache
+def _attribute_docstrings(module: str) -> dict[str, dict[str, str]]:
+    """Return class name → attribute → docstring for a module, or nothing if its source is unavailable."""
+    try:
+        tree = ast.parse(inspect.getsource(sys.modules[module]))
+    except (KeyError, OSError, TypeError):
+        return {}
+    found: dict[str, dict[str, str]] = {}
+    for cls in (node for node in tree.body if isinstance(node, ast.ClassDef)):
+        for pair in pairwise(cls.body):
+            match pair:
+                case ast.AnnAssign(target=ast.Name(id=name)), ast.Expr(value=ast.Constant(value=str(text))):
+                    found.setdefault(cls.name, {})[name] = " ".join(text.split())
+    return found

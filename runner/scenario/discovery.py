@@ -12,7 +12,6 @@ from typing import Any
 
 from faults.fault import NodeInfo
 from runner.networks.written import Mark, Sought
-from runner.scenario import later
 from runner.scenario.groups import Grouped, ready_one_way, with_observe
 from runner.scenario.mentions import Context, collect
 from runner.scenario.model import Group
@@ -21,19 +20,19 @@ from runner.scenario.problems import Loc, misspelt
 from runner.scenario.reading import fill, keys_of
 from runner.scenario.words import as_words
 
-_HERE = "it is for nodes that are started here"
+_HERE = "it applies only to nodes that Seatrial starts"
 REFUSED = {
-    "count": "who there is is found",
-    "names": "nodes have the names that they are found by",
-    "zones": "a node's zone is found too: write zone: {label: NAME}",
-    "use": "'observe: devnet' asks nodes of the built-in network that run already",
-    "run": "they are started again by what started them",
-    "env": "they are started again by what started them",
-    "files": "a node that runs has its files",
-    "restarts": "what happens to a process that ends is its own supervisor's business",
-    "versions": "an upgrade starts nodes, and these are started by somebody else",
-    "waits": f"nodes that are found run already, and starting them later is {later.NOT_BUILT}",
-    "addresses": "the addresses are found too",
+    "count": "discovery determines the number of nodes",
+    "names": "nodes keep their discovered names",
+    "zones": "zones are discovered: write zone: {label: NAME}",
+    "use": "to query existing devnet nodes, write 'observe: devnet'",
+    "run": "the container runtime restarts them with their own command and environment",
+    "env": "the container runtime restarts them with their own command and environment",
+    "files": "Seatrial writes files only for nodes that it starts",
+    "restarts": "their own supervisor sets the restart policy",
+    "versions": "Seatrial can upgrade only nodes that it starts",
+    "waits": "they are already running, so their start cannot be delayed",
+    "addresses": "addresses are discovered",
     **dict.fromkeys(("layer", "bugs", "bugs_path", "lists", "version"), _HERE),
 }
 """Group keys that do not apply to discovered nodes, with the reason."""
@@ -46,18 +45,18 @@ def read_discovered(
     driver = network["driver"]
     if not isinstance(raw, dict):
         example = "{group: validators, find: {labels: {app: validator}}}"
-        context.report.add(loc, f"a group of driver {driver} is a mapping: {example}")
+        context.report.add(loc, f"a group of driver {driver} must be a mapping, such as {example}")
         return None
     refused = {**REFUSED, **kind.refused}
     for key in (key for key in raw if key in refused):
-        text = f"'{key}' does not go with nodes that are found (driver: {driver}): {refused[key]}"
+        text = f"'{key}' is not supported for existing nodes (driver: {driver}): {refused[key]}"
         context.report.add((*loc, key), text, key=True)
     left = {key: value for key, value in raw.items() if key not in {*refused, "observe"}}
     given = as_words(left, loc, ("find", "data", "log"), context)
     if isinstance(given.get("ready"), dict):
         given["ready"] = as_words(given["ready"], (*loc, "ready"), ("http", "log"), context)
     if "find" not in raw and not misspelt("find", raw, keys_of(kind)):
-        context.report.add(loc, f"a group needs 'find': whom it means, such as find: {kind.example}")
+        context.report.add(loc, f"a group needs 'find' to select its nodes, such as find: {kind.example}")
         return None
     fields = fill(kind, given, loc, context.report, what="a group of nodes")
     if fields is None:
@@ -85,13 +84,15 @@ def _check(fields: Sought, find: Any, loc: Loc, context: Context) -> None:
     for keys, text in _texts(find):
         where = (*loc, "find", *keys)
         if "$" in text:
-            said = f"'{text}': 'find' means the whole group at once, no '$' stands in it"
+            said = f"'{text}': 'find' selects the whole group, so it cannot use per-node '$' variables"
             context.report.add(where, said)
         elif "*" in text[:-1] or ("*" in text and keys[-1] != fields.starred):
             said = f"'{text}': only names of containers and pods may end in a '*'"
             context.report.add(where, said)
     if fields.found is not None and not fields.found:
-        context.report.add((*loc, "find"), f"nobody is found: no running {fields.one} fits")
+        context.report.add(
+            (*loc, "find"), f"no nodes were discovered: no running {fields.one} matches 'find'"
+        )
     for key, mark in (("zone", fields.zone), ("stake", fields.stake)):
         if mark is not None and (mark.label is None) == (mark.annotation is None):
             context.report.add((*loc, key), f"'{key}' needs exactly one of label, annotation", key=True)
@@ -101,7 +102,7 @@ def check_groups(groups: Sequence[Grouped], context: Context) -> None:
     """Require a name for every group if the network has several."""
     for group in groups:
         if len(groups) > 1 and not group.named:
-            text = "'group' is missing: where there are several, each has a name"
+            text = "'group' is missing: every group needs a name when the network has several groups"
             context.report.add(group.loc, text)
 
 

@@ -9,50 +9,50 @@ from collections.abc import Mapping
 
 VALUES: Mapping[str, tuple[str, tuple[str, ...]]] = {
     "duration": (
-        "A length of time: a number with its unit, or protocol time in units of network.units.",
+        "A number with a unit: ms, s, m, h, or a protocol time unit defined in ``network.units``.",
         ("500ms", "10s", "2m", "1h", "2 layers", "1 epoch"),
     ),
     "moment": (
-        "A point of the timeline: time since the steady state, a step's start or end, or a boundary "
-        "of a protocol unit.",
+        "A start time on the timeline: a duration since the steady state, the start or end of a step, or "
+        "the boundary of a protocol time unit.",
         ("10s", "split + 5s", "end of split + 10s", "next epoch - 2 layers", "epoch 3"),
     ),
     "amount": (
-        "How many of a set: a count, a share (to the nearest), or a word: minority (most under "
-        "half), majority (least "
-        "over half), f (most whose loss leaves a quorum), f+1; in sides also rest.",
+        "A number of nodes: a count, a percentage (rounded to the nearest node) or a keyword. ``minority`` "
+        "is the largest number below half, and ``majority`` the smallest above half. ``f`` is the most "
+        "nodes that can fail without losing the quorum, and ``f+1`` is one more. A side of a partition can "
+        "also be ``rest``.",
         ("3", "30%", "minority", "majority", "f", "f+1"),
     ),
     "bound": (
-        "A fact compared with a value; a yes/no fact (in metrics 1 or 0) is its bare name, and so is one "
-        "that names a node (the leader): it is true of that one.",
+        "A comparison of a fact with a value. To test a boolean fact (1 or 0 in metrics), write only its "
+        "name. A fact that identifies a node, such as ``leader``, is true for that node.",
         ("height >= 100", "clock_error < 50ms", "components == 2", "synced"),
     ),
     "offset": (
-        ("A clock's error with sign and unit; a range is drawn for each target."),
+        ("A clock offset with a sign and a unit. A range gives each target a random value."),
         ("+30s", "-200ms", "-2s..+2s"),
     ),
     "drift": (
-        ("A clock's drift with sign and unit; a range is drawn for each target."),
+        ("A signed clock drift in parts per million. A range gives each target a random value."),
         ("+500ppm", "-100ppm..+100ppm"),
     ),
     "quantity": (
-        "A number with its unit: a share of packets or of a core in percent, memory in KiB, MiB or GiB, a "
-        "disk's rate in these a second, a link's rate in bits a second (kbit, mbit or gbit: a thousand, a "
-        "million, a thousand million). What single nodes get may be a range, of which the seed draws one for "
-        "each.",
+        "A percentage, size or rate. Packet probabilities and CPU limits use %, memory uses KiB, MiB or "
+        "GiB, and disk throughput uses those units per second. Bandwidth uses kbit, mbit or gbit (decimal, "
+        "per second). A resource limit can be a range, which gives each target a random value.",
         ("0.1%", "20%", "10%..30%", "512MiB", "1MiB/s", "10mbit"),
     ),
     "parameters": (
-        "Values put in as $name anywhere in the scenario; --param NAME=VALUE gives another one. $$ "
-        "is a dollar.",
+        "Named values that replace ``$name`` anywhere in the scenario. Override one with ``--param "
+        "NAME=VALUE``. Write ``$$`` for a literal dollar sign.",
         ("parameters: {lasting: 30s}", "for: $lasting"),
     ),
     "commands": (
-        "What the words of 'run', 'env', 'files', 'lists', 'ready' and 'setup' may name: of the node itself "
-        "its name, address, index (from 1), offset (from 0), zone, stake, data folder and ports by name; the "
-        "run directory; what 'save' kept; the group's lists; and another node's, by its name. "
-        "$$ is a dollar.",
+        "Variables that are expanded for each node in ``run``, ``env``, ``files``, ``lists``, ``ready`` "
+        "and ``setup``. They give the node's name, address, index (from 1), offset (from 0), zone, stake, "
+        "data folder and named ports, the run directory, values stored by ``save``, and the group's "
+        "``lists``. ``$NODE.VARIABLE`` is another node's value. Write ``$$`` for a literal dollar sign.",
         (
             "$name $address $index $offset $zone $stake $data $run $port_rpc",
             "run: [mynode, --listen, $address:7000, --data, $data, --peers, $peers]",
@@ -60,30 +60,33 @@ VALUES: Mapping[str, tuple[str, tuple[str, ...]]] = {
         ),
     ),
     "facts": (
-        "What is known of each node and may be asked for in bounds and predicates. Without any cooperation: "
-        "its connections (degree, and of the whole graph components, diameter, edge_connectivity) and "
-        "restarts. From what it answers ('observe'): numbers, yes/no and texts under the names that the "
-        "scenario gives; where height, head or finalized is among them also height, lag, finality_age, "
-        "reorg_depth (the most blocks that a node replaced at once in the window) and fork_depth (the same, "
-        "or the shorter branch of a present fork if that is longer). "
-        "Points (a height with its hash: head, finalized) come from presets; a hash of your own "
-        "mapping is compared by height with {agree: {fact: hash, per: height}}. The graph 'overlay' (the "
-        "default) is the TCP connections that the kernel knows of, as far as their ends reach each other, "
-        "'sockets' is all of them, 'reach' is who reaches whom: ask for the last one where nodes talk over "
-        "UDP.",
+        "Observed or computed values that comparisons and predicates can check.\n\nNodes report facts "
+        "through ``observe``: numbers, booleans, strings and points. A point is a block's height and hash. "
+        "Presets provide points, and so can your own query: ``head: [height, hash]``.\n\nThese facts need "
+        "no ``observe``: a node's ``degree`` (connected peers) and ``restarts`` (since the steady state), "
+        "and the graph's ``components``, ``diameter`` and ``edge_connectivity``.\n\nThese facts are "
+        "derived from ``height``, ``head`` and ``finalized``, unless the node reports them: ``lag`` "
+        "(blocks behind the highest node), ``finality_age`` (time since ``finalized`` advanced), "
+        "``reorg_depth`` (the most heights that the node replaced at once in the window) and "
+        "``fork_depth`` (the larger of ``reorg_depth`` and the shorter branch of a current fork). Both "
+        "depths need ``head`` as a point.\n\nThere are three graphs: ``sockets`` has all open TCP "
+        "connections, ``overlay`` has those whose ends can reach each other, and ``reach`` is network "
+        "reachability. Graph facts use ``overlay``, except that ``components`` uses ``reach`` in a "
+        "``during`` expectation. For UDP protocols, set ``graph: reach`` in graph predicates.",
         ("height >= 100", "degree >= 2", "components == 2", "{connected: {graph: reach}}"),
     ),
     "timeline": (
-        "The steps of a scenario in any order, each a fault that begins at its moment ('step', 'moment').",
+        "The list of steps, in any order; each step injects one fault. See ``step`` and ``moment``.",
         ("timeline: [{at: 10s, for: 20s, partition: halves, name: split}]",),
     ),
     "seed": (
-        "The number that all draws come from: with the same one the same nodes are hit. A scenario without a "
-        "seed draws one for each run and plan; --seed gives another.",
+        "The random seed; the same seed selects the same targets. Without it, each run and plan uses a "
+        "random seed. ``--seed`` overrides it.",
         ("seed: 7",),
     ),
     "provider": (
-        "How an activity or a probe of Chaos Toolkit is done: a function of a module, a program, a request.",
+        "The implementation of a Chaos Toolkit activity or probe: a Python function, a program or an HTTP "
+        "request.",
         (
             "{type: python, module: chaosaddons.utils.idle, func: idle_for, arguments: {duration: 2}}",
             "{type: process, path: ./drain.sh, arguments: [n1], timeout: 9}",
@@ -91,8 +94,9 @@ VALUES: Mapping[str, tuple[str, tuple[str, ...]]] = {
         ),
     ),
     "tolerance": (
-        "What the answer of a 'probe' must be, in Chaos Toolkit's syntax: a value, one of several, or a "
-        "mapping that says how to compare. Of a request the value is its status, of a program its exit code.",
+        "The expected result of a ``probe``, in Chaos Toolkit syntax: a value, a list of values, or a "
+        "mapping that defines a comparison. A plain value is compared with the HTTP status or the exit "
+        "code.",
         (
             "200",
             "[200, 204]",
@@ -101,50 +105,25 @@ VALUES: Mapping[str, tuple[str, tuple[str, ...]]] = {
         ),
     ),
     "steady state": (
-        "The time before the faults: the timeline begins (t = 0) once everything that is expected 'before: "
-        "faults' has held for its 'hold'.",
+        "The healthy state that the network must reach before any fault is injected. The timeline starts "
+        "(t = 0) once every ``before: faults`` expectation has held for its ``hold`` period.",
         ("{before: faults, that: [connected, {agree: head}], within: 60s, hold: 3s}",),
     ),
     "leak": (
-        "In a run's summary: how long a fault had been commanded before nothing escaped it. Until then it "
-        "was not in force.",
+        "In a run's summary, the delay between the command to inject a fault and its full effect. The "
+        "fault does not count as active during that delay.",
         (),
     ),
     "not": (
-        "The opposite of a predicate or a bound; what is unknown stays unknown. A list means all of its "
-        "items, so that the second example means 'up or synced'.",
+        "Negates a predicate or comparison; an unknown result stays unknown. A list is a logical AND, so "
+        "the second example means 'up or synced'.",
         ("{not: isolated}", "{not: [{not: up}, {not: synced}]}"),
     ),
     "define": (
-        "Names for predicates that are said more than once.",
+        "Named conditions that can be reused wherever a predicate is accepted.",
         ("define: {healthy: [connected, {agree: head}]}", "that: healthy"),
     ),
 }
-FIELDS: Mapping[str, str] = {
-    "about": "What the scenario is for, in a sentence.",
-    "abort": "When to heal at once and end the trial.",
-    "arguments": "What it is given.",
-    "chaostoolkit": "What activities and probes of Chaos Toolkit find.",
-    "configuration": "What it finds of the scenario's configuration, by the toolkit's names.",
-    "expect": "What must hold before, during and after faults, and always.",
-    "files": "Files that are written for a node before it starts: name and text.",
-    "graph": "By live connections (overlay), all open ones (sockets), or who reaches whom (reach).",
-    "host": "Only nodes on these hosts.",
-    "label": "Only nodes with these labels.",
-    "limits": "What a run must not exceed.",
-    "lists": "Comma-joined lists for commands, by name.",
-    "name": "What others call it by.",
-    "network": "Where nodes live and what they are, or the file that says so.",
-    "ready": "When a node counts as started.",
-    "seatrial": "The version of this language, which is 1.",
-    "secrets": "What it finds of the scenario's secrets, by the toolkit's names.",
-    "shape": "The shape of the partition.",
-    "times": "How many trials.",
-    "type": "Which kind it is.",
-    "workload": "What is sent to the network while it is being broken.",
-    "zone": "Only nodes in these zones.",
-}
-"""Fallback descriptions of fields that are shared or that no class docstring describes."""
 FAULTS: Mapping[str, str] = {
     "activity": "{at: 10s, activity: {provider: {type: process, path: ./drain.sh, timeout: 9}}, name: drain}",
     "churn": "{at: 10s, for: 5m, churn: {leave: 10%/m, join: 10%/m}}",

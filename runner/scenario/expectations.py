@@ -26,28 +26,39 @@ StepReference = Annotated[str, Field(pattern=rf"^{NAME}(?:\.\d+)?$")]
 
 
 class ExpectationFields(Values):
-    """An expectation: exactly one phase, what must hold (``that``), and how patiently.
+    """An expectation: a condition that must hold in one phase of the run.
 
-    ``before: faults``: the steady state, waited for at most ``within`` (60s); when it has held for ``hold``
-    the timeline begins. ``during: STEP``: while the fault is in force, ``within`` after it began to be.
-    ``after: STEP`` (or ``faults``: the last one's end): it must begin to hold ``within`` that time and then
-    for ``hold`` (3s), and not be lost for the rest of the window. ``always: that``: from the steady state to
-    the end. ``tolerate: 5s`` lets a ``during`` or ``always`` condition fail for up to that long at a time.
-    ``missing: 10%`` excuses coverage gaps for that fraction of the window, but never a violation. ``despite``
-    names steps that may begin while the recovery is awaited.
+    Set exactly one of ``before``, ``during``, ``after`` and ``always``.
     """
 
     before: Literal["faults"] | None = None
+    """Defines the steady state: the timeline starts once the condition has held for ``hold``."""
     during: StepReference | None = None
+    """Step during whose fault the condition must hold."""
     after: StepReference | None = None
+    """Step after which the network must recover, or ``faults`` for the end of the last fault. The condition
+    must not be lost again for the rest of the window.
+    """
     always: ThatField | None = None
+    """Invariant that must hold from the steady state to the end of the run. Replaces ``that``."""
     that: ThatField | None = None
+    """Condition to check. Required with ``before``, ``during`` and ``after``."""
     within: DurationField | None = None
+    """With ``after``, the recovery deadline (required). With ``before``, the timeout for reaching the steady
+    state (60s if unset). With ``during``, a grace period after the fault takes effect.
+    """
     hold: DurationField | None = None
+    """How long the condition must stay true, with ``before`` and ``after``. If unset, it is extended on
+    chains with slow blocks. Default: ``3s``.
+    """
     tolerate: DurationField | None = None
+    """How long a ``during`` or ``always`` condition may fail at a time."""
     missing: PercentField = 0.0
+    """Percentage of the window in which coverage gaps are excused. It never excuses a violation."""
     name: NameField | None = None
+    """Name shown in the verdict. Default: the phase and step."""
     despite: NamesField | None = None
+    """Steps that may start during the recovery window of an ``after`` expectation."""
 
 
 _KEYS = keys_of(ExpectationFields)
@@ -66,7 +77,9 @@ class Expected:
 def read_expectation(raw: Any, loc: Loc, context: Context, line: int) -> Expected | None:
     """Parse the expectation at ``loc``. Its name is empty unless the scenario specifies one."""
     if not isinstance(raw, dict):
-        context.report.add(loc, "an expectation is a mapping: {after: split, within: 15s, that: connected}")
+        context.report.add(
+            loc, "an expectation must be a mapping, such as {after: split, within: 15s, that: connected}"
+        )
         return None
     phase = _phase(raw, loc, context)
     key = "always" if phase == "always" else "that"
@@ -108,7 +121,9 @@ def read_expectation(raw: Any, loc: Loc, context: Context, line: int) -> Expecte
 def _phase(raw: Mapping[str, Any], loc: Loc, context: Context) -> Phase | None:
     named = [k for k in raw if k in PHASES]
     for extra in named[1:]:
-        context.report.add((*loc, extra), f"one phase an expectation, not {named[0]} and {extra}", key=True)
+        context.report.add(
+            (*loc, extra), f"an expectation takes one phase, but has both {named[0]} and {extra}", key=True
+        )
     if not named and any(misspelt(p, raw, _KEYS) for p in PHASES):
         return None
     if not named:
@@ -126,22 +141,23 @@ def _fields_of_phase(phase: Phase, raw: Mapping[str, Any], loc: Loc, context: Co
             if key in raw:
                 bad(
                     key,
-                    f"'always' takes no '{key}': what must hold stands behind 'always' and holds all along",
+                    f"'always' takes no '{key}': write the condition as the value of 'always', which covers "
+                    "the whole run",
                 )
     elif phase == "after" and "within" not in raw and not misspelt("within", raw, _KEYS):
         bad("after", "'after' needs 'within': how long recovery may take")
     elif phase == "during" and raw.get("during") == "faults":
-        bad("during", "'during' needs a step's name: 'faults' has no beginning of its own")
+        bad("during", "'during' needs a step's name: 'faults' is valid only in 'before' and 'after'")
     if phase in ("before", "after") and "tolerate" in raw:
         bad("tolerate", f"'tolerate' applies to 'during' and 'always': in '{phase}', use 'within' and 'hold'")
     if phase != "after" and "despite" in raw:
-        bad("despite", "'despite' belongs to 'after': faults that may begin while recovery is awaited")
+        bad("despite", "'despite' applies only to 'after': it lists steps that may start during recovery")
 
 
 def read_abort(raw: Any, loc: Loc, context: Context) -> Abort | None:
     """Parse one abort condition."""
     if not isinstance(raw, dict):
-        context.report.add(loc, "an abort condition is a mapping: {when: height < 3, hold: 30s}")
+        context.report.add(loc, "an abort condition must be a mapping, such as {when: height < 3, hold: 30s}")
         return None
     when = raw.get("when")
     read = raw if when is None else {**raw, "when": read_that(when, (*loc, "when"), context) or WRONG}

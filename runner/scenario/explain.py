@@ -13,18 +13,25 @@ from pydantic import BaseModel
 
 import faults.fault
 import runner.predicates.predicate
+from faults.activity import Activity
 from faults.fields import Targets
+from faults.toolkit import HttpProvider, Pauses, ProcessProvider, PythonProvider
 from runner.networks.description import NodeList, Version
+from runner.networks.docker.written import ContainerFind
+from runner.networks.inventory.host import Host
 from runner.networks.inventory.written import ConsulService, TerraformState
+from runner.networks.kubernetes.written import PodFind
 from runner.networks.regions import region_sets
-from runner.networks.written import Agent
+from runner.networks.written import Agent, Found, Mark, SecretFields
 from runner.predicates.bounds import GRAPH_FACTS
 from runner.predicates.node_bounds import COUNTED_FACTS
 from runner.scenario.described import docstring, first_sentence
 from runner.scenario.examples import FAULTS, PREDICATES, VALUES
 from runner.scenario.expectations import ExpectationFields
+from runner.scenario.field_table import field_rows
+from runner.scenario.found import FindFields
 from runner.scenario.groups import GroupFields
-from runner.scenario.load_fields import LookupFields, SendFields, WorkloadFields
+from runner.scenario.load_fields import LookupFields, ReadFields, SendFields, WorkloadFields
 from runner.scenario.model import (
     Abort,
     Flap,
@@ -41,10 +48,11 @@ from runner.scenario.model import (
 from runner.scenario.network_fields import SOUGHT, NetworkFields
 from runner.scenario.observing import TRIED, all_presets, facts_of, preset, presets
 from runner.scenario.problems import nearest_or_all
-from runner.scenario.questions import ObserveFields
+from runner.scenario.questions import FactFields, ObserveFields
 from runner.scenario.reading import keys_of
+from runner.scenario.scenario_fields import ScenarioFields
 from runner.scenario.synonyms import topic_for
-from runner.scenario.toolkit import ToolkitFields
+from runner.scenario.toolkit import ControlFields, ControlProviderFields, ToolkitFields
 
 _ALL: Mapping[str, type[BaseModel]] = {
     "abort": Abort,
@@ -67,6 +75,7 @@ _ALL: Mapping[str, type[BaseModel]] = {
     "ready": Ready,
     "repeat": Repeat,
     "roll": Roll,
+    "scenario": ScenarioFields,
     "send": SendFields,
     "setup": Setup,
     "step": StepFields,
@@ -74,8 +83,25 @@ _ALL: Mapping[str, type[BaseModel]] = {
     "terraform": TerraformState,
     "versions": Version,
     "workload": WorkloadFields,
+    # Mappings that occur only inside another section.
+    "container find": ContainerFind,
+    "control": ControlFields,
+    "control provider": ControlProviderFields,
+    "discovered node": Found,
+    "fact mapping": FactFields,
+    "http provider": HttpProvider,
+    "inventory host": Host,
+    "metadata key": Mark,
+    "node find": FindFields,
+    "pauses": Pauses,
+    "pod find": PodFind,
+    "process provider": ProcessProvider,
+    "python provider": PythonProvider,
+    "read": ReadFields,
+    "secret": SecretFields,
 }
 _PARTS = dict(sorted(_ALL.items()))
+_TOPIC_OF_MODEL = {cls.__name__: topic for topic, cls in _PARTS.items()} | {Activity.__name__: "activity"}
 _ELSEWHERE: Mapping[str, str] = {
     "action": "activity",
     "configuration": "chaostoolkit",
@@ -84,18 +110,6 @@ _ELSEWHERE: Mapping[str, str] = {
     "secrets": "chaostoolkit",
 }
 """Terms without a topic of their own → the topic that explains them."""
-_INNER = {
-    "Targets": "a name, a list of names, or target fields (see 'targets')",
-    "GroupFields": "a group of nodes (see 'nodes')",
-    "Activity": "as in 'activity'",
-    "ControlFields": "{name, provider: {type: python, module, …}}",
-    **{cls.__name__: f"of {word} (see '{word}')" for word, cls in SOUGHT.items()},
-    "RequestFields": "a request (see 'send')",
-    "ReadFields": "a request (see 'send'), with 'at' and 'value' (see 'lookup')",
-    "SendFields": "a request (see 'send')",
-    "LookupFields": "how it is looked for (see 'lookup')",
-    "SecretFields": "{env: NAME} or {file: PATH}",
-}
 
 
 class UnknownTopic(ValueError):
@@ -120,8 +134,8 @@ def topics() -> dict[str, dict[str, str]]:
 def explain(topic: str) -> dict[str, Any]:
     """Describe ``topic`` and its fields as plain data. Raises UnknownTopic.
 
-    The result is ``{"topic", "kind", "about", "short", "fields": [{"name", "takes", "required", "default"}],
-    "example"}``. Value types have ``examples``. Presets have ``source``, ``tried``, ``facts`` and ``text``
+    The result is ``{"topic", "kind", "about", "short", "fields", "example"}``; ``field_rows`` defines the
+    fields. Value types have ``examples``. Presets have ``source``, ``tried``, ``facts`` and ``text``
     (the preset file). Region sets have ``regions`` (name, place, and rtt_ms to the preceding regions).
     ``devnet`` has ``bugs`` (name, about, caught_by, expectation, reason_has).
     """
@@ -160,7 +174,12 @@ def _home_of(word: str) -> str | None:
     if word in (*GRAPH_FACTS, *COUNTED_FACTS, "height", "head", "finalized"):
         return "facts"
     first = {name: _PARTS[name] for name in ("expect", "step", "targets")}
-    parts = {**first, **_PARTS, **faults.fault.catalogue(), **runner.predicates.predicate.catalogue()}
+    parts = {
+        **first,
+        **{name: cls for name, cls in _PARTS.items() if " " not in name},
+        **faults.fault.catalogue(),
+        **runner.predicates.predicate.catalogue(),
+    }
     return next((name for name, cls in parts.items() if word in keys_of(cls)), None)
 
 
@@ -186,7 +205,7 @@ def _regions(name: str) -> dict[str, Any]:
         {"name": here, "place": known.places[here], "rtt_ms": {a: known.rtt_ms[a, here] for a in places[:i]}}
         for i, here in enumerate(places)
     ]
-    use = f"Used by 'links: [{{use: {name}}}]' on nodes whose zones are among its regions."
+    use = f"To use it, set 'links: [{{use: {name}}}]' and give each node one of its regions as its zone."
     about = f"{known.about} {use}\n\nSource: {known.source}"
     return {"topic": name, "kind": "region set", "about": about, "regions": rows}
 
@@ -201,19 +220,7 @@ def _devnet() -> dict[str, Any]:
 
 
 def _model(topic: str, kind: str, cls: type[BaseModel], short: str | None) -> dict[str, Any]:
-    described = cls.model_json_schema(by_alias=True)
-    defs = described.get("$defs", {})
-    required = set(described.get("required", ()))
-    fields = [
-        {
-            "name": name,
-            "takes": _takes(field, defs),
-            "required": name in required,
-            "default": field.get("default"),
-        }
-        for name, field in described.get("properties", {}).items()
-    ]
-    fields.sort(key=lambda field: not field["required"])
+    fields = field_rows(cls, _TOPIC_OF_MODEL)
     chooses = issubclass(cls, Targets) and cls is not Targets
     own = [f for f in fields if f["name"] not in Targets.model_fields or not chooses]
     targets = [f["name"] for f in fields if f not in own]
@@ -221,69 +228,19 @@ def _model(topic: str, kind: str, cls: type[BaseModel], short: str | None) -> di
     return {**out, "targets": targets} if targets else out
 
 
-def _takes(field: Mapping[str, Any], defs: Mapping[str, Any]) -> str:
-    """Summarize the values that a field accepts."""
-    if "$ref" in field:
-        name = field["$ref"].rsplit("/", 1)[1]
-        return _INNER.get(
-            name, first_sentence(defs.get(name, {}).get("description", "a mapping")).rstrip(".")
-        )
-    if "examples" in field:
-        return f"such as {' or '.join(map(str, field['examples']))}"
-    if "enum" in field:
-        return ", ".join(map(str, field["enum"]))
-    if "const" in field:
-        return str(field["const"])
-    if "oneOf" in field:
-        return " or ".join(_tagged(defs[kind["$ref"].rsplit("/", 1)[1]]) for kind in field["oneOf"])
-    if "anyOf" in field:
-        parts = [_takes(f, defs) for f in field["anyOf"] if f.get("type") != "null"]
-        if _INNER["Targets"] in parts:
-            return _INNER["Targets"]
-        return " or ".join(dict.fromkeys(p for p in parts if p))
-    return _plainly(field, defs)
-
-
-def _tagged(kind: Mapping[str, Any]) -> str:
-    """Describe one variant of a tagged union: its ``type`` and its other required keys."""
-    needed = [name for name in kind["required"] if name != "type"]
-    return f"{{type: {kind['properties']['type']['const']}, {', '.join(needed)}, …}}"
-
-
-def _plainly(field: Mapping[str, Any], defs: Mapping[str, Any]) -> str:
-    kind = field.get("type")
-    if kind == "array":
-        inner = field.get("items") or (field.get("prefixItems") or [{}])[0]
-        of = _takes(inner, defs)
-        return f"a list ({of})" if of else "a list"
-    if kind == "object":
-        inner = field.get("additionalProperties")
-        return f"a mapping ({_takes(inner, defs)})" if isinstance(inner, dict) else "a mapping"
-    words = {"string": "text", "integer": "a whole number", "number": "a number", "boolean": "true or false"}
-    if isinstance(kind, list):
-        return "text"
-    return words.get(str(kind), "what must hold" if field.get("title") == "that" else "")
-
-
 def text(described: Mapping[str, Any]) -> str:
     """Format an explanation, or the list of all topics, as text."""
     if "topic" not in described:
         return _topics_text(described)
     if described["kind"] == "preset":
-        return f"# 'observe: {described['topic']}' asks as follows.\n{described['text']}"
+        return f"# 'observe: {described['topic']}' runs these queries.\n{described['text']}"
     lines = [f"{described['topic']} ({described['kind']})", "", described["about"]]
     if described.get("examples"):
         lines.append("")
     for example in described.get("examples", ()):
         lines.append(f"  {example}")
     if described.get("fields"):
-        lines += ["", "Fields:"]
-        width = max(len(f["name"]) for f in described["fields"])
-        for field in described["fields"]:
-            short = "short form" if field["name"] == described.get("short") else ""
-            notes = [note for note in (_note(field), short) if note]
-            more = f" ({', '.join(notes)})" if notes else ""
-            lines.append(f"  {field['name']:<{width}}  {field['takes']}{more}")
+        lines += ["", "Fields:", *_field_lines(described["fields"], described.get("short"))]
     if described.get("targets"):
         short = " (short form: of)" if described.get("short") == "of" else ""
         lines += ["", f"Targets: {' '.join(described['targets'])}{short}; see 'targets'"]
@@ -304,17 +261,15 @@ def text(described: Mapping[str, Any]) -> str:
     return "\n".join(lines) + "\n"
 
 
-def _note(field: Mapping[str, Any]) -> str:
-    if field["required"]:
-        return "required"
-    default = field["default"]
-    if default in (None, "", False):
-        return ""
-    if isinstance(default, dict):  # a duration
-        default = f"{default['value']:g}{default['unit']}"
-    elif isinstance(default, float) and "%" in field["takes"]:
-        default = f"{100 * default:g}%"
-    return f"default {default}"
+def _field_lines(fields: list[dict[str, Any]], short: str | None) -> list[str]:
+    width = max(len(field["name"]) for field in fields)
+    lines = []
+    for field in fields:
+        default = field["default_text"] and f"default {field['default_text']}"
+        notes = ["required" if field["required"] else default, "short form" if field["name"] == short else ""]
+        summary = "; ".join(filter(None, [field["takes"], *notes])).replace("``", "")
+        lines += [f"  {field['name']:<{width}}  {summary}", f"  {'':<{width}}  {field['about']}"]
+    return lines
 
 
 def _topics_text(described: Mapping[str, Any]) -> str:

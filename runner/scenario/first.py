@@ -3,23 +3,23 @@
 from __future__ import annotations
 
 _TEXT = """\
-# A scenario: a network, what goes wrong with it and when, and what must hold.
+# A scenario: a network, a timeline of faults, and the expectations that must hold.
 # 'seatrial check FILE' checks it, 'seatrial plan FILE' shows what it would do, 'seatrial run FILE' runs it.
-# 'seatrial explain' lists all faults and predicates; 'seatrial explain kill' says what one is and takes.
-seatrial: 1                # the version of this language
+# 'seatrial explain' lists all faults and predicates; 'seatrial explain kill' describes one and its fields.
+seatrial: 1                # scenario format version
 name: first
-about: Two halves for 15 s, then a crash of as many as the quorum allows. One chain within 15 s each time.
-seed: 1                    # whom 'pick' and 'halves' choose; the same seed chooses the same nodes
+about: A 15 s partition, then as many crashes as the quorum tolerates. Nodes must agree within 15 s of each.
+seed: 1                    # random seed for 'pick' and 'halves'; the same seed selects the same nodes
 
 network:
-  driver: local            # processes on this machine, each in a network namespace of its own
+  driver: local            # processes on this machine, each in its own network namespace
   nodes: {count: 7, use: devnet}   # n1 … n7 of the built-in chain (or your own: run: [prog, …])
 
-# Names for what is said more than once.
+# Named conditions, for reuse below.
 define:
   healthy: [connected, {agree: head}]
 
-# One fault a line. Times count from the steady state, when all 'before' expectations have held.
+# One fault per step. Times count from the steady state, when all 'before' expectations have held.
 timeline:
   - {at: 5s, for: 15s, partition: halves, name: split}
   - {at: split + 3s, for: 5s, clock: {of: split.a, pick: 1, offset: +30s}, name: skew}
@@ -32,7 +32,7 @@ expect:
   - {after: crash, within: 15s, hold: 3s, that: healthy}
   - {always: [{no_conflict: finalized}, {never_back: finalized}]}
 
-# The run ends by itself; these are the most that it may take and hit.
+# Safety limits: the maximum duration, and the most nodes faulted at once (blast radius).
 limits: {time: 5m, hit: 60%}
 """
 

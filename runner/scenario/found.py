@@ -18,35 +18,38 @@ from runner.scenario.problems import Loc
 FOUND_KEYS = ("find", "addresses", "data", "log")
 """Group keys that apply only to existing nodes."""
 STARTED_KEYS = {
-    "use": "'observe: devnet' asks nodes of the built-in network that run already",
-    "layer": "it is for nodes that are started here",
-    "bugs": "it is for nodes that are started here",
-    "bugs_path": "it is for nodes that are started here",
-    "files": "a node that runs has its files",
-    "lists": "it is for commands of nodes that are started here",
-    "restarts": "what happens to a process that ends is its own supervisor's business",
-    "versions": "an upgrade starts nodes, and these are started by somebody else",
-    "waits": "nodes that are found run already",
+    "use": "to query existing devnet nodes, write 'observe: devnet'",
+    "layer": "it applies only to nodes that Seatrial starts",
+    "bugs": "it applies only to nodes that Seatrial starts",
+    "bugs_path": "it applies only to nodes that Seatrial starts",
+    "files": "Seatrial writes files only for nodes that it starts",
+    "lists": "it applies only to commands of nodes that Seatrial starts",
+    "restarts": "their own supervisor sets the restart policy",
+    "versions": "Seatrial can upgrade only nodes that it starts",
+    "waits": "they are already running, so their start cannot be delayed",
 }
 
 Text = Annotated[Word, Field(min_length=1)]
 
 
 class FindFields(Values):
-    """How a node that runs already is found, in one way. Its text may hold ``$name`` and ``$index``.
+    """Locates the processes of an existing node.
 
-    ``pidfile`` is a file with the number of its process, ``cgroup`` the path of its control group, ``unit`` a
-    systemd unit, ``command`` a regular expression that one process's command line matches (its children are
-    the node's too), ``netns`` the name of a network namespace, all of whose processes are the node's,
-    ``container`` the name of a container of Docker's or Podman's.
+    Set exactly one field. Its value may use ``$name`` and ``$index``.
     """
 
     pidfile: Text | None = None
+    """Path of a file that contains the node's process ID."""
     cgroup: Text | None = None
+    """Path of the node's cgroup."""
     unit: Text | None = None
+    """Name of the node's systemd unit."""
     command: Text | None = None
+    """Regular expression that matches one process's command line. Child processes are included."""
     netns: Text | None = None
+    """Name of a network namespace. All its processes belong to the node."""
     container: Text | None = None
+    """Name of a Docker or Podman container."""
 
     def chosen(self) -> dict[str, str]:
         """Return the discovery methods that are set, with their values."""
@@ -68,17 +71,17 @@ def check_found(
     """
     for key, why in STARTED_KEYS.items():
         if key in raw:
-            text = f"'{key}' does not go with nodes that are found (driver: {driver}): {why}"
+            text = f"'{key}' is not supported for existing nodes (driver: {driver}): {why}"
             context.report.add((*loc, key), text, key=True)
     if find is None:
         if "find" not in raw:
-            text = "a group needs 'find': how its nodes are found, such as find: {netns: lab-$name}"
+            text = "a group needs 'find' to locate its nodes, such as find: {netns: lab-$name}"
             context.report.add(loc, text)
         return
     ways = find.chosen()
     ready = raw.get("ready")
     if isinstance(ready, dict) and "log" in ready and not {"log", "container"} & {*raw, *ways}:
-        text = "where the log is must be said: add log: /path/to/the/log to the group"
+        text = "'ready.log' needs the path of the node's log: add log: /path/to/the/log to the group"
         context.report.add((*loc, "ready", "log"), text, key=True)
     if len(ways) != 1:
         text = f"'find' needs exactly one of {', '.join(FindFields.model_fields)}"
@@ -93,6 +96,6 @@ def refuse_found(raw: Mapping[str, Any], loc: Loc, context: Context) -> set[str]
     """Report and return keys for existing nodes that appear in a group which Seatrial starts."""
     there = {key for key in FOUND_KEYS if key in raw}
     for key in sorted(there):
-        text = f"'{key}' is for nodes that somebody else started (driver: attach)"
+        text = f"'{key}' applies only to existing nodes (driver: attach)"
         context.report.add((*loc, key), text, key=True)
     return there

@@ -18,7 +18,6 @@ from faults.fields import Duration, DurationField, NamesField, Values, shown
 from runner.limits import MAX_NODES
 from runner.networks.description import NodeList, PortField, Version, Word
 from runner.networks.drivers import DRIVERS, driver_keys
-from runner.scenario import later
 from runner.scenario.found import FindFields, check_found, refuse_found
 from runner.scenario.hosts import deal, file_of
 from runner.scenario.mentions import Context, collect
@@ -34,56 +33,72 @@ _WORDS = ("run", "env", "files", "lists", "version", "bugs_path", "addresses", "
 
 
 class GroupFields(Values):
-    """A group of nodes: how many, what they run or use, what they are given.
+    """A group of nodes that share a program and its configuration.
 
-    ``count: 3`` makes n1, n2, n3 (``names: m``: m1, m2, m3); ``group`` names the group where there are
-    several. ``run`` is a command as a list of words, started in the scenario file's folder, its output in
-    ``logs/NODE.log``; ``env`` is added to its environment. Both may use the names of 'commands'. ``ports``
-    gives ports names. ``restarts: always`` starts a process again that ends by itself. ``stake`` and
-    ``zones`` are one value, a list dealt in turn, or so many of each (``{40: 1, 10: 3}``). ``waits: true``:
-    not started with the others but by the faults 'start' and 'churn'. ``versions: {v2: {run: [..]}}`` are
-    other programs of these nodes for the fault 'upgrade', ``version: v1`` names their own. ``use: devnet`` is
-    the built-in network instead of a command: ``layer`` is the time of a block, ``bugs`` are its known bugs,
-    ``bugs_path`` is a folder with more. ``observe`` says how these nodes are asked for facts, if otherwise
-    than the network's.
-
-    Nodes that run already (``driver: attach``) are found (``find``) instead of started; ``run`` is then how
-    one that was killed is started again, ``ports`` are those that it listens at, ``addresses`` its own where
-    it shares a network namespace with others, ``log`` and ``data`` its log file and its data folder. With
-    ``driver: ssh`` they are on other machines: ``host`` is one of the inventory, a group there, or a list,
-    dealt in turn (all, where it is left out).
+    With ``driver: local``, Seatrial starts the nodes from ``run`` or ``use``. With ``attach`` and ``ssh``, it
+    locates existing nodes with ``find``. For Docker and Kubernetes, see ``containers`` and ``pods``. The
+    topic ``commands`` lists the variables that ``run``, ``env`` and ``files`` can use.
     """
 
     group: NameField | None = None
+    """Name of the group, for use in node selectors. Default: ``nodes``."""
     names: NameField | None = None
+    """Prefix of the node names: ``m`` gives m1, m2 and so on. Requires ``count``. Default: ``n``."""
     count: Annotated[int, Field(ge=1, le=MAX_NODES)] | None = None
+    """Number of nodes. Without it, the group is one node, named after ``group`` or else n1."""
     use: Literal["devnet"] | None = None
+    """Runs the built-in blockchain instead of a command."""
     layer: DurationField | None = None
+    """Block interval of the devnet, from 50ms to 1h. Default: ``1s``."""
     bugs: NamesField | None = None
+    """Known devnet bugs to enable."""
     bugs_path: str | None = None
+    """Folder with additional devnet bugs."""
     run: Annotated[list[Word], Field(min_length=1)] | None = None
+    """Command and arguments that start a node, in the scenario's folder, with output in ``logs/NODE.log``.
+    For existing nodes, the command that restarts a killed node.
+    """
     env: dict[str, Word] | None = None
+    """Environment variables added for ``run``."""
     files: dict[str, Word] | None = None
+    """Files to write into the node's data folder before it starts, as relative path and content."""
     lists: dict[NameField, NodeList] = Field(default_factory=dict)
+    """Named lists, such as peer addresses, that commands use as ``$NAME``."""
     ports: dict[Annotated[str, Field(pattern=r"^[a-z][a-z0-9_]*$")], PortField] | None = None
+    """Ports that the node listens on, by name. Commands use them as ``$port_NAME``."""
     ready: Ready | None = None
+    """Readiness check that determines when a node has started."""
     restarts: Literal["never", "always"] = "never"
+    """Restart policy for a process that exits by itself."""
     stake: float | list[float] | dict[str, int] | None = None
+    """Voting weight: one value, a list assigned round-robin, or node counts per value (``{40: 1, 10: 3}``).
+    Default: ``1``.
+    """
     zones: str | list[str] | dict[str, int] | None = None
+    """Zones of the nodes: one value, a list assigned round-robin, or node counts per zone."""
     version: NameField | None = None
+    """Name of the initial version. The devnet uses ``v1``."""
     versions: Annotated[dict[NameField, Version], Field(min_length=1, default_factory=dict)]
+    """Other versions of the program, by name, for the ``upgrade`` fault."""
     waits: bool = False
+    """Whether the nodes stay stopped until a ``start`` or ``churn`` step starts them."""
     find: FindFields | None = None
+    """Method for locating an existing node. Required with ``attach`` and ``ssh``."""
     host: str | list[str] | None = None
+    """With ``ssh``, the inventory hosts or groups to assign round-robin. Default: all hosts."""
     addresses: Annotated[list[Word], Field(min_length=1)] | None = None
+    """IP addresses of an existing node that shares its network namespace with other nodes."""
     data: Annotated[Word, Field(min_length=1)] | None = None
+    """Path of an existing node's data folder."""
     log: Annotated[Word, Field(min_length=1)] | None = None
+    """Path of an existing node's log file."""
     observe: ObserveField | None = None
+    """Queries that poll this group's nodes for facts. Default: ``network.observe``."""
 
     @model_validator(mode="after")
     def _names_of_many(self) -> GroupFields:
         if self.names is not None and self.count is None:
-            raise ValueError("'names' is a prefix for many: add 'count'")
+            raise ValueError("'names' is a prefix for numbered nodes: add 'count'")
         return self
 
 
@@ -108,11 +123,11 @@ def read_groups(
     """Parse each group with ``read``. Return the groups and whether all their members are known."""
     if raw is not None and not isinstance(raw, dict | list):
         context.report.add(
-            loc, f"{shown(raw)} is no group: write {{count: 9, use: devnet}} or a list of groups"
+            loc, f"{shown(raw)} is not a node group: write {{count: 9, use: devnet}} or a list of groups"
         )
         return (), False
     if isinstance(raw, list) and not raw:
-        context.report.add(loc, "no nodes at all: name at least one group")
+        context.report.add(loc, "'nodes' is empty: define at least one group")
     out: list[Grouped] = []
     complete, total = raw is not None, 0
     for index, one in enumerate(listed(raw)):
@@ -133,16 +148,14 @@ def read_groups(
 
 
 def read_group(raw: Any, loc: Loc, driver: str | None, context: Context) -> Grouped | None:
-    """Parse a group of started or attached nodes. Unimplemented drivers get field checks only."""
+    """Parse a group of started or attached nodes."""
     if not isinstance(raw, dict):
         context.report.add(
-            loc, f"{shown(raw)} is no group: write {{group: miners, names: m, count: 4, use: devnet}}"
+            loc, f"{shown(raw)} is not a node group: write {{group: miners, names: m, count: 4, use: devnet}}"
         )
         return None
-    found = {"find", "zone", "versions", "stake"} if driver in later.DRIVERS else set()
     starts = driver is None or driver not in DRIVERS or driver_keys(driver).starts_nodes
-    if starts and driver not in later.DRIVERS:
-        found |= refuse_found(raw, loc, context)
+    found = refuse_found(raw, loc, context) if starts else set()
     given = as_words({k: v for k, v in raw.items() if k not in {*found, "observe"}}, loc, _WORDS, context)
     if isinstance(given.get("find"), dict):
         given["find"] = as_words(given["find"], (*loc, "find"), tuple(FindFields.model_fields), context)
@@ -158,8 +171,6 @@ def read_group(raw: Any, loc: Loc, driver: str | None, context: Context) -> Grou
     if fields is None:
         return None
     collect(fields, given, loc, context)
-    if driver in later.DRIVERS:
-        return Grouped(loc, fields.group or "nodes", (), fields.use, None, None, fields.group is not None)
     members = _members(fields)
     hosts = deal(fields.host, len(members), (*loc, "host"), context)
     if not starts:
@@ -170,7 +181,7 @@ def read_group(raw: Any, loc: Loc, driver: str | None, context: Context) -> Grou
     ready_one_way(fields.ready, loc, context)
     for key in ("data", "log") if context.hosts is not None else ():
         if (path := getattr(fields, key)) is not None and not path.startswith("/"):
-            text = f"'{path}' is on the node's host: write the whole path, from /"
+            text = f"'{path}' is a path on the node's host and must be absolute"
             context.report.add((*loc, key), text)
     made = _make(fields, given, loc, members, hosts, context)
     made = with_observe(made, raw, loc, context)
@@ -214,25 +225,25 @@ def _what_runs(fields: GroupFields, raw: Mapping[str, Any], loc: Loc, context: C
     if fields.use is not None:
         for key in ("run", "ready", "files", "lists", "env", "ports"):
             if key in raw:
-                bad(key, f"'{key}' is for commands; 'use: {fields.use}' brings its own")
+                bad(key, f"'{key}' applies only to custom commands: remove it, or remove 'use: {fields.use}'")
     else:
         for key in ("bugs", "bugs_path", "layer"):
             if key in raw and "use" not in raw:
-                bad(key, f"'{key}' is for 'use: devnet'")
+                bad(key, f"'{key}' requires 'use: devnet'")
     if fields.layer is not None and (fields.layer.is_protocol or not 0.05 <= fields.layer.seconds() <= 3600):
-        bad("layer", f"a layer lasts 50ms to 1h, not {fields.layer}")
+        bad("layer", f"'layer' (the block interval) must be 50ms to 1h, not {fields.layer}")
     for name in fields.files or {}:
         if PurePosixPath(name).is_absolute() or ".." in PurePosixPath(name).parts:
             context.report.add(
                 (*loc, "files", name),
-                f"'{name}' must lie in the data folder: a plain relative path",
+                f"'{name}' must be inside the node's data folder: use a relative path without '..'",
                 key=True,
             )
     own = own_name(fields.version, fields.use)
     check_versions(fields.versions, own, fields.use, loc, context)
     folder = bugs_folder(fields.bugs_path, loc, context)
     if folder is not None and not folder.is_dir():
-        context.report.add((*loc, "bugs_path"), f"'{fields.bugs_path}' is no folder")
+        context.report.add((*loc, "bugs_path"), f"'{fields.bugs_path}' is not a folder")
     if folder is None:  # checking custom bug names would mean executing the folder's code
         _bugs(fields.bugs or (), raw.get("bugs"), loc, context)
         for name, version in fields.versions.items():
@@ -243,10 +254,8 @@ def _bugs(bugs: Sequence[str], raw: Any, loc: Loc, context: Context) -> None:
     """Report unknown devnet bug names."""
     if not bugs:
         return
-    try:
-        from runner.devnet.bugs import catalogue  # type: ignore[attr-defined,unused-ignore]
-    except ImportError:
-        return
+    from runner.devnet.bugs import catalogue
+
     known = sorted(catalogue())
     for index, bug in enumerate(bugs):
         if bug not in known:
@@ -325,7 +334,9 @@ def _dealt_stakes(
         odd = [k for k in stake if not re.fullmatch(r"\d+(?:\.\d+)?", k)]
         if odd:
             context.report.add(
-                (*loc, odd[0]), f"'{odd[0]}' is no stake: write {{40: 1, 10: 3}}, so many of each", key=True
+                (*loc, odd[0]),
+                f"'{odd[0]}' is not a valid stake: map stakes to node counts, as in {{40: 1, 10: 3}}",
+                key=True,
             )
             return None
         dealt = _counted({float(k): v for k, v in stake.items()}, members, loc, context)
@@ -351,7 +362,7 @@ def _in_turn(
     values: list[Any], members: tuple[str, ...], loc: Loc, context: Context
 ) -> tuple[Any, ...] | None:
     if not values:
-        context.report.add(loc, "an empty list cannot be dealt out")
+        context.report.add(loc, "the list is empty: give at least one value to assign to the nodes")
         return None
     return tuple(values[i % len(values)] for i in range(len(members)))
 
@@ -362,6 +373,8 @@ def _counted(
     total = sum(counts.values())
     if total != len(members) or any(c < 1 for c in counts.values()):
         shares = ", ".join(f"{plain(k)}: {v}" for k, v in counts.items())
-        context.report.add(loc, f"{{{shares}}} deals out {total}, and the group has {len(members)}")
+        context.report.add(
+            loc, f"{{{shares}}} assigns values to {total} nodes, but the group has {len(members)}"
+        )
         return None
     return tuple(k for k, count in counts.items() for _ in range(count))

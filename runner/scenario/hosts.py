@@ -40,14 +40,14 @@ def read_hosts(network: dict[str, Any], loc: Loc, place: dict[str, Any], context
         config = file_of(place["ssh_config"], (*loc, "ssh_config"), context)
         stored = place["ssh_config"] == str(config)  # a stored run may be judged on another machine
         if not stored and not config.is_file():
-            context.report.add((*loc, "ssh_config"), f"'{place['ssh_config']}' is no file")
+            context.report.add((*loc, "ssh_config"), f"'{place['ssh_config']}' is not a file")
         place["ssh_config"] = network["ssh_config"] = str(config)
     sources = [key for key in SOURCES if key in place]
     if not sources:
         return
     source, *others = sources
     if others:
-        text = f"'{source}' and '{others[0]}' in one network: hosts come from one of them"
+        text = f"'{source}' and '{others[0]}' cannot be combined: use one source of hosts"
         context.report.add((*loc, others[0]), text, key=True)
         return
     hosts = _listed(place, loc, context) if source == "inventory" else _found(source, place, loc, context)
@@ -67,9 +67,11 @@ def _listed(place: Mapping[str, Any], loc: Loc, context: Context) -> Sequence[Ho
     hosts = _from_file(given, where, context) if isinstance(given, str) else [Host(**one) for one in given]
     names = [host.name for host in hosts]
     for name in sorted({n for n in names if names.count(n) > 1}):
-        context.report.add(where, f"there are two hosts '{name}'")
+        context.report.add(where, f"the inventory has two hosts named '{name}'")
     if "allow" in place:
-        text = "'allow' is for hosts out of 'terraform' and 'consul'; an inventory has those that are meant"
+        text = (
+            "'allow' applies only to 'terraform' and 'consul': with 'inventory', list only the hosts to use"
+        )
         context.report.add((*loc, "allow"), text, key=True)
     return hosts
 
@@ -99,8 +101,11 @@ def _found(source: str, place: Mapping[str, Any], loc: Loc, context: Context) ->
         except InventoryError as error:
             context.report.add((*loc, "allow"), str(error))
     elif not context.report.found_at((*loc, "allow")):
-        text = "'allow' is missing in the network: which machines may be touched, such as allow: [testnet-*]"
-        context.report.add(where, f"{text} (there is: {some(machines)})", key=True)
+        text = (
+            "'allow' is missing in the network: list the machines on which Seatrial may inject faults, "
+            "such as allow: [testnet-*]"
+        )
+        context.report.add(where, f"{text} (available: {some(machines)})", key=True)
     context.report.told += told(at, machines, hosts)
     return hosts
 
@@ -115,11 +120,11 @@ def _token(service: ConsulService, loc: Loc, context: Context) -> str:
     if service.token is None:
         return ""
     if _place_of(os.environ.get("CONSUL_HTTP_ADDR", "")) != _place_of(service.address):
-        text = "a token goes only where the environment says that your Consul is: CONSUL_HTTP_ADDR="
+        text = "the token is sent only to the Consul address in the environment: set CONSUL_HTTP_ADDR="
         raise InventoryError(f"{text}{service.address}")
     if service.token.env is not None:
         where, value = (
-            f"{service.token.env} of the environment",
+            f"environment variable {service.token.env}",
             os.environ.get(service.token.env, "").strip(),
         )
     else:
@@ -128,11 +133,11 @@ def _token(service: ConsulService, loc: Loc, context: Context) -> str:
         try:
             value = input_files.read_credential(path)
         except OSError as error:
-            raise InventoryError(f"its token in {where} cannot be read: {error.strerror}") from None
+            raise InventoryError(f"the Consul token in {where} cannot be read: {error.strerror}") from None
     if not value:
-        raise InventoryError(f"its token is to be in {where}, where nothing is set")
+        raise InventoryError(f"the Consul token is missing: {where} is empty or unset")
     if not (value.isascii() and value.isprintable()):
-        raise InventoryError(f"what is in {where} is no token: it is one line of plain characters")
+        raise InventoryError(f"the Consul token in {where} is invalid: expected one line of printable ASCII")
     return register(value)
 
 
@@ -141,7 +146,8 @@ def _from_file(path: str, loc: Loc, context: Context) -> Sequence[Host]:
         hosts = ansible.read(input_files.read_text(file_of(path, loc, context), MAX_INVENTORY_BYTES))
     except OSError as error:
         text = (
-            f"the inventory '{path}' cannot be read ({error.strerror}); hosts themselves are a list: [{path}]"
+            f"the inventory '{path}' cannot be read ({error.strerror}); to name a host directly, write a "
+            f"list: [{path}]"
         )
     except InventoryError as error:
         text = f"the inventory '{path}' cannot be used: {error}"
@@ -162,7 +168,7 @@ def deal(words: str | list[str] | None, count: int, loc: Loc, context: Context) 
     found: list[str] = []
     for word in listed(words) or [ALL]:
         if word not in context.hosts and context.hosts.get(ALL):
-            text = f"'{word}' is no host and no group of the inventory"
+            text = f"'{word}' is not a host or group in the inventory"
             context.report.add(loc, text + nearest_or_all(word, list(context.hosts)))
         found += [host for host in context.hosts.get(word, ()) if host not in found]
     return tuple(found[i % len(found)] for i in range(count)) if found else ()

@@ -14,20 +14,20 @@ from pydantic.json_schema import models_json_schema
 import faults.fault
 import runner.predicates.predicate
 from faults.fields import BOUND
-from runner.scenario.described import docstring, first_sentence, of_field, word
+from runner.scenario.described import docstring, field_descriptions, first_sentence
 from runner.scenario.expectations import PHASES, ExpectationFields
 from runner.scenario.load_fields import WorkloadFields
 from runner.scenario.model import Abort, Flap, Is, Roll, Spread, StepFields
 from runner.scenario.network_fields import NetworkFields
 from runner.scenario.questions import ObserveFields
 from runner.scenario.reading import models_in
+from runner.scenario.scenario_fields import ScenarioFields
 from runner.scenario.toolkit import KEY, ToolkitFields
 from runner.scenario.top import TOP_KEYS, TopFields
 
 Schema = dict[str, Any]
 _THAT: Schema = {"$ref": "#/$defs/that"}
 _PARAMETER: Schema = {"type": "string", "pattern": r"\$[a-z]"}
-_NOT_READ = ("sweep",)
 
 
 def schema() -> Schema:
@@ -82,11 +82,11 @@ def _reached(models: Iterable[type[BaseModel]]) -> Iterator[type[BaseModel]]:
 
 
 def _describe(defs: Schema, classes: Mapping[str, type[BaseModel]]) -> None:
-    """Add field descriptions taken from the class docstrings."""
+    """Add field descriptions taken from the attribute docstrings."""
     for name, cls in classes.items():
+        descriptions = field_descriptions(cls)
         for key, field in defs.get(name, {}).get("properties", {}).items():
-            if said := of_field(cls, key):
-                field.setdefault("description", said)
+            field["description"] = descriptions[key].replace("``", "'")
 
 
 def _top(top: Schema, key: dict[type[BaseModel], str]) -> Schema:
@@ -94,6 +94,7 @@ def _top(top: Schema, key: dict[type[BaseModel], str]) -> Schema:
     own = {
         "seatrial": {"const": 1},
         "parameters": {"type": "object", "additionalProperties": {"not": {"type": "object"}}},
+        "sweep": {"type": "object"},
         "network": {"anyOf": [{"type": "string"}, {"$ref": f"#/$defs/{key[NetworkFields]}"}]},
         KEY: {"$ref": f"#/$defs/{key[ToolkitFields]}"},
         "workload": {"anyOf": [load, {"type": "array", "items": load, "minItems": 1}]},
@@ -103,7 +104,8 @@ def _top(top: Schema, key: dict[type[BaseModel], str]) -> Schema:
         "abort": {"type": "array", "items": {"$ref": f"#/$defs/{key[Abort]}"}},
     }
     properties = {**top["properties"], **own}
-    return {k: {"description": word(k), **properties[k]} for k in TOP_KEYS if k not in _NOT_READ}
+    descriptions = field_descriptions(ScenarioFields)
+    return {k: {**properties[k], "description": descriptions[k].replace("``", "'")} for k in TOP_KEYS}
 
 
 def _short_forms(defs: Schema, kinds: Any, names: Any, key: dict[type[BaseModel], str]) -> None:
@@ -126,7 +128,10 @@ def _that(names: Any, key: dict[type[BaseModel], str]) -> Schema:
         *(_only(name, _reference(cls, key)) for name, cls in names.items()),
         {"type": "array", "items": _THAT, "minItems": 1},
     ]
-    return {"description": "What must hold: a bound, a predicate, or a list of them (all).", "anyOf": one}
+    return {
+        "description": "A condition: a comparison, a predicate, or a list of conditions that must all hold.",
+        "anyOf": one,
+    }
 
 
 def _reference(cls: type[BaseModel], key: Mapping[type[BaseModel], str]) -> Schema:

@@ -24,13 +24,17 @@ _LATER_FIELDS = ("where", "pick", "by")
 def read_links(raw: Any, loc: Loc, context: Context) -> tuple[Links, ...]:
     """Return the valid items at ``loc``, and add problems to the context's report."""
     if raw is not None and not isinstance(raw, dict | list):
-        context.report.add(loc, "'links' is a list: [{between: [X, Y], delay: 40ms}] or [{use: world}]")
+        context.report.add(
+            loc, "'links' must be a list, such as [{between: [X, Y], delay: 40ms}] or [{use: world}]"
+        )
         return ()
     out: list[Links] = []
     for index, one in enumerate(listed(raw)):
         where = place(raw, index, loc)
         if not isinstance(one, dict):
-            context.report.add(where, "an item of 'links' is a mapping: {between: [X, Y], delay: 40ms}")
+            context.report.add(
+                where, "an item of 'links' must be a mapping, such as {between: [X, Y], delay: 40ms}"
+            )
             continue
         item = fill(Links, one, where, context.report, what="'links'")
         if item is None:
@@ -54,7 +58,11 @@ def _sets(raw: Mapping[str, Any], loc: Loc, context: Context) -> None:
         for key in side if isinstance(side, dict) else ():
             if key in _LATER_FIELDS:
                 where = (*loc, "between", index, key)
-                context.report.add(where, f"'{key}' has no meaning before the network runs", key=True)
+                context.report.add(
+                    where,
+                    f"'{key}' is not allowed in 'network.links': select nodes by name, zone, host or label",
+                    key=True,
+                )
 
 
 def _use(name: str, loc: Loc, before: Sequence[Links], context: Context) -> bool:
@@ -64,7 +72,9 @@ def _use(name: str, loc: Loc, before: Sequence[Links], context: Context) -> bool
         context.report.add((*loc, "use"), f"there is no region set '{name}'{hint}")
         return False
     if any(item.use for item in before):
-        context.report.add((*loc, "use"), "two region sets in one network: their delays would add up")
+        context.report.add(
+            (*loc, "use"), "a network can use only one region set, because their delays would add up"
+        )
         return False
     return True
 

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import json
 import re
-from inspect import cleandoc
 from typing import Annotated, Any, ClassVar, Literal
 
 from pydantic import BeforeValidator, Field, model_validator
@@ -45,7 +44,10 @@ def _demand(value: Any) -> Any:
     found = re.fullmatch(r"(\S+?) *(==|!=|>=|<=|>|<) *(\S.*)", value) if isinstance(value, str) else None
     if found is None:
         raise problem(
-            "demand", "{v} is no demand on an answer: write {form}", v=shown(value), form="result.height > 0"
+            "demand",
+            "{v} is not a valid success condition: write a comparison such as {form}",
+            v=shown(value),
+            form="result.height > 0",
         )
     place = json_path(found[1])
     try:
@@ -53,7 +55,9 @@ def _demand(value: Any) -> Any:
     except ValueError:
         wanted = found[3].strip("'\"")
     if isinstance(wanted, list | dict):
-        raise problem("demand", "{v}: an answer is compared with one value", v=shown(value))
+        raise problem(
+            "demand", "{v}: compare the response with one value, not a list or mapping", v=shown(value)
+        )
     return Demand(place, found[2], wanted)  # type: ignore[arg-type]
 
 
@@ -62,10 +66,15 @@ def _rate(value: Any) -> Any:
     if isinstance(value, float):
         return value
     if not isinstance(value, str) or not re.fullmatch(_RATE, value):
-        raise problem("rate", "{v} is no rate of requests: write 50/s or 30/m", v=shown(value))
+        raise problem("rate", "{v} is not a request rate: write 50/s or 30/m", v=shown(value))
     rate = float(value[:-2]) / (60 if value.endswith("m") else 1)
     if not 0 < rate <= MOST_HZ:
-        raise problem("rate", "{v}: a load has up to {most}/s", v=shown(value), most=f"{MOST_HZ:g}")
+        raise problem(
+            "rate",
+            "{v}: a workload's rate must be above 0 and at most {most}/s",
+            v=shown(value),
+            most=f"{MOST_HZ:g}",
+        )
     return rate
 
 
@@ -79,109 +88,117 @@ RateField = Annotated[Any, BeforeValidator(_rate), _schema(_RATE, "50/s")]
 
 
 class RequestFields(Values):
-    """One kind of request, to each node inside its own network, as in 'observe'.
-
-    ``{http: /put, post: {id: $key}, ports: {api: 8080}, ok: data.height > 0}`` posts JSON to the first of
-    ``ports``. A 2xx response is a success, unless its JSON has an ``error`` or ``errors``, fails the
-    condition ``ok``, or has a non-zero value at one of the JSON paths in ``errors``.
-    ``body`` is text that is sent instead; name a ``method`` where GET and POST are not meant. Instead of
-    ``http``:
-
-    - ``rpc`` calls a method by JSON-RPC with ``params``. An error is no yes, and ``ok`` looks at the whole
-    answer: ``result.complete == true``.
-
-    - ``command`` runs a program for each request: exit code 0 is a yes, 1 a no.
-
-    - ``program`` runs one for each node that goes on and speaks lines: in come ``send KEY NUMBER WORD`` and
-    ``find KEY``, out go ``KEY ok``, ``KEY refused WHY``, ``KEY unknown WHY``, ``KEY found``, ``KEY missing``
-    and ``KEY twice``. Both need ``--allow-exec``.
-
-    In all of them ``$key`` is a text of letters and digits that no other request has, ``$key_base64`` and
-    ``$key_hex`` the same in these codes, ``$number`` counts them, and ``$word`` is drawn by the seed. ``$$``
-    is a dollar. ``login``, ``token``, ``headers`` and ``env`` take secrets as in 'observe'; ``on: address``
-    asks at the node's address.
-    """
+    """The fields common to a workload's write and read requests."""
 
     http: Annotated[str, Field(pattern=r"^/\S*$")] | None = None
+    """Path of the HTTP request, or of the JSON-RPC endpoint with ``rpc``."""
     post: Any = None
+    """JSON body of the HTTP request."""
     body: Word | None = None
+    """Plain-text body of the HTTP request, instead of ``post``."""
     method: Annotated[str, Field(pattern=r"^[A-Z]+$")] | None = None
+    """HTTP method. Default: POST with a body, otherwise GET."""
     rpc: Annotated[str, Field(min_length=1)] | None = None
+    """JSON-RPC method to call."""
     params: list[Any] | dict[str, Any] | None = None
+    """Parameters of the JSON-RPC call."""
     command: Annotated[list[Word], Field(min_length=1)] | None = None
+    """Command to run for each request: exit code 0 is success and 1 is refusal. Requires ``--allow-exec``."""
     program: Annotated[list[Word], Field(min_length=1)] | None = None
+    """Long-running client, one per node, that uses the line protocol described in ``send``. Requires
+    ``--allow-exec``.
+    """
     ok: DemandField | None = None
+    """Condition that a successful response must meet. The JSON path starts at the response's root."""
     errors: list[Annotated[str, Field(pattern=r"^\S+$")]] | None = None
+    """JSON paths at which a non-zero value marks the response as an error."""
     ports: dict[str, PortField] | None = None
+    """Ports by name; requests go to the first. Required with ``http`` and ``rpc``."""
     on: Literal["address"] | None = None
+    """Sends requests to the node's IP address instead of 127.0.0.1."""
     login: SecretFields | None = None
+    """Source of ``user:password`` for HTTP basic authentication."""
     token: SecretFields | None = None
+    """Source of a bearer token."""
     headers: dict[str, str | SecretFields] | None = None
+    """HTTP request headers. Secret values must be ``{env: NAME}`` or ``{file: PATH}``."""
     env: dict[str, Word | SecretFields] | None = None
+    """Environment variables for ``command`` or ``program``."""
 
 
 class SendFields(RequestFields):
-    """``use`` names a preset instead, of which ``ports``, ``login``, ``token`` and ``headers`` can differ."""
+    """A workload's write request, sent from inside each node's network namespace.
+
+    Set one of ``use``, ``http``, ``rpc``, ``command`` and ``program``, as in ``{http: /put, post: {id: $key},
+    ports: {api: 8080}}``. A 2xx response is a success, unless its JSON has an ``error`` or ``errors`` member,
+    or it fails the checks in the fields ``ok`` and ``errors``.
+
+    Requests can use ``$key`` (a unique alphanumeric key), ``$key_base64``, ``$key_hex``, ``$number`` (a
+    sequence number) and ``$word`` (a random value from the seed). Write ``$$`` for a literal dollar sign.
+
+    A ``program`` reads the lines ``send KEY NUMBER WORD`` and ``find KEY`` on stdin. It replies with ``KEY
+    ok``, ``KEY refused WHY``, ``KEY unknown WHY``, ``KEY found``, ``KEY missing`` or ``KEY twice``.
+    """
 
     use: str | None = None
-
-
-# The help shows both docstrings together. cleandoc is needed because only newer Pythons dedent them.
-SendFields.__doc__ = "\n\n".join(cleandoc(str(cls.__doc__)) for cls in (RequestFields, SendFields))
+    """Name of a preset. Only ``ports``, ``on``, ``login``, ``token`` and ``headers`` can be overridden."""
 
 
 class ReadFields(RequestFields):
     """A request that reads a write by its ``$key``, at all nodes or at those named by ``at``."""
 
     at: SetField | None = None
+    """Nodes to read from. ``read`` falls back to ``find.at``. Default: all nodes."""
     value: ValueField | None = None
+    """Expected value, optionally at a JSON path. Without it, only presence is checked."""
 
 
 class LookupFields(ReadFields):
-    """Reads acknowledged writes back at the end of the run, from all nodes or from those named by ``at``.
+    """A workload's ``find`` request, which reads acknowledged writes back at the end of the run.
 
     With ``$key``, each write is requested separately. ``value: data.value == $word`` compares the value at a
     JSON path with the one that was sent. ``value: $word`` compares the whole response, a command's output, or
-    the text after a program's ``KEY found``. Without ``value``, only presence is checked. ``counts: true``
-    declares that your ``program`` reports duplicates as ``KEY twice``.
+    the text after a program's ``KEY found``.
 
-    With ``$height`` (``0x$height`` for hexadecimal), blocks are searched for keys, as plain text and in the
-    encoding ``coded``. ``value: $key=$number`` is then the text that a transaction must contain.
-    ``hash: getblockhash`` names the method that returns a block's ``$hash``. ``behind: 6`` counts a block
-    only once six more are above it.
-
-    Missing writes may take ``within`` (30s) to appear.
+    With ``$height`` (``0x$height`` for hexadecimal), blocks are searched for keys. ``value: $key=$number`` is
+    then the text that a transaction must contain.
     """
 
     within: DurationField = Duration(30)
+    """How long a missing write may take to appear."""
     coded: Literal["base64", "hex"] | None = None
+    """Encoding in which blocks are searched for keys, in addition to plain text."""
     behind: Annotated[int, Field(ge=0, le=10_000)] = 0
+    """Confirmation depth: a block counts only once this many blocks are above it."""
     hash: Annotated[str, Field(min_length=1)] | None = None
+    """JSON-RPC method that returns the ``$hash`` of the block at a height, such as ``getblockhash``."""
     counts: bool = False
+    """Whether the ``program`` reports duplicates as ``KEY twice``."""
 
 
 class WorkloadFields(Values):
-    """Requests that are sent to the network from before the steady state until the end of the run.
+    """Client requests that are sent from before the steady state until the end of the run.
 
-    ``send`` is a preset (``transactions``, ``bitcoind``, ``cometbft``, ``etcd``, ``geth``) or a request of
-    your own (see 'send'). ``rate`` is that of all nodes together, 10/s where nothing is said, and no slow
-    answer delays the next request. ``to`` says whom it is sent, in turn: all nodes, unless told. An answer
-    that takes longer than ``timeout`` (5s) is unknown: what was sent may have happened.
-
-    ``find`` (see 'lookup') says how each acknowledged one is looked for afterwards. Presets bring their own,
-    beside which ``at``, ``within`` and ``behind`` can be said. ``read`` is a request that reads each write
-    at other nodes as soon as it is acknowledged ('no_stale_read'); it takes ``value`` and ``at`` as ``find``
-    does. ``name`` identifies the workload in predicates.
+    The workload is open-loop: a slow response does not delay the next request.
     """
 
     short: ClassVar[str | None] = "send"
     send: str | SendFields
+    """Write request, or a preset: ``transactions``, ``bitcoind``, ``cometbft``, ``etcd`` or ``geth``."""
     find: LookupFields | None = None
+    """Request that reads acknowledged writes back at the end. A preset has its own, of which ``at``,
+    ``within`` and ``behind`` can be overridden.
+    """
     read: ReadFields | None = None
+    """Request that reads each write from other nodes once it is acknowledged, for ``no_stale_read``."""
     rate: RateField | None = None
+    """Total request rate across all nodes. Default: ``10/s``."""
     to: SetField | None = None
+    """Nodes that receive the requests, round-robin. Default: all nodes."""
     timeout: DurationField = Duration(5)
+    """Request timeout. After a timeout the outcome is unknown: the write may have been applied."""
     name: NameField | None = None
+    """Name by which predicates refer to the workload. Default: the preset's name, otherwise ``load``."""
 
     @model_validator(mode="before")
     @classmethod

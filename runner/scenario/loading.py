@@ -149,13 +149,18 @@ def _check(
     report.places.update(report.settled)
     if not isinstance(document.data, dict):
         if document.data is not None:
-            report.add((), "a scenario is a mapping: 'seatrial: 1', 'network: …', 'timeline: …', 'expect: …'")
+            report.add(
+                (), "a scenario must be a mapping: 'seatrial: 1', 'network: …', 'timeline: …', 'expect: …'"
+            )
         return None, report.found
     if is_gate(document.data):
-        report.add(("gate",), "this is a gate, of many trials: run it with 'seatrial gate'", key=True)
+        report.add(("gate",), "this is a gate file, not a scenario: run it with 'seatrial gate'", key=True)
         return None, report.found
     if "driver" in document.data and "network" not in document.data:
-        text = "this describes a network, and a scenario uses it: by 'network: FILE' in it, or with --network"
+        text = (
+            "this is a network file, not a scenario: use it with 'network: FILE' in a scenario, or with "
+            "--network"
+        )
         report.add(("driver",), text, key=True)
         return None, report.found
     if document.problems and document.data == {}:
@@ -182,22 +187,25 @@ def _substitute(
 ) -> parameters.Substitution:
     raw = whole.document.data.get("parameters")
     if raw is not None and not isinstance(raw, dict):
-        report.add(("parameters",), "parameters are a mapping: {lasting: 30s}")
+        report.add(("parameters",), "'parameters' must be a mapping, such as {lasting: 30s}")
     values, marks = overrides.parameters_of(whole, params)
     for name, value in values.items():
         mark = marks[name]
         if not re.fullmatch(r"[a-z][a-z0-9_-]*", name):
             report.add(
                 ("parameters", name),
-                f"'{name}' is no name: small letters, digits, _ and -, a letter first",
+                f"'{name}' is not a valid name: use lowercase letters, digits, _ and -, starting with a "
+                "letter",
                 key=True,
             )
         elif name in parameters.NODE_FACTS or name.startswith("port_"):
-            report.add(("parameters", name), f"'${name}' is already a fact of a node", key=True)
+            report.add(
+                ("parameters", name), f"'${name}' is a built-in node variable: rename the parameter", key=True
+            )
         if isinstance(value, dict):
             report.found.append(
                 Problem(
-                    mark.file, mark.line, mark.column, f"a parameter is one value, not a mapping: '{name}'"
+                    mark.file, mark.line, mark.column, f"parameter '{name}' must be one value, not a mapping"
                 )
             )
         elif isinstance(value, str) and re.search(r"\$[a-z{]", value.replace("$$", "")):
@@ -206,7 +214,7 @@ def _substitute(
                     mark.file,
                     mark.line,
                     mark.column,
-                    f"parameter '{name}' cannot stand on another one: write its value",
+                    f"parameter '{name}' cannot refer to another parameter: write its value",
                 )
             )
     put = {k: _plain_dollars(v) for k, v in values.items() if v is not None}
@@ -242,7 +250,7 @@ def nothing_there(data: Any, loc: Loc, report: Report) -> None:
     for key, value in items:
         where = (*loc, key)
         if value is None and not report.found_at(where):
-            what = f"'{key}' has no value" if isinstance(key, str) else "an item without a value"
+            what = f"'{key}' has no value" if isinstance(key, str) else "this list item has no value"
             report.add(where, what, key=True)
             report.settled.update((report.where(where, False), report.where(where, True)))
         elif isinstance(value, dict | list) and where != ("sweep",) and not is_foreign(where, value):

@@ -22,14 +22,12 @@ def check_loads(loads: Sequence[Load], context: Context) -> None:
     for predicate, loc in context.of_loads:
         chosen = [load for load in loads if predicate.load in (None, load.name)]
         if not loads:
-            context.report.add(
-                loc, f"'{predicate.name}' asks what became of a load: 'workload' says what is sent"
-            )
+            context.report.add(loc, f"'{predicate.name}' needs a workload: add a 'workload' section")
         elif not chosen:
             known = nearest_or_all(str(predicate.load), [load.name for load in loads])
-            context.report.add(loc, f"there is no load '{predicate.load}'{known}")
+            context.report.add(loc, f"there is no workload '{predicate.load}'{known}")
         elif isinstance(predicate, NoStaleRead) and (mute := [load.name for load in chosen if not load.read]):
-            text = f"nothing tells how '{mute[0]}' is read once it was acknowledged: give it a 'read'"
+            text = f"'no_stale_read' needs a read request for workload '{mute[0]}': give it a 'read'"
             context.report.add(loc, text)
         elif predicate.afterwards and (why := _untold(predicate, chosen)):
             context.report.add(loc, why)
@@ -39,15 +37,15 @@ def _untold(predicate: OfLoad, loads: Sequence[Load]) -> str:
     """Return why the workloads' read-back cannot support the predicate, or an empty string."""
     for load in loads:
         if load.find is None:
-            return f"nothing tells how '{load.name}' is looked for afterwards: give it a 'find'"
+            return f"the writes of workload '{load.name}' cannot be read back: give it a 'find'"
         by_program = isinstance(predicate, NothingTwice) and load.find.program
         if isinstance(predicate, Included | NothingTwice) and not (
             load.find.by_height or (by_program and load.find.counts)
         ):
-            how = "which is looked for by its keys: it takes a 'find' that reads blocks by their '$height'"
+            how = "which is read back by key: use a 'find' that reads blocks by their '$height'"
             if by_program:
-                how += ", or whose program says 'KEY twice' ('counts: true')"
-            return f"'{predicate.name}' cannot be told of '{load.name}', {how}"
+                how += ", or whose program reports 'KEY twice' ('counts: true')"
+            return f"'{predicate.name}' cannot be evaluated for workload '{load.name}', {how}"
     return ""
 
 
@@ -60,8 +58,11 @@ def check_waiting(
     """Reject conditions that wait for a predicate which is only evaluated after the run."""
     for loc, that in _waited_for(drafts, expected, aborts):
         if name := next(_afterwards(that), None):
-            text = f"'{name}' is only known when the run is over, so that nothing can wait for it"
-            context.report.add(loc, f"{text}; 'serves' is known all along")
+            text = (
+                f"'{name}' is evaluated only after the run, so it cannot be used in a trigger, an abort "
+                "condition or 'before'"
+            )
+            context.report.add(loc, f"{text}; use 'serves', which is evaluated continuously")
 
 
 def _waited_for(

@@ -73,10 +73,12 @@ __all__ = [
 
 
 class Is(Targets):
-    """The fields of ``{is: BOUND, targets, share}``."""
+    """Compares a fact on selected nodes: ``{is: height >= 100, of: miners, share: 80%}``."""
 
     bound: BoundField = Field(alias="is")
+    """Comparison to evaluate."""
     share: ShareField = "all"
+    """How many of the targets must satisfy the comparison."""
 
 
 @dataclass(frozen=True)
@@ -133,7 +135,7 @@ def _moment(value: Any) -> Any:
     if isinstance(value, str) and value[:1].isdigit() and (" + " in value or " - " in value):
         raise problem(
             "moment",
-            "{v} has two parts: a time since the steady state is one, such as 15s; or write STEP + 5s",
+            "{v} combines two durations: write a single duration such as 15s, or STEP + 5s",
             v=repr(value),
         )
     return parse_moment(value)
@@ -158,29 +160,40 @@ class Modifier(Values):
 
 
 class Roll(Modifier):
-    """One target after another: a duration, or ``{next: P, within}``; ``batch`` at a time."""
+    """Applies a fault to one batch of targets after another, as in a rolling restart.
+
+    Set either ``every``, or ``next`` with ``within``.
+    """
 
     short: ClassVar[str | None] = "every"
     every: DurationField | None = None
+    """Interval between the starts of consecutive batches."""
     next: ThatField | None = None
+    """Condition that must hold before the next batch starts."""
     within: DurationField | None = None
+    """Maximum time to wait for ``next``."""
     batch: Annotated[int, Field(ge=1)] = 1
+    """Number of targets in each batch."""
 
 
 class Spread(Modifier):
-    """Targets come in or go out spread over a time: a duration, or ``{over, order}``."""
+    """Injects (``onset``) or heals (``heal``) a fault gradually, one node or link at a time."""
 
     short: ClassVar[str | None] = "over"
     over: DurationField
+    """Period over which the changes are spread."""
     order: Literal["random", "listed", "reverse"] = "random"
+    """Order in which the nodes or links change."""
 
 
 class Flap(Modifier):
-    """On and off: a duration (half of it on), or ``{every, for}``."""
+    """Switches a fault on and off repeatedly for the duration of its step."""
 
     short: ClassVar[str | None] = "every"
     every: DurationField
+    """Length of one on-off cycle."""
     for_: DurationField | None = Field(default=None, alias="for")
+    """How long the fault is active in each cycle. Default: half of ``every``."""
 
     @property
     def lasting(self) -> Duration:
@@ -189,39 +202,53 @@ class Flap(Modifier):
 
 
 class Repeat(Values):
-    """Trials, one ``every`` so often; ``redraw: true`` chooses anew each time."""
+    """Repeats a step. Its occurrences are named ``STEP.1``, ``STEP.2`` and so on."""
 
     times: Annotated[int, Field(ge=1, le=1000)]
+    """Number of occurrences, at most 1000."""
     every: DurationField
+    """Interval between the starts of consecutive occurrences."""
     redraw: bool = False
+    """Whether to select new random targets for each occurrence."""
 
 
 class StepFields(Values):
-    """What any step may carry beside its fault.
+    """A timeline step: one fault, with its start time, duration and modifiers.
 
-    It begins ``at`` a moment, or ``when`` a predicate holds (waited for at most ``within``), and lasts
-    ``for`` a duration, ``for: rest`` to the end, or ``until`` a predicate holds. Units (nodes, or links) come
-    in and go out one by one with ``roll``, ``onset`` and ``heal``; ``flap`` is on and off, ``repeat`` is
-    several trials. ``name`` is what others call it (``end of split``); without one it is made of the kind.
+    Write the fault as an additional key, as in ``{at: 10s, for: 20s, kill: n1}``. A step needs ``at`` or
+    ``when``.
     """
 
     name: NameField | None = None
+    """Name by which expectations and other steps refer to the step. Default: the fault and its position, such
+    as ``kill-3``.
+    """
     at: StartField | None = None
+    """Start time (see ``moment``). With ``when``, the time at which waiting begins."""
     when: ThatField | None = None
+    """Condition that triggers the step. Requires ``within``."""
     within: DurationField | None = None
+    """Maximum time to wait for ``when``."""
     lasting: LastingField | None = Field(default=None, alias="for")
+    """Duration of the fault, or ``rest`` for the rest of the run. Required, except for ``upgrade`` and
+    instantaneous faults.
+    """
     until: ThatField | None = None
+    """Condition that heals the fault before ``for`` has elapsed."""
     roll: Roll | None = None
+    """Applies the fault to one batch of targets after another."""
     onset: Spread | None = None
+    """Injects the fault gradually."""
     heal: Spread | None = None
+    """Heals the fault gradually."""
     flap: Flap | None = None
+    """Switches the fault on and off repeatedly."""
     repeat: Repeat | None = None
+    """Runs the step several times."""
 
 
 class Step(StepFields):
-    """One fault on the timeline. ``named`` is False for a name made up by us (``kill-3``), ``line`` is where
-    it stands in the file.
-    """
+    """A validated step. ``named`` is False for a generated name; ``line`` is its line in the file."""
 
     name: NameField
     kind: str
@@ -253,19 +280,23 @@ class Expectation:
 
 
 class Abort(Values):
-    """When to heal at once and end the trial: when ``when`` has held for ``hold``. The exit code is 4.
+    """An abort condition, which heals all faults and ends the trial with exit code 4.
 
-    Where nobody could tell for most of the time, the run is inconclusive.
+    If the condition could not be evaluated for most of the run, the run is inconclusive.
     """
 
     when: ThatField
+    """Condition that triggers the abort."""
     hold: DurationField = Duration(0)
+    """How long the condition must stay true before the trial is aborted."""
 
 
 def _percent(value: Any) -> float:
     if isinstance(value, str) and (m := re.fullmatch(rf"({NUMBER})%", value)) and 0 < float(m[1]) <= 100:
         return float(m[1]) / 100
-    raise problem("percent", "{v} is not a share of the nodes: write 40%", v=shown(value))
+    raise problem(
+        "percent", "{v} is not a valid percentage of nodes: write a value such as 40%", v=shown(value)
+    )
 
 
 HitField = Annotated[
@@ -276,16 +307,18 @@ HitField = Annotated[
 
 
 class Limits(Values):
-    """What a run must not exceed.
-
-    ``hit``: the share of nodes hit at once; more is refused before anything starts. ``time``: the whole run.
-    ``blind``: how long nothing may be seen (60s). ``lose_quorum: true`` allows kills that leave no majority.
-    """
+    """Safety limits for a run."""
 
     hit: HitField | None = None
+    """Blast radius: the largest percentage of nodes faulted at once. A plan that exceeds it is rejected
+    before the run starts.
+    """
     time: DurationField | None = None
+    """Maximum duration of the run."""
     blind: DurationField | None = None
+    """How long the run may continue while no node can be observed. Default: ``60s``."""
     lose_quorum: bool = False
+    """Whether to allow kills that leave the network without a quorum."""
 
 
 @dataclass(frozen=True)

@@ -75,7 +75,7 @@ def gather(groups: Sequence[Grouped], complete: bool, units: Mapping[str, float]
                 "prefix of its own",
             )
         elif group.members and (group.members[0] in RESERVED | AMOUNTS or group.members[0] in CLOCK_UNITS):
-            context.report.add((*group.loc, "names"), f"'{group.members[0]}' is a word of the language")
+            context.report.add((*group.loc, "names"), f"'{group.members[0]}' is a reserved word")
         seen.update({m: "node" for m in group.members if m not in seen})
     names.groups = by_group
     names.nodes = frozenset(m for members in by_group.values() for m in members)
@@ -86,19 +86,20 @@ def gather(groups: Sequence[Grouped], complete: bool, units: Mapping[str, float]
 def _found_twice(name: str, what: str, loc: Loc, context: Context) -> None:
     """Report a discovered node whose name is already taken."""
     if what == "node":
-        text = f"'{name}' is found by two groups: each node belongs to one"
+        text = f"'{name}' is matched by two groups: narrow 'find' so that each node belongs to one group"
     else:
-        text = f"a node that is found is called '{name}', like a {what}: call the {what} something else"
+        text = f"discovered node '{name}' has the same name as a {what}: rename the {what}"
     context.report.add(loc, text, key=True)
 
 
 def _claim(name: str, what: str, loc: Loc, seen: dict[str, str], names: Names, context: Context) -> bool:
     if name in RESERVED or name in AMOUNTS or name in CLOCK_UNITS or name in _unit_words(names.units):
-        context.report.add(loc, f"'{name}' is a word of the language and cannot name a {what}")
+        context.report.add(loc, f"'{name}' is a reserved word and cannot name a {what}")
         return False
     if name in seen:
         context.report.add(
-            loc, f"'{name}' is already the name of a {seen[name]}: nodes, groups and steps share one space"
+            loc,
+            f"'{name}' is already the name of a {seen[name]}: nodes, groups and steps need distinct names",
         )
         return False
     seen[name] = what
@@ -150,7 +151,7 @@ def _target(mention: Mention, names: Names, context: Context) -> None:
     elif "*" in word or "?" in word:
         if not re.fullmatch(r"[a-z][a-z0-9_-]*\*|\*", word):
             context.report.add(
-                mention.loc, f"'{word}': a pattern is the beginning of names and a '*', such as v*"
+                mention.loc, f"'{word}': a pattern must be a name prefix followed by '*', such as v*"
             )
         elif names.complete and not fnmatch.filter(names.nodes, word):
             context.report.add(mention.loc, f"no node's name begins with '{word[:-1]}'")
@@ -159,9 +160,9 @@ def _target(mention: Mention, names: Names, context: Context) -> None:
     elif word in ("rest", "faults"):
         context.report.add(
             mention.loc,
-            f"'{word}' is no set of nodes here: STEP.{word} is, where a step has that side"
+            f"'{word}' alone is not a set of nodes: write STEP.{word} for a step that has that side"
             if word == "rest"
-            else "'faults' is no set of nodes: name the step",
+            else "'faults' is not a set of nodes: name the step",
         )
     elif names.complete:
         context.report.add(mention.loc, f"there is no node, group or step '{word}'{_meant(word, names)}")
@@ -181,12 +182,12 @@ def _part_of_step(word: str, mention: Mention, names: Names, context: Context) -
     name, *rest = word.split(".")
     draft = names.steps[name]
     if draft.index == mention.step and mention.step >= 0:
-        context.report.add(mention.loc, f"step '{name}' cannot choose by whom it hits itself")
+        context.report.add(mention.loc, f"step '{name}' cannot refer to itself in its targets")
         return
     if rest and rest[0].isdigit():
         _trial(draft, int(rest.pop(0)), mention.loc, context)
     if draft.step is not None and draft.step.fault.beside:
-        context.report.add(mention.loc, f"step '{name}' hits nobody: '{draft.kind}' runs beside the network")
+        context.report.add(mention.loc, f"step '{name}' has no targets: '{draft.kind}' does not select nodes")
         return
     if not rest or draft.step is None:
         return
@@ -202,9 +203,9 @@ def _trial(draft: Draft, number: int, loc: Loc, context: Context) -> None:
         return
     repeat = draft.step.repeat
     if repeat is None:
-        context.report.add(loc, f"step '{draft.name}' is not repeated, so it has no trial {number}")
+        context.report.add(loc, f"step '{draft.name}' is not repeated, so it has no occurrence {number}")
     elif not 1 <= number <= repeat.times:
-        context.report.add(loc, f"step '{draft.name}' has trials 1 to {repeat.times}, not {number}")
+        context.report.add(loc, f"step '{draft.name}' has occurrences 1 to {repeat.times}, not {number}")
 
 
 def _named_step(word: str, loc: Loc, names: Names, context: Context) -> Draft | None:
@@ -240,13 +241,13 @@ def _moment(mention: Mention, names: Names, context: Context) -> None:
     if moment.anchor in ("next", "nth"):
         if moment.name not in names.units:
             hint = near(moment.name, names.units) or (
-                f" (there is: {', '.join(names.units)})" if names.units else ": network.units names them"
+                f" (available: {', '.join(names.units)})" if names.units else ": define it in network.units"
             )
             context.report.add(mention.loc, f"the network has no unit '{moment.name}'{hint}")
     elif moment.anchor in ("start", "end"):
         draft = _named_step(moment.name, mention.loc, names, context)
         if draft is not None and draft.index == mention.step and mention.step >= 0:
-            context.report.add(mention.loc, f"step '{draft.name}' cannot begin by its own time")
+            context.report.add(mention.loc, f"step '{draft.name}' cannot refer to itself in 'at'")
 
 
 def _duration(mention: Mention, names: Names, context: Context) -> None:
@@ -255,7 +256,7 @@ def _duration(mention: Mention, names: Names, context: Context) -> None:
         return
     if duration.unit not in names.units and duration.unit.removesuffix("s") not in names.units:
         known = sorted(_unit_words(names.units) | set(CLOCK_UNITS))
-        hint = near(duration.unit, known) or f" (there is: {', '.join([*CLOCK_UNITS, *names.units])})"
+        hint = near(duration.unit, known) or f" (available: {', '.join([*CLOCK_UNITS, *names.units])})"
         context.report.add(mention.loc, f"'{duration}': there is no unit '{duration.unit}'{hint}")
 
 
@@ -268,18 +269,21 @@ def _fact(mention: Mention, names: Names, context: Context) -> None:
         if fact in names.units and not isinstance(mention.value, Bound):
             return  # the name refers to a protocol time unit
         known = sorted(context.facts)
-        hint = near(fact, known) or f" (there is: {', '.join(known)})"
-        context.report.add(mention.loc, f"nothing observes a fact '{fact}'{hint}")
+        hint = near(fact, known) or f" (available: {', '.join(known)})"
+        context.report.add(mention.loc, f"no observer provides the fact '{fact}'{hint}")
         return
     if bound.op is None:
         return
     if fact in TIME_FACTS and not isinstance(value, Duration):
         context.report.add(
-            mention.loc, f"'{fact}' is a time: compare it with one, such as '{fact} {bound.op} 50ms'"
+            mention.loc,
+            f"'{fact}' is a duration: compare it with a duration, such as '{fact} {bound.op} 50ms'",
         )
     elif fact in COUNT_FACTS and not isinstance(value, int | float):
         context.report.add(
-            mention.loc, f"'{fact}' is a number, and '{value}' is none: write '{fact} {bound.op} 3'"
+            mention.loc,
+            f"'{fact}' is a number and cannot be compared with '{value}': write, for example, '{fact} "
+            f"{bound.op} 3'",
         )
 
 
@@ -292,7 +296,10 @@ def check_definitions(context: Context, *, whole: bool = True) -> None:
         where = ("define", name)
         if not re.fullmatch(NAME, name):
             context.report.add(
-                where, f"'{name}' is no name: small letters, digits, _ and -, a letter first", key=True
+                where,
+                f"'{name}' is not a valid name: use lowercase letters, digits, _ and -, starting with a "
+                "letter",
+                key=True,
             )
         elif name in context.predicates or name in ("not", "is"):
             context.report.add(where, f"'{name}' is already the name of a predicate", key=True)

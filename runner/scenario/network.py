@@ -15,7 +15,7 @@ from faults.fields import Duration, DurationField, Values
 from runner.networks.drivers import DRIVERS, driver_keys, group_of
 from runner.predicates.bounds import GRAPH_FACTS
 from runner.predicates.node_bounds import COUNTED_FACTS
-from runner.scenario import discovery, later, places
+from runner.scenario import discovery, places
 from runner.scenario.groups import Grouped, read_group, read_groups
 from runner.scenario.hosts import read_hosts
 from runner.scenario.links import read_links
@@ -55,7 +55,7 @@ def read_network(raw: Any, loc: Loc, context: Context) -> NetworkRead:
     if not isinstance(raw, dict):
         if raw is not None:
             context.report.add(
-                loc, "the network is a mapping (driver, nodes, …) or the name of a file that holds one"
+                loc, "'network' must be a mapping (driver, nodes, …) or the path of a network file"
             )
         return NetworkRead(None)
     driver = _driver(raw, loc, context)
@@ -73,7 +73,7 @@ def read_network(raw: Any, loc: Loc, context: Context) -> NetworkRead:
     observe, facts = _observe(raw.get("observe"), (*loc, "observe"), groups, driver, context)
     setup = read_setup(raw.get("setup"), (*loc, "setup"), context)
     if driver and driver in DRIVERS and not driver_keys(driver).starts_nodes and "setup" in raw:
-        text = "'setup' is for networks that are started here; this one runs already"
+        text = "'setup' applies only to networks that Seatrial starts, not to an existing network"
         context.report.add((*loc, "setup"), text, key=True)
     quorum = _quorum(raw, loc, context)
     links = read_links(raw.get("links"), (*loc, "links"), context)
@@ -100,12 +100,11 @@ def _driver(raw: Mapping[str, Any], loc: Loc, context: Context) -> str | None:
         if "driver" not in raw and not misspelt("driver", raw, NETWORK_KEYS):
             context.report.add(loc, "'driver' is missing in the network: write driver: local")
         return None
-    if driver in later.DRIVERS:
-        context.report.add((*loc, "driver"), later.not_built(f"driver '{driver}'"))
-    elif str(driver) not in DRIVERS:
-        known = [*DRIVERS, *later.DRIVERS]
+    if str(driver) not in DRIVERS:
+        known = list(DRIVERS)
         context.report.add(
-            (*loc, "driver"), f"'{driver}' is no driver ({', '.join(known)}){near(str(driver), known)}"
+            (*loc, "driver"),
+            f"'{driver}' is not a known driver ({', '.join(known)}){near(str(driver), known)}",
         )
         return "local" if near(str(driver), known) == "; did you mean 'local'?" else None
     return str(driver)
@@ -139,19 +138,21 @@ def _units(raw: Any, loc: Loc, groups: tuple[Grouped, ...], context: Context) ->
     written = dict(fields.units) if fields is not None else {}
     for name in list(written):
         if name in ("ms", "s", "m", "h", "min", "sec") or name.rstrip("s") in ("block", "height"):
-            context.report.add((*loc, name), f"'{name}' cannot be a unit of the protocol", key=True)
+            context.report.add(
+                (*loc, name), f"'{name}' is reserved and cannot name a protocol time unit", key=True
+            )
             del written[name]
         elif written[name].value <= 0:
-            context.report.add((*loc, name), f"a unit must be longer than nothing, not {written[name]}")
+            context.report.add(
+                (*loc, name), f"a protocol time unit must be longer than 0s, not {written[name]}"
+            )
             del written[name]
     while written:
         ready = {n: d for n, d in written.items() if not d.is_protocol or _unit(d, units) is not None}
         if not ready:
             for name, duration in written.items():
                 hint = near(duration.unit, [*units, *written])
-                context.report.add(
-                    (*loc, name), f"'{duration}': there is no unit '{duration.unit}' to count in{hint}"
-                )
+                context.report.add((*loc, name), f"'{duration}': there is no unit '{duration.unit}'{hint}")
             break
         for name, duration in ready.items():
             units[name] = duration.seconds(units)
@@ -195,7 +196,10 @@ def _known(own: frozenset[str]) -> frozenset[str]:
 def _quorum(raw: Mapping[str, Any], loc: Loc, context: Context) -> float:
     written = raw.get("quorum", "2/3")
     if written not in ("2/3", "1/2"):
-        context.report.add((*loc, "quorum"), "the quorum is 2/3 or 1/2 (more than that decides)")
+        context.report.add(
+            (*loc, "quorum"),
+            "'quorum' must be 2/3 or 1/2: a decision needs more than this fraction of the stake",
+        )
     return 1 / 2 if written == "1/2" else 2 / 3
 
 

@@ -15,6 +15,7 @@ from pydantic import BaseModel, BeforeValidator, Field, create_model
 from faults.fields import DurationField, Values, as_list
 from runner.networks.drivers import DRIVERS, driver_keys, group_of
 from runner.networks.written import Sought
+from runner.scenario.described import field_descriptions
 from runner.scenario.groups import GroupFields
 from runner.scenario.model import Links, Setup
 from runner.scenario.observing import ObserveField
@@ -22,8 +23,9 @@ from runner.scenario.observing import ObserveField
 
 def _asked(group: type[Sought]) -> type[BaseModel]:
     """Extend a driver's group model with the common ``observe`` field."""
+    observe = Field(default=None, description=field_descriptions(GroupFields)["observe"])
     return create_model(
-        group.__name__, __base__=group, __doc__=group.__doc__, observe=(ObserveField | None, None)
+        group.__name__, __base__=group, __doc__=group.__doc__, observe=(ObserveField | None, observe)
     )
 
 
@@ -35,29 +37,30 @@ _AnyGroup: Any = reduce(or_, SOUGHT.values(), GroupFields)
 
 
 class _Common(Values):
-    """Where nodes live and what they are.
-
-    ``nodes`` is one group or a list of groups. ``setup`` is done before the first start, ``observe`` says how
-    facts are asked for. ``links`` says what links are like while all is well: their delay, loss, rate.
-    ``units: {epoch: 30s}`` names times of the protocol for durations and moments.
-    ``quorum`` is the share of the stake above which nodes can decide; it gives 'f' its size.
-    """
+    """The network under test: its driver, nodes and observers."""
 
     driver: Annotated[str, Field(json_schema_extra={"enum": list(DRIVERS)})]
+    """Driver that starts the nodes or connects to existing ones."""
     nodes: Annotated[
         list[_AnyGroup],
         BeforeValidator(as_list, json_schema_input_type=_AnyGroup | list[_AnyGroup]),
         Field(min_length=1),
     ]
+    """One node group or a list of groups."""
     setup: (
         Annotated[list[Setup], BeforeValidator(as_list, json_schema_input_type=Setup | list[Setup])] | None
     ) = None
+    """Commands and file copies that prepare the nodes, such as key generation."""
     observe: ObserveField | None = None
+    """Presets or queries that poll the nodes for facts."""
     units: dict[Annotated[str, Field(pattern=r"^[a-z][a-z_]+$")], DurationField] | None = None
+    """Protocol time units for durations and start times, such as ``{epoch: 30s}``."""
     quorum: Literal["2/3", "1/2"] = "2/3"
+    """Fraction of the stake that a decision must exceed. It determines the amount ``f``."""
     links: (
         Annotated[list[Links], BeforeValidator(as_list, json_schema_input_type=Links | list[Links])] | None
     ) = None
+    """Baseline latency, packet loss and bandwidth, which apply throughout the run."""
 
 
 _BASES: Any = (_Common, *map(driver_keys, DRIVERS))

@@ -20,7 +20,7 @@ from faults.fields import as_list
 from runner.networks.written import SecretFields
 from runner.observers.facts import points_of
 from runner.observers.logs import groups
-from runner.scenario import later, questions, source
+from runner.scenario import questions, source
 from runner.scenario.load_fields import RequestFields
 from runner.scenario.mentions import Context, collect
 from runner.scenario.model import ForeignProgram, Group, Network, Observe
@@ -32,9 +32,9 @@ from runner.scenario.words import as_words
 
 PRESETS = Path(runner.observers.__file__).parent / "presets"
 TRIED = {
-    "live": "tried on live nodes",
-    "recorded": "tried on recorded answers",
-    "documented": "written after the documentation, not tried",
+    "live": "tested on live nodes",
+    "recorded": "tested on recorded responses",
+    "documented": "based on the documentation, not tested",
 }
 """The levels to which a preset can have been tested."""
 ObserveField = Annotated[
@@ -64,14 +64,17 @@ def read_observe(
     ``ports`` are the nodes' declared ports, used by queries that specify none.
     """
     if isinstance(raw, list) and not raw:
-        context.report.add(loc, "an empty list: name a preset or a question, or leave 'observe' out")
+        context.report.add(loc, "'observe' is an empty list: add a preset or a query, or remove 'observe'")
     made = [
         _read_one(one, (*loc, index) if isinstance(raw, list) else loc, ports, context)
         for index, one in enumerate(listed(raw))
     ]
     asked = tuple(ask for asks in made for ask in asks or ())
     if asked and asked[0].follows and None not in made:
-        text = f"the first question must ask something ({', '.join(WAYS)}): facts alone follow from others"
+        text = (
+            f"the first item of 'observe' must be a query ({', '.join(WAYS)}): an item with only 'facts' "
+            "derives them from earlier queries"
+        )
         context.report.add((*loc, 0) if isinstance(raw, list) else loc, text)
     return None if None in made or not made else asked
 
@@ -90,7 +93,7 @@ def _read_one(raw: Any, loc: Loc, ports: Mapping[str, int], context: Context) ->
     if way is None:
         # otherwise already reported
         if not (raw.keys() & WAYS or misspelt("http", raw, keys_of(ObserveFields))):
-            text = f"'observe' needs a preset ('use') or a question ({', '.join(WAYS)}) with 'facts'"
+            text = f"'observe' needs a preset ('use') or a query ({', '.join(WAYS)}) with 'facts'"
             context.report.add(loc, text)
         return None
     check(fields, way, raw, loc, ports, context)
@@ -161,21 +164,17 @@ def _groups(pattern: str | None) -> dict[str, str]:
 def _of_preset(fields: ObserveFields, raw: Any, loc: Loc, context: Context) -> tuple[Observe, ...] | None:
     for key in (*WAYS, "post", "params"):
         if key in fields.model_fields_set:
-            text = f"'use' and '{key}' in one 'observe': one of them, or a list of both"
+            text = f"'use' and '{key}' cannot be combined in one query: make 'observe' a list of two items"
             context.report.add((*loc, key), text, key=True)
     if fields.facts:
-        text = "'facts' go with 'http'; a preset has its own (add a question of yours in a list)"
+        text = "'facts' cannot be added to a preset: make 'observe' a list and add your own query"
         context.report.add((*loc, "facts"), text, key=True)
     check_headers(fields, lambda text, *keys, key=True: context.report.add((*loc, *keys), text, key=key))
     use, where = str(fields.use), (*loc, "use") if isinstance(raw, dict) else loc
     asks = _known_by(use)
     if asks is None:
         there = sorted([*_programs(), *presets()])
-        if use in later.PRESETS:
-            context.report.add(where, later.not_built(f"observer '{use}'"))
-        else:
-            known = near(use, [*there, *later.PRESETS])
-            context.report.add(where, f"'{use}' is no observer ({', '.join(there)}){known}")
+        context.report.add(where, f"'{use}' is not a known observer ({', '.join(there)}){near(use, there)}")
         return None
     for ask in (ask for ask in asks if ask.command):
         _starts(ask, loc, context)

@@ -72,7 +72,7 @@ def read_file(path: Path, shown: str, problems: list[Problem], at: Position | No
             Problem(place.file, place.line, place.column, f"{what}: {error.strerror or type(error).__name__}")
         )
     except ValueError:
-        problems.append(Problem(place.file, place.line, place.column, f"'{shown}' is no name of a file"))
+        problems.append(Problem(place.file, place.line, place.column, f"'{shown}' is not a valid file name"))
     return None
 
 
@@ -89,7 +89,9 @@ def _named_network(whole: Assembly) -> None:
         if "$" in name:
             return
         if not name.endswith(NETWORK_FILES):
-            whole.problem(at, f"'{name}' is no network's file: its name ends in {' or '.join(NETWORK_FILES)}")
+            whole.problem(
+                at, f"'{name}' is not a network file: the name must end in {' or '.join(NETWORK_FILES)}"
+            )
             data["network"] = None
             return
         _network_file(whole, whole.folder / os.path.expanduser(name), at, name)
@@ -100,7 +102,7 @@ def _network_file(whole: Assembly, path: Path, at: Position, shown: str | None =
     raw = read_file(path, shown or name, whole.document.problems, at)
     inner = read(raw, name) if raw is not None else Document()
     if raw is not None and not inner.problems and not isinstance(inner.data, dict):
-        inner.problems.append(Problem(name, 1, 1, "a network is a mapping: driver, nodes, …"))
+        inner.problems.append(Problem(name, 1, 1, "a network must be a mapping: driver, nodes, …"))
     whole.document.problems.extend(inner.problems)
     _graft(whole.document, ("network",), inner)
     whole.document.keys.setdefault(("network",), at)
@@ -198,7 +200,7 @@ def _way(whole: Assembly, parts: list[str], at: Position) -> Loc | None:
         if isinstance(here, list):
             if not part.isdigit() or int(part) > len(here) or (int(part) == len(here) and not last):
                 have = f"0 to {len(here) - 1}" if here else "none"
-                whole.problem(at, f"'{shown}' is a list: '{part}' is none of its indexes ({have})")
+                whole.problem(at, f"'{shown}' is a list: '{part}' is not a valid index ({have})")
                 return None
             loc = (*loc, int(part))
             here = here[int(part)] if int(part) < len(here) else None
@@ -209,7 +211,7 @@ def _way(whole: Assembly, parts: list[str], at: Position) -> Loc | None:
                 whole.document.values[loc] = whole.document.keys[loc] = at
             here = here.get(part)
         else:
-            whole.problem(at, f"'{shown}' is no mapping and no list, so it has no '{part}'")
+            whole.problem(at, f"'{shown}' is not a mapping or a list, so it has no '{part}'")
             return None
     return loc
 

@@ -94,7 +94,9 @@ class Substitution:
                 self.report.add(loc, "write $name, not ${name}: YAML cannot read braces there", settle=True)
                 return match[0]
             if not name:
-                self.report.add(loc, "a '$' that names nothing: write $$ for a dollar", settle=True)
+                self.report.add(
+                    loc, "'$' is not followed by a name: write $$ for a literal dollar sign", settle=True
+                )
                 return match[0]
             return self._named(match[0], name, loc, network, command)
 
@@ -132,7 +134,7 @@ class Substitution:
             if not (own or name in known or name.startswith("port_")):
                 self.report.add(
                     loc,
-                    f"'${name}' is neither a parameter nor a fact of a node"
+                    f"'${name}' is neither a parameter nor a node variable"
                     + nearest_or_all(name, sorted({*self.values, *known})),
                     settle=True,
                 )
@@ -198,26 +200,6 @@ def plain(value: Any) -> str:
     if isinstance(value, bool):
         return "true" if value else "false"
     return value if isinstance(value, str) else f"{value:g}" if isinstance(value, float) else str(value)
-
-
-def mentioned(data: Any, names: Mapping[str, Any]) -> set[str]:
-    """Return those of ``names`` that occur as ``$name`` in the data."""
-    found: set[str] = set()
-    stack = [v for k, v in data.items() if k not in _LEFT_ALONE] if isinstance(data, dict) else []
-    while stack:
-        value = stack.pop()
-        if isinstance(value, dict):
-            stack.extend(value.values())
-        elif isinstance(value, list):
-            stack.extend(value)
-        elif isinstance(value, str) and "$" in value:
-            for match in _REFERENCE.finditer(value):
-                name = match[3]
-                while name and name not in names and "-" in name:
-                    name = name.rpartition("-")[0]
-                if name in names:
-                    found.add(name)
-    return found
 
 
 def escaped(data: Any, loc: Loc, command: bool = False) -> Any:

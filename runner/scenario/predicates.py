@@ -30,7 +30,7 @@ def read_that(raw: Any, loc: Loc, context: Context) -> That | None:
     """Parse the expression at ``loc``. If it is invalid, report the problem and return None."""
     if isinstance(raw, list):
         if not raw:
-            context.report.add(loc, "an empty list says nothing: name a predicate")
+            context.report.add(loc, "the condition is an empty list: add a predicate")
             return None
         parts = [read_that(one, (*loc, i), context) for i, one in enumerate(raw)]
         return All(tuple(p for p in parts if p is not None)) if None not in parts else None
@@ -39,7 +39,9 @@ def read_that(raw: Any, loc: Loc, context: Context) -> That | None:
     if isinstance(raw, dict):
         return _mapping(raw, loc, context)
     context.report.add(
-        loc, f"{shown(raw)} is no predicate: write a bound such as 'height >= 100', a name, or {{name: …}}"
+        loc,
+        f"{shown(raw)} is not a predicate: write a comparison such as 'height >= 100', a name, or "
+        f"{{name: …}}",
     )
     return None
 
@@ -81,7 +83,7 @@ def _is_fact(name: str, context: Context) -> bool:
 
 def _unknown(word: str, context: Context) -> str:
     known = [*context.predicates, *context.defined, *(context.facts or ()), "not", "is"]
-    return f"'{word}' is no predicate and no fact" + nearest_or_all(word, dict.fromkeys(known))
+    return f"'{word}' is not a known predicate or fact" + nearest_or_all(word, dict.fromkeys(known))
 
 
 def _defined(name: str, loc: Loc, context: Context) -> That | None:
@@ -89,11 +91,11 @@ def _defined(name: str, loc: Loc, context: Context) -> That | None:
     context.used_definitions.add(name)
     if name in context.open_definitions:
         way = " → ".join([*context.open_definitions[context.open_definitions.index(name) :], name])
-        context.report.add(loc, f"'{name}' is defined by itself: {way}")
+        context.report.add(loc, f"'{name}' has a circular definition: {way}")
         return None
     if name not in context.definitions:
         if len(context.open_definitions) >= MAX_LEVELS:
-            context.report.add(loc, f"definitions stand on each other more than {MAX_LEVELS} deep")
+            context.report.add(loc, f"definitions are nested more than {MAX_LEVELS} levels deep")
             return None
         before, step = context.open_definitions, context.step
         context.open_definitions, context.step = (*before, name), -1
@@ -113,7 +115,9 @@ def _whole(name: str, inner: That | None, context: Context) -> That | None:
         how = (
             f"more than {MAX_LEAVES} predicates" if leaves > MAX_LEAVES else f"more than {MAX_LEVELS} levels"
         )
-        context.report.add(("define", name), f"'{name}' stands for {how}", key=True)
+        context.report.add(
+            ("define", name), f"the definition '{name}' is too large: it expands to {how}", key=True
+        )
         return None
     return made
 
@@ -137,7 +141,7 @@ def _mapping(raw: dict[str, Any], loc: Loc, context: Context) -> That | None:
         if fields.pick is not None or fields.by is not None:
             context.report.add(
                 (*loc, "pick" if "pick" in raw else "by"),
-                "a predicate judges all its targets: say how many with 'share' instead of 'pick'",
+                "a predicate checks all its targets: use 'share' instead of 'pick' to set how many must pass",
                 key=True,
             )
         return fields
@@ -156,7 +160,7 @@ def _mapping(raw: dict[str, Any], loc: Loc, context: Context) -> That | None:
     if name in context.predicates:
         return _named(name, inner, where, context, text=_as_written(name, inner))
     if _BARE.match(name) and name in (context.facts or ()):
-        message = f"'{name}' is a fact: write a bound, '{name} >= 3', or {{is: {name} >= 3, of: …}}"
+        message = f"'{name}' is a fact: write a comparison, '{name} >= 3', or {{is: {name} >= 3, of: …}}"
     else:
         message = _unknown(name, context)
     context.report.add(where, message, key=True)
@@ -166,18 +170,19 @@ def _mapping(raw: dict[str, Any], loc: Loc, context: Context) -> That | None:
 def _not_one(raw: dict[str, Any], loc: Loc, context: Context) -> None:
     known = [k for k in raw if k in context.predicates or k in ("not", "is")]
     if not raw:
-        context.report.add(loc, "an empty mapping names no predicate")
+        context.report.add(loc, "the condition is an empty mapping: add a predicate")
     elif len(known) > 1:
         context.report.add(
             (*loc, known[1]),
-            f"one predicate an item, not {' and '.join(known)}: make a list of them",
+            f"an item takes one predicate, but has {' and '.join(known)}: make a list of them",
             key=True,
         )
     elif known:
         other = next(k for k in raw if k != known[0])
         context.report.add(
             (*loc, other),
-            f"'{other}' stands beside '{known[0]}': its fields go inside, {{{known[0]}: {{…}}}}",
+            f"'{other}' is outside '{known[0]}': put the predicate's fields inside it, as in "
+            f"{{{known[0]}: {{…}}}}",
             key=True,
         )
     else:

@@ -100,7 +100,7 @@ def nearest_or_all(word: str, known: Iterable[str]) -> str:
     names = list(known)
     hint = near(word, names)
     if not hint and 0 < len(names) <= 12:
-        return f" (there is: {', '.join(names)})"
+        return f" (available: {', '.join(names)})"
     return hint
 
 
@@ -127,9 +127,12 @@ def typed(data: Any, loc: Loc) -> str:
     )
 
 
-_PLAIN = {"Pd": "a plain '-'", "Sm": "a plain sign", "Zs": "a plain space", "Cf": "it anew"} | dict.fromkeys(
-    ("Pi", "Pf"), "a plain quote"
-)
+_PLAIN = {
+    "Pd": "a plain '-'",
+    "Sm": "a plain sign",
+    "Zs": "a plain space",
+    "Cf": "the text again without it",
+} | dict.fromkeys(("Pi", "Pf"), "a plain quote")
 """Unicode category → the replacement to suggest."""
 
 

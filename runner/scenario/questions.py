@@ -54,18 +54,19 @@ Point = Annotated[list[Place], Field(min_length=2, max_length=2)]
 
 
 class FactFields(Values):
-    """Where a fact stands, if a place alone does not say it: the opposite of a yes/no (``not``), or the
-    ``point`` of each item of a list (``each``).
-    """
+    """A fact that negates a boolean (``not``), or extracts points from a list (``each`` and ``point``)."""
 
     not_: Place | None = Field(default=None, alias="not")
+    """JSON path of the boolean to negate."""
     each: Place | None = None
+    """JSON path of a list of blocks."""
     point: Point | None = None
+    """JSON paths of the height and the hash within each item of the list."""
 
     @model_validator(mode="after")
     def _one_meaning(self) -> FactFields:
         if (self.not_ is None) == (self.each is None) or (self.each is None) != (self.point is None):
-            raise ValueError("write {not: PLACE}, or {each: LIST, point: [HEIGHT, HASH]}")
+            raise ValueError("write {not: PATH}, or {each: LIST, point: [HEIGHT, HASH]}")
         return self
 
 
@@ -76,9 +77,9 @@ def _in_one_sentence(value: Any, read: Callable[[Any], Any]) -> Any:
     except ValidationError:
         raise problem(
             "fact",
-            "{v} is not where a fact stands: write {forms}",
+            "{v} is not a valid fact definition: write {forms}",
             v=shown(value),
-            forms="a place (result.height), a point [HEIGHT, HASH], {not: PLACE}, or {each: LIST, point: "
+            forms="a JSON path (result.height), a point [HEIGHT, HASH], {not: PATH}, or {each: LIST, point: "
             "[HEIGHT, HASH]}",
         ) from None
 
@@ -93,66 +94,71 @@ FactField = Annotated[Place | Point | FactFields, WrapValidator(_in_one_sentence
 
 
 class ObserveFields(Values):
-    """How facts are asked for: a preset by its name (``observe: cometbft``), a question of your own, or a
-    list of them.
+    """Polls nodes for facts, with a preset (``observe: cometbft``), a custom query, or a list of both.
 
-    ``{http: /status, ports: {rpc: 8000}, facts: {height: chain.height}}`` asks each node, inside its own
-    network, at http://127.0.0.1:8000/status: the program must listen there, or with ``on: address`` at the
-    node's address. The first of ``ports`` is asked, ``every`` 500ms where nothing else is said. What is under
-    ``post`` is sent as JSON. Instead of ``http``:
+    A query uses one of ``http``, ``rpc``, ``prometheus``, ``command`` and ``log``. For example, ``{http:
+    /status, ports: {rpc: 8000}, facts: {height: chain.height}}`` requests http://127.0.0.1:8000/status inside
+    each node's network namespace. The first query of a list determines whether a node counts as responding. A
+    group can have its own ``observe``. The topic ``facts`` lists the facts that need no query.
 
-    - ``rpc`` calls a method by JSON-RPC with ``params`` (at the path ``http`` if there is one); places start
-    inside its ``result``.
+    A fact is a dotted JSON path (``peers.0.id``) or a JMESPath expression (``length(peers[?inbound])``).
+    ``head: [height, hash]`` defines a point, ``synced: {not: syncing}`` negates a boolean, and ``finalized:
+    {each: blocks, point: [height, hash]}`` extracts points from a list. Numeric and hexadecimal strings
+    become numbers, and a list becomes its length. ``clock_error`` and facts that end in ``_age`` accept
+    timestamps. A fact that is missing from a response becomes unknown, but ``led: leader != null`` becomes
+    false.
 
-    - ``prometheus: /metrics`` reads series: ``{leader: has_leader, sent: 'bytes{dir="out"}'}``, and with a
-    dot what a label says (``build_info.version``).
+    Expressions can use node variables: ``leads: leader == '$name'``. A list item with only ``facts`` derives
+    new facts from the other queries: after ``{facts: {leads: leader == id}}``, ``where: leads`` selects the
+    leader.
 
-    - ``command: [redis-cli, info]`` runs a program inside the node's network, which needs ``--allow-exec``;
-    it prints JSON, or lines with names.
+    A request with ``$height`` (``0x$height`` for hexadecimal) fetches blocks at heights that other nodes have
+    reported: ``{rpc: getblockhash, params: [$height], facts: {head: [$height, .]}}``.
 
-    - ``log: 'height=(?P<height>[0-9]+)'`` reads the node's log; named groups are facts.
-
-    A fact is a place in the answer: keys and indexes with dots between (``peers.0.id``), or JMESPath
-    (``length(peers[?inbound])``). ``head: [height, hash]`` is a point, ``synced: {not: syncing}`` the
-    opposite, ``finalized: {each: blocks, point: [height, hash]}`` the points of a list. Numbers may be
-    written as text or hexadecimal, a list counts as its length. ``clock_error`` and facts that end in
-    ``_age`` may be times. What an answer lacks is unknown from then on, but ``led: leader != null`` is false.
-    The names of commands stand for a node's own values: ``leads: leader == '$name'``. With ``facts`` alone an
-    item of a list makes new ones of those of the others: ``{facts: {leads: leader == id}}``; then ``where:
-    leads`` is the one whom they name.
-
-    ``$height`` in a request (``0x$height``: hexadecimal) makes it one about a block: each node is asked for
-    heights that others have shown, as in ``{rpc: getblockhash, params: [$height], facts: {head: [$height,
-    .]}}``.
-
-    ``timeout`` is how long a response may take (default: 1s, or 3s for a command; at most 60s). A slow
-    response counts as observed when its request was sent.
-
-    ``login`` (user:password), ``token`` and ``headers`` take secrets from where they are: ``{env: NAME}`` or
-    ``{file: PATH}``, as does ``env`` of a command. They appear nowhere.
-
-    A group of nodes may have an ``observe`` of its own. Whether a node answers is told by the first question
-    of its list. Without ``observe`` there are the facts that need no answer (see 'facts').
+    Secrets are read from ``{env: NAME}`` or ``{file: PATH}``, and are redacted from the output.
     """
 
     short: ClassVar[str | None] = "use"
     use: str | None = None
+    """Name of a preset."""
     http: Annotated[str, Field(pattern=r"^/\S*$")] | None = None
+    """Path of the HTTP request, or of the JSON-RPC endpoint with ``rpc``."""
     post: Any = None
+    """JSON body to send with POST."""
     rpc: Annotated[str, Field(min_length=1)] | None = None
+    """JSON-RPC method to call. Fact paths start inside its ``result``."""
     params: list[Any] | dict[str, Any] | None = None
+    """Parameters of the JSON-RPC call."""
     prometheus: Annotated[str, Field(pattern=r"^/\S*$")] | None = None
+    """Path of a Prometheus metrics endpoint. Each fact is a series (``bytes{dir="out"}``) or a label's value
+    (``build_info.version``).
+    """
     command: Annotated[list[Word], Field(min_length=1)] | None = None
+    """Command to run in the node's network namespace. It must print JSON or key-value lines. Requires
+    ``--allow-exec``.
+    """
     log: Annotated[str, Field(min_length=1)] | None = None
+    """Regular expression for the node's log. Named groups become facts: ``height=(?P<height>[0-9]+)``."""
     ports: dict[str, PortField] | None = None
+    """Ports by name; requests go to the first. Default: the preset's or the group's ports."""
     facts: dict[FactName, FactField] | None = None
+    """Fact names, each with its path in the response."""
     every: DurationField | None = None
+    """Polling interval. Default: ``500ms``."""
     timeout: Annotated[DurationField, AfterValidator(_check_timeout)] | None = None
+    """Response timeout, at most 60s. A slow response counts as observed when its request was sent. Default:
+    ``1s``, or ``3s`` for a command.
+    """
     on: Literal["address"] | None = None
+    """Sends requests to the node's IP address instead of 127.0.0.1."""
     login: SecretFields | None = None
+    """Source of ``user:password`` for HTTP basic authentication."""
     token: SecretFields | None = None
+    """Source of a bearer token."""
     headers: dict[str, str | SecretFields] | None = None
+    """HTTP request headers. Secret values must be ``{env: NAME}`` or ``{file: PATH}``."""
     env: dict[str, Word | SecretFields] | None = None
+    """Environment variables for ``command``."""
 
     @model_validator(mode="before")
     @classmethod
@@ -180,21 +186,31 @@ def check(
 
     others = [w for w in WAYS if w in raw and w != way and not (way == "rpc" and w == "http")]
     for other in others:
-        bad(f"'{way}' and '{other}' in one question: one of them, or a list of both", other)
+        bad(
+            f"'{way}' and '{other}' cannot be combined in one query: make 'observe' a list of two items",
+            other,
+        )
     for key, ways in _BELONG.items():
         if key in raw and way not in ways and key not in others:
-            bad(f"'{key}' does not go with '{way}' but with {' or '.join(ways)}", key)
+            bad(f"'{key}' cannot be used with '{way}', only with {' or '.join(ways)}", key)
     if way != "log" and not raw.get("facts"):
-        bad(f"'{way}' needs 'facts': where each stands in the answer, {_EXAMPLES[way]}", key=False)
+        bad(
+            f"'{way}' needs 'facts': map each fact to its path in the response, such as {_EXAMPLES[way]}",
+            key=False,
+        )
     if way not in ("log", "command") and not (raw.get("ports") or ports):
-        bad(f"'{way}' needs 'ports': which one is asked, {{rpc: 26657}}", key=False)
+        bad(f"'{way}' needs 'ports': the port to send requests to, such as {{rpc: 26657}}", key=False)
     if way == "log":
         _check_pattern(fields.log or "", bad)
     if way == "prometheus":
         _check_series(fields.facts or {}, bad)
     asked = [fields.http, fields.post, fields.params, fields.command]
     if ASKED in json.dumps(asked, default=str) and not points_of(facts_of(fields, raw)):
-        bad(f"'{ASKED}' asks for a block: one of the facts must be its point, head: [{ASKED}, hash]", way)
+        bad(
+            f"'{ASKED}' queries a block, so one fact must be its height and hash, such as head: [{ASKED}, "
+            "hash]",
+            way,
+        )
     check_headers(fields, bad)
 
 
@@ -223,30 +239,37 @@ def check_headers(fields: Credentials, bad: Callable[..., None]) -> None:
             text = f"header '{name}' has a line break or a non-ASCII character: write one line of ASCII"
             bad(text, "headers", name, key=False)
         elif isinstance(value, str) and _SECRET.search(name):
-            text = f"'{name}' would be copied into the run's folder: write {{env: NAME}} or {{file: PATH}}"
+            text = (
+                f"header '{name}' looks like a secret and would be copied into the run's folder: write "
+                f"{{env: NAME}} or {{file: PATH}}"
+            )
             bad(text, "headers", name, key=False)
     if fields.login is not None and fields.token is not None:
-        bad("'login' and 'token' in one question: one of them", "token")
+        bad("'login' and 'token' cannot be combined: use one authentication method", "token")
 
 
 def _check_pattern(pattern: str, bad: Callable[..., None]) -> None:
     try:
         found = groups(pattern.replace("$$", "$"))
     except re.error as error:
-        bad(f"no regular expression: {error}", "log", key=False)
+        bad(f"invalid regular expression: {error}", "log", key=False)
         return
     if not found:
-        bad("no part of the line is a fact: name a group, (?P<height>[0-9]+)", "log", key=False)
+        bad(
+            "the 'log' pattern captures no fact: add a named group, such as (?P<height>[0-9]+)",
+            "log",
+            key=False,
+        )
     for name in found:
         if not re.fullmatch(r"[a-z][a-z0-9_]*", name):
-            bad(f"'{name}' is no name of a fact: small letters, digits and _", "log", key=False)
+            bad(f"'{name}' is not a valid fact name: use lowercase letters, digits and _", "log", key=False)
 
 
 def _check_series(facts: Mapping[str, Any], bad: Callable[..., None]) -> None:
     for name, place in facts.items():
         try:
             if not isinstance(place, str):
-                raise NoSeries("a series is one number: write its name")
+                raise NoSeries("a Prometheus fact must be a single series: write the metric name")
             series(place)
         except NoSeries as error:
             bad(str(error), "facts", name, key=False)

@@ -48,7 +48,7 @@ def fill(cls: type[Model], raw: Any, loc: Loc, report: Report, *, what: str = ""
         made = cls.model_validate(raw)
     except ValidationError as error:
         if own := _own_key(cls, raw):
-            report.add(loc, f"{shown(raw)} cannot stand here alone: write {{{own}: …}}")
+            report.add(loc, f"{shown(raw)} is not valid as the short form: write {{{own}: …}}")
             return None
         wrong = _report_errors(cls, error, raw, loc, report, what)
         if not isinstance(raw, dict):
@@ -150,7 +150,7 @@ def _worded(e: Any) -> str:
         expected = str(context.get("expected", ""))
         choices = re.findall(r"'([^']+)'", expected)
         if len(choices) == 1 or expected.isdecimal():
-            return f"{shown(value)} cannot stand here: write {expected}"
+            return f"{shown(value)} is not allowed here: write {expected}"
         hint = near(value, choices) if isinstance(value, str) else ""
         return f"{shown(value)} is not one of {', '.join(choices) or expected}{hint}"
     if kind == "union_tag_invalid":
@@ -163,7 +163,7 @@ def _worded(e: Any) -> str:
         limit = next((context[k] for k in ("gt", "ge", "lt", "le") if k in context), "")
         return f"{shown(value)} must be {sign} {limit}"
     if kind in ("too_short", "string_too_short"):
-        return "this is empty"
+        return "this value must not be empty"
     if kind == "string_pattern_mismatch":
         return f"{shown(value)} is {_no_such_form(str(value), str(context.get('pattern')))}"
     message: str = e["msg"]
@@ -180,13 +180,13 @@ def _legacy(value: Any) -> str:
 def _no_such_form(value: str, pattern: str) -> str:
     """Describe a pattern mismatch. For names, also suggest a valid spelling."""
     if "a-z" not in pattern:
-        return f"not written as {pattern}"
+        return f"invalid: it must match {pattern}"
     marks = [c for c in "._-" if re.search(pattern, f"ab{c}ab")]
     digits = ["digits"] if re.search(pattern, "ab1") else []
-    *allowed, last = "letters" if re.search(pattern, "Ab") else "small letters", *digits, *marks
+    *allowed, last = "letters" if re.search(pattern, "Ab") else "lowercase letters", *digits, *marks
     slug = re.sub(r"[^a-z0-9]+", (marks or [""])[-1], value.lower()).strip("_-")
     hint = f"; did you mean '{slug}'?" if re.search(pattern, slug) else ""
-    return f"no name here: {', '.join(allowed)} and {last}, nothing else{hint}"
+    return f"not a valid name: use only {', '.join(allowed)} and {last}{hint}"
 
 
 def _fit(raw: Any, steps: tuple[Any, ...]) -> Loc:

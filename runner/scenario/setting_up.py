@@ -20,7 +20,7 @@ def read_setup(raw: Any, loc: Loc, context: Context) -> tuple[Setup, ...]:
         where = (*loc, index) if isinstance(raw, list) else loc
         if not isinstance(one, dict):
             context.report.add(
-                where, "a set-up step is a mapping: {run: [word, …]} or {copy: FROM, to: PATH}"
+                where, "a setup step must be a mapping, such as {run: [word, …]} or {copy: FROM, to: PATH}"
             )
             continue
         words = as_words(one, where, ("run", "copy", "to"), context)
@@ -35,17 +35,17 @@ def read_setup(raw: Any, loc: Loc, context: Context) -> tuple[Setup, ...]:
 
 def _setup_form(step: Setup, raw: Mapping[str, Any], loc: Loc, context: Context) -> None:
     if (step.run is None) == (step.copy_ is None):
-        context.report.add(loc, "a set-up step is either 'run' or 'copy' with 'to'")
+        context.report.add(loc, "a setup step needs either 'run' or 'copy' with 'to'")
     elif step.run is None and step.to is None:
-        context.report.add(loc, "'copy' needs 'to': where the copy goes")
+        context.report.add(loc, "'copy' needs 'to': the destination path")
     elif step.run is not None and step.to is not None:
-        context.report.add((*loc, "to"), "'to' belongs to 'copy'", key=True)
+        context.report.add((*loc, "to"), "'to' applies only to 'copy', not to 'run'", key=True)
     elif step.run is not None and not step.run:
-        context.report.add((*loc, "run"), "an empty command")
+        context.report.add((*loc, "run"), "'run' is empty: give a command and its arguments")
     elif step.save is not None and step.run is None:
-        context.report.add((*loc, "save"), "'save' keeps what 'run' wrote; there is none", key=True)
+        context.report.add((*loc, "save"), "'save' stores a command's output, so it requires 'run'", key=True)
     if step.within is not None and step.run is None:
-        context.report.add((*loc, "within"), "'within' tries a command again; 'copy' has none", key=True)
+        context.report.add((*loc, "within"), "'within' retries a command, so it requires 'run'", key=True)
     for key in ("where", "pick", "by"):
         if key in raw:
-            context.report.add((*loc, key), f"'{key}' has no meaning in 'setup': name the nodes", key=True)
+            context.report.add((*loc, key), f"'{key}' is not allowed in 'setup': name the nodes", key=True)

@@ -126,7 +126,7 @@ def _whole(digits: str) -> int | str:
 def _decode(text: str | bytes, file: str, out: Document) -> str | None:
     raw = text.encode("utf-8", "surrogatepass") if isinstance(text, str) else text
     if len(raw) > MAX_BYTES:
-        out.problems.append(Problem(file, 1, 1, "the file is over 1 MiB, the most that is read"))
+        out.problems.append(Problem(file, 1, 1, "the file exceeds the size limit of 1 MiB"))
         return None
     try:
         return raw.decode("utf-8-sig")
@@ -165,13 +165,15 @@ class _Builder:
                 self._placed(self.stack[-1])
         elif isinstance(event, yaml.AliasEvent):
             self.problem(
-                self._mark(event), "anchors and aliases (& and *) are not used here: write the value out"
+                self._mark(event), "anchors and aliases (& and *) are not supported: write the value out"
             )
             self._value(None, event)
         elif isinstance(event, yaml.DocumentStartEvent):
             self.documents += 1
             if self.documents > 1:
-                self.problem(self._mark(event), "one document a file: '---' begins a second one")
+                self.problem(
+                    self._mark(event), "a file must contain one YAML document, but '---' begins a second one"
+                )
                 raise _Stop
 
     def _mark(self, event: yaml.Event) -> Position:
@@ -185,9 +187,9 @@ class _Builder:
             self.problem(mark, f"more than {MAX_VALUES} values: too large for a scenario")
             raise _Stop
         if getattr(event, "anchor", None):
-            self.problem(mark, "anchors and aliases (& and *) are not used here: write the value out")
+            self.problem(mark, "anchors and aliases (& and *) are not supported: write the value out")
         if getattr(event, "tag", None):
-            self.problem(mark, f"tags are not used here: leave out '{event.tag}'")  # type: ignore[attr-defined]
+            self.problem(mark, f"tags are not supported: leave out '{event.tag}'")  # type: ignore[attr-defined]
         return mark
 
     def _awaits_key(self) -> bool:
@@ -233,7 +235,7 @@ class _Builder:
             return
         loc = (*frame.loc, text)
         if text == "<<":
-            self.problem(mark, "merge keys (<<) are not used here: write the values out")
+            self.problem(mark, "merge keys (<<) are not supported: write the values out")
             frame.dropped = True
         elif text in frame.into:
             first = self.out.keys[loc]
@@ -291,10 +293,10 @@ _PLAINER = (
     ("did not find expected ',' or ']'", "a list that began here or before is not closed by ']'"),
     ("did not find expected ',' or '}'", "a mapping that began here or before is not closed by '}'"),
     ("could not find expected ':'", "a key without ':'"),
-    ("did not find expected key", "the indentation does not fit, or a key is missing"),
-    ("did not find expected '-' indicator", "the indentation of the list does not fit"),
+    ("did not find expected key", "the indentation is inconsistent, or a key is missing"),
+    ("did not find expected '-' indicator", "the indentation of the list is inconsistent"),
     ("unexpected end of stream", "the text ends inside quotes"),
-    ("found undefined tag handle", "tags are not used here"),
+    ("found undefined tag handle", "tags are not supported"),
 )
 
 
@@ -308,27 +310,30 @@ def _syntax(error: yaml.YAMLError, lines: list[str], file: str) -> Problem:
     said = str(getattr(error, "problem", "") or error)
     message = next((plain for part, plain in _PLAINER if part in said), said)
     if "\t" in line[: len(line) - len(line.lstrip())]:
-        message = "a tab cannot indent: use spaces"
+        message = "tabs are not allowed for indentation: use spaces"
     elif line.startswith("```"):
-        message = "a line of Markdown: leave it out"
+        message = "this line is a Markdown code fence: remove it"
     elif "${" in line:
-        message = "write $name, not ${name}: braces begin a mapping (those of Chaos Toolkit: in quotes)"
+        message = "write $name, not ${name}: braces begin a mapping (put Chaos Toolkit variables in quotes)"
     else:
         first = getattr(error, "context_mark", None)
         begun = first.line if first else mark.line
         around = lines[begun : mark.line + 1]
         for number, one in enumerate(around, begun + 1):
             if odd := _LOOKS_PLAIN.search(one):
-                return Problem(file, number, odd.start(1) + 1, f"not YAML{mistyped(odd[1])}")
+                return Problem(file, number, odd.start(1) + 1, f"invalid YAML{mistyped(odd[1])}")
         if any(re.search(r"\s#", one) for one in around):
             message += " (a ' #' begins a comment: put text that has one in quotes)"
-    return Problem(file, mark.line + 1, mark.column + 1, f"not YAML: {message}")
+    return Problem(file, mark.line + 1, mark.column + 1, f"invalid YAML: {message}")
 
 
 def _unreadable(reason: str, lines: list[str], file: str) -> Problem:
     for number, line in enumerate(lines, 1):
         if found := re.search("[\x00-\x08\x0b\x0c\x0e-\x1f\x7f\ud800-\udfff\ufffe\uffff]", line):
             return Problem(
-                file, number, found.start() + 1, f"a character that is no text (U+{ord(found[0]):04X})"
+                file,
+                number,
+                found.start() + 1,
+                f"the file contains a non-printable character (U+{ord(found[0]):04X})",
             )
-    return Problem(file, 1, 1, f"not text: {reason}")
+    return Problem(file, 1, 1, f"the file is not valid text: {reason}")

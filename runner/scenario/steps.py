@@ -37,7 +37,7 @@ class Draft:
 def read_step(raw: Any, loc: Loc, name: str, index: int, context: Context, line: int) -> Draft | None:
     """Parse the step ``name`` at ``loc``, and add problems to the context's report."""
     if not isinstance(raw, dict):
-        context.report.add(loc, "a step is a mapping: {at: 10s, for: 20s, partition: halves}")
+        context.report.add(loc, "a step must be a mapping, such as {at: 10s, for: 20s, partition: halves}")
         return None
     kind = _one_fault(raw, loc, context)
     context.step = index
@@ -89,7 +89,9 @@ def _one_fault(raw: Mapping[str, Any], loc: Loc, context: Context) -> str:
     known = faults_in(raw, context)
     for extra in known[1:]:
         context.report.add(
-            (*loc, extra), f"one fault a step, not {known[0]} and {extra}: make two steps", key=True
+            (*loc, extra),
+            f"a step takes one fault, but has both {known[0]} and {extra}: make two steps",
+            key=True,
         )
     odd = [k for k in raw if k not in STEP_KEYS and k not in known]
     for key in odd:
@@ -104,7 +106,7 @@ def _one_fault(raw: Mapping[str, Any], loc: Loc, context: Context) -> str:
             names = sorted({*context.faults, *STEP_KEYS})
             context.report.add(
                 (*loc, key),
-                f"'{key}' is no fault and no field of a step"
+                f"'{key}' is not a known fault or step field"
                 + ("; did you mean 'activity'?" if key in _ACTIVITY else nearest_or_all(key, names)),
                 key=True,
             )
@@ -145,32 +147,38 @@ def _within_one_step(
         return key in raw or (strange and misspelt(key, raw, [*STEP_KEYS, *context.faults]))
 
     if not there("at") and not there("when"):
-        context.report.add(loc, "a step needs 'at' (a moment) or 'when' (a predicate, with 'within')")
+        context.report.add(loc, "a step needs 'at' (a start time) or 'when' (a predicate, with 'within')")
     if "when" in raw and not there("within"):
-        bad("when", "'when' needs 'within': how long it is waited for, at most")
+        bad("when", "'when' needs 'within': the maximum time to wait for the condition")
     if "within" in raw and "when" not in raw:
-        bad("within", "'within' belongs to 'when', which this step has not")
+        bad("within", "'within' is the timeout for 'when': add 'when' or remove 'within'")
     if cls is not None and cls.beside:
         for key in ("for", "until", "flap", "onset", "heal", "roll"):
             if key in raw:
-                bad(key, f"'{kind}' hits nobody and ends by itself ('timeout' in it is the most): no '{key}'")
+                bad(
+                    key,
+                    f"'{kind}' takes no '{key}': it has no targets, and runs until it finishes or reaches "
+                    "its 'timeout'",
+                )
     elif cls is not None and cls.momentary:
         for key in ("for", "until", "flap", "onset", "heal"):
             if key in raw:
-                bad(key, f"'{kind}' is over at once: it takes no '{key}'")
+                bad(key, f"'{kind}' is instantaneous: it takes no '{key}'")
     elif cls is not None and cls.stays and not there("for"):
         for key in ("until", "flap", "heal"):
             if key in raw:
-                bad(key, f"without 'for' an '{kind}' stays: '{key}' needs one")
+                bad(key, f"'{key}' requires 'for': without 'for', the '{kind}' is permanent")
     elif cls is not None and not there("for"):
-        more = " beside 'until'" if "until" in raw else ""
+        more = " as the time limit for 'until'" if "until" in raw else ""
         context.report.add(
-            (*loc, kind), f"'{kind}' lasts: say 'for' how long{more} ('for: rest' to the end)", key=True
+            (*loc, kind),
+            f"'{kind}' needs a duration: add 'for'{more} ('for: rest' lasts until the end of the run)",
+            key=True,
         )
     if cls is not None and cls.timed:
         for key in ("roll", "onset", "heal", "flap"):
             if key in raw:
-                bad(key, f"'{kind}' itself says when it hits whom: it takes no '{key}'")
+                bad(key, f"'{kind}' schedules its own targets: it takes no '{key}'")
     _together(fields, raw, bad)
 
 
@@ -184,15 +192,15 @@ def _together(fields: StepFields, raw: Mapping[str, Any], bad: Callable[[str, st
         ("flap", "heal"),
     ):
         if one in raw and other in raw:
-            bad(other, f"'{one}' and '{other}' do not go together in one step")
+            bad(other, f"'{one}' and '{other}' cannot be combined in one step")
     if fields.roll is not None:
         if (fields.roll.every is None) == (fields.roll.next is None):
-            bad("roll", "'roll' needs either a time ('roll: 10s') or 'next' (a predicate) with 'within'")
+            bad("roll", "'roll' needs either an interval ('roll: 10s') or 'next' (a predicate) with 'within'")
         elif fields.roll.next is not None and fields.roll.within is None:
-            bad("roll", "'roll' with 'next' needs 'within': how long it is waited for, at most")
+            bad("roll", "'roll' with 'next' needs 'within': the maximum time to wait for the condition")
         elif fields.roll.next is None and fields.roll.within is not None:
-            bad("roll", "'within' in 'roll' belongs to 'next', which is not there")
+            bad("roll", "'within' in 'roll' is the timeout for 'next': add 'next' or remove 'within'")
     if fields.lasting == "rest":
         for key in ("heal", "repeat"):
             if key in raw:
-                bad(key, f"'{key}' after 'for: rest': the fault never ends")
+                bad(key, f"'{key}' cannot be used with 'for: rest': the fault never ends")

@@ -17,7 +17,9 @@ def read_sweep(
     if raw is None:
         return {}
     if not isinstance(raw, dict):
-        report.add(("sweep",), "'sweep' gives parameters several values: {lasting: [10s, 30s]}")
+        report.add(
+            ("sweep",), "'sweep' must map parameters to lists of values, such as {lasting: [10s, 30s]}"
+        )
         return {}
     out = {}
     for name, values in raw.items():
@@ -25,7 +27,7 @@ def read_sweep(
             known = nearest_or_all(name, parameters) if parameters else ": the scenario has none"
             report.add(("sweep", name), f"there is no parameter '{name}'{known}", key=True)
         elif not listed(values):
-            report.add(("sweep", name), f"'{name}' has no values to go through: [10s, 30s]")
+            report.add(("sweep", name), f"'{name}' has no values to sweep: write a list such as [10s, 30s]")
         else:
             out[name] = _values(name, values, words, report)
     return out
@@ -37,8 +39,10 @@ def _values(name: str, values: Any, words: Mapping[Loc, str], report: Report) ->
         loc: Loc = ("sweep", name, index) if isinstance(values, list) else ("sweep", name)
         text = words.get(loc) or plain(value)
         if value is None or isinstance(value, dict | list):
-            report.add(loc, f"{shown(value)} is no value of a parameter: write one, such as 10s")
+            report.add(
+                loc, f"{shown(value)} is not a valid parameter value: write a single value, such as 10s"
+            )
         elif text in found:
-            report.add(loc, f"{shown(value)} stands there twice")
+            report.add(loc, f"{shown(value)} is listed twice")
         found.append(text)
     return tuple(found)

@@ -65,7 +65,7 @@ class _Clock:
 
     def _circle(self, names: list[str], first: Draft, last: Draft) -> None:
         way = " → ".join([*names[names.index(first.name) :], first.name])
-        self.context.report.add((*last.loc, "at"), f"steps wait for each other in a circle: {way}")
+        self.context.report.add((*last.loc, "at"), f"steps wait for each other in a cycle: {way}")
         self.known.update(dict.fromkeys(names[names.index(first.name) :]))
 
     def _times(self, draft: Draft, step: Step) -> Times | None:
@@ -128,13 +128,16 @@ class _Clock:
         if moment.anchor == "start":
             return times.start + offset + plus, times.exact_start
         if step is not None and step.fault.beside and moment.sign < 0:
-            text = f"'{moment}': nobody knows beforehand when '{moment.name}' ({other.kind}) ends: write +"
+            text = (
+                f"'{moment}': the end of '{moment.name}' ({other.kind}) is not known in advance: use a "
+                "positive offset"
+            )
             self.context.report.add((*draft.loc, "at"), text)
             return None
         if times.end is None:
             self.context.report.add(
                 (*draft.loc, "at"),
-                f"'{moment.name}' lasts to the end of the run ('for: rest'): nothing comes after it",
+                f"'{moment.name}' lasts to the end of the run ('for: rest'): no step can start after it",
             )
             return None
         if trial is not None and step is not None and step.repeat is not None:
@@ -175,20 +178,20 @@ def _lengths(draft: Draft, step: Step, clock: _Clock) -> None:
         return
     for key, over in (("within", step.within), ("repeat", step.repeat.every if step.repeat else None)):
         if over is not None and clock.seconds(over) == 0:
-            bad(key, f"'{over}' is no time at all")
+            bad(key, f"the duration in '{key}' must be longer than {over}")
     if step.onset is not None and lasting is not None and (clock.seconds(step.onset.over) or 0) >= lasting:
         bad(
             "onset",
-            f"targets come in over {step.onset.over}, and the first goes out after {step.lasting}: "
-            "nobody would be hit together",
+            f"'onset' ({step.onset.over}) must be shorter than 'for' ({step.lasting}), or the first target "
+            "heals before the last one is faulted",
         )
     if step.flap is not None:
         every, on = clock.seconds(step.flap.every), clock.seconds(step.flap.lasting)
         if every is not None and on is not None and not 0 < on < every:
             bad(
                 "flap",
-                f"on for {step.flap.lasting} of every {step.flap.every} is no flapping: 'for' must be "
-                "less than 'every'",
+                f"'flap' is active for {step.flap.lasting} of every {step.flap.every}: its 'for' must be "
+                "above 0 and less than 'every'",
             )
         elif every is not None and lasting is not None and every > lasting:
             bad("flap", f"one flap takes {step.flap.every}, longer than the step ({step.lasting})")
@@ -198,8 +201,8 @@ def _lengths(draft: Draft, step: Step, clock: _Clock) -> None:
         if every is not None and step.repeat.times > 1 and 0 < every <= lasting + heal and step.until is None:
             bad(
                 "repeat",
-                f"a trial every {step.repeat.every} begins before the one before ends "
-                f"({step.lasting}): they would overlap",
+                f"repeating a {step.lasting} fault every {step.repeat.every} would overlap its occurrences: "
+                "increase 'every'",
             )
 
 
@@ -214,21 +217,23 @@ def check_phases(expected: Sequence[Expected], names: Names, context: Context) -
         where = (*one.loc, one.phase)
         if word == "faults" and one.phase == "after" and names.steps and _all_to_the_end(names):
             context.report.add(
-                where, "every fault lasts to the end of the run ('for: rest'): there is no 'after'"
+                where, "every fault lasts to the end of the run ('for: rest'): 'after' can never be checked"
             )
         if draft is None or draft.step is None:
             continue
         step = draft.step
         if one.phase == "after" and step.lasting == "rest":
             context.report.add(
-                where, f"'{draft.name}' lasts to the end of the run ('for: rest'): there is no 'after'"
+                where,
+                f"'{draft.name}' lasts to the end of the run ('for: rest'): 'after' can never be checked",
             )
         elif one.phase == "during" and step.fault.beside:
             context.report.add(
-                where, f"'{draft.name}' ({draft.kind}) is no state of the network that lasts: use 'after'"
+                where,
+                f"'{draft.name}' ({draft.kind}) has no active period for 'during' to check: use 'after'",
             )
         elif one.phase == "during" and _at_once(draft, step):
-            context.report.add(where, f"'{draft.name}' ({draft.kind}) is over at once: use 'after'")
+            context.report.add(where, f"'{draft.name}' ({draft.kind}) is instantaneous: use 'after'")
         elif one.phase == "during" and one.made is not None:
             _during(one, draft, step, clock, context)
 
@@ -252,6 +257,6 @@ def _during(one: Expected, draft: Draft, step: Step, clock: _Clock, context: Con
     if within >= lasting:
         context.report.add(
             (*one.loc, "within"),
-            f"within {one.made.within} of a step that lasts {step.lasting}: nothing of '{draft.name}' "
-            "would be left to judge",
+            f"'within: {one.made.within}' leaves no time to check '{draft.name}', which lasts "
+            f"{step.lasting}: shorten 'within'",
         )

@@ -28,37 +28,44 @@ _VARIABLE = re.compile(r"\$\{([^}]*)\}")
 
 
 class ControlProviderFields(Values):
-    """A module with the functions that are called around activities."""
+    """The Python module that implements a Chaos Toolkit control."""
 
     type: Literal["python"]
+    """Provider type."""
     module: Text = Field(description="the module with the control's functions")
+    """Module that contains the control's hook functions."""
     arguments: dict[str, Any] = Field(default_factory=dict)
+    """Keyword arguments for the hook functions."""
     secrets: Names = None
+    """Groups of ``chaostoolkit.secrets`` to pass to the control."""
     configuration: Names = None
+    """Entries of ``chaostoolkit.configuration`` that the control uses."""
 
 
 class ControlFields(Values):
-    """A control of Chaos Toolkit: a module that is called before and after activities."""
+    """A Chaos Toolkit control: hooks that run before and after activities."""
 
-    name: Text = Field(description="what the control is called")
+    name: Text = Field(description="the name of the control")
+    """Name of the control."""
     provider: ControlProviderFields = Field(description="{type: python, module: …}")
+    """Python module that implements the control."""
     scope: Literal["before", "after"] | None = None
+    """Runs the control only before or only after an activity. Default: both."""
     automatic: bool = True
+    """Whether the control applies to activities that do not list it."""
 
 
 class ToolkitFields(Values):
-    """What activities and probes of Chaos Toolkit find, in the toolkit's own syntax and passed on as it is.
-
-    ``configuration`` and ``secrets`` are read where the toolkit reads them (the environment, a vault), and
-    put in where ``${name}`` stands; the scenario's parameters are there too. ``controls`` are called around
-    every activity and probe. ``rollbacks`` are activities that are run one after another at the end of every
-    run, also of one that was aborted or interrupted, when the network has been healed.
-    """
+    """Settings for Chaos Toolkit activities and probes, passed to Chaos Toolkit unchanged."""
 
     configuration: dict[str, Any] = Field(default_factory=dict)
+    """Values that replace ``${name}`` in activities. The scenario's parameters are added."""
     secrets: dict[str, Any] = Field(default_factory=dict)
+    """Groups of secrets, which Chaos Toolkit can read from the environment or from Vault."""
     controls: list[ControlFields] = Field(default_factory=list)
+    """Hooks that run around every activity and probe."""
     rollbacks: list[Activity] = Field(default_factory=list)
+    """Activities that run in order after the final heal, even if the run is aborted or interrupted."""
 
 
 def read_toolkit(raw: Any, parameters: Mapping[str, Any], context: Context) -> Toolkit:

@@ -32,9 +32,13 @@ TITLE = r"[A-Za-z0-9][A-Za-z0-9._-]{0,99}"
 
 
 class TopFields(Values):
-    """The plain fields of the top level."""
+    """The top-level fields that need no parser of their own."""
 
     name: Annotated[str, Field(pattern=f"^{TITLE}$")] | None = None
+    """Name of the scenario, used in reports and run folders. Default: the file name."""
     about: str = ""
+    """Short description of the scenario."""
     seed: Annotated[int, Field(ge=0)] | None = None
+    """Random seed for target selection. ``--seed`` overrides it. Default: random."""
     limits: Limits | None = None
+    """Safety limits, such as the blast radius and the maximum duration."""

@@ -33,17 +33,22 @@ def check_versions(
     for name, version in versions.items():
         where = (*loc, "versions", name)
         if name == own:
-            context.report.add(where, f"'{name}' is what the nodes run anyway: name another", key=True)
+            context.report.add(
+                where, f"'{name}' is the group's initial version: choose another name", key=True
+            )
         if use is not None:
             for key in ("run", "env"):
                 if key in version.model_fields_set:
-                    text = f"'{key}' is for commands; 'use: {use}' brings its own"
+                    text = f"'{key}' applies only to custom commands: remove it, or remove 'use: {use}'"
                     context.report.add((*where, key), text, key=True)
             continue
         if version.bugs is not None:
-            context.report.add((*where, "bugs"), "'bugs' is for 'use: devnet'", key=True)
+            context.report.add((*where, "bugs"), "'bugs' requires 'use: devnet'", key=True)
         if not version.run and not version.env:
-            text = f"'{name}' runs what the group runs: give it a 'run' or an 'env' of its own"
+            text = (
+                f"version '{name}' is identical to the initial version: give it a 'run' or an 'env' of its "
+                "own"
+            )
             context.report.add(where, text, key=True)
 
 

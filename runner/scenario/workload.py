@@ -85,7 +85,7 @@ def read_workload(raw: Any, loc: Loc, context: Context, known: Collection[str] =
     if raw is None:
         return ()
     if isinstance(raw, list) and not raw:
-        context.report.add(loc, "an empty list: say what is sent, or leave 'workload' out")
+        context.report.add(loc, "'workload' is an empty list: add a workload, or remove 'workload'")
     out: list[Load] = []
     for index, one in enumerate(listed(raw)):
         where = (*loc, index) if isinstance(raw, list) else loc
@@ -94,7 +94,7 @@ def read_workload(raw: Any, loc: Loc, context: Context, known: Collection[str] =
             continue
         if any(made.name == other.name for other in out):
             if isinstance(one, dict) and "name" in one:
-                context.report.add((*where, "name"), f"there is another load '{made.name}'")
+                context.report.add((*where, "name"), f"there is already a workload named '{made.name}'")
                 continue
             made = replace(made, name=f"{made.name}-{index + 1}")
         out.append(made)
@@ -118,13 +118,15 @@ def _read_one(raw: Any, loc: Loc, context: Context, known: Collection[str]) -> L
     else:
         send = _request(fields.send, raw["send"], (*loc, "send"), context)
         if send is not None and "$height" in str(send.ask):
-            context.report.add((*loc, "send"), "'$height' asks for a block, which 'find' can do")
+            context.report.add(
+                (*loc, "send"), "'$height' reads a block, so it is allowed in 'find' but not in 'send'"
+            )
     find = _lookup("find", fields.find, preset.find if preset else None, raw, loc, context)
     read = _lookup("read", fields.read, preset.read if preset else None, raw, loc, context)
     if send is None:
         return None
     if send.program == () and preset is None and "$" not in _all_of(send):
-        context.report.add((*loc, "send"), "every request would be the same: say where its '$key' stands")
+        context.report.add((*loc, "send"), "every request would be the same: put '$key' in the request")
     return Load(
         fields.name or (preset.name if preset else "load"),
         send,
@@ -148,17 +150,17 @@ def _preset(
     at = (*loc, "send") if isinstance(raw, dict) else loc
     if not isinstance(given, str):
         for key in sorted(given.model_fields_set - _OF_PRESETS):
-            text = f"'use' and '{key}' in one 'send': a preset has its own request"
+            text = f"'use' and '{key}' cannot be combined in 'send': a preset has its own request"
             context.report.add((*at, key), text, key=True)
         check_headers(given, lambda text, *keys, key=True: context.report.add((*at, *keys), text, key=key))
         at = (*at, "use")
     if use not in presets():
         there = f" ({', '.join(presets())}){near(use, presets())}"
-        context.report.add(at, f"'{use}' is no preset of what is sent{there}")
+        context.report.add(at, f"'{use}' is not a workload preset{there}")
         return None
     preset = load_preset(use)
     for name in sorted({*_NAMED.findall(preset.text)} - {*OWN_NAMES, *known}):
-        text = f"preset '{use}' sends each node's '${name}': have the network's 'setup' save it by that name"
+        text = f"preset '{use}' needs '${name}' for each node: add a network 'setup' step with 'save: {name}'"
         context.report.add(at, text)
     if isinstance(given, str):
         return preset
@@ -181,7 +183,7 @@ def _lookup(
     if preset is None or raw[key].keys() & {*WAYS}:
         return _own_lookup(key, given, raw, loc, context) or preset
     for field in sorted(given.model_fields_set - {"at", "within", "behind"}):
-        text = f"'{field}' belongs to a request of your own, which needs one of {', '.join(WAYS)}"
+        text = f"'{field}' applies only to a custom request, which needs one of {', '.join(WAYS)}"
         context.report.add((*loc, key, field), text, key=True)
     if isinstance(given, LookupFields) and "behind" in given.model_fields_set:
         return replace(preset, behind=given.behind)
@@ -191,13 +193,16 @@ def _lookup(
 def _own_lookup(key: str, fields: ReadFields, raw: Any, loc: Loc, context: Context) -> LoadRequest | None:
     made = _request(fields, raw[key], (*loc, key), context)
     if made is not None and ("$hash" in _all_of(made)) != (made.hash is not None):
-        text = "'$hash' and 'hash' go together: the method that tells it, such as getblockhash"
+        text = (
+            "'$hash' and 'hash' must be used together: 'hash' names the RPC method that returns a block's "
+            "hash, such as getblockhash"
+        )
         context.report.add((*loc, key), text, key=True)
     if made is not None and not made.program and "$key" not in _all_of(made):
         if key == "read":
-            context.report.add((*loc, key), "'read' asks for a '$key'", key=True)
+            context.report.add((*loc, key), "the 'read' request must contain '$key'", key=True)
         elif not made.by_height:
-            text = "'find' asks for a '$key', or reads blocks by their '$height'"
+            text = "the 'find' request must contain '$key', or '$height' to read blocks"
             context.report.add((*loc, key), text, key=True)
     value = made.value if made is not None and made.by_height else None
     if value is not None and (value.place or not re.match(r"\$key(?!_base64|_hex)", value.text)):
@@ -244,7 +249,10 @@ def _sets(raw: Any, loc: Loc, context: Context) -> None:
     for where, chosen in sets:
         for key in chosen if isinstance(chosen, dict) else ():
             if key in _CHOSEN_LATER:
-                text = f"'{key}' chooses whom a fault hits; a load is sent to the same nodes all along"
+                text = (
+                    f"'{key}' is not allowed in a workload, which uses a fixed set of nodes: select them by "
+                    "name, zone, host or label"
+                )
                 context.report.add((*where, key), text, key=True)
 
 
@@ -256,15 +264,23 @@ def _request(fields: RequestFields, raw: Mapping[str, Any], loc: Loc, context: C
         return None
     others = [w for w in WAYS if w in raw and w != way and not (way == "rpc" and w == "http")]
     for other in others:
-        context.report.add((*loc, other), f"'{way}' and '{other}' in one request: one of them", key=True)
+        context.report.add(
+            (*loc, other), f"'{way}' and '{other}' cannot be combined in one request: remove one", key=True
+        )
     for key, ways in _BELONG.items():
         if key in raw and way not in ways and key not in others:
-            text = f"'{key}' does not go with '{way}' but with {' or '.join(ways)}"
+            text = f"'{key}' cannot be used with '{way}', only with {' or '.join(ways)}"
             context.report.add((*loc, key), text, key=True)
     if "post" in raw and "body" in raw:
-        context.report.add((*loc, "body"), "'post' and 'body' in one request: JSON or text", key=True)
+        context.report.add(
+            (*loc, "body"),
+            "'post' and 'body' cannot be combined: use 'post' for JSON or 'body' for text",
+            key=True,
+        )
     if way in ("http", "rpc") and not raw.get("ports"):
-        context.report.add(loc, f"'{way}' needs 'ports': which one is asked, {{rpc: 26657}}")
+        context.report.add(
+            loc, f"'{way}' needs 'ports': the port to send requests to, such as {{rpc: 26657}}"
+        )
     check_headers(fields, lambda text, *keys, key=True: context.report.add((*loc, *keys), text, key=key))
     words = fields.command or fields.program
     if words:
@@ -305,5 +321,5 @@ def load_preset(name: str) -> LoadPreset:
     told = {key: str(data.get(key) or "") for key in ("about", "source", "tried")}
     send, find = made["send"], made["find"]
     if report.found or send is None or find is None or told["tried"] not in TRIED:
-        raise ValueError(f"{path}: {'; '.join(map(str, report.found)) or 'something is missing'}")
+        raise ValueError(f"{path}: {'; '.join(map(str, report.found)) or 'send, find or tried is missing'}")
     return LoadPreset(name, told["about"], told["source"], told["tried"], send, find, made["read"], text)

@@ -9,6 +9,8 @@ import pytest
 from scenario_texts import scenario
 
 import faults.fault
+from runner.predicates.bounds import GRAPH_FACTS
+from runner.predicates.node_bounds import COUNTED_FACTS
 from runner.scenario import load
 from runner.scenario.explain import UnknownTopic, explain, text, topics
 from runner.scenario.synonyms import SYNONYMS
@@ -44,14 +46,14 @@ def test_examples_of_predicates_are_right(kind):
 
 def test_defaults_and_sets_are_written_as_in_a_scenario():
     assert "default 75%" in text(explain("degree_recovers"))
-    assert "(default 60s)" in text(explain("ready"))
-    assert "  from     a name, a list of names, or target fields" in text(explain("cut"))
+    assert "; default 60s" in text(explain("ready"))
+    assert "  from     node selector" in text(explain("cut"))
 
 
 def test_paragraphs_are_left_to_be_broken_by_who_shows_them():
-    about = text(explain("agree")).splitlines()[4]
-    assert about.startswith("Points are compared by height")
-    assert about.endswith("not a point.")
+    about = text(explain("kill")).splitlines()[4]
+    assert about.startswith("Add ``flap``")
+    assert about.endswith("the last restart.")
 
 
 def test_all_names_of_commands_are_told():
@@ -61,6 +63,21 @@ def test_all_names_of_commands_are_told():
     names = set(re.findall(r"\$(\w+)", commands.__doc__.splitlines()[0])) - {"port_NAME"}
     assert len(names) == 8
     assert all(f"${name}" in told for name in names)
+
+
+@pytest.mark.parametrize("topic", ALL)
+def test_every_field_has_a_description(topic):
+    assert [f["name"] for f in explain(topic).get("fields", ()) if not f["about"].endswith(".")] == []
+
+
+def test_a_field_has_the_effective_default_from_its_docstring():
+    rate = next(field for field in explain("workload")["fields"] if field["name"] == "rate")
+    assert (rate["about"], rate["default_text"]) == ("Total request rate across all nodes.", "``10/s``")
+
+
+def test_every_computed_fact_is_explained():
+    about = explain("facts")["about"]
+    assert [fact for fact in (*GRAPH_FACTS, *COUNTED_FACTS) if f"``{fact}``" not in about] == []
 
 
 def test_a_fault_names_its_fields_and_its_short_form():

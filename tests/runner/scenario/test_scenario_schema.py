@@ -24,14 +24,23 @@ def test_it_is_a_schema():
     Draft202012Validator.check_schema(schema())
 
 
-def test_every_key_that_authors_write_most_is_described():
+def test_every_field_is_described():
     made = schema()
-    parts = [made, *(made["$defs"][name] for name in ("step", "expectation", "Targets", "NetworkFields"))]
-    lacking = [
-        key for part in parts for key, value in part["properties"].items() if not value.get("description")
+    undescribed = [
+        f"{name}.{key}"
+        for name, model in {"scenario": made, **made["$defs"]}.items()
+        for form in (model, *model.get("anyOf", [])[-1:])
+        for key, field in form.get("properties", {}).items()
+        if not field.get("description")
     ]
-    assert lacking == []
-    assert made["$defs"]["Targets"]["properties"]["but"]["description"].startswith("'where' compares")
+    assert undescribed == []
+    assert made["$defs"]["Targets"]["properties"]["but"]["description"].startswith("Excludes these nodes")
+
+
+def test_a_sweep_is_valid(validator):
+    text = scenario(step="{at: 1s, for: $t, kill: n1}", more="parameters: {t: 5s}\nsweep: {t: [5s, 9s]}\n")
+    assert load(text).scenario is not None
+    assert list(validator.iter_errors(read(text, "x").data)) == []
 
 
 @pytest.mark.parametrize("sample", SAMPLES, ids=lambda p: p.stem)

@@ -1,0 +1,97 @@
+"""The type, default and description of a model's fields, as ``explain`` and the reference show them."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from typing import Any
+
+from pydantic import BaseModel
+
+from runner.scenario.described import field_descriptions
+
+_SELECTOR = "node selector (see 'targets')"
+_TYPES_BY_EXAMPLE = {
+    r"[-+]?[\d.]+(ms|s|m|h)": "duration",
+    r"[\d.]+%": "percentage",
+    r"[\d.]+[KMG]iB": "size",
+    r"[-+]?\d.*(/[smh]|bit|ppm)": "rate",
+    r".* [<>=]=? .*": "comparison",
+    r"end of .*": "start time",
+    r"[\d.]+": "number",
+}
+"""Names for the value types that the JSON Schema describes only by a pattern and an example."""
+
+
+def field_rows(cls: type[BaseModel], topics: Mapping[str, str]) -> list[dict[str, Any]]:
+    """Describe each field, required fields first. ``topics`` maps nested models' names to their topics."""
+    schema = cls.model_json_schema(by_alias=True)
+    descriptions = field_descriptions(cls)
+    rows = []
+    for name, field in schema.get("properties", {}).items():
+        about, *default = re.split(r" Default: (.+?)\.(?= |$)", descriptions[name], maxsplit=1)
+        takes = _type_name(field, topics) or "any value"
+        rows.append(
+            {
+                "name": name,
+                "takes": takes,
+                "required": name in schema.get("required", ()),
+                "default": field.get("default"),
+                "default_text": default[0] if default else _format_default(field.get("default"), takes),
+                "about": about + "".join(default[1:]),
+            }
+        )
+    return sorted(rows, key=lambda row: not row["required"])
+
+
+def _format_default(value: Any, takes: str) -> str:
+    """Format a default in scenario syntax. The result is empty if there is none."""
+    if value in (None, "", [], {}):
+        return ""
+    if isinstance(value, bool):
+        value = str(value).lower()
+    elif isinstance(value, dict) and "unit" in value:
+        value = f"{value['value']:g}{value['unit']}"
+    elif isinstance(value, float):
+        value = f"{100 * value:g}%" if "%" in takes else f"{value:g}"
+    return f"``{value}``"
+
+
+def _type_name(field: Mapping[str, Any], topics: Mapping[str, str]) -> str:
+    """Summarize the values that a JSON Schema accepts. The result is empty if it accepts anything."""
+    if "$ref" in field:
+        topic = topics.get(field["$ref"].rsplit("/", 1)[1])
+        return _SELECTOR if topic == "targets" else f"mapping (see '{topic}')" if topic else "mapping"
+    if "enum" in field or "const" in field:
+        return " or ".join(f"``{value}``" for value in field.get("enum") or [field["const"]])
+    if alternatives := field.get("anyOf") or field.get("oneOf"):
+        names = dict.fromkeys(_type_name(one, topics) for one in alternatives if one.get("type") != "null")
+        return _union([name for name in names if name])
+    kind = field.get("type", "condition" if field.get("title") == "that" else "")
+    if isinstance(kind, list):
+        return " or ".join(kind).replace("array", "list") if "array" in kind else "string"
+    if examples := field.get("examples"):
+        known = (n for e in examples for p, n in _TYPES_BY_EXAMPLE.items() if re.fullmatch(p, str(e)))
+        return f"{' or '.join(dict.fromkeys(known)) or kind} ({', '.join(f'``{e}``' for e in examples)})"
+    return _container(field, topics) if kind in ("array", "object") else str(kind)
+
+
+def _union(names: list[str]) -> str:
+    if _SELECTOR in names:
+        return f"amount or {_SELECTOR}" if "integer" in names else _SELECTOR
+    if names and names[-1] == f"list of {' or '.join(names[:-1])}":
+        return f"{' or '.join(names[:-1])}, or a list of these"
+    return " or ".join(names)
+
+
+def _container(field: Mapping[str, Any], topics: Mapping[str, str]) -> str:
+    items = (
+        field.get("items"),
+        *field.get("prefixItems", ()),
+        field.get("additionalProperties"),
+        *field.get("patternProperties", {}).values(),
+    )
+    inner = next((_type_name(item, topics) for item in items if isinstance(item, dict)), "")
+    if field["type"] == "array":
+        return f"list of {inner}" if inner else "list"
+    return f"name → {inner}" if inner else "mapping"
