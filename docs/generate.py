@@ -162,7 +162,7 @@ def schema() -> str:
 
 
 PAGES: dict[str, Callable[[], str]] = {
-    "reference/scenario.schema.json": schema,  # first, before other pages build models, like 'seatrial schema'
+    "reference/scenario.schema.json": schema,  # before any model is built, as in 'seatrial schema'
     "reference/faults.md": lambda: topics_page(
         "Faults",
         "Each timeline [step](scenarios.md#step) injects one fault. `seatrial explain NAME` prints an "

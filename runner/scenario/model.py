@@ -318,7 +318,7 @@ class Limits(Values):
     blind: DurationField | None = None
     """How long the run may continue while no node can be observed. Default: ``60s``."""
     lose_quorum: bool = False
-    """Whether to allow kills that leave the network without a quorum."""
+    """Whether to allow kills that take down half of the stake or more."""
 
 
 @dataclass(frozen=True)

@@ -36,9 +36,9 @@ def test_values(bound, value, holds):
 @pytest.mark.parametrize(
     ("bound", "value", "why"),
     [
-        ("leader", 5, "reports leader 5, which is not yes or no"),
-        ({"not": "leader"}, "n3", "reports leader n3, which is not yes or no"),
-        ("head", [7, "ab"], "not yes or no"),
+        ("leader", 5, "reports leader 5, which is not a boolean"),
+        ({"not": "leader"}, "n3", "reports leader n3, which is not a boolean"),
+        ("head", [7, "ab"], "not a boolean"),
         ("height != 5", "none", "reports height none, which is not a number"),
         ("leader != n1", True, "not a number"),
         ("age > 2 epochs", 31, "the length of 'epochs' is not known"),

@@ -61,7 +61,7 @@ def test_a_rate_is_so_many_in_a_time(written, size, seconds, count):
     ["10", "10%/", "/m", "10%/min", "-1/m", "minority/m", "0", 0, "0%/m", True, None, 1.5, "rest", ""],
 )
 def test_what_is_no_rate_is_refused(written):
-    with pytest.raises(PydanticCustomError, match=r"not a rate|is nobody|not an amount"):
+    with pytest.raises(PydanticCustomError, match=r"not a rate|selects no nodes|not an amount"):
         parse_rate(written)
 
 
@@ -149,12 +149,12 @@ def test_a_node_may_leave_more_than_once():
 @pytest.mark.parametrize(
     ("written", "rest", "says"),
     [
-        ({"leave": 10}, {}, "10 would leave, and only 9 are there"),
-        ({"of": ["n1", "n2"], "leave": 3}, {}, "3 would leave, and only 2 are there"),
-        ({"join": 1}, {"left": frozenset()}, "1 would join, and there is room for 0"),
-        ({"leave": "1%/m"}, {}, "1%/m of 9 in 20s is nobody"),
-        ({"leave": "5%"}, {}, "5% of 9 is nobody"),
-        ({"leave": "1/s"}, {"lasting_s": None}, "needs a 'for' that ends"),
+        ({"leave": 10}, {}, "10 nodes would leave, but only 9 are present"),
+        ({"of": ["n1", "n2"], "leave": 3}, {}, "3 nodes would leave, but only 2 are present"),
+        ({"join": 1}, {"left": frozenset()}, "1 nodes would join, but there is room for 0"),
+        ({"leave": "1%/m"}, {}, "1%/m of 9 nodes in 20s rounds to zero"),
+        ({"leave": "5%"}, {}, "5% of 9 nodes rounds to zero"),
+        ({"leave": "1/s"}, {"lasting_s": None}, "needs a finite duration in 'for'"),
         ({"leave": 1, "join": 1}, {"lasting_s": None}, "comes at the end of the step"),
     ],
 )

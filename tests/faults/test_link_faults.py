@@ -51,7 +51,7 @@ def test_two_eclipsed_nodes_do_not_see_each_other():
 
 
 def test_an_eclipse_that_hides_nobody_is_refused():
-    with pytest.raises(ChoiceError, match="nobody to hide"):
+    with pytest.raises(ChoiceError, match="no node would be hidden"):
         fault("eclipse", {"of": "n1", "peers": "nodes"}).choose(pool(3))
     with pytest.raises(ValidationError, match="peers"):
         fault("eclipse", {"of": "n1"})

@@ -57,5 +57,5 @@ def test_where_hits_the_one_that_is_named():
     assert hit(told("cd02"), "leader") == ("e2",)
     assert hit(told("cd02"), {"not": "leader"}) == ("e1", "e3")
     assert hit(told("cd02"), "leader == cd02") == ("e1", "e2", "e3")
-    with pytest.raises(ChoiceError, match="nobody fits"):
+    with pytest.raises(ChoiceError, match="no node matches"):
         hit(told("stranger"), "leader")

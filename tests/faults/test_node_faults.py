@@ -119,6 +119,6 @@ def test_clock_errors_that_make_no_sense_are_refused(written):
 
 def test_two_strobes_on_one_node_are_in_conflict():
     strobe = fault("clock", {"of": "n1", "strobe": "200ms", "every": "100ms"})
-    assert "two strobes at once on n1" in str(strobe.conflict(strobe, ["n1"]))
+    assert "two clock strobes overlap on n1" in str(strobe.conflict(strobe, ["n1"]))
     assert strobe.conflict(strobe, []) is None
     assert strobe.conflict(fault("clock", {"of": "n1", "offset": "+1s"}), ["n1"]) is None

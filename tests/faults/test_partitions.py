@@ -138,7 +138,7 @@ def test_waiting_nodes_are_on_the_last_side_and_busy_ones_are_no_obstacle():
         ({"sides": [5, "rest"]}, 4, "needs 5 nodes"),
         ({"sides": ["30%", "30%"]}, 10, "on no side"),
         ({"sides": {"x": "n1", "y": ["n1", "n2"], "z": "rest"}}, 4, "n1 would be on two sides, 'x' and 'y'"),
-        ({"sides": {"x": "n9", "y": "rest"}}, 4, "no node, group or earlier step"),
+        ({"sides": {"x": "n9", "y": "rest"}}, 4, "not a node, group or earlier step"),
         ({"sides": {"x": "f", "y": "rest"}}, 3, "side 'x' would be empty"),
     ],
 )
@@ -150,10 +150,10 @@ def test_partitions_that_cannot_be_say_why(written, size, said):
 @pytest.mark.parametrize(
     ("written", "said"),
     [
-        ({}, "give a shape"),
-        ({"shape": "halves", "sides": ["30%", "rest"]}, "one of both"),
-        ({"shape": "halves", "over": "n1"}, "has none"),
-        ({"sides": ["rest", "rest"]}, "only one side can be the rest"),
+        ({}, "exactly one of 'shape'"),
+        ({"shape": "halves", "sides": ["30%", "rest"]}, "exactly one of 'shape'"),
+        ({"shape": "halves", "over": "n1"}, "requires 'shape: bridge'"),
+        ({"sides": ["rest", "rest"]}, "only one side of a partition can be 'rest'"),
         ({"sides": ["30%"]}, "at least two"),
         ({"sides": {"bridge": "30%", "b": "rest"}}, "another name"),
         ({"sides": ["30x", "rest"]}, "'30x' is not an amount"),

@@ -33,14 +33,14 @@ def test_durations_in_seconds():
     ("value", "said"),
     [
         (10, "did you mean 10s"),
-        ("10", "not a time"),
+        ("10", "not a duration"),
         ("10 seconds", "did you mean 10s"),
         ("3 min", "did you mean 3m"),
-        ("1m30s", "not a time"),
-        ("12:30", "not a time"),
+        ("1m30s", "not a duration"),
+        ("12:30", "not a duration"),
         ("10 blocks", "halted chain"),
         (None, "nothing"),
-        (True, "true is not a time"),
+        (True, "true is not a duration"),
         ([1], "a list"),
     ],
 )

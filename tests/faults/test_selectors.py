@@ -66,15 +66,15 @@ def test_fields_narrow(fields, expected):
         ({"of": "n11"}, "nearest: n1"),
         ({"of": "minors"}, "nearest: miners"),
         ({"of": "v*"}, "begins with 'v'"),
-        ({"zone": "mars"}, "nobody fits"),
-        ({"label": {"app": "x"}}, "{label: {app: x}}: nobody fits"),
-        ({"of": "n1", "but": "n1"}, "nobody fits"),
-        ({"pick": 11}, "only 10 to pick from"),
-        ({"pick": "1%"}, "1% of 10 is nobody"),
-        ({"pick": 10}, "all 10 of them"),
-        ({"pick": "100%"}, "all 10 of them"),
-        ({"of": ["n1", "n2"], "pick": "minority"}, "minority of 2 is nobody"),
-        ({"of": ["n1", "n2", "n3"], "pick": "f"}, "f of 3 is nobody"),
+        ({"zone": "mars"}, "no node matches"),
+        ({"label": {"app": "x"}}, "{label: {app: x}}: no node matches"),
+        ({"of": "n1", "but": "n1"}, "no node matches"),
+        ({"pick": 11}, "only 10 nodes to pick from"),
+        ({"pick": "1%"}, "1% of 10 nodes rounds to zero"),
+        ({"pick": 10}, "selects all 10 nodes"),
+        ({"pick": "100%"}, "selects all 10 nodes"),
+        ({"of": ["n1", "n2"], "pick": "minority"}, "minority of 2 nodes rounds to zero"),
+        ({"of": ["n1", "n2", "n3"], "pick": "f"}, "f of 3 nodes rounds to zero"),
     ],
 )
 def test_choices_that_cannot_be_made_say_why(fields, said):
@@ -85,7 +85,7 @@ def test_choices_that_cannot_be_made_say_why(fields, said):
 def test_where_needs_facts():
     with pytest.raises(Undecided):
         select(whom(where="leader"), pool(3))
-    with pytest.raises(ChoiceError, match="nobody fits"):
+    with pytest.raises(ChoiceError, match="no node matches"):
         select(whom(where="leader"), pool(3, facts={"n1": {"leader": False}}))
 
 
@@ -106,7 +106,7 @@ def test_numbers_of_metrics_are_yes_and_no_and_a_count_is_whether_there_are_any(
 
 def test_where_that_can_be_compared_with_nobody_says_why():
     facts = {"n1": {"height": "none"}, "n2": {"height": "none"}}
-    with pytest.raises(ChoiceError, match="nobody fits: n1 reports height none, which is not a number"):
+    with pytest.raises(ChoiceError, match="no node matches: n1 reports height none, which is not a number"):
         select(whom(where="height > 3"), pool(2, facts=facts))
 
 
@@ -194,9 +194,9 @@ def test_busy_nodes_are_avoided_unless_named():
     for seed in range(20):
         assert set(select(whom(pick=2), pool(4, seed, busy=busy))) == {"n3", "n4"}
         assert select(whom(of=["n1", "n2", "n3"], pick=1), pool(4, seed, busy=busy)) == ("n3",)
-    with pytest.raises(ChoiceError, match="only 2 are not hit already"):
+    with pytest.raises(ChoiceError, match="only 2 of 4 nodes are not already targeted"):
         select(whom(pick=3), pool(4, busy=busy))
-    with pytest.raises(ChoiceError, match="hits all of them already"):
+    with pytest.raises(ChoiceError, match="already targets all matching nodes"):
         select(whom(of="nodes", but=["n3", "n4"]), pool(4, busy=busy))
 
 

@@ -63,12 +63,12 @@ def test_its_mistakes_are_told():
         "x.yaml:3:3: 'port' is missing in the network: where the ships are, such as port: Kiel"
     ]
     assert said("north*}", "north*}, log: x") == [
-        "x.yaml:5:34: 'log' does not go with nodes that are found (driver: ships): a log book is secret"
+        "x.yaml:5:34: 'log' is not supported for existing nodes (driver: ships): a log book is secret"
     ]
     assert said("north*}", "north*}, ready: {port: 1}") == ["x.yaml:5:34: ships are always ready in Kiel"]
     assert said("find: {fleet: north*}", "count: 1") == [
-        "x.yaml:5:10: a group needs 'find': whom it means, such as find: {fleet: north}",
-        "x.yaml:5:11: 'count' does not go with nodes that are found (driver: ships): who there is is found",
+        "x.yaml:5:10: a group needs 'find' to select its nodes, such as find: {fleet: north}",
+        "x.yaml:5:11: 'count' is not supported for existing nodes (driver: ships): determines the number of nodes",
     ]
 
 

@@ -74,28 +74,34 @@ def test_what_is_sent_is_left_as_it_is_and_reads_as_itself_again():
     ("observe", "why"),
     [
         ("[]", "an empty list"),
-        ("{ports: {r: 1}}", "needs a preset ('use') or a question"),
+        ("{ports: {r: 1}}", "needs a preset ('use') or a query"),
         (
             "{http: /, ports: {r: 1}, facts: {h: {not: a, each: b}}}",
-            "is not where a fact stands: write a place",
+            "is not a valid fact definition: write a JSON path",
         ),
         ("{http: /, ports: {r: 1}, facts: {h: [a]}}", "a point [HEIGHT, HASH]"),
         ("{rpc: x, ports: {r: 1}}", "'rpc' needs 'facts'"),
-        ("{rpc: x, ports: {r: 1}, post: 1, facts: {h: a}}", "'post' does not go with 'rpc' but with http"),
+        (
+            "{rpc: x, ports: {r: 1}, post: 1, facts: {h: a}}",
+            "'post' cannot be used with 'rpc', only with http",
+        ),
         (
             "{http: /, ports: {r: 1}, params: [1], facts: {h: a}}",
-            "'params' does not go with 'http' but with rpc",
+            "'params' cannot be used with 'http', only with rpc",
         ),
         ("{http: /, facts: {h: a}}", "needs 'ports'"),
-        ("{use: devnet, facts: {h: a}}", "a preset has its own"),
-        ("{http: /, rpc: a, prometheus: /, ports: {r: 1}, facts: {a: b}}", "'rpc' and 'prometheus' in one"),
+        ("{use: devnet, facts: {h: a}}", "cannot be added to a preset"),
+        (
+            "{http: /, rpc: a, prometheus: /, ports: {r: 1}, facts: {a: b}}",
+            "'rpc' and 'prometheus' cannot be combined",
+        ),
         ("{prometheus: /m, ports: {r: 1}, facts: {a: b c}}", "is no series"),
-        ("{prometheus: /m, ports: {r: 1}, facts: {a: [b, c]}}", "a series is one number"),
-        ("[{facts: {a: b}}]", "the first question must ask something"),
-        ("{log: '(?P<a>b)', every: 1s}", "'every' does not go with 'log'"),
-        ("{log: 'a('}", "no regular expression"),
-        ("{log: 'a(b)'}", "name a group"),
-        ("{command: [a], ports: {r: 1}, facts: {a: b}}", "'ports' does not go with 'command'"),
+        ("{prometheus: /m, ports: {r: 1}, facts: {a: [b, c]}}", "must be a single series"),
+        ("[{facts: {a: b}}]", "the first item of 'observe' must be a query"),
+        ("{log: '(?P<a>b)', every: 1s}", "'every' cannot be used with 'log'"),
+        ("{log: 'a('}", "invalid regular expression"),
+        ("{log: 'a(b)'}", "add a named group"),
+        ("{command: [a], ports: {r: 1}, facts: {a: b}}", "'ports' cannot be used with 'command'"),
         ("{http: /, ports: {r: 1}, login: me, facts: {a: b}}", "a mapping"),
         ("{http: /, ports: {r: 1}, login: {env: A, file: b}, facts: {a: b}}", "write {env: NAME} or"),
         ("[devnet, devnt]", "did you mean 'devnet'?"),
@@ -111,7 +117,7 @@ def test_facts_of_a_group_may_be_asked_for():
     group = "{run: [x], ports: {r: 1}, observe: {http: /, facts: {leader: l}}}"
     text = f"seatrial: 1\nnetwork: {{driver: local, nodes: {group}}}\nexpect: [{{always: {{agree: FACT}}}}]\n"
     assert not load(text.replace("FACT", "leader")).problems
-    assert "nothing observes a fact 'leder'" in load(text.replace("FACT", "leder")).problems[0].message
+    assert "no observer provides the fact 'leder'" in load(text.replace("FACT", "leder")).problems[0].message
 
 
 def test_a_command_is_a_program_that_has_to_be_allowed():

@@ -95,17 +95,22 @@ def test_choices_are_checked_once_nodes_are_known():
 
 
 def test_nobody_is_found():
-    assert said(looked(boot=())[0]) == ["x.yaml:10:27: nobody is found: no running pod fits"]
+    assert said(looked(boot=())[0]) == [
+        "x.yaml:10:27: no nodes were discovered: no running pod matches 'find'"
+    ]
 
 
 def test_a_node_of_two_groups():
     (problem,) = said(looked(QUIET, boot=MINERS[:1])[0])
-    assert problem == "x.yaml:10:21: 'miner-0' is found by two groups: each node belongs to one"
+    assert (
+        problem
+        == "x.yaml:10:21: 'miner-0' is matched by two groups: narrow 'find' so that each node belongs to one group"
+    )
 
 
 def test_a_node_that_is_called_like_a_group():
     (problem,) = said(looked(QUIET, boot=(NodeInfo("miners", "boot", 0),))[0])
-    assert "a node that is found is called 'miners', like a group" in problem
+    assert "discovered node 'miners' has the same name as a group" in problem
 
 
 @pytest.mark.parametrize(

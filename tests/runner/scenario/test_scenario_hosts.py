@@ -90,14 +90,17 @@ def test_of_a_state_only_what_is_allowed_is_touched(tmp_path):
 @pytest.mark.parametrize(
     ("more", "said"),
     [
-        (("host: v", ""), "'allow' is missing in the network: which machines may be touched"),
-        (("host: prod", ", allow: [t-1]"), "'prod' is no host and no group of the inventory"),
+        (
+            ("host: v", ""),
+            "'allow' is missing in the network: list the machines on which Seatrial may inject faults",
+        ),
+        (("host: prod", ", allow: [t-1]"), "'prod' is not a host or group in the inventory"),
         (("host: v", ", allow: [t-2]"), "digitalocean_droplet.t-2 has no address"),
         (
             ("host: v", ", allow: [t-1, x-*]"),
-            "'allow' has 'x-*', which is no machine there (there is: t-1, t-2, prod)",
+            "'allow' has 'x-*', which is no machine there (available: t-1, t-2, prod)",
         ),
-        (("host: v", ", allow: [t-1], inventory: [prod]"), "'inventory' and 'terraform' in one network"),
+        (("host: v", ", allow: [t-1], inventory: [prod]"), "'inventory' and 'terraform' cannot be combined"),
     ],
 )
 def test_nothing_else_of_a_state_is_touched(tmp_path, more, said):
@@ -115,7 +118,7 @@ def test_the_token_of_consul_stands_elsewhere(tmp_path, monkeypatch):
     of_env = text.replace("TOKEN", "{env: CHAIN_TOKEN}")
     monkeypatch.setenv("CONSUL_HTTP_ADDR", "https://consul.example.org:8501")
     monkeypatch.setenv("CHAIN_TOKEN", "secret")
-    assert "a token goes only where the environment says" in problems(of_env, tmp_path)[0]
+    assert "the token is sent only to the Consul address" in problems(of_env, tmp_path)[0]
     monkeypatch.delenv("CHAIN_TOKEN")
     monkeypatch.setenv("CONSUL_HTTP_ADDR", "http://127.0.0.1/")
     assert "in CHAIN_TOKEN of the environment, where nothing is set" in problems(of_env, tmp_path)[0]
@@ -129,11 +132,11 @@ def test_the_token_of_consul_stands_elsewhere(tmp_path, monkeypatch):
     ("text", "said"),
     [
         (network("{count: 3, find: {unit: chain}}"), "'chain' would be the same for all 2 nodes"),
-        (network("{host: esat, find: {unit: chain}}"), "'esat' is no host and no group of the inventory"),
+        (network("{host: esat, find: {unit: chain}}"), "'esat' is not a host or group in the inventory"),
         (network("{find: {unit: chain}}", "nowhere.ini"), "cannot be read (No such file or directory)"),
         (network("{find: {unit: chain}, log: chain.log}"), "write the whole path, from /"),
-        (network("{find: {unit: chain}, ready: {log: up}}"), "where the log is must be said"),
-        (network("{find: {unit: chain}}", "[a, a]"), "there are two hosts 'a'"),
+        (network("{find: {unit: chain}, ready: {log: up}}"), "'ready.log' needs the path of the node's log"),
+        (network("{find: {unit: chain}}", "[a, a]"), "the inventory has two hosts named 'a'"),
         (network("{find: {unit: chain}}", '["-oProxyCommand=x"]'), "-oProxyCommand=x"),
         (network("{find: {unit: chain}}").replace("inventory: [", "inventry: ["), "inventory"),
         (
@@ -158,4 +161,4 @@ def test_a_run_is_read_again_where_its_ssh_config_is_gone(tmp_path):
     assert first.scenario, first.problems
     config.unlink()
     assert load(first.scenario.resolved).scenario
-    assert "'config' is no file" in str(load(scenario).problems)
+    assert "'config' is not a file" in str(load(scenario).problems)

@@ -203,7 +203,7 @@ def test_a_parameter_from_the_command_line():
 def test_a_bad_parameter_is_named_where_it_is_used():
     text = scenario(more="parameters: {lasting: 5}\n", step="{at: 1s, for: $lasting, kill: n1}")
     assert bad(text) == [
-        "x.yaml:5:19: 5 is not a time: write 500ms, 10s, 2m, 1h or protocol time such as '2 layers' "
+        "x.yaml:5:19: 5 is not a duration: write 500ms, 10s, 2m, 1h or protocol time such as '2 layers' "
         "(did you mean 5s?) (the value of $lasting)"
     ]
 
@@ -256,11 +256,11 @@ def test_an_item_can_be_added_to_a_list():
         ),
         (
             "timeline.3.for=5s",
-            "--set timeline.3.for: 'timeline' is a list: '3' is none of its indexes (0 to 0)",
+            "--set timeline.3.for: 'timeline' is a list: '3' is not a valid index (0 to 0)",
         ),
         (
             "timeline.0.for.x=5s",
-            "--set timeline.0.for.x: 'timeline.0.for' is no mapping and no list, so it has no 'x'",
+            "--set timeline.0.for.x: 'timeline.0.for' is not a mapping or a list, so it has no 'x'",
         ),
         ("timeline.0.for", "--set timeline.0.for: write PATH=VALUE, such as network.nodes.count=20"),
         ("seed=", "--set seed: 'seed' has no value"),
@@ -275,7 +275,7 @@ def test_what_is_set_is_checked_like_the_file(override, said):
 
 def test_a_value_that_is_no_yaml():
     (found,) = bad(scenario(), sets=["seed=[1"])
-    assert found.startswith("--set seed: not YAML")
+    assert found.startswith("--set seed: invalid YAML")
 
 
 # -- the network's file

@@ -10,7 +10,10 @@ from runner.scenario.toolkit import lost, without_secrets
 
 ACTIVITIES = {
     "no mapping": ("«drain.sh", "takes a mapping of its fields: {name, provider"),
-    "nothing": ("«{}", "'provider' is missing in fault 'activity': how it is done: {type: python"),
+    "nothing": (
+        "«{}",
+        "'provider' is missing in fault 'activity': the function, program or request to run: {type: python",
+    ),
     "provider misspelt": ("{«provder: {type: process, path: x}}", "did you mean 'provider'?"),
     "provider as a word": ("{provider: «python}", "'python' is not a mapping"),
     "no type": ("{provider: «{module: m, func: f}}", "'type' is missing: one of python, process, http"),
@@ -23,12 +26,12 @@ ACTIVITIES = {
         "{provider: «{type: process}}",
         "'path' is missing in fault 'activity': the program to run",
     ),
-    "an empty program": ("{provider: {type: process, path: «''}}", "this is empty"),
+    "an empty program": ("{provider: {type: process, path: «''}}", "must not be empty"),
     "no address": ("{provider: «{type: http}}", "'url' is missing"),
     "address by another name": ("{provider: {type: http, «uri: x}}", "did you mean 'url'?"),
     "key of another provider": (
         "{provider: {type: process, path: x, «url: y}}",
-        "unknown key 'url' in fault 'activity' (there is: secrets, configuration, type, path",
+        "unknown key 'url' in fault 'activity' (available: secrets, configuration, type, path",
     ),
     "arguments in order": (
         "{provider: {type: python, module: m, func: f, arguments: «[1]}}",
@@ -41,11 +44,11 @@ ACTIVITIES = {
     ),
     "a variable for our own time": (
         "{provider: {type: http, url: x, timeout: '${limit}'}, timeout: «'${limit}'}",
-        "is not replaced here, only in the 'timeout' of an http provider: write a number",
+        "is not substituted here; variables work only in the 'timeout' of an http provider: write a number",
     ),
     "a variable that stays one": (
         "{provider: {type: process, path: x, timeout: «'${limit}'}}",
-        "is not replaced here",
+        "is not substituted here",
     ),
     "no time": ("{provider: {type: http, url: x, timeout: «0}}", "a number of seconds"),
     "a pause misspelt": (
@@ -54,7 +57,7 @@ ACTIVITIES = {
     ),
     "a reference": (
         "{«ref: drain}",
-        "nothing that 'ref' could refer to in a scenario: write the activity out",
+        "'ref' is not supported in a scenario: write the activity out",
     ),
     "a type that is none": ("{provider: {type: process, path: x}, type: «prob}", "did you mean 'probe'?"),
     "a tolerance": (
@@ -66,16 +69,16 @@ ACTIVITIES = {
 }
 RUN = "provider: {type: process, path: x}"
 STEPS = {
-    "for": (f"{{at: 1s, «for: 5s, activity: {{{RUN}}}}}", "'timeout' in it is the most"),
-    "roll": (f"{{at: 1s, «roll: 5s, activity: {{{RUN}}}}}", "hits nobody"),
+    "for": (f"{{at: 1s, «for: 5s, activity: {{{RUN}}}}}", "reaches its 'timeout'"),
+    "roll": (f"{{at: 1s, «roll: 5s, activity: {{{RUN}}}}}", "has no targets"),
     "time-out beside it": (f"{{at: 1s, activity: {{{RUN}}}, «timeout: 5}}", "goes inside it"),
     "whom it hit": (
         f"{{at: 1s, activity: {{{RUN}}}, name: drain}}\n{{at: 9s, for: 5s, kill: «drain}}",
-        "step 'drain' hits nobody",
+        "step 'drain' has no targets",
     ),
     "before its end": (
         f"{{at: 1s, activity: {{{RUN}}}, name: drain}}\n{{at: «end of drain - 1s, for: 5s, kill: n1}}",
-        "nobody knows beforehand when 'drain' (activity) ends",
+        "the end of 'drain' (activity) is not known in advance",
     ),
 }
 PROBES = {
@@ -85,27 +88,33 @@ PROBES = {
         "'tolerance' is missing in 'probe': what the answer must be, such as 200",
     ),
     "tolerance misspelt": (f"{{{RUN}, «tolerence: 200}}", "did you mean 'tolerance'?"),
-    "a fraction": (f"{{{RUN}, tolerance: «0.5}}", "so never met: write {type: range, range: [LOW, HIGH]}"),
-    "no tolerance at all": (f"{{{RUN}, tolerance: «null}}", "is no tolerance: write"),
-    "an empty tolerance": (f"{{{RUN}, tolerance: «[]}}", "is no tolerance: write"),
+    "a fraction": (
+        f"{{{RUN}, tolerance: «0.5}}",
+        "floating-point equality: write {type: range, range: [LOW, HIGH]}",
+    ),
+    "no tolerance at all": (f"{{{RUN}, tolerance: «null}}", "is not a valid tolerance: write"),
+    "an empty tolerance": (f"{{{RUN}, tolerance: «[]}}", "is not a valid tolerance: write"),
     "a tolerance of no type": (f"{{{RUN}, tolerance: «{{pattern: x}}}}", "needs a 'type': regex"),
-    "a tolerance of another type": (f"{{{RUN}, tolerance: {{«type: rgx}}}}", "'rgx' is no type of tolerance"),
-    "a type that is a list": (f"{{{RUN}, tolerance: {{«type: [regex]}}}}", "a list is no type of tolerance"),
+    "a tolerance of another type": (f"{{{RUN}, tolerance: {{«type: rgx}}}}", "'rgx' is not a tolerance type"),
+    "a type that must be a list": (
+        f"{{{RUN}, tolerance: {{«type: [regex]}}}}",
+        "a list is not a tolerance type",
+    ),
     "no pattern": (f"{{{RUN}, tolerance: {{«type: regex}}}}", "needs 'pattern'"),
     "a bad pattern": (f"{{{RUN}, tolerance: {{type: regex, «pattern: (}}}}", "not a regular expression"),
     "a range that is none": (f"{{{RUN}, tolerance: {{type: range, «range: 5}}}}", "two numbers, [LOW, HIGH]"),
     "a range upside down": (
         f"{{{RUN}, tolerance: {{type: range, «range: [5, 1]}}}}",
-        "lower end comes first",
+        "lower end first",
     ),
     "a path of numbers": (f"{{{RUN}, tolerance: {{type: jsonpath, «path: 5}}}}", "5 is not text"),
     "a judge that is none": (
         f"{{{RUN}, tolerance: {{type: probe, «provider: {{type: python, module: m}}}}}}",
-        "cannot: 'func' is missing",
+        "tolerance probe: 'func' is missing",
     ),
     "a judge that gets no answer": (
         f"{{{RUN}, tolerance: {{type: probe, «{RUN}}}}}",
-        "it needs arguments: {value: null}",
+        "needs arguments: {value: null}",
     ),
     "an action": (f"{{type: «action, {RUN}, tolerance: 1}}", "write 'probe'"),
     "a reference": ("{«ref: api}", "write the activity out"),

@@ -39,7 +39,7 @@ def test_a_preset_is_asked_as_the_nodes_want_it():
 def test_what_a_preset_sends_of_each_node_must_be_there():
     text, places = marked(scenario(more="workload: {send: «geth}\n"))
     (problem,) = load(text).problems
-    assert "have the network's 'setup' save it by that name" in problem.message
+    assert "'setup' step with 'save: account'" in problem.message
     assert places == [(problem.line, problem.column)]
     network = "{driver: local, nodes: {count: 4, use: devnet}, setup: {run: [id], of: nodes, save: account}}"
     assert load(f"seatrial: 1\nnetwork: {network}\nworkload: geth\n").problems == []
@@ -79,23 +79,26 @@ def test_programs_are_named_before_they_run():
         ("{send: «transaction}", "did you mean 'transactions'"),
         ("«{rate: 5/s}", "'send' is missing"),
         ("{send: transactions, rate: «50}", "write 50/s"),
-        ("{send: transactions, rate: «50000/s}", "up to 20000/s"),
-        ("{send: transactions, to: {of: n1, «pick: 1}}", "the same nodes all along"),
+        ("{send: transactions, rate: «50000/s}", "at most 20000/s"),
+        ("{send: transactions, to: {of: n1, «pick: 1}}", "a fixed set of nodes"),
         ("{send: transactions, to: «n9}", "no node, group or step 'n9'"),
         ("{send: «{http: /$key}}", "needs 'ports'"),
         ("{send: «{http: /x, ports: {rpc: 1}}}", "every request would be the same"),
         ("{send: {http: /$kye, ports: {rpc: 1}}}", "did you mean 'key'"),
-        ("{send: {http: /$key, ports: {rpc: 1}, ok: «fine}}", "write result.height > 0"),
-        ("{send: {rpc: send, «command: [x], params: [$key], ports: {rpc: 1}}}", "one of them"),
-        ("{send: {command: [x, $key], «ok: a == 1}}", "does not go with 'command'"),
-        ("{send: «{http: /$height, ports: {rpc: 1}}}", "'find' can do"),
+        ("{send: {http: /$key, ports: {rpc: 1}, ok: «fine}}", "such as result.height > 0"),
+        ("{send: {rpc: send, «command: [x], params: [$key], ports: {rpc: 1}}}", "cannot be combined"),
+        ("{send: {command: [x, $key], «ok: a == 1}}", "cannot be used with 'command'"),
+        ("{send: «{http: /$height, ports: {rpc: 1}}}", "allowed in 'find'"),
         ("{send: transactions, «find: {http: /x, ports: {rpc: 1}}}", "reads blocks"),
-        ("{send: transactions, «read: {http: /x, ports: {rpc: 1}}}", "'read' asks for a '$key'"),
+        ("{send: transactions, «read: {http: /x, ports: {rpc: 1}}}", "'read' request must contain '$key'"),
         ("{send: {use: «etdc}}", "did you mean 'etcd'"),
         ("{send: {use: etcd, «post: {a: $key}}}", "a preset has its own request"),
-        ("{send: etcd, find: {within: 5s, «ok: a == 1}}", "a request of your own"),
-        ("{send: bitcoind, «find: {rpc: getblock, params: [$hash], ports: {rpc: 1}}}", "go together"),
-        ("[{name: a, send: transactions}, {name: «a, send: transactions}]", "another load 'a'"),
+        ("{send: etcd, find: {within: 5s, «ok: a == 1}}", "a custom request"),
+        (
+            "{send: bitcoind, «find: {rpc: getblock, params: [$hash], ports: {rpc: 1}}}",
+            "must be used together",
+        ),
+        ("[{name: a, send: transactions}, {name: «a, send: transactions}]", "already a workload named 'a'"),
         ("{send: {http: /$key, ports: {rpc: 1}, headers: {Api-Key: «abc}}}", "copied into the run's folder"),
     ],
 )
@@ -115,14 +118,14 @@ SPLIT = "{at: 10s, for: 20s, partition: halves, name: split}"
 @pytest.mark.parametrize(
     ("written", "asked", "said"),
     [
-        ("", "{always: «nothing_lost}", "'workload' says what is sent"),
+        ("", "{always: «nothing_lost}", "needs a workload"),
         ("transactions", "{always: {nothing_lost: «transaction}}", "did you mean 'transactions'"),
-        ("transactions", "{always: {serves: {load: «kv}}}", "there is no load 'kv'"),
+        ("transactions", "{always: {serves: {load: «kv}}}", "there is no workload 'kv'"),
         (BLIND, "{always: «nothing_lost}", "give it a 'find'"),
         (BY_KEY, "{always: «nothing_twice}", "reads blocks"),
         (BY_KEY, "{always: «included}", "reads blocks"),
-        (BY_PROGRAM, "{always: «nothing_twice}", "whose program says 'KEY twice' ('counts: true')"),
-        ("transactions", "{before: faults, that: «[connected, nothing_lost]}", "nothing can wait for it"),
+        (BY_PROGRAM, "{always: «nothing_twice}", "whose program reports 'KEY twice' ('counts: true')"),
+        ("transactions", "{before: faults, that: «[connected, nothing_lost]}", "cannot be used in a trigger"),
     ],
 )
 def test_what_nobody_could_answer_of_a_load_is_told_before(written, asked, said):
@@ -145,7 +148,7 @@ def test_what_nobody_could_answer_of_a_load_is_told_before(written, asked, said)
 def test_no_step_waits_for_what_is_known_at_the_end(more):
     text, places = marked(scenario(more=f"workload: transactions\n{more}\n"))
     (problem,) = load(text).problems
-    assert "nothing can wait for it; 'serves' is known all along" in problem.message
+    assert "or 'before'; use 'serves'" in problem.message
     assert places == [(problem.line, problem.column)]
     for name in ("included", "nothing_lost", "nothing_twice"):
         text = text.replace(name, "serves")
