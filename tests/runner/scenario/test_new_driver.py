@@ -68,7 +68,7 @@ def test_its_mistakes_are_told():
     assert said("north*}", "north*}, ready: {port: 1}") == ["x.yaml:5:34: ships are always ready in Kiel"]
     assert said("find: {fleet: north*}", "count: 1") == [
         "x.yaml:5:10: a group needs 'find' to select its nodes, such as find: {fleet: north}",
-        "x.yaml:5:11: 'count' is not supported for existing nodes (driver: ships): determines the number of nodes",
+        "x.yaml:5:11: 'count' is not supported for existing nodes (driver: ships): discovery determines the number of nodes",
     ]
 
 

@@ -307,7 +307,7 @@ NETWORKS = {
     "one set in links": (linked("{between: «[n1], delay: 4ms}"), "item 2 is missing"),
     "pick in links": (linked("{between: [n1, {«pick: 2}], delay: 4ms}"), "not allowed in 'network.links'"),
     "unknown region set": (linked("{use: «wrld}"), "did you mean 'world'?"),
-    "two region sets": (linked("{use: world}, {use: «europe}", "[us-east-1, eu-west-1]"), "two region sets"),
+    "two region sets": (linked("{use: world}, {use: «europe}", "[us-east-1, eu-west-1]"), "only one region set"),
     "unknown region": (linked("{use: «world}", "[eu-west-1, eu-wst-1]"), "zone 'eu-wst-1' (n2, n4)"),
     "no zones for regions": (linked("{use: «world}"), "n1, n2, n3 and 2 more: no zone"),
     "count": ("network: {driver: local, nodes: {count: «nine, use: devnet}}\n", "whole number"),

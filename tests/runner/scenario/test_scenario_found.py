@@ -38,7 +38,7 @@ def test_a_group_without_a_command_cannot_be_started_again():
         ("{find: {}}", "exactly one of"),
         ("{find: {nets: lab}}", "netns"),
         ("{find: {netns: lab}, use: devnet}", "observe: devnet"),
-        ("{find: {netns: lab}, waits: true}", "run already"),
+        ("{find: {netns: lab}, waits: true}", "already running"),
         ("{find: {netns: lab}, restarts: always}", "supervisor"),
     ],
 )

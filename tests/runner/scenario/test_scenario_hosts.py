@@ -121,9 +121,9 @@ def test_the_token_of_consul_stands_elsewhere(tmp_path, monkeypatch):
     assert "the token is sent only to the Consul address" in problems(of_env, tmp_path)[0]
     monkeypatch.delenv("CHAIN_TOKEN")
     monkeypatch.setenv("CONSUL_HTTP_ADDR", "http://127.0.0.1/")
-    assert "in CHAIN_TOKEN of the environment, where nothing is set" in problems(of_env, tmp_path)[0]
+    assert "CHAIN_TOKEN is empty or unset" in problems(of_env, tmp_path)[0]
     monkeypatch.setenv("CHAIN_TOKEN", "two\nlines")
-    assert "CHAIN_TOKEN of the environment is no token" in problems(of_env, tmp_path)[0]
+    assert "CHAIN_TOKEN is invalid" in problems(of_env, tmp_path)[0]
     assert "cannot be read" in problems(text.replace("TOKEN", "{file: token.txt}"), tmp_path)[0]
     assert "s3cret" in problems(text.replace("TOKEN", "s3cret"), tmp_path)[0]
 
@@ -134,7 +134,7 @@ def test_the_token_of_consul_stands_elsewhere(tmp_path, monkeypatch):
         (network("{count: 3, find: {unit: chain}}"), "'chain' would be the same for all 2 nodes"),
         (network("{host: esat, find: {unit: chain}}"), "'esat' is not a host or group in the inventory"),
         (network("{find: {unit: chain}}", "nowhere.ini"), "cannot be read (No such file or directory)"),
-        (network("{find: {unit: chain}, log: chain.log}"), "write the whole path, from /"),
+        (network("{find: {unit: chain}, log: chain.log}"), "must be absolute"),
         (network("{find: {unit: chain}, ready: {log: up}}"), "'ready.log' needs the path of the node's log"),
         (network("{find: {unit: chain}}", "[a, a]"), "the inventory has two hosts named 'a'"),
         (network("{find: {unit: chain}}", '["-oProxyCommand=x"]'), "-oProxyCommand=x"),

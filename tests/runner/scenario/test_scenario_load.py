@@ -217,7 +217,7 @@ def test_a_parameter_that_is_not_there():
 
 def test_a_parameter_that_stands_on_another():
     text = scenario(more="parameters: {a: 5s, b: $a}\n", step="{at: $b, for: $a, kill: n1}")
-    assert any("cannot stand on another" in line for line in bad(text))
+    assert any("cannot refer to another" in line for line in bad(text))
 
 
 # -- overrides

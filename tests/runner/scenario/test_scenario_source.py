@@ -57,7 +57,7 @@ def test_a_mark_of_the_byte_order_is_no_text():
 @pytest.mark.parametrize(
     ("text", "expected"),
     [
-        ("a: " + "x" * (1 << 20), "over 1 MiB"),
+        ("a: " + "x" * (1 << 20), "limit of 1 MiB"),
         ("[" * 100_000, "maximum nesting depth"),
         ("a: " + "{a: " * 500, f"nested deeper than {MAX_DEPTH} levels"),
         ("a: [" + "1," * 200_000 + "]", "more than 100000 values"),
@@ -75,7 +75,7 @@ def test_definitions_that_double_each_time():
     names = "abcdefghijklmnopqrstuvwxyz"
     doubled = ", ".join(f"{x}{x}: [{y}{y}, {y}{y}]" for x, y in pairwise(names))
     text = scenario(more=f"define: {{{doubled}, zz: connected}}\n", expect="{before: faults, that: aa}")
-    assert any("stands for more than" in line for line in said(text))
+    assert any("expands to more than" in line for line in said(text))
 
 
 @pytest.mark.parametrize("forward", [True, False])

@@ -85,7 +85,7 @@ PROBES = {
     "no mapping": ("«api", "takes a mapping of fields: {provider, tolerance, …}"),
     "no tolerance": (
         f"«{{{RUN}}}",
-        "'tolerance' is missing in 'probe': what the answer must be, such as 200",
+        "'tolerance' is missing in 'probe': the accepted result, such as 200",
     ),
     "tolerance misspelt": (f"{{{RUN}, «tolerence: 200}}", "did you mean 'tolerance'?"),
     "a fraction": (
