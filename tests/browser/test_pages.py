@@ -63,7 +63,7 @@ def test_it_opens_at_what_broke_and_keys_move_the_moment(opened):
 
     page = opened("devnet-halves-forgets-peers")
     assert said(page, "moment") == "+20.0 s"
-    assert "in 2 parts · 2 chains" in said(page, "summary")
+    assert "2 components · 2 chains" in said(page, "summary")
     slider = page.find_element("id", "slider")
     slider.send_keys(Keys.HOME)
     assert "all connected" in said(page, "summary")

@@ -294,7 +294,7 @@ def test_a_secret_that_is_written_out_is_in_no_file_of_the_run(trial, scenario):
     assert [f.name for f in files if "sesame" in f.read_text(errors="replace")] == []
     ended = trial(first.directory, EXEC, command="replay").end()
     assert ended.code == 2, str(ended)
-    assert "short.yaml: a run directory does not keep secrets that are written out (door.pin)" in ended.err
+    assert "short.yaml: inline secrets (door.pin) are not stored in a run directory" in ended.err
 
 
 def test_without_the_library_the_first_activity_is_the_place(trial, scenario, tmp_path, monkeypatch):
@@ -350,7 +350,7 @@ def test_killed_in_the_middle_nothing_of_an_activity_is_left(trial, scenario, tm
         return
     ended = live.end()
     assert ended.code == 3, str(ended)
-    assert "the program that runs activities was killed by SIGKILL" in " ".join(ended.verdict["reasons"])
+    assert "the activity worker process was killed by SIGKILL" in " ".join(ended.verdict["reasons"])
     assert [f["effective"] for f in ended.verdict["faults"]] == [True, None, True]
     assert mark.exists(), "rollbacks are run by another one"
 

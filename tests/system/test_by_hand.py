@@ -144,7 +144,7 @@ def test_a_step_joins_the_timeline_at_its_moment(up):
     assert down["t"] == pytest.approx(crash["start"], abs=0.2)
     late = seatrial("inject", "pause=n1", "for=1s", "at=100ms", "--run", str(up.directory))
     assert late.code == 2
-    assert "would have begun at 0.1s" in late.err
+    assert "is scheduled in the past: it starts at 0.1s" in late.err
 
 
 def height(live: Trial) -> int:

@@ -313,7 +313,7 @@ def test_without_its_fault_an_experiment_does_not_pass(chaos, up, documented):
     assert after
     for said in after.values():
         assert said["verdict"] == "unknown"
-        assert "the action 'split' failed: there is a step 'split' already" in said["reason"]
+        assert "the action 'split' failed: a step named 'split' already exists" in said["reason"]
 
 
 def test_the_control_alone_sends_the_steps_ahead_to_a_network_that_runs_already(chaos, up):

@@ -179,7 +179,9 @@ def test_a_run_that_sees_nothing_ends_at_its_limit(trial, scenario):
     os.kill(the_eye(live), signal.SIGKILL)
     ended = live.end(20)
     assert ended.code == 4, str(ended)
-    assert any("nothing could be observed for 2 s" in r for r in ended.verdict["reasons"]), str(ended)
+    assert any("no samples arrived from the agents for 2 s" in r for r in ended.verdict["reasons"]), str(
+        ended
+    )
 
 
 @pytest.mark.parametrize("which", ["outer", "agent"])

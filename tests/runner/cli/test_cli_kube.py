@@ -40,7 +40,7 @@ def test_a_dry_run_says_who_would_be_hit_and_does_nothing(call, folder):
     before = sorted(folder.iterdir())
     done = call("run", "good.yaml", "--dry-run", "--seed", 3)
     assert done.exit_code == 0
-    assert "who is hit, and when" in done.stdout
+    assert "faults and targets" in done.stdout
     assert "only the node processes" in done.stdout
     assert sorted(folder.iterdir()) == before
 

@@ -81,7 +81,7 @@ def test_repeat_counts_and_takes_the_worst_code(call, engine):
     done = call("run", "good.yaml", "--repeat", 4)
     assert done.exit_code == 1
     assert "4 runs: 2 held, 1 violated, 1 inconclusive" in done.stdout
-    assert "recovered after 1.0 s / 2.0 s / 3.0 s (least / median / most)" in done.stdout
+    assert "recovered after 1.0 s / 2.0 s / 3.0 s (min / median / max)" in done.stdout
 
 
 def test_several_as_json_are_a_list(call, engine):
