@@ -86,7 +86,7 @@ def gate(scenarios="[{file: split.yaml}]", more=""):
     [
         ("", (1, 1), "a gate file must be a mapping"),
         ("seatrial: 1\ngate: x\n", (1, 1), "'scenarios' is missing"),
-        (gate("[]"), (3, 12), "this is empty"),
+        (gate("[]"), (3, 12), "must not be empty"),
         (gate("[{file: nobody.yaml}]"), (3, 20), "cannot be read"),
         (gate("[{file: split.yaml, tims: 3}]"), (3, 32), "did you mean 'times'?"),
         (gate("[{file: plain.yaml, sweep: true}]"), (3, 39), "has no 'sweep'"),
@@ -109,7 +109,7 @@ def gate(scenarios="[{file: split.yaml}]", more=""):
         (gate().replace("1", "'1'"), (1, 11), "write 1"),
         (gate().replace(": x", ":\u00a0x"), (2, 6), "no-break space"),
         (gate().replace("x\n", "x\n\u2013 y\n"), (3, 1), "type a plain '-'"),
-        ("```yaml\n" + gate(), (1, 1), "a line of Markdown: leave it out"),
+        ("```yaml\n" + gate(), (1, 1), "Markdown code fence: remove it"),
         (gate("[{file: split.yaml, times: 20000}]"), (3, 39), "must be <= 10000"),
     ],
 )
