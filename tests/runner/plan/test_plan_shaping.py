@@ -79,7 +79,7 @@ def test_region_sets_follow_the_zones():
 
 def test_links_of_nobody_are_refused():
     nobody = Links(between=(Targets(zone=("mars",)), Targets()), loss="10%")
-    assert refused(links=[nobody]) == ["links: {zone: mars}: nobody fits"]
+    assert refused(links=[nobody]) == ["links: {zone: mars}: no node matches"]
 
 
 def test_shaping_leaves_the_parts_of_the_network_alone():
@@ -215,7 +215,7 @@ def test_every_amount_is_printed_in_full():
         "dns fail: [a.example, b.example], of [n1, n2]",
         "reset from: n1, to: nodes",
         "1 starved",
-        "2 without some names",
+        "2 with DNS failures",
         "6 degraded links",
     ):
         assert words in said
