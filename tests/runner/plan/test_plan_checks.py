@@ -24,7 +24,7 @@ def refused(*steps, **rest):
 def test_two_strobes_on_one_node_are_refused():
     one = step("s", "clock", {"of": "n1", "strobe": "200ms", "every": "100ms"}, "10s", "20s")
     two = step("t", "clock", {"of": ["n1", "n2"], "strobe": "50ms", "every": "1s"}, "20s", "20s", line=9)
-    assert refused(one, two) == [("t", 9, "two strobes at once on n1: this step overlaps 's'")]
+    assert refused(one, two) == [("t", 9, "two clock strobes overlap on n1: this step overlaps 's'")]
     apart = step("t", "clock", {"of": "n1", "strobe": "50ms", "every": "1s"}, "30s", "20s")
     assert plan(one, apart).trials
 
