@@ -93,7 +93,7 @@ def test_who_has_left_is_hit_no_more_unless_named():
     assert of(named, "k").chosen.targets == ("n1", "n3")
     gone = step("out", "churn", {"of": "joiners", "leave": 2}, "10s", "5s")
     start = step("s", "start", "joiners", "1s")
-    with pytest.raises(PlanError, match="all of them have left for good"):
+    with pytest.raises(PlanError, match="all matching nodes have left the network"):
         planned(start, gone, step("k", "pause", "joiners", "20s", "5s"), waits=["j1", "j2"])
 
 
