@@ -56,7 +56,7 @@ def test_where_is_decided_by_the_facts_of_that_moment():
     done = activate(one, "headless", 10, facts=facts)
     assert [(t.name, t.chosen.targets) for t in done.trials] == [("headless", ("n4",)), ("x", ("n4",))]
     assert activate(one, "headless", 10).open_steps == ("headless", "x")
-    with pytest.raises(PlanError, match="nobody fits"):
+    with pytest.raises(PlanError, match="no node matches"):
         activate(one, "headless", 10, facts={"n1": {"leader": False}})
 
 
@@ -201,7 +201,7 @@ def test_busy_nodes_are_avoided_by_an_overlapping_step_of_the_kind():
         a, b, _, d = (set(t.chosen.targets) for t in one.trials)
         assert not a & b
         assert len(d) == 8
-    with pytest.raises(PlanError, match="only 5 are not hit already"):
+    with pytest.raises(PlanError, match=r"only 5 of \d+ nodes are not already targeted"):
         plan(
             step("a", "kill", {"pick": 4}, "10s", "20s"),
             step("b", "kill", {"pick": 6}, "15s", "20s"),
