@@ -387,7 +387,7 @@ def test_a_step_that_hits_nobody_fails_and_holds_up_nobody(chaos, up):
     for _ in range(2):  # its name is free again
         live = chaos(by_hand(up, never))
         ended = live.end(20)
-        assert "nobody fits" in live.journal["run"][0]["exception"][-1], str(ended)
+        assert "no node matches" in live.journal["run"][0]["exception"][-1], str(ended)
         assert ended.code == 1
     live = chaos(by_hand(up, action("cut", "partition", name="split", shape="halves", for_="1s")))
     assert live.end(30).code == 0
