@@ -157,7 +157,7 @@ def test_the_last_gate_as_baseline(read, tmp_path):
 @pytest.mark.parametrize(
     ("program", "why"),
     [
-        ("nobody-has-this", "not found in PATH"),
+        ("nobody-has-this", "not in PATH"),
         ("fresh.sh", "write ./fresh.sh"),
         ("./fresh.sh", "chmod +x"),
         ("./nobody", "'./nobody' was not found in"),
