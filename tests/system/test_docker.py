@@ -192,7 +192,7 @@ def test_no_engine_no_containers_and_one_that_is_stopped(chain, network, file, m
     path = file(LONG)
     fine = network.read_text()
     network.write_text(fine.replace("service: validator", "service: miner"))
-    refused(path, 2, "network.yaml:5:", "no container matches service 'miner'", "there is validator")
+    refused(path, 2, "network.yaml:5:", "no container matches service 'miner'", "available: validator")
     network.write_text(fine)
     chain.engine.docker("stop", "--time", "0", chain.container("validator-4"))
     refused(path, 2, f"{chain.container('validator-4')} is exited", "docker start")

@@ -98,7 +98,7 @@ def test_what_chaos_mesh_cannot_do_is_refused_where_it_is_to_do_it():
     slow = step("slow", "link", {"of": "n1", "delay": "10ms", "rate": "1mbit"}, "1s", "5s", line=3)
     made = plan(slow).scenario
     network = replace(made.network, driver="kubernetes", place={"mechanism": "chaos-mesh"})
-    with pytest.raises(PlanError, match="Chaos Mesh has no such 'rate'"):
+    with pytest.raises(PlanError, match="'rate' is not supported with Chaos Mesh"):
         make(replace(made, network=network), plan(slow).nodes, 1)
 
 

@@ -72,7 +72,7 @@ def test_region_sets_follow_the_zones():
     assert healthy(made, 0).link("n1", "n2").delay_s == 0.0205
     assert healthy(made, 0).link("n1", "n3") == LinkCondition()
     [said] = refused(links=[Links(use="europe")])
-    assert said.startswith("links: zone 'eu' (n1, n3) is no region of 'europe', which has eu-west-1, eu-")
+    assert said.startswith("links: zone 'eu' (n1, n3) is not a region of 'europe', which has eu-west-1, eu-")
     [said] = refused(links=[Links(use="world")], zones=[""])
     assert "n1, n2, n3 and 1 more: no zone" in said
 

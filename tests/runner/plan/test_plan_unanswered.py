@@ -55,4 +55,4 @@ def test_what_may_be_answered_is_not_doubted(that):
 
 def test_a_place_where_nothing_can_stand_is_doubted():
     (one,) = warned("{progress: height}", place="'peers['")
-    assert "'peers[' is neither a dotted place nor JMESPath" in one
+    assert "'peers[' is neither a dotted JSON path nor valid JMESPath" in one
