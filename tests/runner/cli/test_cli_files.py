@@ -48,11 +48,13 @@ def test_check_warns_of_what_is_doubtful(call, folder):
     done = call("check", "idle.yaml", "mute.yaml")
     assert done.exit_code == 0
     idle, mute = done.stderr.splitlines()
-    assert idle.startswith("idle.yaml: warning: split: it changes nothing")
-    assert mute.startswith("mute.yaml: warning: nothing is expected")
+    assert idle.startswith("idle.yaml: warning: split: the fault has no effect")
+    assert mute.startswith("mute.yaml: warning: the scenario has no expectations")
     told = json.loads(call("check", "mute.yaml", "--json").stdout)["warnings"]
-    assert [(w["file"], "nothing is expected" in w["text"]) for w in told] == [("mute.yaml", True)]
-    assert "  ! nothing is expected" in call("plan", "mute.yaml").stdout
+    assert [(w["file"], "the scenario has no expectations" in w["text"]) for w in told] == [
+        ("mute.yaml", True)
+    ]
+    assert "  ! the scenario has no expectations" in call("plan", "mute.yaml").stdout
 
 
 def test_of_two_values_of_one_parameter_it_is_told_which_counts(call, folder):

@@ -177,8 +177,8 @@ def test_disks_of_pods_are_not_wiped(fault):
     lasts = "for: 5s, " if "kill" in fault else ""
     scenario = looked(f"{QUIET}timeline:\n  - {{at: 5s, {lasts}{fault}}}\n")[0].scenario
     (warning,) = make(scenario, nodes_of(scenario.network), 1).warnings
-    assert "boot-0 cannot be wiped, since nobody knows its place" in warning
-    assert "say 'wipe: false'" in warning
+    assert "boot-0 cannot be wiped because the data directory is unknown" in warning
+    assert "set 'wipe: false'" in warning
 
 
 def test_numbers_in_names_are_sorted_by_their_size():
