@@ -1,4 +1,4 @@
-"""The program that runs activities, asked by the engine: every request gets an answer, whatever happens."""
+"""Every request to the activity worker gets a reply, even if the worker fails."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from runner.engine.clock import RunClock
 
 
 class Asked:
-    """The program with the run's queue, and the loop that takes what comes."""
+    """The worker with an event queue and a minimal event loop."""
 
     def __init__(self, tmp_path: Path) -> None:
         self._clock = RunClock()
@@ -27,7 +27,7 @@ class Asked:
         self.program = ActivityProcess(settings, tmp_path / "activities.log", self._clock, self._events.put)
 
     def until(self, answers: list[Any], count: int = 1, within_s: float = 20) -> None:
-        """Take what comes until there are so many answers."""
+        """Process events until this many replies have arrived."""
         until = self._clock.now() + within_s
         while len(answers) < count:
             assert self._clock.now() < until, f"{answers} after {within_s} s"
@@ -37,7 +37,7 @@ class Asked:
                 self.program.look()
 
     def run(self, *words: str, within_s: float = 10) -> list[Any]:
-        """Ask for a program to be run; where its answer will be."""
+        """Request a command, and return the container for its reply."""
         answers: list[Any] = []
         provider = {"type": "process", "path": words[0], "arguments": list(words[1:])}
         activity = {"name": words[0], "type": "action", "provider": provider}
@@ -47,14 +47,14 @@ class Asked:
 
 @pytest.fixture
 def asked(tmp_path: Path) -> Iterator[Asked]:
-    """The program, not yet started."""
+    """A worker that has not been started."""
     one = Asked(tmp_path)
     yield one
     one.program.close()
 
 
 def pid_of(asked: Asked, hangs: list[Any]) -> int:
-    """The program's own number, as an activity sees it, while another hangs."""
+    """Return the worker's PID, queried while another activity hangs."""
     parent = "cut -d' ' -f4 /proc/%s/stat"
     found = asked.run("sh", "-c", parent % f"$({parent % '$PPID'})")  # its own parent is the guard
     asked.until(found)
@@ -102,7 +102,7 @@ def test_who_still_waits_when_it_is_closed_is_told_so(asked):
 
 
 def test_nothing_waits_for_it(asked):
-    """Not even where it does not read what it is asked."""
+    """This also applies to a worker that does not read its requests."""
     asked.until(asked.run("true"))
     pid = pid_of(asked, [])
     os.kill(pid, signal.SIGSTOP)

@@ -1,4 +1,4 @@
-"""Credentials go into questions, and nowhere else."""
+"""Credentials appear in queries and nowhere else."""
 
 import base64
 import json

@@ -1,4 +1,4 @@
-"""A trial that ends early since all that was awaited has held is judged so afterwards, too."""
+"""A trial that ends early because it held is also judged as held."""
 
 import json
 import tarfile
@@ -14,7 +14,7 @@ from tests.released.test_released import HERE, RUNS
 
 
 def journal(archive, name, every):
-    """The events of a stored run with each so many-th of its samples; what others say joins the next."""
+    """Downsample a stored run, merging dropped samples into the next one."""
     number, kept = 0, {}
     for line in archive.extractfile(f"runs/{name}/journal.jsonl"):
         event = json.loads(line)

@@ -1,4 +1,4 @@
-"""The journal of a run that goes on."""
+"""Writing the journal during a run."""
 
 from runner.engine.record import JournalRecord
 from runner.records.directory import RunDirectory

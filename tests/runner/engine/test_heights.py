@@ -1,4 +1,4 @@
-"""Which blocks nodes are asked for."""
+"""The choice of block heights to query."""
 
 import random
 
@@ -38,7 +38,7 @@ def test_on_a_fast_chain_all_have_told_a_recent_block_in_common_whoever_lags():
 
 
 def test_a_node_that_moved_on_is_asked_again_for_where_it_stood():
-    """It may have left that block for another chain."""
+    """A reorg may have replaced the former tip."""
     common, told = Common(), {"a": {5, 6}}
     assert common.choose({"a": 5}, told) == {}
     assert common.choose({"a": 6}, told) == {"a": 5}

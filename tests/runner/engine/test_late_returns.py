@@ -1,4 +1,4 @@
-"""Nodes that their own supervisor starts again when it likes: a run is as much longer as they were late."""
+"""A run is extended by the delay with which a supervisor restarts a node."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""What the engine has the agents send, and what of their answers it journals."""
+"""Workload requests to the agents, and journalling of their results."""
 
 from types import SimpleNamespace
 
@@ -13,7 +13,7 @@ NETWORK = {"driver": "local", "nodes": {"count": 3, "use": "devnet"}}
 
 
 class Link:
-    """Takes requests."""
+    """Records requests."""
 
     def __init__(self):
         self.asked, self.several = [], False
@@ -25,7 +25,7 @@ class Link:
 
 @pytest.fixture
 def live():
-    """A run, as far as loads look at it."""
+    """A fake run with the parts that workloads use."""
     written = []
     scenario = load({"seatrial": 1, "network": NETWORK, "workload": {"send": "transactions", "rate": "30/s"}})
     network = scenario.scenario.network
@@ -57,7 +57,7 @@ def test_blocks_are_read_from_where_the_slowest_node_is(live):
 
 
 def test_a_dollar_that_stands_for_itself(live):
-    """GraphQL has variables that are written like our places."""
+    """GraphQL variables look like Seatrial's placeholders."""
     post = {"query": "mutation($$key: ID!) {put(key: $$key)}", "variables": {"key": "$key"}}
     send = {"http": "/$$x/$key", "post": post, "ports": {"api": 1}}
     scenario = load({"seatrial": 1, "network": NETWORK, "workload": {"send": send}})
@@ -70,7 +70,7 @@ def test_a_dollar_that_stands_for_itself(live):
 
 
 def test_a_node_on_another_host_is_sent_to_from_there(live):
-    """All its blocks are read there: what is in an old and a new one would else be in neither twice."""
+    """The new host reads all blocks, or duplicates that span the move would be missed."""
     live.loads.sampled({"n1": {"facts": {"height": 3}}})
     live.loads.begin(0.0)
     live.loads.told(
@@ -87,7 +87,7 @@ def test_a_node_on_another_host_is_sent_to_from_there(live):
 
 
 def test_a_node_with_new_credentials_is_sent_to_with_them(live, tmp_path):
-    """Bitcoin writes a new cookie at every start; who is only read from has nothing to refuse."""
+    """Bitcoin rotates its cookie at every start; a node that gets no writes rejects none."""
     cookie = tmp_path / "cookie"
     cookie.write_text("user:old")
     send = {"use": "bitcoind", "login": {"file": str(cookie)}}

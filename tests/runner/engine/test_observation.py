@@ -1,4 +1,4 @@
-"""What the engine has the eyes do for 'observe', beyond asking."""
+"""Configuration of the monitor processes for 'observe'."""
 
 import pytest
 
@@ -14,7 +14,7 @@ ASKS = [
 
 
 class Link:
-    """Takes requests."""
+    """Records requests."""
 
     def __init__(self):
         self.asked, self.fails = [], None

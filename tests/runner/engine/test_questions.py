@@ -1,4 +1,4 @@
-"""Who is asked what, where and how often."""
+"""The endpoints and intervals of node queries."""
 
 from pathlib import Path
 

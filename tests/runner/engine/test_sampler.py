@@ -1,4 +1,4 @@
-"""The eye's samples as journal events: only what changed, and edges only where both ends reach each other."""
+"""Conversion of monitor samples to delta-encoded journal events."""
 
 import json
 
@@ -112,7 +112,7 @@ def test_a_connection_whose_ends_were_just_probed_apart_is_no_edge_of_the_overla
 
 
 def test_who_reaches_whom_is_dated_by_what_told_it(sampler):
-    """Heartbeats tell it anew with each sample, a sweep was made once: its date is not theirs."""
+    """Heartbeats are current at every sample, so they do not get an earlier scan's timestamp."""
     apart, whole = ({"blocks": [["n1"], ["n2", "n3"]], "cut": cut} for cut in ([[0, 1]], []))
     at = sample({})["at"]
     swept = take(sampler, {**sample({}, reach=apart), "swept": at - 0.4}, t=5.0)
@@ -149,7 +149,7 @@ def test_where_nothing_can_be_asked_a_running_process_is_the_answer():
 
 
 def asked(*observers, every=0.5):
-    """One node that is asked several things."""
+    """One node with several queries."""
     keys = ["n1", *(f"n1/{i}" for i in range(1, len(observers)))]
     every_s = [0.5, *[every] * (len(observers) - 1)]
     return Sampler(
@@ -159,7 +159,7 @@ def asked(*observers, every=0.5):
 
 
 def said(answers, **bodies):
-    """A sample of that node: each question's outcome in turn, and the bodies that changed."""
+    """Build a sample from each query's outcome and the changed bodies."""
     keys = ["n1", "n1/1"]
     told = {k: a for k, a in zip(keys, answers, strict=False) if a is not None}
     return {
@@ -221,7 +221,7 @@ def test_an_age_counts_from_the_moment_that_the_node_names():
 
 
 def about_heights():
-    """A node that says its height, and is asked for blocks."""
+    """A node that reports its height and is queried for blocks."""
     block = {"rpc": "getblock", "params": ["0x$height"], "facts": {"head": ["$height", "hash"]}}
     ask = [{"http": "/", "facts": {"height": "height"}}, block]
     network = {"driver": "local", "nodes": {"run": ["x"], "ports": {"rpc": 80}}, "observe": ask}

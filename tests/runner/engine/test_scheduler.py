@@ -1,4 +1,4 @@
-"""What the scheduler sends, and that nothing begins twice or never when a pipe is cut meanwhile."""
+"""The scheduler applies each change exactly once, even if a connection drops."""
 
 import pytest
 
@@ -32,7 +32,7 @@ class Agents:
 
 
 class Clock(RunClock):
-    """A run's clock that stands at ``t``, whose timeline began at ``zero``."""
+    """A fake run clock at ``t``, with the steady state at ``zero``."""
 
     def __init__(self):
         super().__init__()
@@ -146,7 +146,7 @@ def test_a_rehearsal_asks_for_everything_and_takes_it_back(scheduler, agents, cl
 
 
 def test_what_begins_though_it_was_just_taken_from_the_plan_is_taken_back(scheduler, agents, clock, written):
-    """The agents had begun it before they heard of the other plan."""
+    """The agents applied the change before they received the new plan."""
     scheduler.send_ahead()
     scheduler.set_plan(plan())
     clock.t = 11.0
@@ -176,7 +176,7 @@ def test_no_change_is_folded_before_its_time_comes_near_and_none_twice(agents, c
 
 
 def test_what_a_healing_replaced_is_waited_for_no_more(scheduler, agents, clock):
-    """It never begins, so that nothing would ever be sent again."""
+    """Waiting for a change that never starts would block all later changes."""
     scheduler.send_ahead()
     scheduler.heal()
     clock.t = 20.0
@@ -187,7 +187,7 @@ def test_what_a_healing_replaced_is_waited_for_no_more(scheduler, agents, clock)
 
 
 def test_a_change_bears_the_moment_it_was_planned_for(scheduler, clock, written):
-    """Also where the clock of its host is known better by the time that it is told."""
+    """This holds even if the host's clock offset estimate has changed meanwhile."""
     scheduler.send_ahead()
     clock.t = 11.012
     began(scheduler, clock, "t1")

@@ -1,4 +1,4 @@
-"""What is asked of a live network by hand, and how a run is led, on a clock that the test moves."""
+"""Timeline control requests and externally controlled runs, on a fake clock."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""What starts, ends or stops the run when something is seen, on a clock that the test moves."""
+"""Triggers and abort conditions, on a fake clock."""
 
 from itertools import pairwise
 

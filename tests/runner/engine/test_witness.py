@@ -1,4 +1,4 @@
-"""Which pairs get heartbeats, and what they say of the blocks."""
+"""The choice of heartbeat pairs, and the reachability inferred from them."""
 
 from hypothesis import given
 from hypothesis import strategies as st

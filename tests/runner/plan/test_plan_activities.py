@@ -1,4 +1,4 @@
-"""Activities on the timeline: they begin when they should, however long they take, and nobody is hit."""
+"""Planning of activities: they start on schedule, have an unknown duration and target no node."""
 
 import pytest
 

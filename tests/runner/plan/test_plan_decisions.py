@@ -1,4 +1,4 @@
-"""Open steps, early ends, batches, and choices that stay."""
+"""Replanning after run-time decisions: triggers, early heals, batches and reused targets."""
 
 import pytest
 

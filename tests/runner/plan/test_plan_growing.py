@@ -1,4 +1,4 @@
-"""Steps that join a plan while its network is alive."""
+"""Edits to the plan of a running network."""
 
 import pytest
 
@@ -124,7 +124,7 @@ def test_the_network_alone_keeps_its_steady_state_and_definitions():
 
 @pytest.mark.parametrize("name", ["kill", "of", "signal", "at"])
 def test_only_what_speaks_of_a_step_hangs_on_it(plan, name):
-    """Not what has its name as a word of another meaning."""
+    """A step's name used with another meaning is not a dependency."""
     bare = make(growing.bare(load(TEXT).scenario), plan.nodes, 5)
     steps = [
         {"at": "20s", "for": "5s", "partition": "halves", "name": name},

@@ -1,4 +1,4 @@
-"""Plans of many steps look only at what is near in time: that must find what a look at everything finds."""
+"""The interval index produces the same plans as a full scan."""
 
 import random
 
@@ -31,7 +31,7 @@ TIMES = st.tuples(st.integers(0, 300), st.integers(1, 80))
 
 
 def some_steps(seed: int, count: int = 12):
-    """Steps whose kinds, times and modifiers are drawn."""
+    """Generate steps with random kinds, times and modifiers."""
     rng = random.Random(seed)
     steps = []
     for i in range(count):
@@ -51,7 +51,7 @@ def some_steps(seed: int, count: int = 12):
 
 
 def all_of(seed: int):
-    """Everything that is made of such steps; where they are refused, why."""
+    """Return everything derived from these steps, or the plan's errors."""
     expected = [
         expect("after", "s3", progress(), "5s", "1s"),
         expect("during", "s1", CONNECTED, "1s"),

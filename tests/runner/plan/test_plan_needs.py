@@ -1,4 +1,4 @@
-"""What a plan needs of a host, and what is said where a host lacks it."""
+"""Host capabilities that a plan requires, and errors for missing ones."""
 
 from dataclasses import replace
 
@@ -86,18 +86,33 @@ def said(kind, written, **lacking):
     ("kind", "written", "lacking", "words"),
     [
         ("partition", "halves", {"nft": "denied"}, ["host2 cannot cut links: nft: denied", "nf_tables"]),
-        ("starve", {"cpu": "5%"}, {"cgroup_cpu": "read-only"}, ["limit CPU", "read-only", "cgroup cpu controller"]),
-        ("starve", {"memory": "1GiB"}, {"cgroup_memory": False}, ["limit memory", "not available", "as root"]),
+        (
+            "starve",
+            {"cpu": "5%"},
+            {"cgroup_cpu": "read-only"},
+            ["limit CPU", "read-only", "cgroup cpu controller"],
+        ),
+        (
+            "starve",
+            {"memory": "1GiB"},
+            {"cgroup_memory": False},
+            ["limit memory", "not available", "as root"],
+        ),
         ("starve", {"disk": "1MiB/s"}, {"cgroup_io": "no io"}, ["disk throughput", "no io", "blkio"]),
         ("starve", {"disk": "full"}, {"ballast": "tmpfs"}, ["fill a node's disk", "tmpfs"]),
         ("reset", {"between": ["n1", "n2"]}, {"diag_destroy": False}, ["connections", "INET_DIAG_DESTROY"]),
         ("kill", "n1", {"keep_down": "a service"}, ["keep a node down", "a service", "'restart'"]),
         ("dns", {"fail": "a.example"}, {"dns": "no mounts"}, ["inject DNS failures", "no mounts"]),
         ("clock", {"offset": "+1s"}, {"vdso": "ptrace_scope is 3"}, ["ptrace_scope is 3", "CAP_SYS_PTRACE"]),
-        ("link", {"rate": "1mbit"}, {"htb": False, "nfqueue": "none"}, ["htb: not available; nfqueue: none;"]),
+        (
+            "link",
+            {"rate": "1mbit"},
+            {"htb": False, "nfqueue": "none"},
+            ["htb: not available; nfqueue: none;"],
+        ),
     ],
     ids=str,
-)  # fmt: skip
+)
 def test_a_lack_names_host_reason_and_remedy(kind, written, lacking, words):
     [text] = said(kind, written, **lacking)
     assert all(word in text for word in words), text

@@ -1,4 +1,4 @@
-"""A plan as people and machines see it."""
+"""Rendering of a plan as text, SVG and JSON."""
 
 import json
 import xml.dom.minidom

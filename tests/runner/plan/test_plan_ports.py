@@ -1,4 +1,4 @@
-"""Cuts of some ports in a plan: what is refused, what is told, which links are probed."""
+"""Planning of per-port partitions: errors, descriptions and probed links."""
 
 from dataclasses import replace
 from types import SimpleNamespace
@@ -17,7 +17,7 @@ HALVES = [["n1", "n2"], ["n3", "n4"]]
 
 
 def plan(*steps):
-    """On nine nodes of the built-in network."""
+    """Plan the steps for nine devnet nodes."""
     made, infos = scenario(*steps), nodes()
     group = Group("miners", tuple(n.name for n in infos), use="devnet")
     return make(replace(made, network=replace(made.network, groups=(group,))), infos, 1)

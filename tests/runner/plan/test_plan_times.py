@@ -1,4 +1,4 @@
-"""Moments, spans and changes: exact, and independent of each other's lengths."""
+"""Scheduled times, spans and changes are exact and do not drift."""
 
 import pytest
 from hypothesis import given

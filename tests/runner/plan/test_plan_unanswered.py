@@ -1,4 +1,4 @@
-"""Expectations that no node is ever asked about."""
+"""Warnings about expectations on facts that no observer collects."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""Faults and scenarios of which nothing is expected."""
+"""Warnings about faults and scenarios without expectations."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""A scenario without its faults: the same times and nodes, and a model that is healthy all along."""
+"""A control trial keeps the schedule and targets, and injects nothing."""
 
 import pytest
 
@@ -42,5 +42,5 @@ def test_who_and_when_stay_and_nothing_happens():
 
 @pytest.mark.parametrize("kind", [k for k, f in faults.fault.catalogue().items() if not f.beside])
 def test_no_fault_is_registered_by_it(kind):
-    """The catalogue stays as it is: nobody can write such a fault."""
+    """No-op faults are not registered, so scenarios cannot use them."""
     assert faults.fault.catalogue()[kind].__module__ == f"faults.{kind}"

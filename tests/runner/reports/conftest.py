@@ -1,4 +1,4 @@
-"""The written run as fixtures, fresh for every test."""
+"""Fixtures with a fresh copy of the example run."""
 
 import pytest
 from written_run import failed, judged, written

@@ -1,10 +1,10 @@
-"""Summaries of trials, written short."""
+"""Builders for summaries of trials."""
 
 from statistics import median
 
 
 def group(values=None, each=(1.0, 2.0, 3.0), *, name="after split", within=15.0, violated=None, **more):
-    """Equal trials: how long each took to recover, None for never."""
+    """Build a trial group from recovery times; None means no recovery."""
     ordered = sorted(each, key=lambda s: float("inf") if s is None else s)
     never = sum(s is None for s in each)
     lost = never if violated is None else violated
@@ -22,7 +22,7 @@ def group(values=None, each=(1.0, 2.0, 3.0), *, name="after split", within=15.0,
 
 
 def trial(values=None, expectations=(), **more):
-    """One trial."""
+    """Build one trial."""
     return {
         "run": "run-1", "folder": "runs/run-1", "scenario": "split", "sha256": "ab12", "values": values or {},
         "undisturbed": False, "seed": 7, "verdict": "held", "reasons": ["all held"], "started": None,
@@ -32,7 +32,7 @@ def trial(values=None, expectations=(), **more):
 
 
 def expectation(name, phase, verdict, recovery_s=None, within_s=None, reason="so it was"):
-    """What was said of one expectation."""
+    """Build one expectation's result."""
     return {
         "name": name, "phase": phase, "verdict": verdict, "recovery_s": recovery_s, "within_s": within_s,
         "reason": reason,

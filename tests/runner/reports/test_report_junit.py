@@ -1,4 +1,4 @@
-"""JUnit: the shape that build servers read, and that unknown never passes."""
+"""JUnit XML is valid for CI, and an unknown result never passes."""
 
 from xml.etree import ElementTree as ET
 

@@ -1,4 +1,4 @@
-"""The live view: what it shows at each moment, within the terminal, and that it comes and goes cleanly."""
+"""The live view: its content, its size limits and terminal clean-up."""
 
 import io
 import os

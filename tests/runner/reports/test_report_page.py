@@ -1,4 +1,4 @@
-"""The page of a run: verdict and reasons first, what the journal says over time, and no word that acts."""
+"""The HTML report: verdict, time series and escaping."""
 
 import base64
 import gzip
@@ -45,7 +45,7 @@ def data_of(page):
 
 
 def value(data, key, node, at):
-    """What a track says of a node at a sample, read as the page's script reads it."""
+    """Decode a node's value at a sample, as the report's script does."""
     track = next(t for t in data["tracks"] if t["key"] == key)
     row = track["rows"][track["of"][data["names"].index(node)]]
     when = number = 0
@@ -164,7 +164,7 @@ def test_the_page_of_a_gate_leads_to_its_trials():
 
 @pytest.fixture
 def loaded():
-    """The page of a run in which a load lost something, and was left without answers."""
+    """Render the report of a run with lost writes and timed-out requests."""
 
     def answer(node, due):
         if 15 <= due < 20:

@@ -1,4 +1,4 @@
-"""The picture of a run: a legal, script-free SVG whose bars stand where the verdict says."""
+"""The run chart is valid, script-free SVG whose bars match the verdict."""
 
 import copy
 import re

@@ -1,4 +1,4 @@
-"""The plot of trials: what is drawn is counted, since a picture must not leave anything out."""
+"""The recovery plot shows every trial."""
 
 import re
 from itertools import product
@@ -15,7 +15,7 @@ NEVER, RING = "l3 5.4h-6z", 'r="1.9"'
 
 
 def drawn(*groups):
-    """The document, and its words."""
+    """Return the SVG document and its text."""
     svg = plot({"groups": groups})
     words = [e.text for e in ElementTree.fromstring(svg).iter("{http://www.w3.org/2000/svg}text")]
     return svg, [w for w in words if w]

@@ -1,4 +1,4 @@
-"""The table of trials: what programs read from it, and that a spreadsheet runs nothing of it."""
+"""CSV export: columns, and protection against formula injection."""
 
 import csv
 import io
@@ -58,7 +58,7 @@ def test_text_is_no_formula(given, written):
 
 
 def test_no_text_gets_in_past_that():
-    """Every text that others write is made harmless: of nodes, of the scenario, of the machine."""
+    """Text from nodes, the scenario and the host is all escaped."""
     bad = "=cmd|' /C calc'!A0"
     machine = {"kernel": bad, "name": bad, "processors": 2}
     programs = [{"program": bad, "sha256": None}]

@@ -1,4 +1,4 @@
-"""The final summary: one screen, what did not hold first, nothing that could move a cursor."""
+"""The final summary fits one screen, lists failures first and has no control characters."""
 
 import copy
 

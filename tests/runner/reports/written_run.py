@@ -1,4 +1,4 @@
-"""A written run of six nodes: a split, a crash and a clock error, as journal events and as a verdict."""
+"""The journal and verdict of an example run: six nodes, a partition, a crash and clock skew."""
 
 import copy
 

@@ -103,8 +103,8 @@ def test_nobody_is_found():
 def test_a_node_of_two_groups():
     (problem,) = said(looked(QUIET, boot=MINERS[:1])[0])
     assert (
-        problem
-        == "x.yaml:10:21: 'miner-0' is matched by two groups: narrow 'find' so that each node belongs to one group"
+        problem == "x.yaml:10:21: 'miner-0' is matched by two groups: "
+        "narrow 'find' so that each node belongs to one group"
     )
 
 
