@@ -14,7 +14,7 @@ from pathlib import Path
 
 import pytest
 
-from runner.cli.heal import remove_leftover_groups
+from runner.networks.orphans import remove_leftover_groups
 from tests.agent.load_lab import (
     BUSY,
     FORKING,
