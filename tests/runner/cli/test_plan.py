@@ -18,7 +18,7 @@ def test_a_plan_says_what_control_groups_here_cannot_do(call, folder, monkeypatc
     (folder / "tight.yaml").write_text(text)
     monkeypatch.setattr("faults.agent.holds.limits.groups.find", list)
     said = " ".join(call("plan", "tight.yaml").stdout.split())
-    assert "split: this machine cannot inject the fault: this machine has no control groups for cpu" in said
+    assert "split: this machine cannot inject the fault: this machine has no cgroup controller cpu" in said
 
 
 def test_plan(call, folder):
