@@ -18,7 +18,7 @@ def test_list_region_sets_with_their_source(call):
     said = call("list").stdout
     for row in json.loads(call("list", "--json").stdout)["regions"]:
         assert f"regions '{row['name']}': {row['about']}\n    {row['source']}\n" in said
-        assert "round trips" in row["source"]
+        assert "round-trip" in row["source"]
     assert "regions" not in call("list", ".").stdout
 
 
