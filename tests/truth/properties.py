@@ -115,4 +115,4 @@ def _against_truth(result: Result) -> str:
         return FALSE_VIOLATED if result.truth in (TRUE, None) else ""
     # A steady state that was not reached is inconclusive by definition.
     decidable = result.truth == TRUE or (result.truth == FALSE and result.scope.phase != "before")
-    return INDECISIVE if decidable and result.scope.is_fully_observed else ""
+    return INDECISIVE if decidable and result.scope.is_decidable else ""

@@ -64,6 +64,10 @@ def _rises(scope: Scope, check: Check, name: str, tick: int) -> Truth:
     if _was_stopped(scope, name, start, tick):
         return BORDERLINE
     widest = _heights(scope, check, name, start, tick)
+    tolerated = scope.phase == "during" and "tolerate" in scope.expectation.options
+    awaited = tolerated and tick < onset + look and len(set(widest[scope.first - start :])) == 1
+    if awaited and not _plain(scope, check):
+        return BORDERLINE  # where progress is the failure, "tolerate" counts from the first rise
     if scope.phase == "during" and tick < onset + LOOK_BACK - 1 and tick < scope.last:
         return _rises(scope, check, name, min(scope.last, onset + LOOK_BACK - 1))
     # Under a fault, a pause counts once it reaches the doubled look-back or the end of the window.
@@ -121,6 +125,8 @@ def stalled(scope: Scope, check: Check, tick: int) -> Truth:
             earliest, latest = max(scope.first - 1, tick - look), max(scope.first, tick - LOOK_BACK + 1)
         else:
             earliest, latest = scope.first - 1, scope.first
+        while latest < tick and scope.states[latest][name].starting:  # it cannot report a baseline yet
+            latest += 1
         widest = _heights(scope, check, name, earliest, tick)
         narrowest = _heights(scope, check, name, latest, tick)
         if scope.phase == "after":  # a restarted node has to be watched for the whole look-back

@@ -8,9 +8,11 @@ from __future__ import annotations
 import math
 from collections.abc import Callable, Iterable
 from functools import cached_property
+from itertools import pairwise
 from typing import Any
 
 from tests.truth.expectations import Check, Expectation
+from tests.truth.monitor import RECENT_BLOCKS
 from tests.truth.reference.logic import BORDERLINE, Truth, compare, graded, longest, over_share
 from tests.truth.store import Store
 from tests.truth.visibility import BROKEN_LOOKUPS, SILENCES, Visibility
@@ -85,6 +87,16 @@ class Scope:
         ):
             return not self.visibility.outages
         return not self.has_gaps and self.poll <= 2
+
+    @property
+    def is_decidable(self) -> bool:
+        """Whether the judge must reach a verdict. Depths need lists of recent blocks that overlap."""
+        names = {check.name for check in self.expectation.checks}
+        if self.visibility.queries.blocks == "recent" and names & {"fork_depth", "reorg_depth"}:
+            rises = (new[n].height() - old[n].height() for old, new in pairwise(self.states) for n in new)
+            if max(rises) >= RECENT_BLOCKS:
+                return False
+        return self.is_fully_observed
 
     def is_silent(self, name: str, tick: int) -> bool:
         """Return whether a node fails to respond although no fault has stopped it."""
