@@ -6,12 +6,9 @@ from collections.abc import Mapping
 from math import inf
 
 from runner.judge.commanded import InForce, ModelLine
-from runner.predicates.lookups import Span
 from runner.predicates.shape import as_reach, block_of
+from runner.predicates.visibility import STARTUP_GRACE_S, Span
 from runner.records.events.run import RunEvent
-
-GRACE_S = 10.0
-"""The time that a node has to start or to rejoin."""
 
 
 def excused(line: ModelLine, header: RunEvent) -> dict[str, list[Span]]:
@@ -22,10 +19,10 @@ def excused(line: ModelLine, header: RunEvent) -> dict[str, list[Span]]:
     for index, change in enumerate(line.changes):
         end = line.changes[index + 1].done if index + 1 < len(line.changes) else inf
         for node in change.renewed(line.changes[index - 1].state if index else {}):
-            found.setdefault(node, []).append((change.at, change.done + GRACE_S))
+            found.setdefault(node, []).append((change.at, change.done + STARTUP_GRACE_S))
         if change.status() or change.state.get("cuts"):
             for node in stakes.keys() - _with_quorum(change, stakes, needed):
-                found.setdefault(node, []).append((change.at, end + GRACE_S))
+                found.setdefault(node, []).append((change.at, end + STARTUP_GRACE_S))
     return found
 
 

@@ -10,6 +10,7 @@ from math import ceil, inf
 from runner.judge.account import Account
 from runner.predicates.lost import Missing, count, each, missing, twice
 from runner.predicates.requests import SLOT_S, Requests, Stream, Tally, tally
+from runner.predicates.visibility import Span
 from runner.records.verdict import Astray, ClientOutage, Latency, LoadVerdict
 
 SHORTEST_S = 0.5
@@ -18,8 +19,6 @@ GAPS = 3
 """The minimum length of an outage, in request intervals."""
 SHOWN = 5
 """The maximum number of lost or duplicated writes listed by key."""
-
-Span = tuple[float, float]
 
 
 def clients(account: Account) -> dict[str, LoadVerdict]:

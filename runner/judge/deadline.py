@@ -22,10 +22,10 @@ def resolve_deadline(window: Window, track: Track) -> Resolution:
     marks = _dated(track.marks, frame)
     span = frame.opens, max([window.end, *(mark.t for mark in marks[-1:])])
     counted = rules.without_excused_gaps(marks, [span], window.expectation.missing, frame.sample_s)
-    hold = first_hold(counted, frame.hold_s, frame.limit, frame.sample_s)
+    hold = first_hold(counted, frame.least_hold_s, frame.limit)
     if hold.complete and hold.start is not None:
         return relapse(window, track, counted, hold.start) or _recovered(window, counted, hold.start)
-    possible = first_hold(_optimistic(marks, frame), frame.hold_s, frame.limit, frame.sample_s)
+    possible = first_hold(_optimistic(marks, frame), frame.least_hold_s, frame.limit)
     bad = [mark for mark in marks if mark.answer is Answer.VIOLATED]
     if bad and (possible.start is None or (not frame.cut_short and _lost(window, track, counted))):
         return _missed(frame, bad[-1].finding, marks)

@@ -17,6 +17,7 @@ class Hold:
     limit: float
     start: float | None = None
     complete: bool = False
+    _needs_rise: bool = False
 
     def feed(self, t: float, found: Finding) -> None:
         """Take the next result."""
@@ -25,6 +26,7 @@ class Hold:
         if found.answer is not Answer.HELD:
             self.start = None
             return
+        self._needs_rise = found.confirmed is not None
         if self.start is None and t <= self.limit + EPSILON:
             self.start = t
         if self.start is not None:
@@ -35,15 +37,20 @@ class Hold:
         """Whether a hold has begun in time and needs more samples."""
         return self.start is not None and not self.complete
 
+    @property
+    def awaits_progress(self) -> bool:
+        """Whether the hold is open and asks for progress, so that it may outlast its window."""
+        return self.is_open and self._needs_rise
+
 
 def is_confirmed(found: Finding, start: float) -> bool:
     """Return whether the progress that the condition asks for, if any, occurred inside the hold."""
     return found.confirmed is None or found.confirmed >= start - EPSILON
 
 
-def first_hold(marks: Iterable[Mark], hold_s: float, limit: float, sample_s: float) -> Hold:
-    """Find the first complete hold. Its last sample may be slightly early, because samples jitter."""
-    hold = Hold(hold_s - sample_s / 4, limit)
+def first_hold(marks: Iterable[Mark], length_s: float, limit: float) -> Hold:
+    """Find the first complete hold."""
+    hold = Hold(length_s, limit)
     for mark in marks:
         hold.feed(mark.t, mark.finding)
     return hold

@@ -99,7 +99,7 @@ def _recovery(frame: Frame, marks: NodeMarks, result: Resolution) -> NodeVerdict
     elif periods and periods[-1][2] is Answer.VIOLATED and periods[-1][0] < frame.disturbed:
         starts = []
     else:
-        length_s = frame.hold_s - frame.sample_s / 4
+        length_s = frame.least_hold_s
         starts = [start for start, end in met if start <= frame.limit + EPSILON and end - start >= length_s]
     if starts:
         return NodeVerdict("held", marks.last[Answer.HELD], starts[0] - frame.opens)

@@ -57,7 +57,7 @@ def _decide(leaf: Is | Named, view: View) -> Finding:
     evidence, needs = leaf.predicate.examine(view), leaf.predicate.needs()
     if isinstance(evidence, Evidence):
         return soundness.decide(evidence, view, needs)
-    return conjunction(applicable([soundness.decide(part, view, needs) for part in evidence or [Evidence()]]))
+    return conjunction([soundness.decide(part, view, needs) for part in evidence or [Evidence()]])
 
 
 def _filtered(leaf: Is | Named) -> list[Targets]:

@@ -7,6 +7,7 @@ Each member of a list has its own track of results, so that no member can vanish
 from __future__ import annotations
 
 from dataclasses import dataclass, field, replace
+from functools import cached_property
 from math import inf
 
 from runner.judge import marks as rules
@@ -59,6 +60,11 @@ class Frame:
     ran_to_plan: bool = True
     """Whether the run lasted as long as planned, so that ``always`` awaits no further event."""
 
+    @property
+    def least_hold_s(self) -> float:
+        """The shortest complete hold. Its last sample may be slightly early, because samples jitter."""
+        return self.hold_s - self.sample_s / 4
+
     def onset(self, t: float) -> float | None:
         """Return when the fault last took effect by ``t``; None outside ``during``."""
         return max((a for a in self.onsets if a <= t), default=self.onsets[0] if self.onsets else None)
@@ -91,9 +97,13 @@ class Track:
         """Whether the expression stays violated once it is."""
         return is_irreversible(self.that)
 
+    @cached_property
+    def _has_where(self) -> bool:
+        return has_where(self.that)
+
     def needs_sample(self, view: View) -> bool:
         """Return whether a cumulative track needs a sample: to date a violation, or to follow ``where``."""
-        return has_where(self.that) or (self.first_violated is None and not is_clean(self.that, view))
+        return self._has_where or (self.first_violated is None and not is_clean(self.that, view))
 
     def evaluate(self, view: View) -> Finding:
         """Evaluate the expression and record the result."""
@@ -121,8 +131,10 @@ class Window:
         self.end = max((end for _, end in frame.spans), default=frame.opens)
         """The time of the last sample that counts, unless a hold is extended."""
         self._timing_only = timing_only
-        self.hold = Hold(frame.hold_s - frame.sample_s / 4, frame.limit)
-        self._awaits_progress = False
+        self.hold = Hold(frame.least_hold_s, frame.limit)
+        listed = self._sampled if self.phase == "after" and len(self._sampled) > 1 else []
+        self._member_holds = [(track, replace(self.hold)) for track in listed]
+        """A member of a list is followed for as long as it would be by itself."""
         self._last_sample: float | None = None
 
     def tracks(self) -> list[Track]:
@@ -131,18 +143,29 @@ class Window:
 
     def is_over(self, t: float) -> bool:
         """Return whether the window has closed by ``t``. A hold that awaits progress keeps it open."""
-        return t > self.end + EPSILON and not (self._awaits_progress and t <= self.frame.run_end)
+        return t > self.end + EPSILON and not (self.hold.awaits_progress and t <= self.frame.run_end)
 
     def wants(self, t: float) -> bool:
         """Return whether a sample taken at ``t`` counts."""
         if self._timing_only and self.hold.complete:
             return False
         if t > self.end + EPSILON:
-            return not self.finished and not self.is_over(t)
+            extended = t <= self.frame.run_end and any(hold.awaits_progress for _, hold in self._member_holds)
+            return extended or not (self.finished or self.is_over(t))
         return any(start - EPSILON <= t <= end + EPSILON for start, end in self.frame.spans)
 
     def feed(self, view: View) -> None:
         """Evaluate a sample that counts."""
+        t = view.now.t
+        is_open = not self.is_over(t)
+        if is_open:
+            self._feed_tracks(view)
+        for track, hold in self._member_holds:
+            found = track.last if is_open else track.evaluate(view) if hold.awaits_progress else None
+            if found and found.answer is not Answer.UNKNOWN:
+                hold.feed(t, found)
+
+    def _feed_tracks(self, view: View) -> None:
         t = view.now.t
         if not view.now.is_blind:
             self._last_sample = t
@@ -158,7 +181,6 @@ class Window:
             rules.append(self.joint.marks, t, found)
         if self.phase == "after" and found.answer is not Answer.UNKNOWN:
             self.hold.feed(t, found)
-            self._awaits_progress = self.hold.is_open and found.confirmed is not None
         self._record_nodes(t, found)
 
     def finish(self, view: View) -> None:

@@ -215,7 +215,7 @@ def named(load: Requests, of: Mapping[str, Which], view: View, what: str) -> str
 
 
 def _has_just_opened(load: Requests, view: View) -> bool:
-    return view.now.t - view.since < lately_s(load, len(load.streams)) + rules.RESOLUTION_S
+    return view.now.t - view.since < lately_s(load, len(load.streams)) + rules.SHORTEST_FAULT_S
 
 
 def _read_back(load: Requests, view: View) -> tuple[Coverage, ...]:

@@ -10,13 +10,13 @@ from collections.abc import Iterable, Iterator
 from dataclasses import replace
 
 from runner.predicates.evidence import Coverage, Evidence, Gap
-from runner.predicates.lookups import Span
 from runner.predicates.lost import missing
 from runner.predicates.requests import UNTOLD, Requests
 from runner.predicates.share import names
 from runner.predicates.view import View
+from runner.predicates.visibility import Span
 
-RESOLUTION_S = 1.0
+SHORTEST_FAULT_S = 1.0
 """A shorter fault needs no requests."""
 STOPPED_S = 5.0
 """A stream of requests that ends more than this before the last fault does is a gap."""
@@ -129,7 +129,7 @@ def sending_remedy(load: Requests) -> str:
 def faults_within(view: View, span: Span) -> dict[str, Span]:
     """Return the part of each fault that lies in ``span``, unless it is shorter than the resolution."""
     parts = {name: (max(a, span[0]), min(b, span[1])) for name, (a, b) in view.memory.loads.faults.items()}
-    return {name: (a, b) for name, (a, b) in parts.items() if b - a >= RESOLUTION_S - 1e-6}
+    return {name: (a, b) for name, (a, b) in parts.items() if b - a >= SHORTEST_FAULT_S - 1e-6}
 
 
 def per_fault(unit: str, counts: dict[str, int]) -> list[Coverage]:

@@ -6,7 +6,6 @@ from array import array
 from bisect import bisect_left, bisect_right
 from dataclasses import dataclass, field
 
-Span = tuple[float, float]
 _BUCKET_S = 0.1
 
 

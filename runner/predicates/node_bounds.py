@@ -53,7 +53,8 @@ def _depth(view: View, node: str, fact: str) -> Depth | None:
         return None
     depth = view.memory.reorgs.depth(node, view.since, view.now.t, view.sample_s)
     if fact == "fork_depth":
-        depth = deepest(depth, ledger.fork_depth(node, view.running()))
+        possible = view.possible_fork_depths.get(node, Depth())
+        depth = deepest(depth, ledger.fork_depth(node, view.running()), possible)
     # Earlier versions did not journal unchanged blocks, which the upper bound needs.
     return depth if view.memory.audits else Depth(depth.least, depth.least)
 

@@ -2,18 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from itertools import pairwise
 from math import ceil
 
 from runner.predicates.evidence import Coverage, Evidence, Gap
 from runner.predicates.load_coverage import STOPPED_S, faults_within, per_fault, sending_remedy
-from runner.predicates.lookups import Span
 from runner.predicates.requests import Requests
 from runner.predicates.view import View
+from runner.predicates.visibility import RESOLUTION_S, Span, subtract
 
-RESOLUTION_S = 2.0
-"""A reader may fail for this long without leaving a gap."""
 _EDGE_S = 0.25
 """Writes acknowledged this close to the edge of an interval may have been read outside it."""
 _OLD_ENOUGH = 10
@@ -75,21 +73,10 @@ def _unread_pairs(load: Requests, view: View) -> Iterator[Gap]:
 def _silences(load: Requests, view: View, writer: str, reader: str) -> Iterator[Span]:
     """Yield the intervals, longer than the resolution, in which a pair was neither read nor excused."""
     times = load.reads.answered.get(reader, {}).get(writer)
-    for start, end in _without((view.since, view.now.t), view.memory.loads.excused.get(reader, ())):
+    for start, end in subtract((view.since, view.now.t), view.memory.loads.excused.get(reader, ())):
         for a, b in pairwise([start, *(times.times(start, end) if times else ()), end]):
             if b - a > RESOLUTION_S + load.reads.rotation_s:
                 yield a, b
-
-
-def _without(span: Span, holes: Sequence[Span]) -> Iterator[Span]:
-    """Yield the parts of a span outside the sorted holes."""
-    start, end = span
-    for a, b in holes:
-        if start < min(a, end):
-            yield start, min(a, end)
-        start = max(start, b)
-    if start < end:
-        yield start, end
 
 
 def _ended_early(load: Requests, view: View) -> Iterator[Gap]:

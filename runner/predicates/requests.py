@@ -16,8 +16,9 @@ from math import ceil, inf, log2
 from types import MappingProxyType
 from typing import TYPE_CHECKING
 
-from runner.predicates.lookups import Controls, Reads, Span
+from runner.predicates.lookups import Controls, Reads
 from runner.predicates.numbers import Numbers
+from runner.predicates.visibility import Span
 
 if TYPE_CHECKING:
     from runner.predicates.inclusion import Inclusion

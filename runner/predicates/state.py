@@ -10,6 +10,7 @@ from pydantic import Field
 
 from faults.bounds import is_point
 from runner.predicates import alignment, observations
+from runner.predicates.branches import unlinked_branches
 from runner.predicates.comparing import Branch, branches
 from runner.predicates.evidence import Coverage, Evidence, Gap, NodeEvidence, Observed
 from runner.predicates.ledger import Ledger
@@ -223,6 +224,7 @@ class NoConflict(Scoped, name="no_conflict", short="fact"):
     def _compared(self, view: View, ledger: Ledger, targets: set[str]) -> Evidence:
         """Collect the coverage: the targets whose hashes were compared with those of another target."""
         shared, apart = ledger.company(targets)
+        branches = unlinked_branches(ledger, targets)
         tops = sorted(max(shared.get(n, 0), *apart.get(n, ()), 0) for n in targets & ledger.latest.keys())
         alone = f"cannot be compared: it reported no {self.fact} at a height that the others reported"
         nodes: dict[str, NodeEvidence] = {}
@@ -241,6 +243,9 @@ class NoConflict(Scoped, name="no_conflict", short="fact"):
                     alone + (f" since height {shared[node]}" if node in shared else ""),
                 )
                 remedy = BY_HEIGHT
+            elif (branch := branches.get(node)) and min(branch.blocks, branch.rival_blocks) > APART:
+                text = f"shares none of its last {branch.blocks} {self.fact} heights with the highest chain"
+                nodes[node], remedy = (Observed.GAP, text), BY_HEIGHT
             else:
                 nodes[node] = Observed.MATCH, "has no conflicting hash"
         heights = sum(any(len(by) > 1 for by in hashes.values()) for hashes in ledger.said.values())

@@ -10,10 +10,11 @@ from typing import Any
 from faults.bounds import is_point
 from faults.fields import Bound, Targets, narrows
 from faults.naming import whom
-from runner.predicates import alignment, observations
+from runner.predicates import alignment, branches, observations
 from runner.predicates.evidence import NodeEvidence, Observed
 from runner.predicates.memory import Memory
 from runner.predicates.predicate import NodeView, Snapshot
+from runner.predicates.reorgs import Depth
 from runner.predicates.targets import Roster
 
 
@@ -87,6 +88,13 @@ class View:
     def earlier_top_heights(self) -> Mapping[str, float]:
         """For each node whose response is older than the others, the greatest height at that time."""
         return alignment.earlier_tops(self, "height", self._running)
+
+    @cached_property
+    def possible_fork_depths(self) -> Mapping[str, Depth]:
+        """For each node, the bounds on a fork between running nodes that report no common ``head``."""
+        poll_s = self.memory.visibility.poll_interval_s("head")
+        wait_s = branches.LINK_SAMPLES * self.sample_s + branches.LINK_POLLS * poll_s
+        return branches.possible_fork_depths(self.memory.ledgers["head"], self._running, self.now.t - wait_s)
 
     def is_running(self, node: str) -> bool:
         """Return whether a node should be running. The start-up grace applies only without a deadline."""

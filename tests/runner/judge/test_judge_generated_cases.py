@@ -1,5 +1,7 @@
 """Wrong results that the simulated runs of tests/truth found, each reduced to a small journal."""
 
+import pytest
+
 from runner.judge.judge import judge
 from runner.scenario.model import Expectation, Is
 from tests.builders.journals import Journal, World, chain, expect, names, scenario
@@ -114,3 +116,35 @@ def test_a_gap_in_a_hold_does_not_extend_the_window_to_a_later_failure():
     found = judge(scenario(expect("after", "ok", of="split", within="2s", hold="1s")), events).expectations[0]
     assert {found.verdict, *(node.verdict for node in found.nodes.values())} == {"unknown"}
     assert [item.examined for item in found.coverage] == [1]
+
+
+def simulated(script, view, *expectations):
+    return [result.verdict for result in observe_and_judge(HiddenWorld(script), view, expectations).results]
+
+
+@pytest.mark.parametrize(
+    ("forked", "bound", "expected"), [(True, 2, "unknown"), (True, 40, "held"), (False, 0, "held")]
+)
+def test_a_fork_in_alternating_slots_has_an_uncertain_depth(forked, bound, expected):
+    defects = (Episode("alternating_fork", tuple(N), 9, 36),) if forked else ()
+    fault = Episode("kill", tuple(N), 9, 15)
+    script = Script("chain", tuple(N), 7, 35, fault, defects, block_ticks=1, followers=("n2",), startup=1)
+    shallow = Generated("always", {}, (Check("fork_depth", {"is": f"fork_depth <= {bound}"}),))
+    assert simulated(script, Visibility(Queries("chain", "recent")), shallow) == [expected]
+
+
+def test_halves_without_a_common_height_may_conflict():
+    def facts(t, node):
+        height = int(t) if t < 10 else int(t) // 2 * 2 + (node in N[2:])
+        return {"finalized": [height, f"block{height}"]}
+
+    assert verdict(split(facts), expect("always", {"no_conflict": "finalized"})) == "unknown"
+
+
+def test_the_hold_of_a_member_is_extended_although_the_list_is_unknown():
+    def facts(t, node):
+        return {"height": int(min(t, 10)) + (t >= 21)}
+
+    progress = {"progress": "height"}
+    for that in ([progress], [progress, "unreported"]):
+        assert verdict(split(facts), expect("after", *that, of="split", within="2s", hold="1s")) == "violated"

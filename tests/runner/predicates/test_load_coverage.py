@@ -143,3 +143,12 @@ def test_requests_in_flight_at_the_first_fault_do_not_lower_the_baseline():
 def test_a_busy_host_does_not_explain_the_latency_of_waiting_for_a_block():
     journal = recorded(answer=lambda node, due: ("ok", 2010.0 - due % 1 * 2000), busy=lambda t: 1.0)
     assert after_split(journal) == "held"
+
+
+@pytest.mark.parametrize(("that", "verdict"), [("serves", "unknown"), ({"serves": "payments"}, "held")])
+def test_a_workload_whose_nodes_are_all_stopped_is_not_left_out(that, verdict):
+    journal = Journal(World(list(N)), until=40.0).kill(15, 25, ["n4"])
+    Load(list(N[:3]), until=39.5).write(journal)
+    Load(["n4"], until=39.5, name="votes").write(journal)
+    [found] = judge(scenario(expect("during", that, of="crash")), journal.events()).expectations
+    assert (found.verdict, "votes" in found.reason) == (verdict, verdict == "unknown")

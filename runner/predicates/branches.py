@@ -1,0 +1,84 @@
+"""The parts of the nodes' chains that no common block links to the highest chain. Pure.
+
+Branches that fill different slots have no height with two hashes, so the absence of a conflict does not
+exclude a fork. Only a block that both sides report does, up to its height.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from math import inf
+from typing import NamedTuple
+
+from runner.predicates.ledger import Ledger
+from runner.predicates.predicate import EMPTY
+from runner.predicates.reorgs import Depth
+
+LINK_SAMPLES = 10
+"""Samples within which nodes on one chain normally report a common block."""
+LINK_POLLS = 3
+"""Further polls that this takes if the fact has a longer ``every``."""
+
+
+class Branch(NamedTuple):
+    """The blocks that a node reported above ``base``, its last height known to be on the highest chain."""
+
+    base: int = -1
+    blocks: int = 0
+    since: float = inf
+    """When the node reported the first of these blocks."""
+    rival_blocks: int = 0
+    """The blocks of the highest chain that were reported between ``base`` and the node's tip."""
+
+
+def unlinked_branches(ledger: Ledger, among: Collection[str]) -> dict[str, Branch]:
+    """Return the branch of each node that has one, in a single pass down from the highest tip."""
+    tips = {node: ledger.tip[node] for node in among if node in ledger.tip}
+    top = max(tips.values(), default=None)
+    linked = {node for node, tip in tips.items() if tip == top}
+    waiting = sorted(tips.keys() - linked, key=tips.__getitem__)
+    ledger.settle()
+    branches: dict[str, Branch] = {}
+    active: set[str] = set()
+    for height in sorted(ledger.said, reverse=True) if waiting else ():
+        while waiting and tips[waiting[-1]][0] >= height:
+            active.add(waiting[-1])
+            branches[waiting.pop()] = Branch()
+        if active:
+            _visit(ledger, height, linked, active, branches)
+        elif not waiting:
+            break
+    return {node: branch for node, branch in branches.items() if branch.blocks}
+
+
+def _visit(
+    ledger: Ledger, height: int, linked: set[str], active: set[str], branches: dict[str, Branch]
+) -> None:
+    """Link the active nodes that share a block with a linked node here, and extend the others' branches."""
+    rival = False
+    for digest, reporters in ledger.said[height].items():
+        if digest == EMPTY:
+            continue
+        holders = {node for node in reporters if ledger.latest.get(node, {}).get(height) == digest}
+        is_linked = not linked.isdisjoint(holders)
+        for node in holders & active:
+            base, blocks, since, rivals = branches[node]
+            if is_linked:
+                branches[node] = Branch(height, blocks, since, rivals)
+            elif height in ledger.chain[node]:
+                branches[node] = Branch(base, blocks + 1, min(since, reporters[node]), rivals)
+        if is_linked:
+            rival = True
+            linked |= holders & active
+            active -= holders
+    for node in active if rival else ():
+        branches[node] = branches[node]._replace(rival_blocks=branches[node].rival_blocks + 1)
+
+
+def possible_fork_depths(ledger: Ledger, among: Collection[str], reported_by: float) -> dict[str, Depth]:
+    """Return each node's bounds on a fork with the branches that were already reported by a time."""
+    bases = {n: b.base for n, b in unlinked_branches(ledger, among).items() if b.since <= reported_by}
+    if not bases:
+        return {}
+    lowest, longest = min(bases.values()), max(ledger.tip[node][0] - base for node, base in bases.items())
+    return {node: Depth(0, max(0, min(longest, tip[0] - lowest))) for node, tip in ledger.tip.items()}
