@@ -12,7 +12,7 @@ from runner.engine.node_chain import NodeChain
 from runner.engine.node_facts import Answered
 from runner.engine.node_record import NodeRecord
 from runner.engine.questions import at_height
-from runner.predicates.predicate import EMPTY
+from runner.predicates.snapshot import EMPTY
 from runner.records.events.observations import NodeAudit
 
 SPREAD = 3

@@ -10,7 +10,7 @@ from runner.engine.empty_slots import EmptySlots
 from runner.engine.node_facts import Answered
 from runner.engine.questions import Watched
 from runner.engine.reorg_tracer import ReorgTracer
-from runner.predicates.predicate import EMPTY, Point
+from runner.predicates.snapshot import EMPTY, Point
 
 
 class NodeChain:

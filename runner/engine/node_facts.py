@@ -16,7 +16,7 @@ from runner.engine.empty_slots import Lookup
 from runner.engine.questions import NodeQuestion
 from runner.observers.facts import inputs_of
 from runner.observers.observer import Reading, Senseless
-from runner.predicates.predicate import Point
+from runner.predicates.snapshot import Point
 
 LATE = 2
 """Number of consecutive missed polls after which a query's facts expire."""

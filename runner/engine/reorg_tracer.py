@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from math import inf
 
-from runner.predicates.predicate import EMPTY, Point
+from runner.predicates.snapshot import EMPTY, Point
 
 BLOCKS_KEPT = 4096
 BACKLOG = 8

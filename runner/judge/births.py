@@ -20,16 +20,16 @@ def renewed(account: Account, node: str, since: float, told: float) -> tuple[boo
     """
     look = after(account, node, told)
     if look is None:
-        return None, f"nobody looked at the processes of {node} after that"
+        return None, f"the processes of {node} were not sampled after the start"
     if look.state == "none":
         if _ended(account, node, told, look.t):
-            return True, "they ended again at once"
-        return False, f"no process was there at {look.t - account.start:.2f} s"
+            return True, "the new processes exited immediately"
+        return False, f"no process was running at {look.t - account.start:.2f} s"
     if look.born is None:
-        return None, f"since when the processes of {node} have been there was not seen"
+        return None, f"the start time of the processes of {node} was not observed"
     if look.born < since - TOLERANCE_S:
-        return False, f"a process of {look.born - account.start:.2f} s was still there"
-    return True, f"the oldest process is of {look.born - account.start:.2f} s"
+        return False, f"an old process, started at {look.born - account.start:.2f} s, was still running"
+    return True, f"the oldest process started at {look.born - account.start:.2f} s"
 
 
 def after(account: Account, node: str, t: float) -> Look | None:

@@ -8,7 +8,8 @@ from itertools import islice
 from math import ceil, inf
 
 from runner.judge.account import Account
-from runner.predicates.lost import Missing, count, each, missing, twice
+from runner.predicates.lost import count, each, missing, twice
+from runner.predicates.read_back import Missing
 from runner.predicates.requests import SLOT_S, Requests, Stream, Tally, tally
 from runner.predicates.visibility import Span
 from runner.records.verdict import Astray, ClientOutage, Latency, LoadVerdict

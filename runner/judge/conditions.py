@@ -48,7 +48,7 @@ class WatchedCondition:
         """
         if self.last is None or self.held or self.known >= self.unknown:
             return ""
-        return f"nobody could tell whether {self.what}: {self.last.reason}"
+        return f"the condition {self.what} could not be evaluated: {self.last.reason}"
 
 
 def conditions(scenario: Scenario, account: Account) -> Iterator[WatchedCondition]:

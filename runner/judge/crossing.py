@@ -12,8 +12,8 @@ LOOKS = 6
 """The maximum number of connection samples in one phase."""
 APART_S = 1.5
 """The minimum interval between samples, unless only the first and the last are taken."""
-UNIX = "are connected by a Unix socket, which no cut reaches"
-TOGETHER = "live in one network namespace, and no connection between them was seen to stand still"
+UNIX = "are connected by a Unix socket, which a partition cannot block"
+TOGETHER = "share a network namespace, and no connection between them was seen to stall"
 
 Key = tuple[str, str, str]
 

@@ -154,7 +154,7 @@ def _missed(frame: Frame, last: Finding, marks: Sequence[Mark]) -> Resolution:
     held = f" (it held for {longest:.1f} s at most, {frame.hold_s:g} s wanted)" if longest > 0 else ""
     if longest >= frame.hold_s > 0:
         held = " (progress did not last)"
-    text = f"not within {frame.limit - frame.opens:g} s of {_origin(frame)}{held}: {last.reason}"
+    text = f"not met within {frame.limit - frame.opens:g} s of {_origin(frame)}{held}: {last.reason}"
     return Resolution(Answer.VIOLATED, last.reason if last.overall else text, None, last.distance, last.unit)
 
 

@@ -90,7 +90,7 @@ def _prove(account: Account, trial: Trial) -> Proof:
     ended_by = _ended_by(account, trial)
     actual = [_clip(account, i) for i in trial.intervals if i.start < account.closed]
     if not actual:
-        return Proof(trial, (), None, None, "the run ended before it began", ended_by)
+        return Proof(trial, (), None, None, "the run ended before the fault began", ended_by)
     in_reach = _in_reach(account, trial)
     if trial.targets and not in_reach.targets:
         return _until_lost(account, trial, actual, ended_by)
@@ -138,7 +138,7 @@ def _in_reach(account: Account, trial: Trial) -> Trial:
 def _out_of_sight(account: Account, trial: Trial, t: float) -> str:
     """Describe the targets that were unreachable by ``t``, or return an empty string."""
     hidden = [n for n in trial.targets if account.hidden.get(n, t) < t]
-    return f"{names(hidden)} {'was' if len(hidden) == 1 else 'were'} out of reach" if hidden else ""
+    return f"{names(hidden)} {'was' if len(hidden) == 1 else 'were'} unreachable" if hidden else ""
 
 
 def _clip(account: Account, interval: Interval) -> Interval:
@@ -194,14 +194,14 @@ def _overall(
     if disproof:
         return False, f"{disproof.what}: {disproof.seen}"
     if not trial.claims:
-        return None, "nothing was measured that could show it"
+        return None, "the fault declares no measurable effect"
     for one in shown:
         for claim in _claims(trial, one):
             found = dict(one.measured).get(claim)
             if found is None:
-                return None, f"there is no way to measure '{claim}'"
+                return None, f"the fault declares the unknown claim '{claim}', which cannot be verified"
             if found.effective is None:
-                return None, found.why or "it was not measured"
+                return None, found.why or "the fault's effect was not measured"
     return True, ""
 
 
@@ -216,7 +216,7 @@ def _healed(account: Account, trial: Trial, shown: tuple[Shown, ...]) -> tuple[b
     if answers and all(a is True for a in answers):
         return True, ""
     why = next((m.why_left for s in shown for _, m in s.measured if m.healed is None and m.why_left), "")
-    return None, "" if trial.stays else (why or "that it is gone was not measured")
+    return None, "" if trial.stays else (why or "the fault's removal was not measured")
 
 
 def _lapses(account: Account, trial: Trial, actual: list[Interval]) -> tuple[records.Evidence, ...]:
@@ -236,10 +236,10 @@ def _lapses(account: Account, trial: Trial, actual: list[Interval]) -> tuple[rec
             until = "to the end" if event.get("to") is None else f"to {end - account.start:.2f} s"
             where = f" at {node}" if node else ""
             detail = f" ({event['detail']})" if event.get("detail") else ""
-            seen = f"gone{where} from {start - account.start:.2f} s {until}{detail}"
+            seen = f"missing{where} from {start - account.start:.2f} s {until}{detail}"
             # The report of a lapse's end replaces the report of its start.
             found[str(event.get("what")), str(node), start] = records.Evidence(
-                f"{event['what']} in the kernel", "there all the time", seen, start, False
+                f"{event['what']} in the kernel", "present throughout the fault", seen, start, False
             )
     return tuple(found.values())
 

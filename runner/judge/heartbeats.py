@@ -74,8 +74,8 @@ class Watched:
                     text = f"packets passed {self.name} {span(*shown, account.start)}"
                     yield Evidence(
                         f"heartbeats {self.name}",
-                        f"none while '{trial}' is in force",
-                        f"{text} while '{trial}' should have been in force",
+                        f"none while '{trial}' is active",
+                        f"{text} while '{trial}' should have been active",
                         shown[0],
                         False,
                     )
@@ -122,7 +122,13 @@ def gone(account: Account, watched: Sequence[Watched], end: float) -> tuple[bool
     """Check that heartbeats pass again after ``end``. Return (result, time of the last, problem)."""
     free = [(w, t) for w in watched if (t := w.free_from(end)) is not None]
     if not free:
-        return None, None, "other cuts keep its pairs apart" if watched else "no pair was watched"
+        return (
+            None,
+            None,
+            "other partitions still separate the node pairs"
+            if watched
+            else "no node pair was monitored with heartbeats",
+        )
     # Pairs that other faults still cut can only be checked later, so they are a fallback.
     chosen = [(w, t) for w, t in free if t == end] or free
     back = [w.first(True, t, account.last_t) for w, t in chosen]
@@ -130,14 +136,14 @@ def gone(account: Account, watched: Sequence[Watched], end: float) -> tuple[bool
     silent = [(w, t) for w, t in out if w.state(account.last_t) is False]
     passing = [t for t in back if t is not None]
     if not silent and not passing and any(w.state(account.last_t) is None for w, _ in chosen):
-        return None, None, "nobody could tell any more whether its pairs reach each other"
+        return None, None, "reachability between the nodes could no longer be observed"
     if not silent:
         return True, max(passing, default=end), ""
-    text = f"{names([w.name for w, _ in silent], 5)} still silent"
+    text = f"heartbeats {names([w.name for w, _ in silent], 5)} still blocked"
     seen = account.last_t - max(t for _, t in silent)
     if seen < SEEN_AFTER_S + TOLERANCE_S + slowest(account):
-        return None, None, f"the run ended {seen:.1f} s after it, too soon to see it gone"
-    return False, None, f"{text} {account.last_t - end:.1f} s after the end"
+        return None, None, f"the run ended {seen:.1f} s after the heal, too soon to verify it"
+    return False, None, f"{text} {account.last_t - end:.1f} s after the heal"
 
 
 def blind(account: Account, start: float, end: float) -> str:
@@ -146,7 +152,8 @@ def blind(account: Account, start: float, end: float) -> str:
         a, b = max(since, start), min(until, end)
         if b - a > BLIND_S:
             return (
-                f"no heartbeat was sent {span(a, b, account.start)}: the machine or our process stood still"
+                f"no heartbeat was sent {span(a, b, account.start)}: the host or the monitor process "
+                "was stalled"
             )
     return ""
 

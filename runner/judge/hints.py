@@ -34,6 +34,6 @@ def waits_by_the_clock(window: Window, account: Account, nodes: Mapping[str, Nod
         return ""
     whose, fault = names(list(wrong)), next(iter(wrong.values()))
     return (
-        f"; the clock of {whose} was wrong in '{fault}': what a program waits for by the wall clock moves "
-        "with it, so that it may wait on for as long as the clock was ahead"
+        f"; the clock of {whose} was skewed by '{fault}': a wall-clock timer set during the skew may "
+        "fire late by as much as the clock was ahead"
     )

@@ -23,8 +23,8 @@ from runner.predicates import shape
 from runner.predicates.log_index import LOG_EVENTS
 from runner.predicates.memory import Memory
 from runner.predicates.pace import INTERVALS, Interval
-from runner.predicates.predicate import Snapshot
 from runner.predicates.process_index import PROCESS_EVENTS
+from runner.predicates.snapshot import Snapshot
 from runner.predicates.targets import Roster
 from runner.records.events.nodes import PlaceEvent, ProblemEvent
 from runner.records.events.observations import AuditEvent, MissedEvent, SampleEvent

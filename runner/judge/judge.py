@@ -22,7 +22,8 @@ from runner.judge.resolution import resolve
 from runner.judge.that import facts_asked, paced
 from runner.judge.trials import Event
 from runner.judge.window import Window
-from runner.predicates.predicate import Answer, Snapshot
+from runner.predicates.predicate import Answer
+from runner.predicates.snapshot import Snapshot
 from runner.predicates.view import View
 from runner.records.journal import JournalError, Reader
 from runner.records.verdict import BoundDistance, Covered, ExpectationVerdict, Verdict
@@ -122,7 +123,7 @@ def account_of(journal: Iterable[Event]) -> tuple[Account, int]:
             what = event.get("event") if isinstance(event, Mapping) else event
             raise JournalError(f"event {number} ('{what}') is damaged: {type(e).__name__}: {e}") from None
     if not account.header:
-        raise JournalError("this is no journal of a run: it does not begin with 'run'")
+        raise JournalError("not a run journal: the first event is not 'run'")
     account.settle()
     return account, number
 
@@ -285,7 +286,8 @@ def _only_with_evidence(
         concerned = own in (proof.trial.name, "faults") or overlaps(account, proof.trial, window.frame)
         if concerned and proof.intervals and not proof.is_proved:
             text = (
-                f"{found.reason}; it does not count, since '{proof.trial.name}' is not proved: {proof.reason}"
+                f"{found.reason}; not counted as a violation, because fault '{proof.trial.name}' was "
+                f"not verified: {proof.reason}"
             )
             return found._replace(answer=Answer.UNKNOWN, reason=text, remedy=UNVERIFIED)
     return found

@@ -19,8 +19,9 @@ from runner.judge.that import evaluate, paced, patterns
 from runner.judge.trials import Event, Trial
 from runner.predicates.node_bounds import comparable
 from runner.predicates.observations import no_response
-from runner.predicates.predicate import Answer, Finding, Snapshot
+from runner.predicates.predicate import Answer, Finding
 from runner.predicates.share import grouped
+from runner.predicates.snapshot import Snapshot
 from runner.scenario.model import Expectation, Scenario, That
 from runner.scenario.windows import BEFORE_WITHIN_S, WindowTimes, lengths, window_times
 
@@ -143,7 +144,9 @@ class Watch:
             found = self._all_answer()
             late = now > (self.history.first_sample or now) + BEFORE_WITHIN_S
             if late and not found.reached:
-                return replace(found, failed=True, reason=f"not within {BEFORE_WITHIN_S:g} s: {found.reason}")
+                return replace(
+                    found, failed=True, reason=f"not met within {BEFORE_WITHIN_S:g} s: {found.reason}"
+                )
             return self._unpaced(now, BEFORE_WITHIN_S) or found if found.reached else found
         missing = []
         for expectation in expectations:
@@ -154,7 +157,9 @@ class Watch:
                 continue
             limit = (self.history.first_sample or now) + within
             if now > limit and (run.since is None or run.since > limit):
-                return Steady(False, True, f"{expectation.name}: not within {within:g} s: {run.last.reason}")
+                return Steady(
+                    False, True, f"{expectation.name}: not met within {within:g} s: {run.last.reason}"
+                )
             if run.since is None:
                 missing.append(run.last.reason)
             else:

@@ -106,25 +106,27 @@ def _acknowledge(load: Requests, stream: Stream, which: str, ms: Sequence[float]
         took = ms[at : at + count]
         check_due(stream, last, stream.heard)
         if stream.due(first) + max(took) / 1000 > stream.heard + SLACK_S:
-            raise ValueError(f"request {first} was acknowledged after that was told")
+            raise ValueError(
+                f"the acknowledgement of request {first} is later than the event that reports it"
+            )
         _settle(stream, first, bytes(map(_codes.__getitem__, took)))
         stream.serve(load.at, first, took)
         stream.acknowledged.add(first, last)
         at += count
     if at != len(ms):
-        raise ValueError(f"{len(ms)} latencies of {at} requests")
+        raise ValueError(f"{len(ms)} latencies were recorded for {at} acknowledged requests")
 
 
 def _settle(stream: Stream, first: int, codes: bytes) -> None:
     if first + len(codes) > stream.sent:
-        raise ValueError(f"request {first + len(codes) - 1} was answered and never sent")
+        raise ValueError(f"request {first + len(codes) - 1} has a response but was never sent")
     stream.told[first : first + len(codes)] = codes
 
 
 def check_due(stream: Stream, number: int, t: float) -> None:
     """Raise ValueError for a request that is not due yet; a huge number would exhaust the memory."""
     if stream.due(number) > t + SLACK_S:
-        raise ValueError(f"request {number} was not due yet")
+        raise ValueError(f"request {number} was recorded before its scheduled time")
 
 
 def settle(loads: Loads, trials: Collection[Trial], begun: float | None, closed: float) -> None:

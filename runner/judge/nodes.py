@@ -12,7 +12,7 @@ from faults.model import ClockCondition
 from runner.judge.commanded import InForce, ModelLine
 from runner.predicates.look import Change
 from runner.predicates.memory import Memory
-from runner.predicates.predicate import NodeView
+from runner.predicates.snapshot import NodeView
 from runner.predicates.visibility import STARTUP_GRACE_S
 from runner.records.events.nodes import DownEvent, ExitedEvent, ReadyEvent, StartedEvent
 from runner.records.events.observations import NodeEntry, SampleEvent
@@ -145,7 +145,7 @@ class Nodes:
         """Record that a node's process ended."""
         self._ending.discard(event["node"])
         if event["node"] in self._checked:
-            self._unready[event["node"]] = "its check has not passed since it ended"
+            self._unready[event["node"]] = "its readiness check has not passed since it exited"
 
     def changed(self, change: InForce) -> None:
         """Record the nodes that a model change wipes or restarts."""
@@ -260,7 +260,7 @@ class Nodes:
                 age = self._age(t, name, shown, clocks)
                 if age > STALE_S:
                     # A stale response proves nothing about the node's current state.
-                    answers, why = None, f"its answer is {age:.0f} s old or its clock is"
+                    answers, why = None, f"its response is {age:.0f} s old, or its clock is that far behind"
         if answers is not old.answers:
             self._date_response(t, name, answers)
         return NodeView(name, old.status, answers, said.facts, why, old.unready)

@@ -28,7 +28,7 @@ class Outage:
         """Describe the outage, with times on the timeline."""
         until = "on" if self.back is None else f"to {self.back - zero:.1f} s"
         why = f": {self.why}" if self.why else ""
-        return f"host {self.host} was out of reach from {self.since - zero:.1f} s {until}{why}"
+        return f"host {self.host} was unreachable from {self.since - zero:.1f} s {until}{why}"
 
 
 class Outages:

@@ -8,7 +8,8 @@ from runner.judge.account import Account
 from runner.records.exit_codes import ABORTED, HELD, INCONCLUSIVE, NOT_HEALED, VIOLATED
 from runner.records.verdict import ExpectationVerdict, FaultVerdict, Outcome
 
-NOTHING_EXPECTED = "nothing was expected of the network, so that nothing can be said of it: write 'expect'"
+
+NOTHING_EXPECTED = "the scenario has no expectations, so nothing was checked; add 'expect'"
 
 UNVERIFIED = "see the fault's evidence in report.html; lengthen the fault, or run 'seatrial doctor'"
 
@@ -18,10 +19,10 @@ EARLY = ("violated", "decided")
 _WHY = {
     "abort": "the run was aborted",
     "interrupt": "the run was interrupted",
-    "error": "the run could not go on",
-    "timeout": "the run took too long",
-    "killed": "the runner ended in the middle of the run",
-    "lease": "the lease ran out",
+    "error": "the run failed with an error",
+    "timeout": "the run timed out",
+    "killed": "the runner exited in the middle of the run",
+    "lease": "the agent's lease expired",
 }
 
 
@@ -121,10 +122,10 @@ def _unproved(fault: FaultVerdict) -> str:
     if fault.kind == "activity":
         return f"activity '{fault.name}': {fault.reason}"
     if fault.effective is False:
-        return f"'{fault.name}' was not in force: {fault.reason}"
+        return f"fault '{fault.name}' was not effective: {fault.reason}"
     if fault.effective is None:
-        return f"there is no evidence of '{fault.name}': {fault.reason}"
-    return f"there is no evidence that '{fault.name}' is gone: {fault.reason}"
+        return f"there is no evidence that '{fault.name}' took effect: {fault.reason}"
+    return f"there is no evidence that '{fault.name}' was healed: {fault.reason}"
 
 
 def _good(expectations: Sequence[ExpectationVerdict], faults: Sequence[FaultVerdict], left_out: str) -> str:
@@ -132,17 +133,17 @@ def _good(expectations: Sequence[ExpectationVerdict], faults: Sequence[FaultVerd
         (e for e in expectations if e.recovery_s is not None), key=lambda e: e.recovery_s or 0.0, default=None
     )
     many = f"all {len(expectations)} expectations" if len(expectations) > 1 else "the expectation"
-    text = (f"{many} held" if expectations else "nothing was expected") + left_out
+    text = (f"{many} held" if expectations else "no expectations were checked") + left_out
     done = sum(f.kind == "activity" for f in faults)
     proved = [f for f in faults if f.kind != "activity"]
     unseen = [f for f in proved if f.healed is None and f.ended_by != "plan"]
     if gone := len(proved) - len(unseen):
-        text += f", {gone} faults proved and gone" if gone > 1 else ", the fault proved and gone"
+        text += f", {gone} faults verified and healed" if gone > 1 else ", the fault verified and healed"
     if unseen:
         which = ", ".join(f"'{f.name}'" for f in unseen[:3]) + (" and others" if len(unseen) > 3 else "")
-        text += f", {which} proved to the end of the run, after which nobody looked"
+        text += f", {which} verified until the end of the run (heal not checked)"
     if done:
-        text += f", {done} activities done" if done > 1 else ", the activity done"
+        text += f", {done} activities completed" if done > 1 else ", the activity completed"
     if slowest is not None:
         text += f"; slowest recovery {slowest.recovery_s:.1f} s ({slowest.name})"
     return text

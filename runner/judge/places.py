@@ -48,8 +48,8 @@ def followed(account: Account, trial: Trial, intervals: Iterable[Interval]) -> t
     found: dict[tuple[str, float], Evidence] = {}
     for interval in intervals:
         for node, since, until in escaped(account, trial, interval):
-            seen = f"out from under '{trial.name}' {span(since, until, account.start)}"
+            seen = f"escaped '{trial.name}' {span(since, until, account.start)}"
             found[node, since] = Evidence(
-                f"{node} followed", f"within {FOLLOW_S:g} s", seen, since, until - since <= FOLLOW_S
+                f"fault reapplied to {node}", f"within {FOLLOW_S:g} s", seen, since, until - since <= FOLLOW_S
             )
     return tuple(found.values())

@@ -141,7 +141,7 @@ def judge(part: str, case: MeasuredPair, level: float = CONFIDENCE) -> Match:
     if f.doubt:
         return Match(None, f.doubt, f.doubt)
     if f.sent < FEWEST:
-        return Match(None, f"{f.sent} packets sent", f"{f.sent} packets are too few to tell")
+        return Match(None, f"{f.sent} packets sent", f"{f.sent} packets are too few for a measurement")
     if part in CHANCES:
         return _chance(part, case, level)
     if part == "rate_bit_s":
@@ -161,7 +161,7 @@ def tells(part: str, cases: Sequence[MeasuredPair], level: float = CONFIDENCE) -
     if low > most or high < least:
         return ""
     asked, other = (in_percent(getattr(c, part)) for c in (cases[0].asked, cases[0].other))
-    return f"{of} packets cannot tell {WORDS.get(part, part)} of {asked} from {other}"
+    return f"{of} packets are too few to distinguish {WORDS.get(part, part)} of {asked} from {other}"
 
 
 def value(part: str, condition: LinkCondition) -> str:
@@ -214,13 +214,15 @@ def _range(part: str, c: LinkCondition, case: MeasuredPair) -> tuple[float, floa
 def _chance(part: str, case: MeasuredPair, level: float) -> Match:
     count, of = _count(part, case)
     if of < FEWEST:
-        return Match(None, f"{of} packets arrived", f"{of} packets that arrived are too few to tell")
+        return Match(None, f"{of} packets arrived", f"only {of} packets arrived, too few for a measurement")
     both = case.asked, case.other
     if part == "reorder" and max(c.delay_s for c in both) < 2 * case.figures.gap_s:
-        return Match(None, f"{count} of {of}", "its delay is too short for packets to overtake each other")
+        return Match(None, f"{count} of {of}", "the delay is too short for packets to be reordered")
     low, high = interval(count, of, level)
     least, most = _range(part, case.asked, case)
-    seen = f"{100 * count / of:.3g}% of {of} packets (between {100 * low:.3g}% and {100 * high:.3g}%)"
+    seen = (
+        f"{100 * count / of:.3g}% of {of} packets (confidence interval {100 * low:.3g}% to {100 * high:.3g}%)"
+    )
     return Match(low <= most + ASIDE and high >= least - ASIDE, seen)
 
 
@@ -237,7 +239,7 @@ def quantile(c: LinkCondition, q: float) -> float:
 def _time(part: str, case: MeasuredPair) -> Match:
     f, base = case.figures, case.base
     if f.median is None or f.p90 is None:
-        return Match(None, "nothing arrived", "no packet arrived whose delay could be measured")
+        return Match(None, "nothing arrived", "no packet arrived, so the delay could not be measured")
     if base is None or base.median is None or base.p90 is None:
         return Match(None, _ms(f.median), "no measurement without the fault to compare with")
     if part == "delay_s":
@@ -253,14 +255,12 @@ def _time(part: str, case: MeasuredPair) -> Match:
     slack += f.late_s
     # A bandwidth limit adds queueing delay, which does not disprove the fault.
     queue = float("inf") if case.asked.rate_bit_s else 0.0
-    text = f"{_ms(seen)} more" if part == "delay_s" else f"a spread of {_ms(seen)} more (median to 90%)"
-    text += (
-        f" than without, give or take {_ms(slack)}" if part == "delay_s" else f", give or take {_ms(slack)}"
-    )
+    text = f"{_ms(seen)} more" if part == "delay_s" else f"{_ms(seen)} more spread between p50 and p90"
+    text += f" than without the fault, ±{_ms(slack)}" if part == "delay_s" else f", ±{_ms(slack)}"
     if not asked - slack <= seen <= asked + slack + queue:
         return Match(False, text)
     if abs(seen - asked) >= abs(seen - other):
-        return Match(None, text, f"{WORDS[part]} of {_ms(asked)} is too little to be told from {_ms(other)}")
+        return Match(None, text, f"{WORDS[part]} of {_ms(asked)} cannot be distinguished from {_ms(other)}")
     return Match(True, text)
 
 
@@ -274,26 +274,36 @@ def _spread(c: LinkCondition) -> float:
 def _rate(case: MeasuredPair) -> Match:
     f, asked, other = case.figures, case.asked.rate_bit_s, case.other.rate_bit_s
     if f.rate is None:
-        return Match(None, "no train passed", "how much passes was not measured")
-    seen = f"{_bits(f.rate)} passed"
+        return Match(None, "no test traffic arrived", "throughput was not measured")
+    seen = f"{_bits(f.rate)} throughput"
     if asked is None:
         assert other is not None
         if f.rate > RATE_FREE * other:
             return Match(True, seen)
         if f.rate <= (1 + RATE_SHARE) * other:
             return Match(False, f"only {seen}")
-        return Match(None, seen, f"{seen}, too little more than {in_bits(other)} to tell")
+        return Match(
+            None, seen, f"{seen}, too close to the former limit of {in_bits(other)} to verify its removal"
+        )
     if f.rate > (1 + RATE_SHARE) * asked:
         return Match(False, seen)
     passes = (1 - case.asked.loss) * (1 - HEADS * case.asked.corrupt)
     if f.offered is not None and f.offered * passes < RATE_FREE * asked:
-        return Match(None, seen, f"no more than {_bits(f.offered)} could be offered")
+        return Match(
+            None,
+            seen,
+            f"the test could send only {_bits(f.offered)}, too little to exceed the bandwidth limit",
+        )
     if f.rate < (1 - RATE_SHARE) * asked * passes:
-        why = f"only {seen}: the nodes' own traffic took the rest, or the link is narrower than asked"
+        why = f"only {seen}: the nodes' own traffic used the rest, or the link is slower than the limit"
         return Match(None, seen, why)
     base = case.base
     if base is not None and base.rate is not None and base.rate < (1 + RATE_SHARE) * asked:
-        return Match(None, seen, f"{_bits(base.rate)} passed without it: it bounds nothing")
+        return Match(
+            None,
+            seen,
+            f"throughput was only {_bits(base.rate)} without the limit, so the limit has no effect",
+        )
     return Match(True, seen)
 
 

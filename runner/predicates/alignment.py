@@ -3,15 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Collection
-from typing import TYPE_CHECKING
 
 from runner.predicates.evidence import NodeEvidence, Observed
-
-if TYPE_CHECKING:
-    from runner.predicates.view import View
+from runner.predicates.instant import Instant
 
 
-def _older(view: View, fact: str, nodes: Collection[str]) -> dict[str, float]:
+def _older(view: Instant, fact: str, nodes: Collection[str]) -> dict[str, float]:
     """Return the request times of the responses that are from an earlier sample than the newest one."""
     polls = view.memory.visibility.polls.get(fact)
     if not polls or not nodes:
@@ -21,7 +18,7 @@ def _older(view: View, fact: str, nodes: Collection[str]) -> dict[str, float]:
     return {node: t for node, t in times.items() if t < newest - view.sample_s / 2}
 
 
-def earlier_tops(view: View, fact: str, nodes: Collection[str]) -> dict[str, float]:
+def earlier_tops(view: Instant, fact: str, nodes: Collection[str]) -> dict[str, float]:
     """Return, for each node with an older response, the greatest value among ``nodes`` at that time."""
     older = {node: round(t, 1) for node, t in _older(view, fact, nodes).items()}  # few distinct times
     tops = {
@@ -31,7 +28,7 @@ def earlier_tops(view: View, fact: str, nodes: Collection[str]) -> dict[str, flo
     return {node: tops[t] for node, t in older.items()}
 
 
-def superseded(view: View, fact: str, nodes: Collection[str]) -> dict[str, NodeEvidence]:
+def superseded(view: Instant, fact: str, nodes: Collection[str]) -> dict[str, NodeEvidence]:
     """Return the nodes whose response predates a change at another node, and so cannot contradict it."""
     older = _older(view, fact, nodes)
     if not older:

@@ -9,7 +9,7 @@ from runner.predicates.graph import UNSEEN, components, edges_of, joined, sizes
 from runner.predicates.node_bounds import DEPTHS, examine_fact, examine_value
 from runner.predicates.view import View
 
-BY = {"reach": "by who reaches whom", "overlay": "by live connections", "sockets": "by open connections"}
+BY = {"reach": "by reachability", "overlay": "by live connections", "sockets": "by open connections"}
 """The description of each graph in messages about components."""
 DEPTH_REMEDY = "query head by $height in 'observe', and poll at least once per block ('every')"
 OLD_DEPTH = "depths are lower bounds: the journal is from an earlier version"
@@ -63,7 +63,7 @@ def _whole(view: View, bound: Bound, targets: Targets, graph: str) -> Evidence:
         assert edges is not None
         value = shape.diameter(edges, chosen)
         if value is None:
-            return Evidence(counterexample="the graph is in pieces and has no diameter")
+            return Evidence(counterexample="the graph is disconnected and has no diameter")
         detail = f"the diameter is {value}"
     elif bound.fact == "edge_connectivity":
         assert edges is not None

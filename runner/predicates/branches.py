@@ -11,8 +11,8 @@ from math import inf
 from typing import NamedTuple
 
 from runner.predicates.ledger import Ledger
-from runner.predicates.predicate import EMPTY
 from runner.predicates.reorgs import Depth
+from runner.predicates.snapshot import EMPTY
 
 LINK_SAMPLES = 10
 """Samples within which nodes on one chain normally report a common block."""

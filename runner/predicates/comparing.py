@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
-from runner.predicates.predicate import EMPTY, Point
+from runner.predicates.snapshot import EMPTY, Point
 
 
 @dataclass

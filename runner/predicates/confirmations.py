@@ -6,7 +6,7 @@ from itertools import takewhile
 from math import inf
 
 from runner.predicates.ledger import Ledger
-from runner.predicates.predicate import Point
+from runner.predicates.snapshot import Point
 
 
 class Confirmations:

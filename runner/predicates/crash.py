@@ -13,7 +13,7 @@ _OLD_JOURNAL = "this journal records only main processes, so a crash under a wra
 
 
 class NoCrash(Scoped, name="no_crash"):
-    """No target's program exited, unless a fault stopped it.
+    """Checks that no target's program exited, unless a fault stopped it.
 
     This includes a program under a wrapper script, but not the script's short-lived helpers.
     """
@@ -42,12 +42,12 @@ class NoCrash(Scoped, name="no_crash"):
         nodes |= {node: (Observed.GAP, gap.text) for node, gap in gaps.items()}
         crashes = [c for c in index.crashes if view.since <= c.t <= view.until and c.node in nodes]
         for crash in reversed(crashes):
-            nodes[crash.node] = Observed.MISMATCH, f"ended by itself at {view.at(crash.t)} ({crash.how})"
+            nodes[crash.node] = Observed.MISMATCH, f"exited unexpectedly at {view.at(crash.t)} ({crash.how})"
             gaps.pop(crash.node, None)
         return Evidence(
             nodes=nodes,
             share=self.share,
-            summary="nobody crashed",
+            summary="no node crashed",
             coverage=(Coverage("nodes watched for crashes", len(nodes) - len(gaps), len(nodes), minimum=0),),
             remedy=next((gap.remedy for gap in gaps.values()), ""),
             caveats=() if index.records_coverage or crashes else (_OLD_JOURNAL,),
@@ -60,7 +60,7 @@ def _gap(view: View, node: str) -> Gap | None:
     """Return the reason why a crash could have been missed."""
     index, until = view.memory.processes, view.now.t if view.until == inf else view.until
     if node in view.memory.unfollowed:
-        text = f"its processes are not seen ({view.memory.unfollowed[node]})"
+        text = f"its processes cannot be observed ({view.memory.unfollowed[node]})"
         return Gap(text, "make sure that an agent can start on the node's new host")
     if index.watched_until(node) < until:
         text = "its processes were not watched to the end of the window"

@@ -83,11 +83,12 @@ def sizes(parts: shape.Components | list[frozenset[str]]) -> str:
 
 
 class Connected(Scoped, name="connected"):
-    """All targets (or a ``share`` of them) lie in one component of the graph; paths may lead through other
-    nodes.
-    """
+    """Checks connectivity: the targets are in one connected component. Paths may lead through other nodes."""
 
     graph: Graph = "overlay"
+    """Graph to check: ``overlay`` (live connections), ``sockets`` (open connections) or ``reach``
+    (reachability).
+    """
 
     def examine(self, view: View) -> Evidence:
         """Check which targets are in the component that contains the most targets."""
@@ -121,9 +122,12 @@ class Connected(Scoped, name="connected"):
 
 
 class Isolated(Scoped, name="isolated"):
-    """The targets have no connection to anybody."""
+    """Checks that each target has no connection to any running node."""
 
     graph: Graph = "overlay"
+    """Graph to check: ``overlay`` (live connections), ``sockets`` (open connections) or ``reach``
+    (reachability).
+    """
 
     def examine(self, view: View) -> Evidence:
         """Check that each target has no neighbor."""
@@ -145,13 +149,17 @@ class Isolated(Scoped, name="isolated"):
 
 
 class MatchesModel(Scoped, name="matches_model"):
-    """Who reaches whom is what the model says, both ways: what is cut is cut, and nothing else.
+    """Checks that observed reachability matches the injected partitions: partitioned links are blocked, and
+    all other links work.
 
-    With ``graph: overlay`` or ``sockets``: no connection crosses a cut, and each component of the model is
-    one of the graph.
+    With ``graph: overlay`` or ``sockets``, no connection may cross a partition, and each side must be
+    connected internally.
     """
 
     graph: Graph = "reach"
+    """Graph to check: ``overlay`` (live connections), ``sockets`` (open connections) or ``reach``
+    (reachability).
+    """
 
     def examine(self, view: View) -> Evidence:
         """Check that each target's links match the model."""
@@ -160,11 +168,13 @@ class MatchesModel(Scoped, name="matches_model"):
         wrong = self._by_reach(view, targets, model) if self.graph == "reach" else self._by_edges(view, model)
         if wrong is None:
             return UNSEEN
-        nodes: dict[str, NodeEvidence] = dict.fromkeys(targets, (Observed.MATCH, "as the model says"))
+        nodes: dict[str, NodeEvidence] = dict.fromkeys(
+            targets, (Observed.MATCH, "connectivity matches the model")
+        )
         for node, text in wrong.items():
             if node in nodes:
                 nodes[node] = (Observed.MISMATCH, text)
-        return Evidence(nodes=nodes, share=self.share, summary="as the model says")
+        return Evidence(nodes=nodes, share=self.share, summary="connectivity matches the model")
 
     def _by_reach(self, view: View, targets: tuple[str, ...], model: shape.Reach) -> dict[str, str] | None:
         if view.now.reach is None:
@@ -181,7 +191,7 @@ class MatchesModel(Scoped, name="matches_model"):
                     continue
                 wanted, found = (ma, mb) in model[1], -1 in (oa, ob) or (oa, ob) in view.now.reach[1]
                 if wanted != found:
-                    text = "reaches {} although cut" if wanted else "does not reach {}"
+                    text = "reaches {} despite the partition" if wanted else "does not reach {}"
                     for n in sources:
                         others = [s for s in sinks if s != n]
                         wrong.setdefault(n, text.format(names(others, 3)))
@@ -195,22 +205,26 @@ class MatchesModel(Scoped, name="matches_model"):
         wrong: dict[str, str] = {}
         for a, b in sorted(edges):
             if {a, b} <= running and (_cut(block, model[1], a, b) or _cut(block, model[1], b, a)):
-                wrong.setdefault(a, f"is connected to {b} although cut")
-                wrong.setdefault(b, f"is connected to {a} although cut")
+                wrong.setdefault(a, f"is connected to {b} despite the partition")
+                wrong.setdefault(b, f"is connected to {a} despite the partition")
         for part in shape.reach_components(model, view.running()):
             main = max((p & part for p in parts), key=len)
             for node in part - main:
-                wrong.setdefault(node, f"has no connection to the other {len(main)} of its part")
+                wrong.setdefault(
+                    node, f"has no connection to the other {len(main)} on its side of the partition"
+                )
         return wrong
 
 
 class DegreeRecovers(Scoped, name="degree_recovers"):
-    """Each target has its connections back: at least ``to`` (default 75%) of those it had in the steady
-    state.
-    """
+    """Checks that each target's peer count has recovered, compared with the steady state."""
 
     to: PercentField = 0.75
+    """Minimum peer count, as a percentage of the steady-state count."""
     graph: Graph = "overlay"
+    """Graph to check: ``overlay`` (live connections), ``sockets`` (open connections) or ``reach``
+    (reachability).
+    """
 
     def examine(self, view: View) -> Evidence:
         """Compare each target's degree with its baseline, skipping nodes that have none."""
@@ -235,16 +249,19 @@ class DegreeRecovers(Scoped, name="degree_recovers"):
         return Evidence(
             nodes=nodes,
             share=self.share,
-            summary="the connections are back",
+            summary="the peer counts have recovered",
             distance=missing,
             unit="connections",
         )
 
 
 class NoCutVertex(Scoped, name="no_cut_vertex"):
-    """No single target's loss would split the graph of those that should be running."""
+    """Checks that no target is a single point of failure whose loss would disconnect the running nodes."""
 
     graph: Graph = "overlay"
+    """Graph to check: ``overlay`` (live connections), ``sockets`` (open connections) or ``reach``
+    (reachability).
+    """
 
     def examine(self, view: View) -> Evidence:
         """Check that no target is an articulation point."""
@@ -253,9 +270,9 @@ class NoCutVertex(Scoped, name="no_cut_vertex"):
             return UNSEEN
         found = shape.cut_vertices(edges, view.running())
         nodes: dict[str, NodeEvidence] = {
-            n: (Observed.MISMATCH, "is all that holds parts of the network together")
+            n: (Observed.MISMATCH, "is a cut vertex: its loss would split the network")
             if n in found
-            else (Observed.MATCH, "can be done without")
+            else (Observed.MATCH, "is not a cut vertex")
             for n in self.judged(view)
         }
         return Evidence(
@@ -268,14 +285,21 @@ class NoCutVertex(Scoped, name="no_cut_vertex"):
 
 
 class Eclipsed(Scoped, name="eclipsed"):
-    """The connections of each target lead to ``peers`` alone, or a share of them ``above`` the given one.
+    """Checks that each target is eclipsed: it is connected only to the nodes in ``peers``.
 
     A target without any connection is not eclipsed.
     """
 
     peers: SetField
+    """Nodes that surround the targets, such as the attackers."""
     above: PercentField | None = None
+    """Percentage of a target's connections that those to ``peers`` must exceed. If unset, all must lead to
+    ``peers``.
+    """
     graph: Graph = "overlay"
+    """Graph to check: ``overlay`` (live connections), ``sockets`` (open connections) or ``reach``
+    (reachability).
+    """
 
     def examine(self, view: View) -> Evidence:
         """Check the fraction of each target's connections that lead to ``peers``."""
@@ -286,7 +310,7 @@ class Eclipsed(Scoped, name="eclipsed"):
         def one(node: str) -> NodeEvidence:
             found = near[node]
             inside = len(found & peers)
-            text = f"has {inside} of {len(found)} connections to them"
+            text = f"has {inside} of {len(found)} connections to the nodes in 'peers'"
             if not found:
                 return Observed.MISMATCH, "has no connection at all"
             enough = inside == len(found) if self.above is None else inside / len(found) > self.above

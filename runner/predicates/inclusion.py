@@ -3,40 +3,15 @@
 from __future__ import annotations
 
 from array import array
-from collections.abc import Sequence
-from dataclasses import dataclass
 from itertools import accumulate, compress, count
 from operator import le
 
+from runner.predicates.read_back import Inclusion
 from runner.predicates.requests import ACKNOWLEDGED, UNTOLD, Requests, Stream
 
 SEEN_S = 2.0
 """The delay with which a block becomes known: blocks are polled, and reported, once a second."""
 _ACKNOWLEDGED = bytes(code >= ACKNOWLEDGED for code in range(256))
-
-
-@dataclass(frozen=True)
-class Inclusion:
-    """Cumulative write counts for each whole second since the workload started.
-
-    ``surely`` and ``maybe`` are the lower and upper bound on acknowledged writes included in time.
-    ``unheard`` counts writes without a recorded response.
-    """
-
-    acknowledged: Sequence[int]
-    surely: Sequence[int]
-    maybe: Sequence[int]
-    unheard: Sequence[int]
-
-    def between(self, start: int, end: int) -> tuple[int, int, int, int]:
-        """Return the four counts for the writes scheduled in seconds ``[start, end)``."""
-        a, b = (min(max(second, 0), len(self.maybe) - 1) for second in (start, end))
-        return (
-            self.acknowledged[b] - self.acknowledged[a],
-            self.surely[b] - self.surely[a],
-            self.maybe[b] - self.maybe[a],
-            self.unheard[b] - self.unheard[a],
-        )
 
 
 def inclusion(load: Requests, within_s: float) -> Inclusion:

@@ -13,8 +13,8 @@ from sys import intern
 from typing import Any
 
 from runner.predicates.comparing import ToldChain
-from runner.predicates.predicate import EMPTY, Point
 from runner.predicates.reorgs import Depth
+from runner.predicates.snapshot import EMPTY, Point
 
 Replaced = list[tuple[int, str, str]]
 """Blocks that a node replaced: height, old hash, new hash."""

@@ -8,7 +8,7 @@ from runner.predicates.view import View
 
 
 class Up(Scoped, name="up"):
-    """The targets run and respond, and their group's ``ready`` check has passed since they started.
+    """Checks that the targets run and respond, and have passed their ``ready`` check since they started.
 
     A node that is silent for longer than the resolution (2 s) is not up. Neither is a node that a fault has
     stopped, if the target fields name it.

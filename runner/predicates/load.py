@@ -13,8 +13,9 @@ from faults.fields import Duration, DurationField
 from runner.predicates import load_coverage as rules
 from runner.predicates.evidence import Coverage, Evidence, Gap
 from runner.predicates.inclusion import inclusion
-from runner.predicates.lost import Which, count, each, missing, twice
+from runner.predicates.lost import count, each, missing, twice
 from runner.predicates.predicate import Predicate
+from runner.predicates.read_back import Which
 from runner.predicates.read_coverage import read_coverage
 from runner.predicates.requests import Requests
 from runner.predicates.share import PercentField, names
@@ -36,6 +37,7 @@ class OfLoad(Predicate):
     whole_run: ClassVar[bool] = False
     """Whether the claim is about all writes and all nodes, whatever the window."""
     load: LoadField | None = None
+    """Name of the workload to check. If unset, every workload is checked."""
 
     def examine(self, view: View) -> Evidence | Sequence[Evidence]:
         """Collect the evidence for each selected workload."""
@@ -111,7 +113,7 @@ class NothingTwice(Afterwards, name="nothing_twice", short="load"):
         """Report the writes that were found more than once."""
         again = twice(load)
         many = count(again)
-        text = f"{named(load, again, view, 'is there twice at')}; duplicated: {many}" if many else ""
+        text = f"{named(load, again, view, 'is stored twice at')}; duplicated: {many}" if many else ""
         remedy = "read blocks by $height, or use a 'program' with 'counts: true'"
         return Evidence(
             summary="no acknowledged write is duplicated",
@@ -133,7 +135,9 @@ class Included(Afterwards, name="included", short="load"):
     """
 
     share: PercentField = 0.99
+    """Minimum percentage of acknowledged writes that must be included in time."""
     latency: DurationField = Duration(10)
+    """Maximum time from a write's scheduled send time to its inclusion in a block."""
 
     def examine_load(self, load: Requests, view: View) -> Evidence:
         """Count the writes that were scheduled in the evaluated interval."""
@@ -148,7 +152,7 @@ class Included(Afterwards, name="included", short="load"):
         if not total:
             gap = Gap("nothing was acknowledged", rules.CHECK_SEND)
             return Evidence(gaps=(gap,), pending=gap if _has_just_opened(load, view) else None)
-        text = f"{in_percent(surely / total)} of {total} were in the chain within {self.latency}"
+        text = f"{in_percent(surely / total)} of {total} writes were included within {self.latency}"
         timed = Coverage("writes timed", total - (maybe - surely), total + unheard, minimum=0)
         evidence = Evidence(summary=text, coverage=(timed,), distance=0.0, unit="%")
         wanted = self.share * (total + unheard) - 1e-9
@@ -222,7 +226,9 @@ def _read_back(load: Requests, view: View) -> tuple[Coverage, ...]:
     """Return the coverage of the final read-back, in which writes that may still reach a block are a gap."""
     coming, gap = missing(load).coming, Gap("nothing was acknowledged", rules.CHECK_SEND)
     if coming:
-        text = f"{named(load, coming, view, 'may still come at')}: the chain did not advance far enough"
+        text = (
+            f"{named(load, coming, view, 'may still be included at')}: the chain did not advance far enough"
+        )
         gap = Gap(text, "increase 'find.within', and check that the chain makes progress")
     during = {fault: load.during[fault].acknowledged for fault in rules.faults_within(view, (-inf, inf))}
     writes = Coverage("writes read back", load.acknowledged - count(coming), load.acknowledged, gap=gap)

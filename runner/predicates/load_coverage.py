@@ -24,7 +24,7 @@ LISTED = 3
 """Coverage is listed per fault for at most this many faults."""
 OLD_JOURNAL = "this journal has no workload controls or final audit and was judged without them"
 CHECK_AGENT = "look for 'problem' events in the journal: the agent or its host stopped reporting"
-CHECK_SEND = "check the workload's 'send' request; verdict.json lists the responses under 'whys'"
+CHECK_SEND = "check the workload's 'send' request; verdict.json lists the responses under 'failure_reasons'"
 
 
 def extended(

@@ -45,21 +45,24 @@ def _expression(value: Any) -> Any:
 
 
 class Log(Scoped, name="log", short="text"):
-    """A target logged a line that contains ``text``, or matches the regular expression ``match``.
+    """Checks that a target logged a line that contains ``text`` or matches ``match``.
 
-    The default is ``share: any``, so ``not`` means that no target logged it. Colour codes are ignored. In
-    ``during``, lines count from the start of the fault, whatever ``within`` is.
+    The default is ``share: any``, so ``not`` means that no target logged such a line. Colour codes are
+    ignored. In ``during``, lines count from the start of the fault, regardless of ``within``.
     """
 
     cumulative: ClassVar[bool] = True
     text: Annotated[str, Field(min_length=1, max_length=500)] | None = None
+    """Literal text to search for. Set either ``text`` or ``match``."""
     match: Annotated[str, BeforeValidator(_expression), Field(min_length=1, max_length=500)] | None = None
+    """Regular expression to search for, in Python syntax."""
     share: ShareField = "any"
+    """How many targets must log a matching line."""
 
     @model_validator(mode="after")
     def _one_pattern(self) -> Self:
         if (self.text is None) == (self.match is None):
-            raise problem("log", "log takes a text, or 'match' with a regular expression: one of them")
+            raise problem("log", "'log' needs exactly one of 'text' and 'match' (a regular expression)")
         return self
 
     @property

@@ -11,7 +11,7 @@ from typing import Any
 
 from faults.bounds import is_point
 from runner.predicates.ledger import point_of
-from runner.predicates.predicate import Point
+from runner.predicates.snapshot import Point
 
 Change = tuple[str, Mapping[str, Any], Mapping[str, Sequence[Sequence[Any]]]]
 """A node, its changed facts (None: no longer reported) and its new points by fact, as journaled."""

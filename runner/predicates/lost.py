@@ -3,30 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from heapq import merge
 
 from runner.predicates.numbers import Numbers
+from runner.predicates.read_back import Missing, Which
 from runner.predicates.requests import Reading, Requests, Stream
 
 SPARE = 2
 """The blocks allowed for inclusion in addition to twice the median inclusion delay."""
-Which = Mapping[int, Numbers]
-"""Stream number → request numbers."""
-
-
-@dataclass(frozen=True)
-class Missing:
-    """The acknowledged writes that were not read back."""
-
-    lost: Mapping[str, Which] = field(default_factory=dict)
-    """Reader → the writes that it definitely lacks."""
-    coming: Mapping[str, Which] = field(default_factory=dict)
-    """Reader → the writes that its chain has not advanced far enough to include."""
-    unread: Mapping[str, str] = field(default_factory=dict)
-    """Reader → the reason why its read-back is incomplete."""
-    wrong: Mapping[str, Which] = field(default_factory=dict)
-    """Reader → the lost writes whose key is present with another value."""
 
 
 def missing(load: Requests) -> Missing:
@@ -42,7 +27,7 @@ def _missing(load: Requests) -> Missing:
     for reader in load.running_readers:
         why = (load.sought or {}).get(reader, "its host did not report")
         if why is not True:
-            unread[reader] = str(why or "it could not be read to the end")
+            unread[reader] = str(why or "not all writes could be read")
         reading = load.read.get(reader, Reading())
         for stream in load.streams.values():
             lacks, late = stream.acknowledged - reading.found.get(stream.number, none), none

@@ -19,11 +19,11 @@ from runner.predicates.ledger import Ledger, point_of
 from runner.predicates.log_index import LogIndex
 from runner.predicates.look import Alike, Change, Look
 from runner.predicates.pace import Interval, Pace
-from runner.predicates.predicate import Point
 from runner.predicates.process_index import ProcessIndex
 from runner.predicates.reorgs import Reorgs
 from runner.predicates.requests import Loads
 from runner.predicates.series import Column, Series
+from runner.predicates.snapshot import Point
 from runner.predicates.visibility import Visibility
 
 Value = TypeVar("Value")
@@ -90,7 +90,7 @@ class ByFact(dict[str, Value]):
     def get(self, fact: str, default: Any = None) -> Any:
         """Return a fact's history, or ``default``. Raise NotKept if the fact is not retained."""
         if self._about is not None and fact not in self._about:
-            raise NotKept(f"the past of '{fact}' was not kept")
+            raise NotKept(f"the history of '{fact}' was not retained")
         return super().get(fact, default)
 
 

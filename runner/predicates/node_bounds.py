@@ -3,16 +3,14 @@
 from __future__ import annotations
 
 from math import inf
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from faults.bounds import Incomparable, compare, shown
 from faults.fields import Bound
 from runner.predicates.evidence import NodeEvidence, Observed
 from runner.predicates.reorgs import Depth, deepest
-
-if TYPE_CHECKING:
-    from runner.predicates.predicate import NodeView
-    from runner.predicates.view import View
+from runner.predicates.snapshot import NodeView
+from runner.predicates.view import View
 
 DEPTHS = ("fork_depth", "reorg_depth")
 COUNTED_FACTS = ("degree", "lag", "finality_age", *DEPTHS, "restarts")

@@ -15,7 +15,7 @@ def spans(text: str) -> Iterator[tuple[int, int]]:
         a = int(first)
         b = int(last) if last else a
         if not 0 <= a <= b:
-            raise ValueError(f"{part!r} is no range of numbers")
+            raise ValueError(f"{part!r} is not a valid range of numbers")
         yield a, b
 
 

@@ -4,25 +4,22 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from math import inf
-from typing import TYPE_CHECKING
 
 from runner.predicates.evidence import NodeEvidence, Observed
-from runner.predicates.predicate import NodeView
+from runner.predicates.instant import Instant
+from runner.predicates.snapshot import NodeView
 from runner.predicates.visibility import STARTUP_GRACE_S, Span, exceeds_resolution, subtract
-
-if TYPE_CHECKING:
-    from runner.predicates.view import View
 
 DERIVED_FROM = {"lag": "height", "finality_age": "finalized", "fork_depth": "head", "reorg_depth": "head"}
 """Fact that Seatrial computes → the reported fact that it is computed from."""
 
 
-def source_of(view: View, fact: str) -> str:
+def source_of(view: Instant, fact: str) -> str:
     """Return the reported fact behind a fact."""
     return fact if fact in view.memory.known else DERIVED_FROM.get(fact, fact)
 
 
-def unobserved(view: View, facts: Sequence[str]) -> Mapping[str, NodeEvidence]:
+def unobserved(view: Instant, facts: Sequence[str]) -> Mapping[str, NodeEvidence]:
     """Return the nodes whose latest values of ``facts`` are no evidence about this instant, and why."""
     return outdated(view, facts) | {node.name: no_response(node) for node in view.now.unresponsive}
 
@@ -39,7 +36,7 @@ def no_response(node: NodeView) -> NodeEvidence:
     return Observed.SILENT, f"does not answer{detail}"
 
 
-def outdated(view: View, facts: Sequence[str]) -> dict[str, NodeEvidence]:
+def outdated(view: Instant, facts: Sequence[str]) -> dict[str, NodeEvidence]:
     """Apply the event-time rule: return the nodes whose last poll is too old or preceded the window."""
     visibility = view.memory.visibility
     found: dict[str, NodeEvidence] = {}
@@ -53,14 +50,14 @@ def outdated(view: View, facts: Sequence[str]) -> dict[str, NodeEvidence]:
     return found
 
 
-def last_polled(view: View, facts: Sequence[str], nodes: Iterable[str]) -> float | None:
+def last_polled(view: Instant, facts: Sequence[str], nodes: Iterable[str]) -> float | None:
     """Return when any of the nodes was last polled; None if one reports ``facts`` with every sample."""
     polled = [of for fact in facts if (of := view.memory.visibility.polls.get(source_of(view, fact)))]
     times = [max((of[n][-1][0] for of in polled if n in of), default=inf) for n in (nodes if polled else ())]
     return None if inf in times else max(times, default=None)
 
 
-def history_gaps(view: View, node: str, fact: str) -> list[Span]:
+def history_gaps(view: Instant, node: str, fact: str) -> list[Span]:
     """Return the times in the window, longer than the resolution, in which a running node was unobserved."""
     spans = view.memory.visibility.interruptions(node, fact)
     if not spans or spans[-1][1] <= view.since:
@@ -73,7 +70,7 @@ def history_gaps(view: View, node: str, fact: str) -> list[Span]:
     ]
 
 
-def _excused(view: View, node: str, interrupted: float) -> Iterator[Span]:
+def _excused(view: Instant, node: str, interrupted: float) -> Iterator[Span]:
     """Yield the node's downtimes. The start-up grace only covers an interruption that began in one."""
     for start, end in view.memory.down.get(node, ()):
         if end is None:
@@ -82,18 +79,18 @@ def _excused(view: View, node: str, interrupted: float) -> Iterator[Span]:
             yield start, max(end, _started(view, node, start, end) + STARTUP_GRACE_S)
 
 
-def _started(view: View, node: str, start: float, end: float) -> float:
+def _started(view: Instant, node: str, start: float, end: float) -> float:
     """Return the node's last restart in a period of downtime."""
     return max((t for t in view.memory.restarts.get(node, ()) if start - 1 <= t <= end), default=-inf)
 
 
-def is_never_observed(view: View, node: str, fact: str) -> bool:
+def is_never_observed(view: Instant, node: str, fact: str) -> bool:
     """Return whether a node's fact (empty: the node itself) has been unobserved throughout the window."""
     spans = view.memory.visibility.interruptions(node, fact)
     return any(start <= view.since and end > view.now.t for start, end in spans)
 
 
-def incomplete_history(view: View, node: str, fact: str) -> NodeEvidence | None:
+def incomplete_history(view: Instant, node: str, fact: str) -> NodeEvidence | None:
     """Apply the coverage rule to a claim about the whole window; return None if the node is covered."""
     if view.is_running(node) and is_never_observed(view, node, fact):
         return Observed.GAP, f"did not report {fact} at any time in the window"
@@ -106,7 +103,7 @@ def incomplete_history(view: View, node: str, fact: str) -> NodeEvidence | None:
     return Observed.GAP, f"did not report {fact} from {view.at(start)} to {view.at(end)}"
 
 
-def failed_audit(view: View, node: str, fact: str) -> NodeEvidence | None:
+def failed_audit(view: Instant, node: str, fact: str) -> NodeEvidence | None:
     """Apply the final-audit rule; return None unless a running node's blocks could not be read again."""
     why = view.memory.audit_failures.get((fact, node))
     if why is None or not view.is_running(node):

@@ -6,8 +6,8 @@ from itertools import islice, takewhile
 
 from runner.predicates.evidence import Coverage, Evidence, Needs, NodeEvidence, Observed
 from runner.predicates.ledger import Ledger
-from runner.predicates.predicate import EMPTY
 from runner.predicates.scoped import FactField, Scoped
+from runner.predicates.snapshot import EMPTY
 from runner.predicates.state import NO_HASH, no_points, short
 from runner.predicates.view import View
 
@@ -20,13 +20,14 @@ INTACT = Observed.MATCH, "prefix intact"
 
 
 class PrefixIntact(Scoped, name="prefix_intact"):
-    """Each target still has the blocks that were finalized before the fault, with the same hashes.
+    """Checks safety: each target still has the blocks finalized before the fault, with the same hashes.
 
-    The target's last finalized block from before the fault is read again inside the window. That needs a
+    The target's last finalized block from before the fault is read again inside the window. This needs a
     query by ``$height``, or lists of recent blocks that overlap.
     """
 
     fact: FactField = "finalized"
+    """Fact that gives the last finalized block as ``[height, hash]``."""
 
     def needs(self) -> Needs:
         """Return the observations needed; a lost host cannot rewrite history."""
@@ -38,7 +39,7 @@ class PrefixIntact(Scoped, name="prefix_intact"):
         if ledger is None:
             return no_points(self.fact)
         ledger.settle()
-        summary = "what was finalized before is finalized still"
+        summary = "the blocks finalized before the fault are unchanged"
         refuted = {node: self._refute(view, ledger, node) for node in self.judged(view)}
         if not view.memory.audits or view.phase in ("before", "trigger"):  # no anchors exist for these
             caveat = f"{self.fact} blocks from before the window were not read again"

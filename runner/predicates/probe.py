@@ -7,8 +7,6 @@ from functools import cached_property
 from math import inf
 from typing import Any, Literal
 
-from pydantic import Field
-
 from faults.tolerance import ToleranceField
 from faults.toolkit import Called, key_of
 from runner.predicates.evidence import Coverage, Evidence, Gap
@@ -27,17 +25,17 @@ FIRST_S = 4.0
 
 
 class Probe(Predicate, Called, name="probe"):
-    """A probe of Chaos Toolkit answers within its ``tolerance``; both are written in the toolkit's own
-    syntax.
+    """Checks that the result of a Chaos Toolkit probe meets its ``tolerance``. Both use Chaos Toolkit syntax.
 
-    It is asked once a second, never twice at once, from beside the network. ``${name}`` is
-    replaced by the toolkit, from its ``configuration`` and the scenario's parameters. A probe that raises, or
-    takes longer than its ``timeout`` (in seconds; else 10), leaves it unknown. ``run`` starts it only with
-    ``--allow-exec``.
+    The probe runs once a second, one call at a time, outside the nodes. Chaos Toolkit substitutes ``${name}``
+    from its ``configuration`` and the scenario's parameters. The result is unknown if the probe raises an
+    exception or exceeds its ``timeout`` (default: 10 seconds). Requires ``--allow-exec``.
     """
 
     type: Literal["probe"] = "probe"
-    tolerance: ToleranceField = Field(description="what the answer must be, such as 200 or [1, 5]")
+    """Chaos Toolkit activity type, which is always ``probe``."""
+    tolerance: ToleranceField
+    """Accepted result in Chaos Toolkit syntax, such as ``200`` or ``[1, 5]``."""
 
     @property
     def activity(self) -> dict[str, Any]:
@@ -66,8 +64,8 @@ class Probe(Predicate, Called, name="probe"):
         if asked <= now and silent > patience:
             return _unanswered(f"{name} did not answer for {silent:.1f} s")
         if last.met is None:
-            return _unanswered(f"{name} could not be asked: {last.why or 'no reason is known'}")
-        said = f"{name} answers {shown(last.output)}"
+            return _unanswered(f"probe {name} failed: {last.why or 'no reason is known'}")
+        said = f"{name} returned {shown(last.output)}"
         refuted = "" if last.met else f"{said}, not {shown(self.tolerance)}"
         responses = replies.count(min(view.since, last.asked), now)
         return Evidence(

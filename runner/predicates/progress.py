@@ -66,9 +66,9 @@ class Paced(Scoped):
     """A predicate that depends on how often ``fact`` usually rises."""
 
     fact: FactField
-    interval: DurationField | None = Field(
-        None, description="usual time between two rises; default: learned before the faults"
-    )
+    """Fact that normally increases, such as ``height`` or ``finalized``."""
+    interval: DurationField | None = None
+    """Usual time between two increases (the block interval). If unset, it is learned before the faults."""
 
     def timing(self, view: View) -> Timing:
         """Return the declared or learned interval. A fact cannot rise more often than it is polled."""
@@ -85,15 +85,15 @@ class Paced(Scoped):
 
 
 class Progress(Paced, name="progress", short="fact"):
-    """``fact`` keeps rising at each target: it rose in the last three block intervals, and at least 3 s.
+    """Checks liveness: ``fact`` increased at each target in the last three block intervals (at least 3 s).
 
-    ``rate: 50%`` requires that fraction of the pre-fault speed. ``gain: 5`` requires that increase since the
-    window opened (in ``during``: since the fault took effect). In ``after``, the hold is extended until the
-    fact has risen again inside it.
+    In ``after``, the hold is extended until the fact has increased again inside it.
     """
 
     rate: PercentField | None = None
+    """Minimum growth rate, as a percentage of the pre-fault rate. Cannot be combined with ``gain``."""
     gain: Annotated[int, Field(ge=1)] | None = None
+    """Minimum increase since the window opened or, in ``during``, since the fault took effect."""
 
     @model_validator(mode="after")
     def _one_measure(self) -> Self:
@@ -187,7 +187,7 @@ class Progress(Paced, name="progress", short="fact"):
         if jumped and paused_s >= max(timing.stall_s, 1 / speed if speed else 0.0):
             return Observed.PENDING, f"{self.fact} rose only once, and not in the last {paused_s:.1f} s"
         if self.rate and not speed:
-            return Observed.GAP, f"has no speed of {self.fact} in the steady state to compare with"
+            return Observed.GAP, f"has no steady-state growth rate of {self.fact} to compare with"
         # Repeated rises under the fault bridge a window that is too short to contain another one.
         bridged = view.phase == "during" and rose.repeated
         if view.phase in ("during", "always") and rose.last <= view.since and not bridged:
@@ -256,13 +256,14 @@ def _speed(series: Series[float], since: float, until: float) -> float:
 
 
 class Stalled(Paced, name="stalled", short="fact"):
-    """``fact`` rose by at most ``gain`` (default 0) at each target, for three block intervals (3 s or more).
+    """Checks that ``fact`` has stopped increasing at each target for three block intervals (at least 3 s).
 
-    In ``during`` and ``always`` the rise counts from the window's start, except under ``not``, ``exactly``
-    and ``at most``. For a fact that does not normally rise, use ``unchanged``.
+    In ``during`` and ``always`` the increase counts from the window's start, except under ``not``,
+    ``exactly`` and ``at most``. For a fact that does not normally increase, use ``unchanged``.
     """
 
     gain: Annotated[int, Field(ge=0)] = 0
+    """Largest increase that still counts as a stall."""
 
     def needs(self) -> Needs:
         """Return the observations needed; a lost host can cause a stall by itself."""
@@ -284,7 +285,7 @@ class Stalled(Paced, name="stalled", short="fact"):
             nodes[node] = self._outcome(view, series[node], rose, timing) if rose else self.lacks(view, node)
             excess = max(excess, rose.by - self.gain if rose else 0.0)
         return Evidence(
-            summary=f"{self.fact} stands still",
+            summary=f"{self.fact} is stalled",
             nodes=nodes,
             share=self.share,
             remedy="declare 'interval', or use 'unchanged'" if series and not timing.interval_s else "",

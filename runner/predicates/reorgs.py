@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from math import inf
 from typing import NamedTuple
 
-from runner.predicates.predicate import EMPTY, Point
+from runner.predicates.snapshot import EMPTY, Point
 
 REREAD_SAMPLES = 6
 """Samples within which a former tip is normally read again."""

@@ -14,15 +14,10 @@ from dataclasses import dataclass, field
 from functools import cached_property
 from math import ceil, inf, log2
 from types import MappingProxyType
-from typing import TYPE_CHECKING
 
 from runner.predicates.lookups import Controls, Reads
 from runner.predicates.numbers import Numbers
-from runner.predicates.visibility import Span
-
-if TYPE_CHECKING:
-    from runner.predicates.inclusion import Inclusion
-    from runner.predicates.lost import Missing
+from runner.predicates.read_back import Inclusion, Missing
 
 UNTOLD, REFUSED, UNKNOWN, ERROR, CLIENT_FAILED, ACKNOWLEDGED = range(6)
 """A request's outcome; ``ERROR`` is an indefinite error response. Higher codes give the latency."""
@@ -335,7 +330,7 @@ class Loads(dict[str, Requests]):
     """The start and end of the period before the first fault."""
     needed: float = -inf
     """The end of the last fault, until which the workloads must keep sending."""
-    faults: Mapping[str, Span] = MappingProxyType({})
+    faults: Mapping[str, tuple[float, float]] = MappingProxyType({})
     """The start and end of each fault, once the journal is complete."""
-    excused: Mapping[str, Sequence[Span]] = MappingProxyType({})
+    excused: Mapping[str, Sequence[tuple[float, float]]] = MappingProxyType({})
     """Node → the intervals in which it is stopped, starting or without a quorum."""

@@ -16,9 +16,12 @@ FactField = Annotated[str, Field(pattern=r"^[a-z][a-z0-9_]*$")]
 
 
 class Scoped(Predicate, Targets):
-    """A predicate with target fields (default: nodes that the model says should be running) and ``share``."""
+    """A predicate with target fields and ``share``. It defaults to the nodes that should be running."""
 
     share: ShareField = "all"
+    """How many targets must comply: ``all``, ``any``, ``most``, a minimum (``80%``, ``3``), ``exactly N`` or
+    ``at most N``.
+    """
 
     @model_validator(mode="after")
     def _no_pick(self) -> Self:

@@ -42,11 +42,22 @@ def _latency(value: Any) -> Any:
         return value
     if isinstance(value, str) and (found := re.fullmatch(rf"({NUMBER})%", value)):
         if float(found[1]) < 100:
-            raise problem("latency", "{v} would be faster than before: write 300% or a time", v=f"'{value}'")
+            raise problem(
+                "latency",
+                "'latency' {v} is below the pre-fault latency; use at least 100%, or a duration such as 2s",
+                v=f"'{value}'",
+            )
         return float(found[1]) / 100
     if isinstance(value, str) and value[:1].isdigit():
         return parse_duration(value)
-    raise problem("latency", "{v} is no latency: write 300% (of before the faults) or 2s", v=shown(value))
+    raise problem(
+        "latency",
+        (
+            "{v} is not a valid latency: expected a percentage of the pre-fault median (300%) or a duration "
+            "(2s)"
+        ),
+        v=shown(value),
+    )
 
 
 LatencyField = Annotated[
@@ -61,13 +72,14 @@ LatencyField = Annotated[
 class Serves(OfLoad, Targets, name="serves", short="load"):
     """Checks availability: the targets serve requests about as well as they did before the first fault.
 
-    ``share`` is the minimum success rate, relative to the pre-fault rate; before the faults it is absolute.
-    ``latency`` limits the median, as a duration or as a percentage of the pre-fault median (10 ms more are
-    always allowed). It evaluates the last second, or the last ten requests if those take longer.
+    It evaluates the last second, or the last ten requests if those take longer.
     """
 
     share: Annotated[PercentField, Field(gt=0, le=1)] = 0.9
+    """Minimum success rate, relative to the pre-fault rate. In ``before: faults`` it is absolute."""
     latency: LatencyField = 3.0
+    """Maximum median latency. A percentage is relative to the pre-fault median and always allows 10 ms more.
+    """
 
     @model_validator(mode="after")
     def _no_pick(self) -> Self:

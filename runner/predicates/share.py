@@ -78,7 +78,7 @@ def share_text(value: Any) -> str:
             return text
     raise problem(
         "share",
-        "{v} is not a share: write all, any, most, 80%, 3, 'exactly 1' or 'at most 1'",
+        "{v} is not a valid 'share': expected all, any, most, 80%, 3, 'exactly 1' or 'at most 1'",
         v=shown(value),
     )
 
@@ -89,7 +89,7 @@ def percent(value: Any) -> float:
         return value
     if isinstance(value, str) and (m := re.fullmatch(rf"({NUMBER})%", value)):
         return float(m[1]) / 100
-    raise problem("percent", "{v} is not a share of something: write 50%", v=shown(value))
+    raise problem("percent", "{v} is not a valid percentage: expected a value such as 50%", v=shown(value))
 
 
 ShareField = Annotated[

@@ -14,9 +14,9 @@ from runner.predicates.branches import unlinked_branches
 from runner.predicates.comparing import Branch, branches
 from runner.predicates.evidence import Coverage, Evidence, Gap, NodeEvidence, Observed
 from runner.predicates.ledger import Ledger
-from runner.predicates.predicate import Point
 from runner.predicates.scoped import FactField, Scoped
 from runner.predicates.share import grouped, names
+from runner.predicates.snapshot import Point
 from runner.predicates.view import View
 
 NO_HASH = "reports {0} without a hash"
@@ -30,7 +30,11 @@ APART = 5
 def no_points(fact: str) -> Evidence:
     """Return the evidence for a fact that no node reported as a point."""
     return Evidence(
-        gaps=(Gap(f"no node reported {fact} as a point", f"map {fact}: [HEIGHT, HASH] in 'observe'"),)
+        gaps=(
+            Gap(
+                f"no node reported {fact} as a height and a hash", f"map {fact}: [HEIGHT, HASH] in 'observe'"
+            ),
+        )
     )
 
 
@@ -70,16 +74,18 @@ def _slot_conflict(view: View, ledger: Ledger, one: Branch, other: Branch) -> in
 
 
 class Agree(Scoped, name="agree", short="fact"):
-    """All targets (or a ``share`` of them) have the same value of ``fact``.
+    """Checks agreement: the targets report the same value of ``fact``.
 
-    Points are compared by height: nobody is more than ``lag`` heights (default 1) behind the highest, and at
-    no height do two of them have different hashes. ``per`` names the fact that counts (``layer``) for a fact
-    that is not a point.
+    Blocks (``[height, hash]``) agree if no target is more than ``lag`` heights behind the highest, and no two
+    targets have different hashes at the same height.
     """
 
     fact: FactField
+    """Fact to compare, such as ``head`` or ``leader``."""
     lag: Annotated[int, Field(ge=0)] | None = None
+    """Maximum distance behind the highest target. If unset, it is 1 for blocks and 0 for numbers."""
     per: FactField | None = None
+    """Numeric fact, such as ``layer``, that serves as the height if ``fact`` has none."""
 
     def examine(self, view: View) -> Evidence:
         """Compare the targets' current values. Points are compared by height."""
@@ -183,13 +189,14 @@ class Agree(Scoped, name="agree", short="fact"):
 
 
 class NoConflict(Scoped, name="no_conflict", short="fact"):
-    """No two targets ever had different hashes at the same height, at any time of the run.
+    """Checks safety: no two targets reported different hashes for the same height at any time in the run.
 
-    ``share`` has no effect: leave nodes out with ``but``.
+    ``share`` has no effect; exclude nodes with ``but``.
     """
 
     cumulative: ClassVar[bool] = True
     fact: FactField
+    """Fact that gives a block as ``[height, hash]``, usually ``finalized``."""
 
     def is_clean(self, view: View) -> bool:
         """Check that no height has ever had two hashes."""
@@ -261,12 +268,14 @@ class NoConflict(Scoped, name="no_conflict", short="fact"):
 
 
 class NeverBack(Scoped, name="never_back", short="fact"):
-    """``fact`` never fell at a target, nor did its hash at a height change. A disk wiped by a fault starts
-    anew.
+    """Checks monotonicity: ``fact`` never decreased at a target, and no reported block was replaced.
+
+    A node's history is reset when a fault wipes its disk.
     """
 
     cumulative: ClassVar[bool] = True
     fact: FactField
+    """Fact that must not decrease: a number, or a block as ``[height, hash]``."""
 
     def is_clean(self, view: View) -> bool:
         """Check that the fact never decreased, and no block was replaced, at any node."""
@@ -294,9 +303,12 @@ class NeverBack(Scoped, name="never_back", short="fact"):
 
 
 class FreshFinal(Scoped, name="fresh_final"):
-    """Each target has finalized something newer than all that existed when the window opened."""
+    """Checks that finality has resumed: each target has finalized a block above every height reported before
+    the window opened.
+    """
 
     fact: FactField = "finalized"
+    """Fact that gives the last finalized block or its height."""
 
     def examine(self, view: View) -> Evidence:
         """Compare each target's finalized height with the greatest height at the window's start."""

@@ -66,5 +66,9 @@ def refuse_pick(targets: Targets) -> None:
     """Raise a validation error if ``pick`` or ``by`` is set: a predicate checks all its targets."""
     if targets.pick is not None or targets.by is not None:
         raise problem(
-            "pick", "'pick' draws nodes, and a predicate judges all its targets: say how many with 'share'"
+            "pick",
+            (
+                "'pick' and 'by' select nodes at random, but a predicate checks all its targets; use "
+                "'share' to set how many must comply"
+            ),
         )

@@ -10,14 +10,15 @@ from runner.predicates.view import View
 
 
 class Unchanged(Scoped, name="unchanged", short="fact"):
-    """``fact`` keeps the value that it had at each target when the window opened, also across restarts.
+    """Checks that ``fact`` keeps its value at each target throughout the window, including across restarts.
 
-    Use it for a Raft term, a leader or a node id. The fact may be a number, a boolean, a text or a point.
-    Facts are compared as ``observe`` reads them: a list by its length, and "1.10" as the number 1.1.
+    Use it for a Raft term, a leader or a node id. Facts are compared as ``observe`` reads them: a list by its
+    length, and "1.10" as the number 1.1.
     """
 
     cumulative: ClassVar[bool] = True
     fact: FactField
+    """Fact that must not change: a number, boolean, string or ``[height, hash]``."""
 
     def examine(self, view: View) -> Evidence:
         """Find each target's first change."""

@@ -3,63 +3,23 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from functools import cached_property
 from typing import Any
 
 from faults.bounds import is_point
-from faults.fields import Bound, Targets, narrows
+from faults.fields import Targets, narrows
 from faults.naming import whom
 from runner.predicates import alignment, branches, observations
 from runner.predicates.evidence import NodeEvidence, Observed
-from runner.predicates.memory import Memory
-from runner.predicates.predicate import NodeView, Snapshot
+from runner.predicates.instant import Instant
 from runner.predicates.reorgs import Depth
-from runner.predicates.targets import Roster
+from runner.predicates.snapshot import NodeView
 
 
 @dataclass(frozen=True)
-class View:
-    """The network at one instant of a window. Times are seconds on the run's clock."""
-
-    now: Snapshot
-    memory: Memory
-    roster: Roster
-    phase: str = "always"
-    since: float = 0.0
-    """When the window opened; for a trigger, when watching began."""
-    begun: float = 0.0
-    """When the window's fault began."""
-    zero: float = 0.0
-    """The timeline's zero."""
-    lately_s: float = 3.0
-    """The default hold of the steady state."""
-    units: Mapping[str, float] = field(default_factory=dict)
-    counted: float | None = None
-    """In ``during``, when the fault first took effect."""
-    onset: float | None = None
-    """In ``during``, when the fault last took effect."""
-    until: float = float("inf")
-    """The time up to which log lines and crashes count. A journal on disk also has the later ones."""
-    missing: float = 0.0
-    """The fraction of the window for which the expectation excuses coverage gaps."""
-    reopened: float | None = None
-    """When the present part of the window opened, if the fault flaps."""
-    last: bool = False
-    """Whether the window has closed, so that no more observations will follow."""
-    negated: bool = False
-    selected: frozenset[tuple[Bound, str]] = frozenset()
-    """The nodes that meet each ``where`` of the predicate."""
-
-    @property
-    def sample_s(self) -> float:
-        """The usual sampling interval."""
-        return self.memory.sample_s
-
-    @property
-    def span_start(self) -> float:
-        """When the present, uninterrupted part of the window opened."""
-        return self.since if self.reopened is None else self.reopened
+class View(Instant):
+    """An instant of a window, with queries for targets and facts."""
 
     def effect(self, *, first: bool = False) -> float:
         """Return when samples began to show the fault (``first``: its first flap), or the window's start."""
@@ -95,15 +55,6 @@ class View:
         poll_s = self.memory.visibility.poll_interval_s("head")
         wait_s = branches.LINK_SAMPLES * self.sample_s + branches.LINK_POLLS * poll_s
         return branches.possible_fork_depths(self.memory.ledgers["head"], self._running, self.now.t - wait_s)
-
-    def is_running(self, node: str) -> bool:
-        """Return whether a node should be running. The start-up grace applies only without a deadline."""
-        seen = self.now.nodes.get(node)
-        if seen is None:
-            return True
-        if seen.status == "starting":
-            return self.phase in ("after", "before")
-        return seen.status == "running"
 
     def targets(self, targets: Targets) -> tuple[str, ...]:
         """Return the nodes that the target fields select, running or not; all nodes by default."""
@@ -144,10 +95,6 @@ class View:
         if not why and needed not in self.memory.known:
             why = f"no node ever did: map {needed} in 'observe'"
         return Observed.GAP, f"does not report {fact}" + (f" ({why})" if why else "")
-
-    def at(self, t: float) -> str:
-        """Format a time on the timeline."""
-        return f"{t - self.zero:.1f} s"
 
     def names(self, fact: str) -> Mapping[str, bool]:
         """Return whether a fact such as ``leader`` names each node; empty if the fact names no node."""

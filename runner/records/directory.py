@@ -58,8 +58,8 @@ class RunDirectory:
                 return cls(path)
         except OSError as e:
             where = e.filename or folder
-            raise DirectoryError(f"{where}: no run directory can be made there: {e.strerror}") from None
-        raise DirectoryError(f"{folder}: a thousand runs called {base} are there already")
+            raise DirectoryError(f"{where}: cannot create the run directory: {e.strerror}") from None
+        raise DirectoryError(f"{folder}: too many runs named {base} already exist; use another output folder")
 
     @property
     def journal(self) -> Path:

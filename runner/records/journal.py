@@ -161,7 +161,7 @@ class Reader:
 
     def _event(self, line: bytes, number: int, brief: Callable[[], bool] | None) -> dict[str, Any]:
         def wrong(why: str) -> JournalError:
-            what = "this is no journal" if number == 1 else "the journal is damaged here"
+            what = "not a journal" if number == 1 else "the journal is damaged here"
             return JournalError(f"{self.path}:{number}: {what}: {why}")
 
         try:
@@ -169,7 +169,7 @@ class Reader:
         except (ValueError, RecursionError):
             raise wrong("the line is not JSON") from None
         if not isinstance(event, dict) or not isinstance(event.get("event"), str):
-            raise wrong("the line is no event")
+            raise wrong("the line is not a JSON object with an 'event' name")
         t = event.get("t")
         if isinstance(t, bool) or not isinstance(t, int | float) or not math.isfinite(t):
             raise wrong("the event has no time 't'")
@@ -178,10 +178,10 @@ class Reader:
     def _check_first(self, event: Event) -> None:
         if event["event"] != "run":
             raise JournalError(
-                f"{self.path}:1: this is no journal of a run: "
-                f"it begins with '{event['event']}' instead of 'run'"
+                f"{self.path}:1: not a run journal: it begins with '{event['event']}' instead of 'run'"
             )
         if event.get("schema") != SCHEMA:
             raise JournalError(
-                f"{self.path}:1: the journal has schema {event.get('schema')}, this program reads {SCHEMA}"
+                f"{self.path}:1: the journal has schema {event.get('schema')}, but this version of "
+                f"Seatrial reads schema {SCHEMA}"
             )

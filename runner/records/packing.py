@@ -58,7 +58,7 @@ def unpacked(stream: IO[bytes]) -> Iterator[IO[bytes]]:
         with lzma.open(stream) as content:
             yield content
     except (EOFError, lzma.LZMAError) as error:
-        raise Damaged(errno.EIO, f"what was packed is damaged ({error})") from None
+        raise Damaged(errno.EIO, f"the compressed file is damaged ({error})") from None
 
 
 def pack(file: Path) -> None:

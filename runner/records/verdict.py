@@ -12,6 +12,8 @@ SCHEMA = 0
 
 Outcome = Literal["held", "violated", "inconclusive"]
 Answered = Literal["held", "violated", "unknown"]
+_WORKLOAD_KEYS = {"failure_reasons": "whys", "duplicated": "doubled", "anomalies": "astray"}
+"""Documented key of a workload's results → its older name. Both are written."""
 
 
 class VerdictError(ValueError):
@@ -200,6 +202,8 @@ class Verdict:
     def to_json(self) -> dict[str, Any]:
         """Return the verdict as plain data, with keys in the documented order."""
         plain = _rounded(asdict(self))
+        for load in plain["workload"].values():
+            load.update({key: load[older] for key, older in _WORKLOAD_KEYS.items()})
         for optional in ("undisturbed", "workload", "remedies"):
             if not plain[optional]:
                 del plain[optional]
@@ -215,7 +219,7 @@ class Verdict:
         """Build a verdict from plain data, ignoring unknown keys. Raises VerdictError."""
         if not isinstance(data, Mapping) or data.get("schema") != SCHEMA:
             found = data.get("schema") if isinstance(data, Mapping) else None
-            raise VerdictError(f"this is no verdict of schema {SCHEMA} (schema: {found})")
+            raise VerdictError(f"not a verdict of schema {SCHEMA} (schema: {found})")
         try:
             known = _known(cls, data)
             known["reasons"] = tuple(known.get("reasons", ()))
@@ -252,6 +256,7 @@ def _fault(data: Mapping[str, Any]) -> FaultVerdict:
 
 def _load(data: Mapping[str, Any]) -> LoadVerdict:
     known = _known(LoadVerdict, data)
+    known |= {older: data[key] for key, older in _WORKLOAD_KEYS.items() if key in data and older not in data}
     for key in ("outage", "node_outage"):
         if known.get(key):
             known[key] = ClientOutage(**_known(ClientOutage, known[key]))

@@ -101,4 +101,4 @@ class Load:
     @property
     def about(self) -> str:
         """A short description of the request and its rate."""
-        return f"{self.preset or self.send.about}, {self.rate_hz:g} a second"
+        return f"{self.preset or self.send.about}, {self.rate_hz:g} requests/s"

@@ -17,7 +17,7 @@ def activity_claim(account: Account, trial: Trial, interval: Interval) -> Measur
     """Verify one activity. A failed activity has an unknown effect, so it is inconclusive."""
     event = account.activities.get(trial.name)
     if event is None:
-        why = "nothing was heard of its end"
+        why = "the activity's result was not reported"
         return Measured(None, None, why=why, why_left=why)
     status, over = str(event["status"]), float(event["t"])
     begun = interval.start if (began := event.get("from")) is None else float(began)
@@ -38,10 +38,10 @@ def told(event: ActivityEvent) -> str:
     if status == "succeeded":
         return f"succeeded{took}{_output(event.get('output'))}"
     if status == "timeout":
-        return str(event.get("why") or f"it was ended{took}, as it took too long")
+        return str(event.get("why") or f"the activity timed out{took}")
     if status == "unfinished":
-        return f"it had not ended when the run was over{why}"
-    return f"it failed{took}{why}"
+        return f"the activity was still running when the run ended{why}"
+    return f"the activity failed{took}{why}"
 
 
 def _output(output: Any) -> str:

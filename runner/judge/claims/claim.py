@@ -46,7 +46,7 @@ def claims() -> Mapping[str, Claim]:
         module = importlib.import_module(f"{rooms.__name__}.{room.name}")
         for claim in getattr(module, "CLAIMS", ()):
             if claim.name in found:
-                raise TypeError(f"two claims are called {claim.name!r}")
+                raise TypeError(f"duplicate claim name {claim.name!r}")
             found[claim.name] = claim
     return MappingProxyType(found)
 

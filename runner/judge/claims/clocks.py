@@ -31,24 +31,29 @@ def clock_claim(account: Account, trial: Trial, interval: Interval) -> Measured:
             continue
         wanted, slack = _expected(account, node, t)
         if offset is None:
-            text = f"{node}'s process {pid} does not see it: {why or 'not covered'}"
+            text = f"{node}'s process {pid} is not affected by the clock skew: {why or 'not covered'}"
             evidence.append(Evidence(f"clock of {node}", _seconds(wanted[0]), text, t, False))
         elif min(abs(offset - w) for w in wanted) <= max(TOLERANCE_NS, error or 0.0) + slack:
             seen.setdefault(node, t)
         else:
-            text = f"{node}'s process {pid} is {_seconds(offset)} off at {t - account.start:.2f} s"
+            text = (
+                f"{node}'s process {pid} has a clock offset of {_seconds(offset)} at "
+                f"{t - account.start:.2f} s"
+            )
             evidence.append(Evidence(f"clock of {node}", _seconds(wanted[0]), text, t, False))
     # A node that another fault keeps down has no clock. Exempt it only if some other node was measured.
     unseen = [n for n in nodes if n not in seen and not (seen and _is_down(account, n, interval.start, end))]
     if seen and not evidence:
-        text = f"{names([n for n in nodes if n in seen], 6)}: as asked"
+        text = f"{names([n for n in nodes if n in seen], 6)}: offset as configured"
         evidence.append(
-            Evidence("clocks as the processes see them", "as asked", text, max(seen.values()), True)
+            Evidence("clock offsets of the processes", "offset as configured", text, max(seen.values()), True)
         )
     disproved = any(e.agrees is False for e in evidence)
     healed, healed_at, why_left = _restored(account, nodes, end)
     if nodes and not disproved and not any(_changes(account, n, interval.start, end) for n in nodes):
-        why = f"it never changed a clock: {names(nodes)} had to show the same time as without it"
+        why = (
+            f"the fault never changed a clock: the configured offset of {names(nodes)} is the same without it"
+        )
         return Measured(None, healed, None, healed_at, tuple(evidence), why, why_left)
     return Measured(
         False if disproved else (None if unseen or not nodes else True),
@@ -153,7 +158,7 @@ def _restored(account: Account, nodes: list[str], end: float) -> tuple[bool | No
         return False, None, f"{node}: {why}"
     late = [n for n in nodes if n not in back]
     if late:
-        return None, None, f"that the clock of {names(late)} was restored was not reported"
+        return None, None, f"the agent did not report restoring the clock of {names(late)}"
     return True, max(back.values(), default=end), ""
 
 
@@ -172,7 +177,9 @@ def _still_off(account: Account, nodes: list[str], since: float) -> dict[str, st
         if node not in nodes or node in found or offset is None or bent:
             continue
         if abs(offset) > max(TOLERANCE_NS, error or 0.0):
-            found[node] = f"its process {pid} was still {_seconds(offset)} off at {t - account.start:.2f} s"
+            found[node] = (
+                f"process {pid} still had a clock offset of {_seconds(offset)} at {t - account.start:.2f} s"
+            )
     return found
 
 

@@ -35,7 +35,12 @@ def cut_claim(account: Account, trial: Trial, interval: Interval) -> Measured:
     if excluded:
         text = names([w.name for w in excluded], 5)
         evidence.append(
-            Evidence("pairs left out", "reachable before", f"unreachable before: {text}", interval.start)
+            Evidence(
+                "excluded node pairs",
+                "reachable before the fault",
+                f"unreachable before the fault: {text}",
+                interval.start,
+            )
         )
     passed = [e for w in usable for e in w.passed(trial.name, interval.start, end)]
     swept, disproved = _sweeps(account, trial, interval.start, end)
@@ -44,18 +49,18 @@ def cut_claim(account: Account, trial: Trial, interval: Interval) -> Measured:
     begun = [t for w in usable if (t := w.first(False, interval.start, end)) is not None]
     silent = [w for w in usable if w.state(middle) is False]
     if silent:
-        text = f"{len(silent)} of {len(usable)} watched pairs silent"
+        text = f"heartbeats stopped on {len(silent)} of {len(usable)} monitored node pairs"
         evidence.append(Evidence("heartbeats", "none pass", text, min(begun, default=None), not passed))
     healed, healed_at, left = gone(account, usable, end)
     if left:
         evidence.append(
-            Evidence("heartbeats after the end", "all pass", left, end, False if healed is False else None)
+            Evidence("heartbeats after the heal", "all pass", left, end, False if healed is False else None)
         )
     if not usable and not swept and not streams:
         why = (
-            "no heartbeat, sweep or connection crossed the cut"
+            "no heartbeat, reachability scan or connection tested the partition"
             if not pairs
-            else "its pairs were unreachable before"
+            else "the node pairs were already unreachable before the fault"
         )
         return Measured(None, healed, evidence=tuple(evidence), why=why, why_left=left)
     disproof = bool(passed or disproved or moved)
@@ -72,7 +77,9 @@ def cut_claim(account: Account, trial: Trial, interval: Interval) -> Measured:
         max(begun, default=None) if begun else (swept[0] if swept else None),
         healed_at,
         tuple(evidence),
-        why="" if effective is not None else unproved or "the phase was too short for heartbeats to show it",
+        why=""
+        if effective is not None
+        else unproved or "the partition was too short to verify with heartbeats",
         why_left=left,
     )
 
@@ -110,7 +117,7 @@ def _unwatched(account: Account, trial: Trial, t: float, seen: set[Pair]) -> str
             continue
         if not any(a in blocks[i] and b in blocks[j] for a, b in seen):
             here, there = (names(sorted(blocks[k]), 3) for k in (i, j))
-            return f"no heartbeat and no sweep showed {here} cut from {there}"
+            return f"no heartbeat or reachability scan confirmed that {here} could not reach {there}"
     return ""
 
 
@@ -153,9 +160,9 @@ def _sweeps(account: Account, trial: Trial, start: float, end: float) -> tuple[l
         ]
         if passed:
             text = names([f"{a}→{b}" for a, b in passed], 5)
-            should = f"while '{trial.name}' should have been in force"
+            should = f"while '{trial.name}' should have been active"
             seen = f"at {t - account.start:.2f} s packets passed {text} {should}"
-            wrong.append(Evidence("sweep of all pairs", "none across the cut", seen, t, False))
+            wrong.append(Evidence("reachability scan", "no packet crosses the partition", seen, t, False))
     return times, wrong[:3]
 
 
@@ -169,9 +176,9 @@ def moved_across(account: Account, trial: Trial, start: float, end: float) -> tu
         moved = [f"{a}–{b}" for a, b in event.get("moved", ())]
         looked = looked or bool(moved or event.get("idle"))
         if moved:
-            seen = f"bytes moved on {names(moved, 5)} {span(since, until, account.start)}"
+            seen = f"data was transferred on {names(moved, 5)} {span(since, until, account.start)}"
             wrong.append(
-                Evidence("connections across the cut", "no byte is acknowledged", seen, since, False)
+                Evidence("connections across the partition", "no byte is acknowledged", seen, since, False)
             )
     return wrong, looked
 

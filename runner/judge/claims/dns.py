@@ -50,7 +50,7 @@ def dns_claim(account: Account, trial: Trial, interval: Interval) -> Measured:
         why = _useless(before, hosts)
         looks = list(_looks(account, node, interval.start, end + TOLERANCE_S))
         if why or not looks:
-            unknown.append(f"{node}: {why or 'whether it could resolve names was not tried'}")
+            unknown.append(f"{node}: {why or 'DNS was not queried during the fault'}")
             continue
         for t, answers in looks:
             found, answered = _judged(before, answers, hosts)
@@ -58,15 +58,15 @@ def dns_claim(account: Account, trial: Trial, interval: Interval) -> Measured:
             control = all(_fine(a) for h, a in answers.items() if h not in hosts)
             agrees = False if answered else (True if control else None)
             if not control and not answered:
-                unknown.append(f"{node}: no other name was answered either")
+                unknown.append(f"{node}: the control DNS query also failed")
             evidence.append(
-                Evidence(f"names asked for by {node}", f"no answer for {names(hosts, 3)}", found, t, agrees)
+                Evidence(f"DNS queries from {node}", f"DNS failure for {names(hosts, 3)}", found, t, agrees)
             )
         if not trial.permanent:
             lefts.append(_healed(account, node, hosts, before, after, end, evidence))
     effective = False if wrong else (None if unknown or not evidence else True)
     healed, left = all_gone(lefts)
-    why = "" if effective is not None else (unknown[0] if unknown else "no node was asked for a name")
+    why = "" if effective is not None else (unknown[0] if unknown else "no DNS query was sent from any node")
     measured = Measured(effective, healed, evidence=tuple(evidence), why=why, why_left=left)
     return as_commanded(account, interval, end, measured)
 
@@ -98,12 +98,15 @@ def _fine(answer: Mapping[str, Any]) -> bool:
 def _useless(before: Answers | None, hosts: Any) -> str:
     """Return the reason why the pre-fault results are not a usable baseline, or an empty string."""
     if before is None:
-        return "it was not tried before the fault"
+        return "DNS was not queried before the fault"
     silent = [h for h, a in before.items() if not _fine(a)]
     if silent:
-        return f"{names(silent, 3)} was not answered before the fault either ({before[silent[0]].get('why')})"
+        return (
+            f"DNS queries for {names(silent, 3)} already failed before the fault "
+            f"({before[silent[0]].get('why')})"
+        )
     missing = [h for h in hosts if h not in before]
-    return f"{names(missing, 3)} was not tried before the fault" if missing else ""
+    return f"DNS was not queried for {names(missing, 3)} before the fault" if missing else ""
 
 
 def _judged(before: Answers | None, answers: Answers, hosts: Any) -> tuple[str, list[str]]:
@@ -133,13 +136,13 @@ def _healed(
     held = account.line.state(end + TOLERANCE_S).get("dns", {}).get(node, ())
     free = [h for h in hosts if h not in held]
     if after is None or not free:
-        return None, f"whether {node} can resolve names again was not tried"
+        return None, f"DNS was not queried from {node} after the heal"
     silent = [h for h in free if h in after and after[h] != (before or {}).get(h)]
     others = [h for h, a in after.items() if h not in hosts and not _fine(a)]
     agrees = None if others else not silent
     found, _ = _judged(before, after, free)
-    evidence.append(Evidence(f"names asked for by {node} after the end", "answered", found, end, agrees))
-    return agrees, "" if agrees else f"{node} is not answered as before: {found}"
+    evidence.append(Evidence(f"DNS queries from {node} after the heal", "answered", found, end, agrees))
+    return agrees, "" if agrees else f"DNS responses at {node} differ from those before the fault: {found}"
 
 
 class NameMeasurement(Measurement):

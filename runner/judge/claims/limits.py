@@ -36,7 +36,7 @@ LEAST_S = 0.3
 """The minimum time between two samples from which CPU usage is computed."""
 MEMORY_SLACK = 1.05
 NO_ROOM = "no space left"
-WORDS = {"cpu": "processor", "memory": "memory", "disk_full": "disk", "disk_bytes_s": "speed of the disk"}
+WORDS = {"cpu": "CPU", "memory": "memory", "disk_full": "disk", "disk_bytes_s": "disk throughput"}
 
 Look = Mapping[str, Any]
 """One node's ``usage`` response, with ``at`` on the run clock."""
@@ -70,7 +70,7 @@ def load_claim(account: Account, trial: Trial, interval: Interval) -> Measured:
             else:
                 agrees, seen, why = _HELD[part](looks, wanted)
                 if agrees and float(looks[-1]["at"]) < (since + until) / 2:
-                    agrees, why = None, f"its {WORDS[part]} was not looked at again before the end"
+                    agrees, why = None, f"{WORDS[part]} usage was not sampled in the second half of the fault"
             answers.append(agrees)
             at = float(looks[-1]["at"]) if looks else interval.start
             evidence.append(Evidence(f"{WORDS[part]} of {node}", _words(part, wanted), seen, at, agrees))
@@ -80,7 +80,9 @@ def load_claim(account: Account, trial: Trial, interval: Interval) -> Measured:
                 lefts.append(_gone(account, node, part, wanted, end, evidence))
     effective = False if False in answers else (None if whys or not answers else True)
     healed, left = all_gone(lefts)
-    why = "" if effective is not None else (whys[0] if whys else "what its nodes used was not measured")
+    why = (
+        "" if effective is not None else (whys[0] if whys else "the targets' resource usage was not measured")
+    )
     measured = Measured(effective, healed, evidence=tuple(evidence), why=why, why_left=left)
     return as_commanded(account, interval, end, measured)
 
@@ -113,11 +115,11 @@ def _words(part: str, wanted: Any) -> str:
 def _cpu(looks: Sequence[Look], quota: float) -> Said:
     shares = list(_shares(looks))
     if not shares:
-        return None, "not measured", "its share of the processor was not measured"
+        return None, "not measured", "CPU usage was not measured"
     share, throttled = max(s for s, _ in shares), sum(t for _, t in shares)
     if why := _unlimited(looks, "cpu_limit"):
         return False, why, ""
-    seen = f"it used {in_percent(round(share, 4))} of a core and was held back for {throttled:.2f} s"
+    seen = f"used {in_percent(round(share, 4))} of a core and was throttled for {throttled:.2f} s"
     if share > quota * SLACK:
         return False, seen, ""
     if throttled > 0:
@@ -125,15 +127,15 @@ def _cpu(looks: Sequence[Look], quota: float) -> Said:
     return (
         None,
         seen,
-        f"it used {in_percent(round(share, 4))} of a core at most and was never held back, so that a quota "
-        f"of {in_percent(quota)} changed nothing: give it work to do, or ask for a smaller 'cpu'",
+        f"the node used at most {in_percent(round(share, 4))} of a core and was never throttled, so the "
+        f"quota of {in_percent(quota)} had no effect; add a workload, or lower 'cpu'",
     )
 
 
 def _unlimited(looks: Sequence[Look], what: str) -> str:
     """Describe how many samples found no cgroup limit, or return an empty string if none did."""
     free = sum(what in look and look[what] is None for look in looks)
-    return f"there was no limit {free} of the {len(looks)} times that it was looked at" if free else ""
+    return f"the cgroup had no limit in {free} of {len(looks)} samples" if free else ""
 
 
 def _shares(looks: Sequence[Look]) -> Iterator[tuple[float, float]]:
@@ -147,30 +149,30 @@ def _shares(looks: Sequence[Look]) -> Iterator[tuple[float, float]]:
 
 def _memory(looks: Sequence[Look], limit: int) -> Said:
     if not looks:
-        return None, "not measured", "its memory was not measured"
+        return None, "not measured", "memory usage was not measured"
     if why := _unlimited(looks, "memory_limit"):
         return False, why, ""
     most = max(int(look.get("memory") or 0) for look in looks)
     told = [int(look["memory_limit"]) for look in looks if look.get("memory_limit") is not None]
     refused = max(int(look.get("memory_failures") or 0) for look in looks)
-    seen = f"it held {in_bytes(most)}" + (f" of {in_bytes(told[-1])}" if told else "")
-    seen += f", and was refused more {refused} times" if refused else ""
+    seen = f"used {in_bytes(most)}" + (f" of {in_bytes(told[-1])}" if told else "")
+    seen += f", and hit the memory limit {refused} times" if refused else ""
     if most > limit * MEMORY_SLACK or any(t > limit * MEMORY_SLACK for t in told):
         return False, seen, ""
     if told or refused:
         return True, seen, ""
-    return None, seen, f"it never wanted that much memory: {in_bytes(most)}"
+    return None, seen, f"the node never reached the memory limit; peak usage was {in_bytes(most)}"
 
 
 def _disk_full(looks: Sequence[Look], wanted: bool) -> Said:
     tried = [look["disk"] for look in looks if look.get("disk")]
     if not tried:
-        return None, "not measured", "nothing was written to its data folder to try"
+        return None, "not measured", "no test write to the data folder was attempted"
     if any(d.get("written") for d in tried):
-        return False, "a file could be written to its data folder", ""
+        return False, "a test write to the data folder succeeded", ""
     others = [str(d.get("why")) for d in tried if NO_ROOM not in str(d.get("why")).lower()]
     if others:
-        return None, others[0], f"writing to its data folder failed, but not for want of room: {others[0]}"
+        return None, others[0], f"a test write to the data folder failed, but not with ENOSPC: {others[0]}"
     return True, str(tried[-1]["why"]), ""
 
 
@@ -180,7 +182,7 @@ def _disk_rate(looks: Sequence[Look], wanted: int, free: Sequence[Look]) -> Said
     # An upper bound is informative only if it is within the limit.
     speeds += [most for most in _speeds(looks, "most_bytes_s")[0] if most <= wanted * SLACK]
     if not speeds:
-        return None, "not measured", f"the speed of its disk was not measured{why}"
+        return None, "not measured", f"disk throughput was not measured{why}"
     seen = f"{in_bytes(max(speeds))}/s"
     if max(speeds) > wanted * SLACK:
         return False, seen, ""
@@ -188,14 +190,14 @@ def _disk_rate(looks: Sequence[Look], wanted: int, free: Sequence[Look]) -> Said
         return False, f"{seen}, but {why}", ""
     others, why = _speeds(free, "bytes_s")
     if not others:
-        return None, seen, f"how fast its disk is without the limit was not measured{why}"
+        return None, seen, f"disk throughput without the limit was not measured{why}"
     seen += f", without the limit {in_bytes(max(others))}/s"
     if max(others) < wanted * CLEARLY:
         return (
             None,
             seen,
-            f"its disk writes no more than {in_bytes(max(others))}/s without the limit, from which "
-            f"{in_bytes(wanted)}/s cannot be told: ask for a smaller 'disk'",
+            f"the disk reaches only {in_bytes(max(others))}/s without the limit, too close to the limit "
+            f"of {in_bytes(wanted)}/s to verify it; lower 'disk'",
         )
     return True, seen, ""
 
@@ -233,18 +235,20 @@ def _gone(
     """Check that a limit was removed as far as the model requires. Return (result, problem)."""
     left = _limit(account, end + TOLERANCE_S, node, part)
     if left == wanted:
-        return None, f"another fault limits {node}'s {WORDS[part]} alike"
+        return None, f"another fault applies the same limit to {node}'s {WORDS[part]}"
     ended = account.line.near(end)
     looks = _looks(account, node, ended.done if ended else end, float("inf"))
     if not looks:
-        return None, f"what {node} used after the end was not measured"
+        return None, f"the resource usage of {node} was not measured after the heal"
     if part == "disk_bytes_s":
         # Require a smaller speedup while another fault still throttles the disk.
         agrees, seen = _free_rate(looks, wanted, wanted * (CLEARLY if left is None else SLACK))
     else:
         agrees, seen = _FREED[part](looks, wanted)
-    evidence.append(Evidence(f"{WORDS[part]} of {node} after the end", "free", seen, looks[0]["at"], agrees))
-    return agrees, "" if agrees else f"{node}'s {WORDS[part]} after the end: {seen}"
+    evidence.append(
+        Evidence(f"{WORDS[part]} of {node} after the heal", "no limit", seen, looks[0]["at"], agrees)
+    )
+    return agrees, "" if agrees else f"{node}'s {WORDS[part]} after the heal: {seen}"
 
 
 def _free_cpu(looks: Sequence[Look], quota: float) -> tuple[bool | None, str]:
@@ -253,12 +257,12 @@ def _free_cpu(looks: Sequence[Look], quota: float) -> tuple[bool | None, str]:
         return told[-1] is None or told[-1] > quota, f"limit {told[-1]}" if told[-1] else "no limit"
     shares = list(_shares(looks))
     if any(s > quota * SLACK for s, _ in shares):
-        return True, f"it used {in_percent(round(max(s for s, _ in shares), 4))} of a core"
+        return True, f"used {in_percent(round(max(s for s, _ in shares), 4))} of a core"
     if looks[-1].get("cpu_of") == "processes":
-        return True, "no group holds it any more"
+        return True, "no longer in a limiting cgroup"
     if any(t > 0 for _, t in shares):
-        return False, "it is still held back"
-    return None, "nothing showed it"
+        return False, "still throttled"
+    return None, "no evidence that the limit was removed"
 
 
 def _free_memory(looks: Sequence[Look], limit: int) -> tuple[bool | None, str]:
@@ -267,17 +271,17 @@ def _free_memory(looks: Sequence[Look], limit: int) -> tuple[bool | None, str]:
         return told[-1] is None or told[-1] > limit, f"limit {in_bytes(told[-1])}" if told[-1] else "no limit"
     most = max(int(look.get("memory") or 0) for look in looks)
     if most > limit * MEMORY_SLACK or looks[-1].get("memory_peak") is None:
-        return True, f"it holds {in_bytes(most)}, in no group that limits it"
-    return None, "nothing showed it"
+        return True, f"uses {in_bytes(most)}, with no cgroup limit"
+    return None, "no evidence that the limit was removed"
 
 
 def _free_disk(looks: Sequence[Look], wanted: bool) -> tuple[bool | None, str]:
     tried = [look["disk"] for look in looks if look.get("disk")]
     if not tried:
-        return None, "nothing was written to try"
+        return None, "no test write was attempted"
     last = tried[-1]
     if last.get("written"):
-        return True, "a file could be written"
+        return True, "a test write succeeded"
     return (False if NO_ROOM in str(last.get("why")).lower() else None), str(last.get("why"))
 
 
@@ -287,11 +291,11 @@ def _free_rate(looks: Sequence[Look], wanted: int, least: float) -> tuple[bool |
         return False, f"limit {in_bytes(told[-1])}/s"
     speeds, why = _speeds(looks, "bytes_s")
     if not speeds:
-        return None, f"its speed was not measured{why}"
+        return None, f"disk throughput was not measured{why}"
     seen = f"{in_bytes(max(speeds))}/s"
     if max(speeds) > least:
         return True, seen
-    return None, f"{seen}, which cannot be told from {in_bytes(wanted)}/s; the disk may be slow by itself"
+    return None, f"{seen}, too close to the former limit of {in_bytes(wanted)}/s; the disk itself may be slow"
 
 
 _FREED: Mapping[str, Callable[[Sequence[Look], Any], tuple[bool | None, str]]] = {
@@ -346,7 +350,7 @@ class UsageMeasurement(Measurement):
         slow = any(one.disk_bytes_s for one in limits.values())
         timed = slow and last - first >= SPEED_S
         if slow and not timed:
-            self._run.missed(f"the phase is too short to measure the speed of the disks of '{trial}'")
+            self._run.missed(f"the phase is too short to measure disk throughput for '{trial}'")
         self._run.at(first, partial(self._look, limits, timed=timed))
         if timed and last - first >= 2 * SPEED_S:
             self._run.at(last - SPEED_S, partial(self._look, limits))

@@ -65,7 +65,11 @@ def link_claim(account: Account, trial: Trial, interval: Interval) -> Measured:
     found = [f for check, of in cases for f in _findings(check, of, times=len(cases))]
     effective, why = _sum_up(found)
     if not found:
-        why = "its links are cut" if any(_cut(account, c) for c in during) else "its links were not measured"
+        why = (
+            "the affected links are partitioned and cannot be measured"
+            if any(_cut(account, c) for c in during)
+            else "the affected links were not measured"
+        )
     healed, left, after = _gone(account, trial, [c for _, of in cases for c in of], end)
     evidence = tuple(e for f in (*found, *after) for e in f.evidence)
     measured = Measured(effective, healed, evidence=evidence, why=why, why_left=left)
@@ -187,7 +191,7 @@ def _together(part: str, answers: list[Match], cases: list[MeasuredPair]) -> Mat
     """Summarize several pairs as the first pair's result and a count of the others."""
     return Match(
         answers[0].agrees,
-        f"{cases[0].pair[0]}→{cases[0].pair[1]}: {answers[0].seen}; {len(cases) - 1} more alike",
+        f"{cases[0].pair[0]}→{cases[0].pair[1]}: {answers[0].seen}; similar on {len(cases) - 1} more links",
     )
 
 
@@ -219,7 +223,7 @@ def _gone(
         return None, "", []
     left = {c.pair: c for c in cases}
     found: list[MeasuredPart] = []
-    for check in _checks(account, end, float("inf"), " after the end"):
+    for check in _checks(account, end, float("inf"), " after the heal"):
         now = []
         for pair, figures in check.figures():
             was = left.get(pair)
@@ -233,7 +237,7 @@ def _gone(
         wrong = next(e for f in found for e in f.evidence if e.agrees is False)
         return False, f"{wrong.what}: {wrong.seen}", found
     if not found:
-        return None, "its links were not measured after the end", []
+        return None, "the affected links were not measured after the heal", []
     return agrees, why, found
 
 
@@ -357,7 +361,7 @@ class LinkMeasurement(Measurement):
             )
         fit = sum(len(r.pairs) for r in asked) == len(conditions)
         if not fit:
-            what = f"the links that '{trial}' is about" if trial else "links before the first fault"
+            what = f"the links affected by '{trial}'" if trial else "links before the first fault"
             self._run.missed(f"the phase is too short to measure {what}: {max(0.0, room):.1f} s")
         return fit
 

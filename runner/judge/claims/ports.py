@@ -85,12 +85,15 @@ def port_claim(account: Account, trial: Trial, interval: Interval) -> Measured:
     begun = [t for w in silent if (t := w.first(False, start, end)) is not None]
     evidence = [*_left_out(probed, usable, start, end), *passed, *moved]
     if silent:
-        text = f"{len(silent)} of {len(usable)} probes silent while all else passes: {_words(silent)}"
-        evidence.append(Evidence("closed ports", "none pass", text, min(begun, default=None), not passed))
+        text = (
+            f"{len(silent)} of {len(usable)} port probes were dropped while other traffic passed: "
+            f"{_words(silent)}"
+        )
+        evidence.append(Evidence("blocked ports", "none pass", text, min(begun, default=None), not passed))
     healed, healed_at, left = _open_again(account, usable, end)
     if left:
         agrees = False if healed is False else None
-        evidence.append(Evidence("closed ports after the end", "all pass", left, end, agrees))
+        evidence.append(Evidence("blocked ports after the heal", "all pass", left, end, agrees))
     why = (
         _unseen(account, trial, middle, probed, silent)
         or next((_unshown(w) for w in usable if w not in silent and not w.is_hidden(start, end)), "")
@@ -135,10 +138,10 @@ def _left_out(probed: Sequence[Probed], usable: Sequence[Probed], start: float, 
     never = [w.name for w in probed if w not in usable]
     hidden = [w.name for w in usable if w.is_hidden(start, end)]
     return [
-        Evidence("ports left out", expected, f"{why}: {names(whose, 5)}", start)
+        Evidence("excluded ports", expected, f"{why}: {names(whose, 5)}", start)
         for whose, expected, why in (
             (never, "open without the fault", "never open"),
-            (hidden, "all else passes", "nothing passes there at all"),
+            (hidden, "other traffic passes", "no traffic passes between the nodes"),
         )
         if whose
     ]
@@ -169,12 +172,12 @@ def _unseen(
         for port in ports:
             if not any(port == one for one, _ in shown) or any(one == port for one, _ in asked - shown):
                 here, there = (names(sorted(blocks[k]), 3) for k in (i, j))
-                return f"nothing showed that {port} alone is closed from {here} to {there}"
+                return f"no probe confirmed that only port {port} is blocked from {here} to {there}"
     return ""
 
 
 def _unshown(probe: Probed) -> str:
-    return f"nothing showed that {probe.name} is closed, and all else open"
+    return f"no probe confirmed that {probe.name} is blocked while other traffic passes"
 
 
 def _open_again(
@@ -188,7 +191,11 @@ def _open_again(
         if w.state(account.last_t) is None and w.first(True, end, account.last_t) is None
     ]
     if healed and away:
-        return None, None, f"nothing passes any more where it would show: {names(away, 5)}"
+        return (
+            None,
+            None,
+            f"the heal cannot be verified because these nodes are unreachable on all ports: {names(away, 5)}",
+        )
     return healed, healed_at, left
 
 

@@ -36,7 +36,7 @@ def reset_claim(account: Account, trial: Trial, interval: Interval) -> Measured:
     looked = [e for e in account.resets if e["event"] == "reset_check" and e.get("trial") == trial.name]
     looked = [e for e in looked if abs(float(e["to"]) - interval.start) < WITHIN_S + TOLERANCE_S]
     if not mine:
-        return Measured(None, None, why="that connections were reset was not reported")
+        return Measured(None, None, why="the agent did not report resetting any connections")
     at = float(mine[-1]["t"])
     destroyed = sum(int(e.get("destroyed") or 0) for e in mine)
     left = sum(int(e.get("left") or 0) for e in mine)
@@ -50,17 +50,19 @@ def reset_claim(account: Account, trial: Trial, interval: Interval) -> Measured:
     if looked:
         before = sum(int(e.get("before") or 0) for e in looked)
         text = (
-            f"of {before} that were there {names(still, 5)} still is"
+            f"of {before} earlier connections, {names(still, 5)} survived"
             if still
-            else f"none of {before} that were there"
+            else f"none of {before} earlier connections survived"
         )
-        evidence.append(Evidence("connections seen before and after", "none in both", text, at, not still))
+        evidence.append(
+            Evidence("connections before and after the reset", "none survives", text, at, not still)
+        )
     if left or still:
-        return Measured(False, None, at, None, tuple(evidence), f"connections were left: {seen}")
+        return Measured(False, None, at, None, tuple(evidence), f"connections survived the reset: {seen}")
     if not destroyed:
         return Measured(None, None, at, None, tuple(evidence), "there was no connection to reset")
     if not any(int(e.get("before") or 0) for e in looked):
-        why = "none of its connections was seen before" if looked else "nobody looked at its connections"
+        why = "no connection was observed before the reset" if looked else "the connections were not sampled"
         return Measured(None, None, at, None, tuple(evidence), why)
     return Measured(True, True, at, at, tuple(evidence))
 

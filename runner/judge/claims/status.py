@@ -20,7 +20,7 @@ from runner.records.verdict import Evidence
 
 Said = Literal["down", "paused", "restarted", "started"]
 
-WORD = {"down": "ended", "paused": "stopped"}
+WORD = {"down": "terminated", "paused": "stopped"}
 WORDS = {"down": "no process is left", "paused": "every process is stopped"}
 LOOK_S = 0.3
 LATE_S = 1.0
@@ -78,14 +78,14 @@ def _lasting(account: Account, trial: Trial, interval: Interval, claim: Said) ->
         if otherwise is not None:
             t, state = otherwise
             text = f"{node} {'had no process' if state == 'none' else 'ran'} at {t - account.start:.2f} s"
-            evidence.append(Evidence(f"processes of {node}, as looked at", WORDS[claim], text, t, False))
+            evidence.append(Evidence(f"sampled processes of {node}", WORDS[claim], text, t, False))
         elif not looked:
             blind.append(node)
         broken = _too_early(account, node, claim, seen[-1] if event is not None else interval.start, end)
         if broken is not None:
             t = float(broken["t"])
-            what = f"{node} was started again ({broken.get('why')})" if claim == "down" else f"{node} went on"
-            text = f"{what} at {t - account.start:.2f} s while '{trial.name}' should have been in force"
+            what = f"{node} was started again ({broken.get('why')})" if claim == "down" else f"{node} resumed"
+            text = f"{what} at {t - account.start:.2f} s while '{trial.name}' should have been active"
             evidence.append(Evidence(f"processes of {node}", WORDS[claim], text, t, False))
     disproved = bool(evidence)
     if not unseen and not empty and nodes:
@@ -105,12 +105,14 @@ def _lasting(account: Account, trial: Trial, interval: Interval, claim: Said) ->
 
 def _why(claim: Said, unseen: list[str], empty: list[str]) -> str:
     if unseen:
-        return f"that {names(unseen)} {'was' if len(unseen) == 1 else 'were'} {claim} was not reported"
+        return (
+            f"the agent did not report that {names(unseen)} {'was' if len(unseen) == 1 else 'were'} {claim}"
+        )
     return f"{names(empty)} had no process that could be {WORD[claim]}" if empty else ""
 
 
 def _unlooked(blind: list[str]) -> str:
-    return f"nobody looked at the processes of {names(blind)} meanwhile" if blind else ""
+    return f"the processes of {names(blind)} were not sampled during the fault" if blind else ""
 
 
 def _late(
@@ -126,7 +128,7 @@ def _late(
     over = float(event["t"]) - interval.start
     if over <= LATE_S or (claim == "down" and wanted.get("signal", "kill") != "kill"):
         return None
-    text = f"{node} was {WORD[claim]} {over:.2f} s after the begin"
+    text = f"{node} was {WORD[claim]} only {over:.2f} s after the fault began"
     return Evidence(f"processes of {node}", f"{WORD[claim]} at once", text, float(event["t"]), False)
 
 
@@ -225,7 +227,7 @@ def _back(
     """
     free = {n: _free_from(account, n, end) for n in nodes}
     if not nodes or None in free.values():
-        return None, None, "another fault keeps them away"
+        return None, None, "another fault keeps the targets down or paused"
     times = {
         n: _again(account, n, claim, end, float(t or end)) or _was_back(account, n, claim, start, t)
         for n, t in free.items()
@@ -303,8 +305,8 @@ def _momentary(account: Account, trial: Trial, interval: Interval, claim: Said) 
         seen.append(float(up["t"]))
         agrees, found = renewed(account, node, interval.start, seen[-1])
         if agrees is False:
-            expected = f"none of before '{trial.name}', and a new one"
-            evidence.append(Evidence(f"processes of {node}, as looked at", expected, found, seen[-1], False))
+            expected = f"only processes started after '{trial.name}' began"
+            evidence.append(Evidence(f"sampled processes of {node}", expected, found, seen[-1], False))
         elif agrees is None:
             unknown.append(found)
     if not missing and not evidence and nodes:
@@ -312,7 +314,9 @@ def _momentary(account: Account, trial: Trial, interval: Interval, claim: Said) 
         evidence.append(Evidence("processes", f"are {claim}", text, max(seen), None if unknown else True))
     why = unknown[0] if unknown else ""
     if missing:
-        why = f"that {names(missing)} {'was' if len(missing) == 1 else 'were'} {claim} was not reported"
+        why = (
+            f"the agent did not report that {names(missing)} {'was' if len(missing) == 1 else 'were'} {claim}"
+        )
     done = False if any(e.agrees is False for e in evidence) else (None if missing or unknown else True)
     at = max(seen, default=None)
     # There is nothing to undo, so the heal is never reported as failed.

@@ -56,8 +56,8 @@ def version_claim(account: Account, trial: Trial, interval: Interval) -> Measure
 
 def _still(node: str, t: float, trial: Trial, seen: str) -> Evidence:
     """Build evidence that the monitor process contradicts a reported restart."""
-    expected = f"none of before '{trial.name}', and a new one"
-    return Evidence(f"processes of {node}, as looked at", expected, seen, t, False)
+    expected = f"only processes started after '{trial.name}' began"
+    return Evidence(f"sampled processes of {node}", expected, seen, t, False)
 
 
 def _others(account: Account, trial: Trial, node: str, span: tuple[float, float]) -> Iterator[Evidence]:
@@ -71,9 +71,9 @@ def _others(account: Account, trial: Trial, node: str, span: tuple[float, float]
     for before, look in pairwise(looks):
         if look.born != before.born and not any(before.t - SOON_S <= t <= look.t for t in told):
             since = float(look.born or 0.0) - account.start
-            text = f"another one since {since:.2f} s, of which nothing was told"
-            expected = "as started"
-            what = f"processes of {node} while '{trial.name}' was on"
+            text = f"an unreported process has been running since {since:.2f} s"
+            expected = "the processes that the upgrade started"
+            what = f"processes of {node} while '{trial.name}' was active"
             yield Evidence(what, expected, text, look.t, False)
 
 
@@ -81,7 +81,10 @@ def _unseen(unseen: list[str], wanted: dict[str, str]) -> str:
     if not unseen:
         return ""
     what = wanted.get(unseen[0], "another version")
-    return f"that {names(unseen)} {'was' if len(unseen) == 1 else 'were'} started as {what} was not reported"
+    return (
+        f"the agent did not report that {names(unseen)} {'was' if len(unseen) == 1 else 'were'} started as "
+        f"{what}"
+    )
 
 
 def _is_down(account: Account, node: str, start: float, end: float) -> bool:
@@ -112,8 +115,10 @@ def _against(
     for event in _starts(account, node, since + 1e-3, end - TOLERANCE_S):
         if event.get("version") != version:
             t = float(event["t"])
-            other = event.get("version") or "what it was before"
-            text = f"{node} was started as {other} at {t - account.start:.2f} s while '{trial.name}' was on"
+            other = event.get("version") or "its original version"
+            text = (
+                f"{node} was started as {other} at {t - account.start:.2f} s while '{trial.name}' was active"
+            )
             yield Evidence(f"program of {node}", version, text, t, False)
 
 
@@ -136,7 +141,7 @@ def _reported(
         t, now = after[-1]
         unchanged = bool(before) and before[-1] == now and since > start
         if now != wanted[node] and (now in known or unchanged):
-            text = f"{node} {'still says' if unchanged else 'says'} {now}"
+            text = f"{node} {'still reports' if unchanged else 'reports'} version {now}"
             yield Evidence(f"version that {node} reports", wanted[node], text, t, False)
         else:
             agree.append(node)
@@ -160,7 +165,7 @@ def _back(
         if due == wanted.get(node):
             times[node] = end
         elif account.line.status(end + TOLERANCE_S, node) == "down" and not _comes_back(account, node, end):
-            return None, None, "another fault keeps them away"
+            return None, None, "another fault keeps the targets down"
         else:
             events = _starts(account, node, end - TOLERANCE_S, account.last_t)
             times[node] = next((float(e["t"]) for e in events if e.get("version") == due), None)
@@ -172,10 +177,10 @@ def _back(
             look = after(account, node, t)
             never = look is not None and look.born is not None and look.born < start - TOLERANCE_S
             if agrees is False and not never:
-                return False, None, f"{node} was reported to have gone back, but {seen}"
+                return False, None, f"{node} was reported as rolled back, but {seen}"
     if not late:
         return True, max((t for t in times.values() if t is not None), default=end), ""
-    left = f"that {names(late)} went back was not reported"
+    left = f"the agent did not report the rollback of {names(late)}"
     return (None if account.last_t - end < SOON_S else False), None, left
 
 

@@ -8,7 +8,7 @@ from faults.bounds import is_point
 from runner.predicates.comparing import branches
 from runner.predicates.ledger import Ledger, point_of
 from runner.predicates.memory import Memory
-from runner.predicates.predicate import NodeView, Point
+from runner.predicates.snapshot import NodeView, Point
 
 LAG = 1
 FAR = 32

@@ -15,7 +15,7 @@ from runner.judge.history import History
 from runner.judge.that import facts_asked
 from runner.judge.trials import Event
 from runner.predicates import shape
-from runner.predicates.predicate import NodeView, Snapshot
+from runner.predicates.snapshot import NodeView, Snapshot
 from runner.reports.page.chains import Chains
 from runner.reports.page.tracks import Track, Value
 from runner.scenario.model import Scenario

@@ -1,0 +1,68 @@
+"""One instant of a window: the part of a view that the coverage rules need."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+
+from faults.fields import Bound
+from runner.predicates.memory import Memory
+from runner.predicates.snapshot import Snapshot
+from runner.predicates.targets import Roster
+
+
+@dataclass(frozen=True)
+class Instant:
+    """The network at one instant of a window. Times are seconds on the run's clock."""
+
+    now: Snapshot
+    memory: Memory
+    roster: Roster
+    phase: str = "always"
+    since: float = 0.0
+    """When the window opened; for a trigger, when watching began."""
+    begun: float = 0.0
+    """When the window's fault began."""
+    zero: float = 0.0
+    """The timeline's zero."""
+    lately_s: float = 3.0
+    """The default hold of the steady state."""
+    units: Mapping[str, float] = field(default_factory=dict)
+    counted: float | None = None
+    """In ``during``, when the fault first took effect."""
+    onset: float | None = None
+    """In ``during``, when the fault last took effect."""
+    until: float = float("inf")
+    """The time up to which log lines and crashes count. A journal on disk also has the later ones."""
+    missing: float = 0.0
+    """The fraction of the window for which the expectation excuses coverage gaps."""
+    reopened: float | None = None
+    """When the present part of the window opened, if the fault flaps."""
+    last: bool = False
+    """Whether the window has closed, so that no more observations will follow."""
+    negated: bool = False
+    selected: frozenset[tuple[Bound, str]] = frozenset()
+    """The nodes that meet each ``where`` of the predicate."""
+
+    @property
+    def sample_s(self) -> float:
+        """The usual sampling interval."""
+        return self.memory.sample_s
+
+    @property
+    def span_start(self) -> float:
+        """When the present, uninterrupted part of the window opened."""
+        return self.since if self.reopened is None else self.reopened
+
+    def is_running(self, node: str) -> bool:
+        """Return whether a node should be running. The start-up grace applies only without a deadline."""
+        seen = self.now.nodes.get(node)
+        if seen is None:
+            return True
+        if seen.status == "starting":
+            return self.phase in ("after", "before")
+        return seen.status == "running"
+
+    def at(self, t: float) -> str:
+        """Format a time on the timeline."""
+        return f"{t - self.zero:.1f} s"

@@ -1,0 +1,73 @@
+"""The observed state of the nodes and their connections at one instant."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from functools import cached_property
+from types import MappingProxyType
+from typing import Any, NamedTuple
+
+from runner.predicates.shape import Edges, Reach
+
+EMPTY = "empty"
+"""The hash of an empty slot. Two chains that both lack a block may still differ."""
+Point = tuple[int, str]
+
+
+class NodeView(NamedTuple):
+    """A node at one instant.
+
+    ``answers`` is None if the monitor process could not observe the node. ``why`` explains a missing
+    response.
+
+    ``status`` comes from the model: running, paused, down or ``starting``. A node is starting if a fault or
+    restart has just ended and it has not yet responded or become ready.
+    """
+
+    name: str
+    status: str = "running"
+    answers: bool | None = True
+    facts: Mapping[str, Any] = MappingProxyType({})
+    why: str = ""
+    unready: str | None = None
+    """The reason why the readiness check has not passed since the start; None if passed or absent."""
+
+
+@dataclass(frozen=True)
+class Snapshot:
+    """The network at time ``t`` (run-clock seconds), rebuilt from the journal.
+
+    ``overlay`` and ``sockets`` are edges (a, b), with a before b in the network's order. ``reach`` is the
+    observed reachability: blocks of nodes, and the ordered pairs of block indexes that are cut. Each of the
+    three is None if unobserved. ``model`` is the active commanded state (``NetworkModel.describe()``).
+    """
+
+    t: float
+    nodes: Mapping[str, NodeView]
+    overlay: Edges | None = None
+    sockets: Edges | None = None
+    reach: Reach | None = None
+    model: Mapping[str, Any] = field(default_factory=dict)
+    escaped: frozenset[str] = frozenset()
+    """Nodes that briefly escaped the faults through a new process or address.
+
+    Their reachability at this instant is arbitrary.
+    """
+    lost: str = ""
+    """A description of an earlier host loss, which may affect the network; empty if none."""
+
+    @cached_property
+    def away(self) -> bool:
+        """Whether any node is paused, down or starting."""
+        return any(seen.status != "running" for seen in self.nodes.values())
+
+    @cached_property
+    def unresponsive(self) -> tuple[NodeView, ...]:
+        """The nodes that did not respond or were not observed."""
+        return tuple(seen for seen in self.nodes.values() if not seen.answers)
+
+    @property
+    def is_blind(self) -> bool:
+        """Whether nothing at all was observed."""
+        return self.overlay is None and all(seen.answers is None for seen in self.nodes.values())
