@@ -133,7 +133,7 @@ def _good(expectations: Sequence[ExpectationVerdict], faults: Sequence[FaultVerd
         (e for e in expectations if e.recovery_s is not None), key=lambda e: e.recovery_s or 0.0, default=None
     )
     many = f"all {len(expectations)} expectations" if len(expectations) > 1 else "the expectation"
-    text = (f"{many} held" if expectations else "no expectations were checked") + left_out
+    text = (f"{many} held" if expectations else "nothing was expected") + left_out
     done = sum(f.kind == "activity" for f in faults)
     proved = [f for f in faults if f.kind != "activity"]
     unseen = [f for f in proved if f.healed is None and f.ended_by != "plan"]

@@ -37,7 +37,7 @@ class OfLoad(Predicate):
     whole_run: ClassVar[bool] = False
     """Whether the claim is about all writes and all nodes, whatever the window."""
     load: LoadField | None = None
-    """Name of the workload to check. If unset, every workload is checked."""
+    """Name of the workload to check. Default: all workloads."""
 
     def examine(self, view: View) -> Evidence | Sequence[Evidence]:
         """Collect the evidence for each selected workload."""

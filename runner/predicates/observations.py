@@ -31,7 +31,7 @@ def no_response(node: NodeView) -> NodeEvidence:
         return Observed.GAP, f"was not observed{detail}"
     if node.why.startswith("status "):
         return Observed.SILENT, f"answers with {node.why}"
-    if node.why.startswith("its answer"):
+    if node.why.startswith(("its response", "its answer")):
         return Observed.SILENT, f"answers, but {node.why}"
     return Observed.SILENT, f"does not answer{detail}"
 

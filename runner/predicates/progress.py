@@ -68,7 +68,7 @@ class Paced(Scoped):
     fact: FactField
     """Fact that normally increases, such as ``height`` or ``finalized``."""
     interval: DurationField | None = None
-    """Usual time between two increases (the block interval). If unset, it is learned before the faults."""
+    """Usual time between two increases (the block interval). Default: learned before the faults."""
 
     def timing(self, view: View) -> Timing:
         """Return the declared or learned interval. A fact cannot rise more often than it is polled."""

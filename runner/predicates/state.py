@@ -83,7 +83,7 @@ class Agree(Scoped, name="agree", short="fact"):
     fact: FactField
     """Fact to compare, such as ``head`` or ``leader``."""
     lag: Annotated[int, Field(ge=0)] | None = None
-    """Maximum distance behind the highest target. If unset, it is 1 for blocks and 0 for numbers."""
+    """Maximum distance behind the highest target. Default: 1 for blocks and 0 for numbers."""
     per: FactField | None = None
     """Numeric fact, such as ``layer``, that serves as the height if ``fact`` has none."""
 

@@ -37,11 +37,11 @@ def test_one_that_succeeded_is_proved_and_gone():
 @pytest.mark.parametrize(
     ("told", "words"),
     [
-        ({"status": "failed", "why": "KeyError: 'x'"}, "it failed after 2.4 s: KeyError: 'x'"),
-        ({"status": "timeout"}, "it was ended after 2.4 s, as it took too long"),
+        ({"status": "failed", "why": "KeyError: 'x'"}, "the activity failed after 2.4 s: KeyError: 'x'"),
+        ({"status": "timeout"}, "the activity timed out after 2.4 s"),
         ({"status": "timeout", "why": "it was not over after 2 s"}, "it was not over after 2 s"),
-        ({"status": "unfinished"}, "it had not ended when the run was over"),
-        ({}, "nothing was heard of its end"),
+        ({"status": "unfinished"}, "the activity was still running when the run ended"),
+        ({}, "the activity's result was not reported"),
     ],
     ids=["failed", "timeout", "deadline", "unfinished", "silence"],
 )
@@ -60,7 +60,7 @@ def test_what_is_violated_after_one_that_failed_does_not_count():
     assert fault(drained(edges=apart, status="succeeded"), after)[1].verdict == "violated"
     _, verdict = fault(drained(edges=apart, status="failed"), after)
     assert verdict.verdict == "inconclusive"
-    assert "'drain' is not proved" in verdict.expectations[0].reason
+    assert "'drain' was not verified" in verdict.expectations[0].reason
 
 
 def test_after_counts_from_when_it_was_over():

@@ -25,7 +25,7 @@ def test_a_new_process_proves_a_restart():
 def test_a_process_of_before_disproves_it():
     found, verdict = fault(restarted(born=lambda t, n: 2.0))
     assert (found.effective, verdict.exit_code) == (False, 3)
-    assert found.reason == "processes of n1, as looked at: a process of -3.00 s was still there"
+    assert found.reason == "sampled processes of n1: an old process, started at -3.00 s, was still running"
 
 
 def test_one_that_came_later_than_it_was_told_disproves_it():
@@ -36,7 +36,7 @@ def test_one_that_came_later_than_it_was_told_disproves_it():
 def test_where_nobody_is_nobody_was_started_unless_it_ended_again():
     gone = lambda t, n: "none" if n == "n1" and t > 10 else "running"  # noqa: E731
     found, _ = fault(restarted(looks=gone))
-    assert (found.effective, "no process was there" in found.reason) == (False, True)
+    assert (found.effective, "no process was running" in found.reason) == (False, True)
     ended = restarted(looks=gone).add("exited", 10.4, node="n1", pid=5, code=1, expected=False)
     assert fault(ended)[0].effective is True
 
@@ -46,7 +46,7 @@ def test_without_a_look_nothing_is_proved():
     journal.world.missed = lambda t: t > 10
     found, verdict = fault(journal)
     assert (found.effective, verdict.exit_code) == (None, 3)
-    assert "nobody looked at the processes of n1" in found.reason
+    assert "the processes of n1 were not sampled" in found.reason
 
 
 def test_a_node_that_is_told_to_be_back_and_is_not_is_not_healed():
@@ -56,7 +56,7 @@ def test_a_node_that_is_told_to_be_back_and_is_not_is_not_healed():
     assert fault(crashed())[0].healed is True
     away = fault(crashed(looks=lambda t, n: "none" if n == "n1" and t > 10 else "running"))
     assert (away[0].healed, away[1].exit_code) == (False, 5)
-    assert "n1 was reported to run again, but no process was there" in away[0].reason
+    assert "n1 was reported to run again, but no process was running" in away[0].reason
 
 
 def test_a_node_that_was_back_before_its_time_is_back():
@@ -130,12 +130,15 @@ def upgraded(**world) -> Journal:
 def test_an_upgrade_needs_a_new_process_that_stays():
     assert (fault(upgraded())[0].effective, fault(upgraded())[0].healed) == (True, True)
     same = fault(upgraded(born=lambda t, n: 0.5))[0]
-    assert (same.effective, "a process of -4.50 s was still there" in same.reason) == (False, True)
+    assert (same.effective, "an old process, started at -4.50 s, was still running" in same.reason) == (
+        False,
+        True,
+    )
     other = fault(upgraded(born=lambda t, n: 15.0 if t > 15 else 10.3 if t > 10.3 else 0.5))[0]
-    assert (other.effective, "of which nothing was told" in other.reason) == (False, True)
+    assert (other.effective, "an unreported process" in other.reason) == (False, True)
     stays = fault(upgraded(born=lambda t, n: 10.3 if t > 10.3 else 0.5))[0]
     assert (stays.effective, stays.healed) == (True, False)
-    assert "n1 was reported to have gone back" in stays.reason
+    assert "n1 was reported as rolled back" in stays.reason
 
 
 def test_a_clock_that_is_off_after_its_end_is_not_healed_whatever_was_told():
@@ -151,4 +154,4 @@ def test_a_clock_that_is_off_after_its_end_is_not_healed_whatever_was_told():
     journal.add("clock_check", 20.5, nodes={"n1": [{**check, "offset_ns": 30e9}]})
     found, verdict = fault(journal)
     assert (found.healed, verdict.exit_code) == (False, 5)
-    assert "was still +30.000 s off" in found.reason
+    assert "still had a clock offset of +30.000 s" in found.reason

@@ -97,12 +97,12 @@ def test_a_journal_without_a_load_gives_the_same_verdict_as_before():
 @pytest.mark.parametrize(
     ("event", "field", "value", "said"),
     [
-        ("load", "sent", 10**15, "was not due yet"),
-        ("load", "acked", f"0-{10**15}", "was not due yet"),
-        ("load", "ms", [1e15] * 12, "after that was told"),
-        ("load", "refused", {"no": f"0-{10**15}"}, "was not due yet"),
+        ("load", "sent", 10**15, "before its scheduled time"),
+        ("load", "acked", f"0-{10**15}", "before its scheduled time"),
+        ("load", "ms", [1e15] * 12, "later than the event that reports it"),
+        ("load", "refused", {"no": f"0-{10**15}"}, "before its scheduled time"),
         ("load", "ms", [], "damaged"),
-        ("found", "of", {"0": f"0-{10**15}"}, "was not due yet"),
+        ("found", "of", {"0": f"0-{10**15}"}, "before its scheduled time"),
         ("found", "of", {"77": "0-1"}, "damaged"),
     ],
 )

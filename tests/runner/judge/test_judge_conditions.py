@@ -27,7 +27,9 @@ def verdict(journal, *, abort=None, ends=None):
 
 @pytest.mark.parametrize("what", ["abort", "ends"])
 def test_one_that_could_never_be_judged_leaves_the_run_inconclusive(what):
-    words = {"abort": "whether to abort the run: ", "ends": "whether to end 'split' early: "}[what]
+    words = {"abort": "to abort the run could not be evaluated: ", "ends": "whether to end 'split' early: "}[
+        what
+    ]
     silent = verdict(split(), **{what: {"probe": API}})
     assert (silent.verdict, silent.exit_code) == ("inconclusive", 3)
     assert words + "api has not answered for" in silent.reasons[0]
@@ -35,7 +37,7 @@ def test_one_that_could_never_be_judged_leaves_the_run_inconclusive(what):
     for t in range(1, 20):
         fails.probe(API, t + 0.1, t, None, why="KeyError: 'x'")
     found = verdict(fails, **{what: {"probe": API}})
-    assert words + "api could not be asked: KeyError: 'x'" in found.reasons[0]
+    assert words + "probe api failed: KeyError: 'x'" in found.reasons[0]
     assert words in verdict(split(), **{what: "load > 5"}).reasons[0]
 
 
@@ -55,7 +57,7 @@ def test_nodes_that_are_down_on_purpose_tell_nothing_and_need_not():
     journal = Journal(World(names(4)), until=20.0).kill(6.0, 18.0, names(4))
     made = scenario(expect("after", "up", of="crash", within="1s", hold="500ms"), steps=("crash",))
     found = judge(replace(made, abort=(Abort(when=that({"not": "up"})),)), journal.events())
-    assert not [r for r in found.reasons if "nobody could tell" in r]
+    assert not [r for r in found.reasons if "could not be evaluated" in r]
 
 
 def test_one_that_came_about_in_the_end_was_known():

@@ -42,11 +42,9 @@ def test_packets_that_pass_while_cut_disprove_it_from_when_to_when():
     )
     found, verdict = fault(journal)
     assert found.effective is False
-    assert (
-        "packets passed n1→n3 from 7.31 s to 9.02 s while 'split' should have been in force" in found.reason
-    )
+    assert "packets passed n1→n3 from 7.31 s to 9.02 s while 'split' should have been active" in found.reason
     assert (verdict.verdict, verdict.exit_code) == ("inconclusive", 3)
-    assert "'split' was not in force" in verdict.reasons[0]
+    assert "fault 'split' was not effective" in verdict.reasons[0]
 
 
 def test_a_cut_that_never_took_effect_is_disproved():
@@ -90,7 +88,10 @@ def test_without_any_measurement_there_is_no_evidence():
     found, verdict = fault(commanded(plain()))
     assert (found.effective, found.healed) == (None, None)
     assert verdict.exit_code == 3
-    assert "no evidence of 'split': no heartbeat, sweep or connection crossed the cut" in verdict.reasons[0]
+    assert (
+        "no evidence that 'split' took effect: no heartbeat, reachability scan or connection"
+        in verdict.reasons[0]
+    )
 
 
 def test_pairs_that_were_unreachable_before_are_left_out_and_listed():
@@ -98,7 +99,7 @@ def test_pairs_that_were_unreachable_before_are_left_out_and_listed():
     journal.add("beat", 1.0, pair=["n2", "n4"], through=False, since=1.0)
     found, _ = fault(journal)
     assert found.effective is True
-    assert any("unreachable before: n2→n4" in e.seen for e in found.evidence)
+    assert any("unreachable before the fault: n2→n4" in e.seen for e in found.evidence)
     alone = commanded(plain()).add("beat", 1.0, pair=["n2", "n4"], through=False, since=1.0)
     assert fault(alone)[0].effective is None
 
@@ -106,7 +107,7 @@ def test_pairs_that_were_unreachable_before_are_left_out_and_listed():
 def test_a_direction_that_nobody_watched_is_not_proved():
     found, verdict = fault(commanded(plain()).beats(PAIRS[:1], (10.04, False), (20.06, True)))
     assert found.effective is None
-    assert found.reason == "no heartbeat and no sweep showed n3, n4 cut from n1, n2"
+    assert found.reason == "no heartbeat or reachability scan confirmed that n3, n4 could not reach n1, n2"
     assert verdict.exit_code == 3
 
 
@@ -142,7 +143,7 @@ def test_bytes_that_move_across_the_cut_disprove_it():
     )
     found, _ = fault(journal)
     assert found.effective is False
-    assert "bytes moved on n2–n4 from 6.00 s to 14.80 s" in found.reason
+    assert "data was transferred on n2–n4 from 6.00 s to 14.80 s" in found.reason
 
 
 def test_what_heartbeats_tell_of_a_large_network_is_no_sweep():
@@ -174,7 +175,7 @@ def test_what_lapsed_behind_our_back_is_reported_from_to():
     )
     found, _ = fault(journal)
     assert found.effective is False
-    assert "gone from 8.00 s to 9.00 s (the table is gone)" in found.reason
+    assert "missing from 8.00 s to 9.00 s (the table is gone)" in found.reason
 
 
 def test_a_lapse_after_the_fault_says_nothing_of_it():
@@ -186,14 +187,14 @@ def test_a_lapse_after_the_fault_says_nothing_of_it():
 def test_pairs_that_stay_silent_are_not_healed():
     found, verdict = fault(commanded(plain()).beats(PAIRS, (10.04, False)))
     assert (found.effective, found.healed) == (True, False)
-    assert "n1→n3, n3→n1 still silent" in found.reason
+    assert "n1→n3, n3→n1 still blocked" in found.reason
     assert verdict.exit_code == 5
 
 
 def test_an_end_too_close_to_the_end_of_the_run_is_not_known_to_be_gone():
     found, verdict = fault(commanded(plain(until=20.5)).beats(PAIRS, (10.04, False)))
     assert (found.effective, found.healed) == (True, None)
-    assert "too soon to see it gone" in found.reason
+    assert "too soon to verify it" in found.reason
     assert verdict.exit_code == 3
 
 
@@ -248,7 +249,7 @@ def test_kill_without_its_report_has_no_evidence():
     journal.extra = [e for e in journal.extra if (e["event"], e.get("node")) != ("down", "n2")]
     found, _ = fault(journal, "crash")
     assert found.effective is None
-    assert "that n2 was down was not reported" in found.reason
+    assert "the agent did not report that n2 was down" in found.reason
 
 
 def test_a_supervisor_that_starts_a_killed_node_disproves_it():
@@ -256,9 +257,7 @@ def test_a_supervisor_that_starts_a_killed_node_disproves_it():
         plain().kill(10, 20, ["n1"]).add("started", 13.0, node="n1", pid=9, why="supervisor"), "crash"
     )
     assert found.effective is False
-    assert (
-        "n1 was started again (supervisor) at 8.00 s while 'crash' should have been in force" in found.reason
-    )
+    assert "n1 was started again (supervisor) at 8.00 s while 'crash' should have been active" in found.reason
 
 
 def test_a_node_that_is_not_started_again_is_not_healed():
@@ -301,7 +300,7 @@ def test_clocks_are_proved_by_what_processes_see():
     assert (found.effective, found.healed, verdict.exit_code) == (True, True, 0)
     found, _ = fault(clocked(29_000_000_000), "ahead")
     assert found.effective is False
-    assert "n1's process 4 is +29.000 s off" in found.reason
+    assert "n1's process 4 has a clock offset of +29.000 s" in found.reason
     found, _ = fault(clocked(None), "ahead")
     assert found.effective is None
     found, verdict = fault(clocked(30_000_000_000, restored=False), "ahead")
@@ -335,7 +334,7 @@ def test_a_process_that_does_not_see_the_clock_error_disproves_it():
     check = {"pid": 9, "offset_ns": 0, "error_ns": 50, "covered": False, "why": "it makes raw system calls"}
     found, _ = fault(clocked(30_000_000_000, checks=[(15.0, check)]), "ahead")
     assert found.effective is False
-    assert "n1's process 9 does not see it: it makes raw system calls" in found.reason
+    assert "n1's process 9 is not affected by the clock skew: it makes raw system calls" in found.reason
 
 
 def test_drift_and_freeze_are_compared_with_their_line():
@@ -422,7 +421,7 @@ def test_who_had_ended_by_itself_was_not_killed():
 
     found, verdict = fault(journal(False), "crash")
     assert (found.effective, verdict.exit_code) == (None, 3)
-    assert found.reason == "n1 had no process that could be ended"
+    assert found.reason == "n1 had no process that could be terminated"
     assert fault(journal(True), "crash")[0].effective is True
 
 
@@ -475,7 +474,7 @@ def test_what_nobody_looked_at_is_not_proved():
     journal.world.missed = lambda t: 9.9 < t < 20.1
     found, _ = fault(journal, "crash")
     assert found.effective is None
-    assert "nobody looked at the processes of n1" in found.reason
+    assert "the processes of n1 were not sampled" in found.reason
 
 
 def test_a_stopped_process_is_not_gone_and_a_gone_one_does_not_run():
@@ -496,7 +495,7 @@ def test_a_fault_that_lasts_to_the_end_of_the_run_is_not_said_to_be_gone_and_to_
     journal = Journal(World(list(N)), until=30).split(10, None, [["n1", "n2"], ["n3", "n4"]])
     verdict = judge(scenario(), journal.events())
     assert (verdict.exit_code, verdict.faults[0].healed) == (0, None)
-    assert "'split' proved to the end of the run, after which nobody looked" in verdict.reasons[0]
+    assert "'split' verified until the end of the run (heal not checked)" in verdict.reasons[0]
     assert "gone" not in verdict.reasons[0]
     text = summary(verdict.to_json(), directory="run")
     assert "not looked at" in text

@@ -20,10 +20,10 @@ def test_who_waits_by_the_wall_clock_after_a_clock_fault_is_named():
     asked = expect("after", {"progress": "height"}, of="ahead", within="10s", hold="3s")
     (row,) = judge(scenario(asked), journal.events()).expectations
     assert row.verdict == "violated"
-    assert "the clock of n1 was wrong in 'ahead': what a program waits for by the wall clock" in row.reason
+    assert "the clock of n1 was skewed by 'ahead': a wall-clock timer" in row.reason
     up = expect("after", "height >= 100", of="ahead", within="10s", hold="3s")
     (row,) = judge(scenario(up), journal.events()).expectations
-    assert "wall clock" not in row.reason
+    assert "wall-clock" not in row.reason
 
 
 def test_a_recovery_counts_from_the_proved_and_from_the_planned_end():

@@ -64,7 +64,7 @@ def crashed(t, certain=True):
         (PANIC, [read(n1=11)], "unknown", "only read up to"),
         (PANIC, [read(), line(9.98, 10.03)], "held", "n1 logged 'panic'"),
         (PANIC, [read(), line(9.5, 9.55), line(9.98, 10.1)], "unknown", "may be outside the window"),
-        ("no_crash", [watched(), crashed(25)], "held", "nobody crashed"),
+        ("no_crash", [watched(), crashed(25)], "held", "no node crashed"),
         ("no_crash", [crashed(15)], "violated", "child process geth, signal 6"),
         ("no_crash", [watched(), crashed(15, certain=False)], "unknown", "may have crashed"),
         ("no_crash", [watched(["n1"])], "unknown", "not watched"),

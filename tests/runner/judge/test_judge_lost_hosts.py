@@ -55,7 +55,7 @@ def judged(facts, *expectations, lose=True, **how):
 def test_the_network_is_not_blamed_for_what_stops_with_a_lost_host():
     verdict = judged(after_it(stands_still), PROGRESS)
     assert (verdict.verdict, verdict.exit_code) == ("inconclusive", 3)
-    assert verdict.reasons[0] == f"host west was out of reach from 7.0 s on: {WHY}"
+    assert verdict.reasons[0] == f"host west was unreachable from 7.0 s on: {WHY}"
     assert "host west" in verdict.expectations[0].reason
 
 
@@ -109,7 +109,7 @@ def test_of_a_fault_whose_nodes_are_all_lost_it_is_known_whether_it_had_taken_ef
     (fault,) = judge(scenario(SAFE), journal.lose(lost).events()).faults
     assert (fault.effective, fault.healed) == (effective, None)
     assert [i.effective_s is not None for i in fault.intervals] == [True] * bool(effective)
-    assert fault.reason == f"{N[2]}, {N[3]} were out of reach"
+    assert fault.reason == f"{N[2]}, {N[3]} were unreachable"
 
 
 @pytest.mark.parametrize(

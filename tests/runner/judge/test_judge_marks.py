@@ -35,7 +35,7 @@ def test_node_marks_keep_both_ends_of_each_period(seed):
             lambda t: chain(t, "x"),
             "at 3.0 s: conflict in finalized at height 6",
         ),
-        ("no_crash", chain, "at 3.0 s: n2 ended by itself at 2.9 s"),
+        ("no_crash", chain, "at 3.0 s: n2 exited unexpectedly at 2.9 s"),
     ],
 )
 def test_what_the_end_answers_for_is_dated_where_it_was_violated_first(asked, later, said):

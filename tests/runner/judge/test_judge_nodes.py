@@ -45,25 +45,25 @@ def test_a_quota_that_held_a_node_back():
     found, verdict = fault(journal)
     assert (found.effective, found.healed, verdict.exit_code) == (True, True, 0)
     piece = found.evidence[0]
-    assert (piece.what, piece.expected) == ("processor of n1", "at most 20% of a core")
-    assert piece.seen == "it used 19.15% of a core and was held back for 5.90 s"
+    assert (piece.what, piece.expected) == ("CPU of n1", "at most 20% of a core")
+    assert piece.seen == "used 19.15% of a core and was throttled for 5.90 s"
 
 
 def test_a_node_that_used_more_than_its_quota_disproves_it():
     found, verdict = fault(starved((10.4, cpu(5.0, 0.1)), (19.8, cpu(10.0, 0.2)), cpu=0.2))
     assert (found.effective, verdict.exit_code) == (False, 3)
-    assert "it used 53.19% of a core" in found.reason
+    assert "used 53.19% of a core" in found.reason
 
 
 def test_a_node_that_never_wanted_so_much_proves_nothing():
     found, _ = fault(starved((10.4, cpu(5.0, 0.0)), (19.8, cpu(5.2, 0.0)), cpu=0.2))
     assert found.effective is None
     assert found.reason == (
-        "n1: it used 2.13% of a core at most and was never held back, so that a quota of 20% changed "
-        "nothing: give it work to do, or ask for a smaller 'cpu'"
+        "n1: the node used at most 2.13% of a core and was never throttled, so the quota of 20% changed "
+        "nothing: add a workload, or lower 'cpu'"
     )
     one, _ = fault(starved((10.4, cpu(5.0, 0.0)), cpu=0.2))
-    assert one.reason == "n1: its share of the processor was not measured"
+    assert one.reason == "n1: CPU usage was not measured"
 
 
 def test_a_quota_that_stays_is_not_healed():
@@ -98,7 +98,7 @@ def test_memory_by_its_limit_and_what_is_held(during, answer):
 def test_a_limit_that_was_only_seen_at_the_beginning_may_have_been_taken_back():
     held = memory(60 * MIB, memory_limit=64 * MIB)
     found, _ = fault(starved((12.0, held), memory=64 * MIB))
-    assert (found.effective, "not looked at again" in found.reason) == (None, True)
+    assert (found.effective, "not sampled in the second half" in found.reason) == (None, True)
     assert fault(starved((12.0, held), (19.5, held), memory=64 * MIB))[0].effective is True
 
 
@@ -109,7 +109,7 @@ def test_a_full_disk_refuses_a_write_for_want_of_room():
     assert found.evidence[0].seen == "No space left on device"
     assert fault(starved((17.0, free), disk_full=True))[0].effective is False
     other = fault(starved((17.0, disk(False, "Permission denied")), disk_full=True))[0]
-    assert (other.effective, "not for want of room" in other.reason) == (None, True)
+    assert (other.effective, "not with ENOSPC" in other.reason) == (None, True)
     assert fault(starved((17.0, full), (20.5, full), disk_full=True))[0].healed is False
     late = disk(False, "it took more than 4 s")
     assert fault(starved((17.0, full), (20.5, late), disk_full=True))[0].healed is None
@@ -141,8 +141,8 @@ def test_a_disk_is_as_slow_as_a_program_finds_it():
 @pytest.mark.parametrize(
     ("without", "why"),
     [
-        (disk(True, bytes_s=MIB), "no more than 1MiB/s without the limit, from which 1MiB/s cannot be told"),
-        (disk(True, bytes_s=int(1.4 * MIB)), "cannot be told: ask for a smaller 'disk'"),
+        (disk(True, bytes_s=MIB), "only 1MiB/s without the limit, too close to the limit of 1MiB/s"),
+        (disk(True, bytes_s=int(1.4 * MIB)), "to verify it; lower 'disk'"),
         (disk(True, "there is too little room"), "was not measured: there is too little room"),
     ],
 )
@@ -155,7 +155,7 @@ def test_a_disk_that_is_slow_by_itself_proves_nothing(without, why):
 def test_a_disk_that_was_not_measured_proves_nothing():
     found, _ = fault(starved((7.0, FAST), (12.0, disk(True, "too little room")), disk_bytes_s=MIB))
     assert (found.effective, found.healed) == (None, None)
-    assert found.reason == "n1: the speed of its disk was not measured: too little room"
+    assert found.reason == "n1: disk throughput was not measured: too little room"
 
 
 def test_what_is_seen_while_a_disk_is_made_slow_or_fast_again_counts_for_nothing():
@@ -189,7 +189,7 @@ def test_every_node_counts():
     found, _ = fault(journal)
     assert (found.effective, found.reason) == (
         False,
-        "disk of n2: a file could be written to its data folder",
+        "disk of n2: a test write to the data folder succeeded",
     )
 
 
@@ -213,7 +213,7 @@ def test_a_limit_that_disappeared_disproves_it():
     )
     found, _ = fault(journal)
     assert found.effective is False
-    assert "limits in the kernel: gone at n1 from 10.00 s to the end (grown)" in found.reason
+    assert "limits in the kernel: missing at n1 from 10.00 s to the end (grown)" in found.reason
 
 
 # -- names
@@ -271,12 +271,14 @@ def test_the_reasons_why_names_prove_nothing():
         return fault(unresolved(*looks))[0].reason
 
     silent = (SILENT, SILENT)
-    assert why(silent, silent, silent).startswith("n1: api.example, control.example was not answered before")
-    assert why((OK, OK), silent, (OK, OK)) == "n1: no other name was answered either"
-    assert why(None, silent, silent) == "n1: it was not tried before the fault"
+    assert why(silent, silent, silent).startswith(
+        "n1: DNS queries for api.example, control.example already failed before"
+    )
+    assert why((OK, OK), silent, (OK, OK)) == "n1: the control DNS query also failed"
+    assert why(None, silent, silent) == "n1: DNS was not queried before the fault"
     assert (
         why((OK, OK), (OK, OK), (OK, OK))
-        == "names asked for by n1: api.example: answered, control.example: answered"
+        == "DNS queries from n1: api.example: answered, control.example: answered"
     )
 
 
@@ -296,7 +298,7 @@ def test_connections_that_were_reset_and_are_gone():
     journal.add("reset_check", 10.5, **{"trial": "bad", "before": 2, "left": [], "from": 9.8, "to": 10.5})
     found, verdict = fault(journal)
     assert (found.effective, found.healed, verdict.exit_code) == (True, True, 0)
-    assert [e.seen for e in found.evidence] == ["2 destroyed", "none of 2 that were there"]
+    assert [e.seen for e in found.evidence] == ["2 destroyed", "none of 2 earlier connections survived"]
 
 
 def test_a_connection_that_is_still_there_disproves_it():
@@ -313,7 +315,7 @@ def test_a_connection_that_is_still_there_disproves_it():
 def test_where_there_was_no_connection_nothing_is_proved():
     found, verdict = fault(reset(pairs=[], destroyed=0, left=0))
     assert (found.effective, found.reason, verdict.exit_code) == (None, "there was no connection to reset", 3)
-    assert fault(reset())[0].reason == "that connections were reset was not reported"
+    assert fault(reset())[0].reason == "the agent did not report resetting any connections"
 
 
 def test_what_was_reset_between_others_is_not_ours():

@@ -4,7 +4,7 @@ import pytest
 from test_judge_evidence import fault, plain
 
 LINKS = {"blocks": [["n1"], ["n2", "n3", "n4"]], "cut": [[0, 1, ["p2p"]]]}
-UNSEEN = "nothing showed that p2p alone is closed from n1 to n2, n3, n4"
+UNSEEN = "no probe confirmed that only port p2p is blocked from n1 to n2, n3, n4"
 WAYS = ("tcp to", "tcp from", "udp to", "udp from")
 
 
@@ -51,14 +51,14 @@ def test_a_probe_that_passes_one_way_disproves_it():
 def test_ports_that_stay_closed_are_told():
     found, _ = fault(probed(closed(), (10.05, False)), "quiet")
     assert (found.effective, found.healed) == (True, False)
-    assert "still silent" in found.reason
+    assert "still blocked" in found.reason
 
 
 def test_where_nothing_passes_nobody_can_tell_the_ports_apart():
     found, _ = fault(probed(closed((10.05, False), (20.06, True)), (10.05, False), (20.06, True)), "quiet")
     assert (found.effective, found.healed) == (None, True)
     assert found.reason == UNSEEN
-    assert "nothing passes there at all: n1→n2 at p2p (tcp to)" in found.evidence[0].seen
+    assert "no traffic passes between the nodes: n1→n2 at p2p (tcp to)" in found.evidence[0].seen
 
 
 def test_under_a_cut_of_all_they_are_proved_in_the_rest_of_the_time():
@@ -88,7 +88,9 @@ def test_one_pair_does_not_speak_for_a_node_that_is_away_since():
         journal.add("port_beat", since + 0.2, since=since, **told)
     found, _ = fault(journal, "quiet")
     assert (found.effective, found.healed) == (True, None)
-    assert "nothing passes any more where it would show: n1→n3" in found.reason
+    assert (
+        "the heal cannot be verified because these nodes are unreachable on all ports: n1→n3" in found.reason
+    )
 
 
 def test_a_way_that_never_passes_is_left_out_and_told():
@@ -135,4 +137,4 @@ def test_bytes_that_move_at_a_closed_port_disprove_it():
     journal.add("streams", 19.8, trial="quiet", moved=[["n1", "n2"]], idle=0, **{"from": 10.4, "to": 19.8})
     found, _ = fault(journal, "quiet")
     assert found.effective is False
-    assert "bytes moved on n1–n2" in found.reason
+    assert "data was transferred on n1–n2" in found.reason

@@ -75,9 +75,9 @@ def test_far_too_much_loss_disproves_it_too():
 def test_too_few_packets_tell_nothing_of_a_small_loss():
     found, _ = fault(shaped(figures(), figures(), loss=0.01))
     assert found.effective is None
-    assert found.reason == "loss: 400 packets cannot tell loss of 1% from 0%"
+    assert found.reason == "loss: 400 packets are too few to distinguish loss of 1% from 0%"
     few, _ = fault(shaped(figures(sent=12, received=8), figures(), loss=0.3))
-    assert few.reason == "loss: 12 packets are too few to tell"
+    assert few.reason == "loss: 12 packets are too few for a measurement"
 
 
 def test_pairs_of_the_same_condition_are_counted_together():
@@ -118,11 +118,11 @@ def test_a_network_that_loses_packets_by_itself_is_compared_with_itself():
 
 def test_what_was_not_measured_is_not_known():
     found, verdict = fault(shaped(None, loss=0.3))
-    assert (found.effective, found.reason) == (None, "its links were not measured")
+    assert (found.effective, found.reason) == (None, "the affected links were not measured")
     assert verdict.exit_code == 3
     left, _ = fault(shaped(figures(received=281), loss=0.3))
     assert (left.effective, left.healed) == (True, None)
-    assert left.reason == "its links were not measured after the end"
+    assert left.reason == "the affected links were not measured after the heal"
 
 
 def test_our_own_overflow_is_no_loss():
@@ -165,7 +165,7 @@ def test_a_delay_below_the_tolerance_is_told_by_what_is_nearer():
     assert fault(shaped(figures(median=0.0012, p90=0.0013), figures(), delay_s=0.001))[0].effective is True
     found, _ = fault(shaped(figures(), figures(), delay_s=0.001))
     assert found.effective is None
-    assert "too little to be told" in found.reason
+    assert "cannot be distinguished" in found.reason
 
 
 def test_without_a_measurement_beside_the_fault_a_delay_cannot_be_told():
@@ -194,7 +194,7 @@ def test_jitter_is_the_spread():
     assert found.effective is True
     whats = [e.what for e in found.evidence]
     assert whats[:2] == ["delay n1→n3", "jitter n1→n3"]
-    assert whats[2:] == ["delay n1→n3 after the end", "jitter n1→n3 after the end"]
+    assert whats[2:] == ["delay n1→n3 after the heal", "jitter n1→n3 after the heal"]
     steady = figures(median=0.1, p90=0.1002)
     assert fault(shaped(steady, figures(), delay_s=0.1, jitter_s=0.02))[0].effective is False
 
@@ -212,7 +212,7 @@ def test_reordering_cannot_be_seen_where_nobody_can_be_overtaken():
     thin = figures(sent=40, received=40, median=0.05, p90=0.05)
     found, _ = fault(shaped(thin, figures(), delay_s=0.05, reorder=0.25))
     assert found.effective is None
-    assert "overtake" in found.reason
+    assert "to be reordered" in found.reason
 
 
 def test_a_rate_is_what_passes_of_a_faster_train():
@@ -221,7 +221,7 @@ def test_a_rate_is_what_passes_of_a_faster_train():
     found, _ = fault(shaped(narrow, free, before=free, rate_bit_s=1e6))
     assert (found.effective, found.healed) == (True, True)
     assert found.evidence[0].expected == "1mbit"
-    assert "960kbit passed" in found.evidence[0].seen
+    assert "960kbit throughput" in found.evidence[0].seen
     assert fault(shaped(free, free, before=free, rate_bit_s=1e6))[0].effective is False
     stays = fault(shaped(narrow, narrow, before=free, rate_bit_s=1e6))[0]
     assert (stays.effective, stays.healed) == (True, False)
@@ -232,7 +232,7 @@ def test_a_rate_is_what_passes_of_a_faster_train():
     [
         (figures(), "was not measured"),
         (figures(rate_bit_s=500_000, offered_bit_s=1_500_000), "own traffic"),
-        (figures(rate_bit_s=990_000, offered_bit_s=1_000_000), "could be offered"),
+        (figures(rate_bit_s=990_000, offered_bit_s=1_000_000), "could send only"),
     ],
 )
 def test_a_rate_that_cannot_be_told(during, words):
@@ -243,7 +243,7 @@ def test_a_rate_that_cannot_be_told(during, words):
 
 def test_a_network_that_was_narrower_before_proves_no_rate():
     narrow = figures(rate_bit_s=960_000, offered_bit_s=1_500_000)
-    assert "bounds nothing" in fault(shaped(narrow, None, before=narrow, rate_bit_s=1e6))[0].reason
+    assert "the limit has no effect" in fault(shaped(narrow, None, before=narrow, rate_bit_s=1e6))[0].reason
 
 
 def test_the_whole_condition_of_the_model_counts():
@@ -272,11 +272,14 @@ def test_a_pair_that_is_cut_or_changed_meanwhile_tells_nothing():
     journal.model(11.0, cut).model(15.0, links(loss=0.3))
     check(journal, 12.0, 14.0, n1_n3=figures(received=0))
     found, _ = fault(journal)
-    assert (found.effective, found.reason) == (None, "its links are cut")
+    assert (found.effective, found.reason) == (
+        None,
+        "the affected links are partitioned and cannot be measured",
+    )
     changed = shaped(None, loss=0.3)
     changed.model(13.0, links(loss=0.5))
     check(changed, 12.0, 14.0, n1_n3=figures(received=240))
-    assert fault(changed)[0].reason == "its links were not measured"
+    assert fault(changed)[0].reason == "the affected links were not measured"
 
 
 def test_a_measurement_outside_the_fault_proves_nothing():
@@ -297,7 +300,7 @@ def test_rules_that_disappeared_disprove_it():
     journal.add("lapsed", 16.0, **{"what": "links", "from": 15.0, "to": 16.0, "detail": "no qdisc at n1"})
     found, _ = fault(journal)
     assert found.effective is False
-    assert found.reason == "links in the kernel: gone from 10.00 s to 11.00 s (no qdisc at n1)"
+    assert found.reason == "links in the kernel: missing from 10.00 s to 11.00 s (no qdisc at n1)"
 
 
 def test_a_node_that_escaped_for_longer_than_it_takes_to_follow_disproves_it():
@@ -305,18 +308,18 @@ def test_a_node_that_escaped_for_longer_than_it_takes_to_follow_disproves_it():
     journal.add("place", 15.0, node="n3", addresses=[], pids=[5], netns=1, why="replaced", leaked_s=0.4)
     found, _ = fault(journal)
     assert (found.effective, found.intervals[0].leaked_s) == (True, pytest.approx(0.4))
-    assert any(e.what == "n3 followed" and e.agrees for e in found.evidence)
+    assert any(e.what == "fault reapplied to n3" and e.agrees for e in found.evidence)
     journal.add("place", 17.0, node="n3", addresses=[], pids=[6], netns=2, why="replaced", leaked_s=1.5)
     found, _ = fault(journal)
     assert (found.effective, found.intervals[0].leaked_s) == (False, pytest.approx(1.5))
-    assert found.reason == "n3 followed: out from under 'bad' from 10.50 s to 12.00 s"
+    assert found.reason == "fault reapplied to n3: escaped 'bad' from 10.50 s to 12.00 s"
 
 
 def test_a_strangers_move_is_nothing_to_the_fault():
     journal = shaped(figures(received=281), figures(), loss=0.3)
     journal.step("other", "kill", 25.0, 26.0, targets=["n2"], claims=())
     journal.add("place", 9.0, node="n3", why="replaced", leaked_s=5.0)
-    assert all("followed" not in e.what for e in fault(journal)[0].evidence)
+    assert all("reapplied" not in e.what for e in fault(journal)[0].evidence)
 
 
 @given(st.integers(0, 300), st.integers(1, 300))

@@ -56,7 +56,7 @@ def test_a_start_as_the_version_proves_it_and_one_as_the_former_that_it_is_gone(
 def test_without_a_start_as_the_version_nothing_is_proved():
     found, verdict = fault(started(upgraded(), 20.4, "v1"))
     assert found.effective is None
-    assert found.reason == "that n1 was started as v2 was not reported"
+    assert found.reason == "the agent did not report that n1 was started as v2"
     assert verdict.exit_code == 3
     assert fault(started(upgraded(), 10.3, "v3"))[0].effective is None
 
@@ -64,13 +64,13 @@ def test_without_a_start_as_the_version_nothing_is_proved():
 def test_another_version_meanwhile_disproves_it():
     found, _ = fault(started(started(started(upgraded(), 10.3, "v2"), 14.0, "v1"), 20.4, "v1"))
     assert found.effective is False
-    assert "n1 was started as v1 at 9.00 s while 'up' was on" in found.reason
+    assert "n1 was started as v1 at 9.00 s while 'up' was active" in found.reason
 
 
 def test_who_does_not_go_back_is_not_healed():
     found, verdict = fault(started(upgraded(), 10.3, "v2"))
     assert (found.effective, found.healed, verdict.exit_code) == (True, False, 5)
-    assert "went back was not reported" in found.reason
+    assert "did not report the rollback" in found.reason
     found, _ = fault(started(upgraded(end=29.5), 10.3, "v2"))
     assert found.healed is None
 
@@ -85,7 +85,7 @@ def test_what_the_node_says_agrees():
 def test_a_node_that_still_says_the_former_version_disproves_it():
     found, verdict = fault(started(started(upgraded(world=says((0.0, "v1"))), 10.3, "v2"), 20.4, "v1"))
     assert found.effective is False
-    assert found.reason == "version that n1 reports: n1 still says v1"
+    assert found.reason == "version that n1 reports: n1 still reports version v1"
     assert verdict.exit_code == 3
 
 
@@ -95,7 +95,7 @@ def test_a_journal_on_disk_tells_that_too(tmp_path):
         for event in made.events():
             journal.write(event)
     found = judge(scenario(), Reader(tmp_path / "j"))
-    assert "n1 still says v1" in found.faults[0].reason
+    assert "n1 still reports version v1" in found.faults[0].reason
     assert found == judge(scenario(), made.events())
 
 
@@ -176,7 +176,7 @@ def test_leaving_and_joining_are_proved_each_for_itself():
 def test_who_does_not_join_is_missed():
     found, verdict = fault(churned(joined=False), "churn")
     assert found.effective is None
-    assert found.reason == "that n1 was started was not reported"
+    assert found.reason == "the agent did not report that n1 was started"
     assert verdict.exit_code in (3, 5)
 
 

@@ -53,7 +53,7 @@ def test_a_steady_state_that_cannot_be_reached_any_more_fails():
         if w.steady(t).failed
     ]
     assert failed[0][0] == 9.5
-    assert "not within 8 s: n3, n4 do not connect" in failed[0][1].reason
+    assert "not met within 8 s: n3, n4 do not connect" in failed[0][1].reason
 
 
 def test_without_expectations_every_node_must_answer():
@@ -63,11 +63,11 @@ def test_without_expectations_every_node_must_answer():
 
 
 def test_a_node_that_never_answers_ends_the_wait_without_expectations_too():
-    world = World(list(N), lambda t, n: "its answer is no JSON" if n == "n4" else chain(t))
+    world = World(list(N), lambda t, n: "its response is no JSON" if n == "n4" else chain(t))
     failed = [(t, w.steady(t)) for t, w in following([], Journal(world, until=70, zero=None))]
     at, state = next((t, s) for t, s in failed if s.failed)
     assert 61 <= at <= 62
-    assert state.reason == "not within 60 s: n4 answers, but its answer is no JSON"
+    assert state.reason == "not met within 60 s: n4 answers, but its response is no JSON"
 
 
 def test_a_trigger_counts_from_when_watching_began():

@@ -191,7 +191,7 @@ def test_a_violation_without_evidence_of_its_fault_does_not_count():
     journal = Journal(world, until=40).split(10, 20, SIDES, watched=False)
     verdict, by = run(journal, expect("after", "connected", of="split", within="5s", hold="3s"))
     assert by["after split"].verdict == "unknown"
-    assert "does not count, since 'split' is not proved" in by["after split"].reason
+    assert "not counted as a violation, because fault 'split' was not verified" in by["after split"].reason
     assert verdict.exit_code == 3
 
 
@@ -199,7 +199,7 @@ def test_a_violation_does_not_count_if_an_overlapping_fault_lacks_evidence():
     journal = Journal(split_world(10, 20, back=100), until=40).split(10, 20, SIDES)
     journal.step("nap", "pause", 22, 24, targets=["n1"], claims=("paused",))
     _, by = run(journal, expect("after", "connected", of="split", within="5s", hold="3s"))
-    assert "since 'nap' is not proved" in by["after split"].reason
+    assert "because fault 'nap' was not verified" in by["after split"].reason
     apart = Journal(split_world(10, 20, back=100), until=45).split(10, 20, SIDES)
     apart.step("nap", "pause", 32, 34, targets=["n1"], claims=("paused",))
     _, by = run(apart, expect("after", "connected", of="split", within="5s", hold="3s"))
@@ -213,7 +213,7 @@ def test_held_with_a_fault_that_lacks_evidence_is_inconclusive():
     verdict, by = run(journal, expect("after", "connected", of="split", within="5s", hold="3s"))
     assert by["after split"].verdict == "held"
     assert (verdict.verdict, verdict.exit_code) == ("inconclusive", 3)
-    assert "there is no evidence of 'split'" in verdict.reasons[0]
+    assert "there is no evidence that 'split' took effect" in verdict.reasons[0]
 
 
 def test_a_window_that_an_abort_cut_short_is_unknown_with_the_reason():
@@ -242,7 +242,7 @@ def test_a_run_that_was_killed_is_broken_off():
     journal.extra = [e for e in journal.extra if e["t"] < 15]
     verdict, _ = run(journal, expect("after", "connected", of="split", within="5s"))
     assert verdict.exit_code == 4
-    assert "the runner ended in the middle of the run" in verdict.reasons
+    assert "the runner exited in the middle of the run" in verdict.reasons
 
 
 def test_what_could_not_be_healed_comes_first():
@@ -332,7 +332,7 @@ def test_a_crash_after_the_last_sample_counts_too():
         "exited", 20.3, node="n2", pid=3, code=-11, expected=False
     )
     _, by = run(journal, expect("always", "no_crash"))
-    assert by["always"].reason.endswith("n2 ended by itself at 15.3 s (signal 11)")
+    assert by["always"].reason.endswith("n2 exited unexpectedly at 15.3 s (signal 11)")
 
 
 def test_what_accumulates_survives_a_missed_sample_but_not_a_blind_end():
@@ -565,7 +565,7 @@ def test_a_run_of_which_nothing_was_expected_says_nothing():
     journal.led = False
     verdict = judge(scenario(), journal.events())
     assert (verdict.verdict, verdict.exit_code) == ("inconclusive", 3)
-    assert "nothing was expected of the network" in verdict.reasons[0]
+    assert "the scenario has no expectations" in verdict.reasons[0]
     assert 'errors="1"' in junit([verdict.to_json()])
     assert judge(scenario(expect("always", "no_crash")), journal.events()).exit_code == 0
     journal.led = True

@@ -129,7 +129,7 @@ def test_why_a_fact_is_missing_is_said():
     ("why", "words"),
     [
         ("status 405", "n2 answers with status 405"),
-        ("its answer is no JSON", "n2 answers, but its answer is no JSON"),
+        ("its response is no JSON", "n2 answers, but its response is no JSON"),
         ("refused", "n2 does not answer (refused)"),
     ],
 )

@@ -77,7 +77,7 @@ def holds_at(*readers):
         (sent(read={"n4": "refused"}), "the final read-back from n4 is incomplete: refused"),
         (
             sent(read={"n4": False}),
-            "the final read-back from n4 is incomplete: it could not be read to the end",
+            "the final read-back from n4 is incomplete: not all writes could be read",
         ),
         (sent(readers=[]), "never found an acknowledged write at any node"),
         (Load(list(N), until=18.0), "nothing was sent to n1 from 13.0 s on"),
@@ -159,11 +159,11 @@ def test_what_a_chain_that_stands_still_lacks_may_still_come():
         height=lambda t: min(int(t), 32),
     )
     answer, reason = always(load, "nothing_lost")
-    assert (answer, "may still come at n1, n2, n3, n4: the chain did not advance" in reason) == (
+    assert (answer, "may still be included at n1, n2, n3, n4: the chain did not advance" in reason) == (
         "unknown",
         True,
     )
-    assert "may still come" in always(load, "nothing_twice")[1]
+    assert "may still be included" in always(load, "nothing_twice")[1]
 
 
 def test_blocks_that_were_read_before_a_disk_was_wiped_tell_nothing():
@@ -191,7 +191,7 @@ def test_one_that_is_there_twice_is_named():
 
     answer, reason = always(sent(stored=stored), "nothing_twice")
     assert answer == "violated"
-    assert "n000000100, acknowledged by n2 at 8.0 s, is there twice at n3; duplicated: 1" in reason
+    assert "n000000100, acknowledged by n2 at 8.0 s, is stored twice at n3; duplicated: 1" in reason
 
 
 def test_asking_for_one_after_the_other_cannot_tell_whether_it_is_there_twice():

@@ -72,10 +72,10 @@ def test_what_always_takes_long_is_not_old():
 @pytest.mark.parametrize(
     ("output", "words"),
     [
-        (0.93, "api answers 0.93, not 200"),
+        (0.93, "api returned 0.93, not 200"),
         ("x" * 500, "xxx..."),
         ({"status": 1, "stderr": "no such host\n"}, "status 1 (no such host)"),
-        (None, "api answers null"),
+        (None, "api returned null"),
     ],
 )
 def test_the_output_is_told_in_words(output, words):

@@ -39,7 +39,7 @@ def test_a_name_cannot_lead_out_of_the_folder(tmp_path, name):
 
 def test_a_place_where_none_can_be_made_says_so(tmp_path):
     (tmp_path / "file").write_text("")
-    with pytest.raises(DirectoryError, match="no run directory can be made there"):
+    with pytest.raises(DirectoryError, match="cannot create the run directory"):
         RunDirectory.create(tmp_path / "file", "x")
 
 

@@ -95,10 +95,13 @@ def test_damage_in_the_middle_is_named_with_its_line(tmp_path):
     ("text", "words"),
     [
         ("", "the journal is empty"),
-        ("hello\n", "j:1: this is no journal: the line is not JSON"),
-        ("[1]\n", "j:1: this is no journal: the line is no event"),
+        ("hello\n", "j:1: not a journal: the line is not JSON"),
+        ("[1]\n", "j:1: not a journal: the line is not a JSON object with an 'event' name"),
         ('{"t": 0, "event": "sample"}\n', "it begins with 'sample' instead of 'run'"),
-        ('{"t": 0, "event": "run", "schema": 9}\n', "has schema 9, this program reads 0"),
+        (
+            '{"t": 0, "event": "run", "schema": 9}\n',
+            "has schema 9, but this version of Seatrial reads schema 0",
+        ),
         ('{"t": "x", "event": "run", "schema": 0}\n', "no time 't'"),
     ],
 )
