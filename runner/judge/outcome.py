@@ -8,7 +8,6 @@ from runner.judge.account import Account
 from runner.records.exit_codes import ABORTED, HELD, INCONCLUSIVE, NOT_HEALED, VIOLATED
 from runner.records.verdict import ExpectationVerdict, FaultVerdict, Outcome
 
-
 NOTHING_EXPECTED = "the scenario has no expectations, so nothing was checked; add 'expect'"
 
 UNVERIFIED = "see the fault's evidence in report.html; lengthen the fault, or run 'seatrial doctor'"

@@ -7,6 +7,8 @@ from functools import cached_property
 from math import inf
 from typing import Any, Literal
 
+from pydantic import Field
+
 from faults.tolerance import ToleranceField
 from faults.toolkit import Called, key_of
 from runner.predicates.evidence import Coverage, Evidence, Gap
@@ -34,7 +36,7 @@ class Probe(Predicate, Called, name="probe"):
 
     type: Literal["probe"] = "probe"
     """Chaos Toolkit activity type, which is always ``probe``."""
-    tolerance: ToleranceField
+    tolerance: ToleranceField = Field(description="the accepted result, such as 200 or [1, 5]")
     """Accepted result in Chaos Toolkit syntax, such as ``200`` or ``[1, 5]``."""
 
     @property

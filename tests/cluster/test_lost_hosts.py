@@ -63,6 +63,6 @@ def test_a_lost_host_is_named_and_the_network_not_blamed(
     said, _ = trial.communicate(timeout=300)
     verdict = json.loads(said)
     assert (verdict["verdict"], trial.returncode) == ("inconclusive", 3), verdict["reasons"]
-    assert f"host {lost.name} was out of reach from" in verdict["reasons"][0]
+    assert f"host {lost.name} was unreachable from" in verdict["reasons"][0]
     assert "the cluster does not reach it either" in verdict["reasons"][0]
     assert test_scenarios.events(runs, "healed")[0]["left"] == []

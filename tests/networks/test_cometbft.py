@@ -109,7 +109,7 @@ def test_a_validator_that_is_down_without_a_fault(judged):
     assert {name: found[name][0] for name in ("agrees", "runs", "stays")} == dict.fromkeys(
         ("agrees", "runs", "stays"), "violated"
     )
-    assert "v4 ended by itself" in found["stays"][1]
+    assert "v4 exited unexpectedly" in found["stays"][1]
 
 
 def test_a_halted_chain_makes_no_progress(judged):

@@ -51,7 +51,7 @@ SEND = 'server.ask(f"load.{key}", rest[0], key)'
 @pytest.mark.parametrize(
     ("seventieth", "said"),
     [
-        (f"{SEND}; {SEND}", "is there twice"),
+        (f"{SEND}; {SEND}", "is stored twice"),
         ('print(key, "ok", flush=True)', "is missing"),
     ],
     ids=["twice", "lost"],

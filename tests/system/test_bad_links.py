@@ -71,7 +71,7 @@ def test_rules_of_links_that_are_flushed_leave_no_evidence(trial, scenario):
     ended = live.end()
     assert ended.code == 3, str(ended)
     assert fault(ended.verdict, "bad")["effective"] is False
-    assert any("'bad' was not in force" in r for r in ended.verdict["reasons"])
+    assert any("'bad' was not effective" in r for r in ended.verdict["reasons"])
 
 
 def test_names_connections_and_memory(trial, scenario):
@@ -101,7 +101,7 @@ def test_a_quota_that_an_idle_node_never_meets_is_no_evidence(trial, scenario):
     assert ended.code == 3, str(ended)
     found = fault(ended.verdict, "idle")
     assert (found["effective"], found["healed"]) == (None, True)
-    assert "was never held back" in found["reason"]
+    assert "was never throttled" in found["reason"]
 
 
 def test_the_same_on_a_network_that_others_made(run, tmp_path: Path, monkeypatch):

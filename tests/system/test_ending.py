@@ -53,7 +53,7 @@ def test_killed_in_the_middle_nothing_is_left_within_the_lease(trial, scenario, 
     if victim == "runner":
         judged = live.judge()
         assert judged.code in (3, 4), str(judged)
-        assert "runner ended" in " ".join(judged.verdict["reasons"]), judged.verdict["reasons"]
+        assert "runner exited" in " ".join(judged.verdict["reasons"]), judged.verdict["reasons"]
 
 
 @pytest.mark.root

@@ -128,4 +128,4 @@ def test_a_host_is_started_anew(split, hosts):
     hosts.reboot("n2")
     ended = split.end()
     assert ended.verdict["verdict"] == "inconclusive", ended
-    assert ended.verdict["reasons"][0].startswith("host n2 was out of reach from ")
+    assert ended.verdict["reasons"][0].startswith("host n2 was unreachable from ")

@@ -173,7 +173,7 @@ def test_gossip_is_closed_and_the_api_stays_open(trial, scenario, in_node):
     for found in ended.verdict["faults"]:
         assert (found["effective"], found["healed"]) == (True, True), found
     [told] = [e["seen"] for e in ended.verdict["faults"][0]["evidence"]]
-    assert "silent while all else passes: p2p from n" in told
+    assert "dropped while other traffic passed: p2p from n" in told
 
 
 def test_a_node_has_one_interface_routes_and_a_working_loopback(trial, scenario):

@@ -23,7 +23,7 @@ class Forgetful(Ledger):
     about="Old transactions are applied again after a restart: deduplication covers only ten blocks.",
     caught_by="scenarios/devnet/payments.yaml",
     expectation="always: nothing_twice",
-    reason_has="is there twice",
+    reason_has="is stored twice",
 )
 class AppliesTwice(Core):
     """Treats old transactions as new."""

@@ -10,7 +10,7 @@ from runner.devnet.events import Now
     about="A node whose clock jumps by more than ten seconds fails an assertion and crashes.",
     caught_by="scenarios/devnet/clock-far.yaml",
     expectation="always: no_crash",
-    reason_has="ended by itself",
+    reason_has="exited unexpectedly",
 )
 class CrashesOnClockJump(Core):
     """Assumes that the wall clock is monotonic."""

@@ -31,7 +31,7 @@ def test_a_whole_trial_is_made_in_its_time_and_held(run):
     assert run.hosts.state == {}
     verdict = judge(run.live.judged, run.live.record)
     assert verdict.verdict == "held"
-    assert "the fault proved and gone" in verdict.reasons[0]
+    assert "the fault verified and healed" in verdict.reasons[0]
 
 
 def test_the_lease_is_renewed_four_times_before_it_would_end_however_the_run_goes(run):

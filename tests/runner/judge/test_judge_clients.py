@@ -1,6 +1,7 @@
 """What clients saw, in figures."""
 
 import json
+from dataclasses import replace
 
 import pytest
 
@@ -112,3 +113,13 @@ def test_damaged_numbers_are_named_and_fill_no_memory(event, field, value, said)
     (damaged["nodes"]["n1"] if event == "load" else damaged)[field] = value
     with pytest.raises(JournalError, match=said):
         judge(scenario(expect("always", "nothing_lost")), journal.events())
+
+
+def test_workload_results_are_written_and_read_under_both_key_names():
+    load = figures(answer=answer, stored=lambda reader, node, number, due: number > 0)
+    data = Verdict("0", "run", {}, 1, "held", 0, workload={"payments": replace(load, doubled=2)}).to_json()
+    expected, written = Verdict.from_json(data), data["workload"]["payments"]
+    for key, older in {"failure_reasons": "whys", "duplicated": "doubled", "anomalies": "astray"}.items():
+        assert written[key]
+        assert written.pop(older) == written[key]
+    assert Verdict.from_json(data) == expected
