@@ -83,7 +83,7 @@ def test_a_host_that_is_started_anew(
     ended = going.end(200)
     assert ended.verdict["verdict"] == "inconclusive", ended
     said = (
-        "host chain was out of reach from",
+        "host chain was unreachable from",
         "chain was started anew",
     )  # which may take long
     assert any(text in reason for reason in ended.verdict["reasons"] for text in said), ended

@@ -141,7 +141,7 @@ def test_a_phase_that_is_too_short_is_said_to_be():
     run = Run(step("bad", "link", {"from": "n1", "to": "n2", "rate": "1mbit"}, "10s", "1s"))
     run.play(12.0)
     assert [m["why"] for m in run.events("missed")] == [
-        "the phase is too short to measure the links that 'bad' is about: 0.4 s"
+        "the phase is too short to measure the links affected by 'bad': 0.4 s"
     ]
 
 
@@ -198,7 +198,7 @@ def test_a_phase_that_is_too_short_for_the_speed_of_a_disk_is_journalled():
     run.play(11.0)
     assert [bool(r["speeds"]) for r in run.requests("usage")] == [True, False, False]
     assert [m["why"] for m in run.events("missed")] == [
-        "the phase is too short to measure the speed of the disks of 'slow'"
+        "the phase is too short to measure disk throughput for 'slow'"
     ]
 
 

@@ -27,9 +27,10 @@ def verdict(journal, *, abort=None, ends=None):
 
 @pytest.mark.parametrize("what", ["abort", "ends"])
 def test_one_that_could_never_be_judged_leaves_the_run_inconclusive(what):
-    words = {"abort": "to abort the run could not be evaluated: ", "ends": "whether to end 'split' early: "}[
-        what
-    ]
+    words = {
+        "abort": "to abort the run could not be evaluated: ",
+        "ends": "to end 'split' early could not be evaluated: ",
+    }[what]
     silent = verdict(split(), **{what: {"probe": API}})
     assert (silent.verdict, silent.exit_code) == ("inconclusive", 3)
     assert words + "api has not answered for" in silent.reasons[0]

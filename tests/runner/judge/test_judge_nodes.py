@@ -59,8 +59,8 @@ def test_a_node_that_never_wanted_so_much_proves_nothing():
     found, _ = fault(starved((10.4, cpu(5.0, 0.0)), (19.8, cpu(5.2, 0.0)), cpu=0.2))
     assert found.effective is None
     assert found.reason == (
-        "n1: the node used at most 2.13% of a core and was never throttled, so the quota of 20% changed "
-        "nothing: add a workload, or lower 'cpu'"
+        "n1: the node used at most 2.13% of a core and was never throttled, so the quota of 20% had no "
+        "effect; add a workload, or lower 'cpu'"
     )
     one, _ = fault(starved((10.4, cpu(5.0, 0.0)), cpu=0.2))
     assert one.reason == "n1: CPU usage was not measured"

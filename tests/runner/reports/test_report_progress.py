@@ -95,7 +95,7 @@ def test_an_activity_is_told_when_it_begins_and_when_it_is_over():
     )
     assert [line.strip() for line in lines[2:]] == [
         "+5.00 s  drain: an activity begins",
-        "+8.00 s  drain: it failed after 3.0 s: no",
+        "+8.00 s  drain: the activity failed after 3.0 s: no",
         "+9.00 s  rollback 'd': succeeded after 4.0 s",
     ]
 
