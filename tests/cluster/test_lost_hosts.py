@@ -64,5 +64,5 @@ def test_a_lost_host_is_named_and_the_network_not_blamed(
     verdict = json.loads(said)
     assert (verdict["verdict"], trial.returncode) == ("inconclusive", 3), verdict["reasons"]
     assert f"host {lost.name} was unreachable from" in verdict["reasons"][0]
-    assert "the cluster does not reach it either" in verdict["reasons"][0]
+    assert "the cluster cannot reach the host either" in verdict["reasons"][0]
     assert test_scenarios.events(runs, "healed")[0]["left"] == []

@@ -84,7 +84,7 @@ def test_a_host_that_is_started_anew(
     assert ended.verdict["verdict"] == "inconclusive", ended
     said = (
         "host chain was unreachable from",
-        "chain was started anew",
+        "chain rebooted",
     )  # which may take long
     assert any(text in reason for reason in ended.verdict["reasons"] for text in said), ended
     proved = [fault["effective"] for fault in ended.verdict["faults"]]
