@@ -9,10 +9,10 @@ from dataclasses import dataclass, field, replace
 from fractions import Fraction
 from typing import Annotated, Any
 
-from pydantic import BeforeValidator, WithJsonSchema, model_validator
+from pydantic import model_validator
 
 from faults.fault import ChoiceError, Chosen, Fault, Hit, Pool, Undecided, Unit, in_order
-from faults.fields import CLOCK_UNITS, NUMBER, Amount, Targets, parse_amount, problem, shown
+from faults.fields import CLOCK_UNITS, NUMBER, Amount, Parsed, Targets, parse_amount, problem, shown
 from faults.model import NetworkModel, NodeStatus, Status
 from faults.select import describe, how_many, select
 
@@ -66,14 +66,14 @@ def parse_rate(value: Any) -> Rate:
 
 RateField = Annotated[
     Rate,
-    BeforeValidator(parse_rate),
-    WithJsonSchema(
+    Parsed(
+        parse_rate,
         {
             "anyOf": [
                 {"type": "integer", "minimum": 1},
                 {"type": "string", "pattern": f"^(?:{PER}|{WAVE})$", "examples": ["10%/m", "2/m", "30%"]},
             ]
-        }
+        },
     ),
 ]
 

@@ -63,7 +63,7 @@ def _type_name(field: Mapping[str, Any], topics: Mapping[str, str]) -> str:
         topic = topics.get(field["$ref"].rsplit("/", 1)[1])
         return _SELECTOR if topic == "targets" else f"mapping (see '{topic}')" if topic else "mapping"
     if "enum" in field or "const" in field:
-        return " or ".join(f"``{value}``" for value in field.get("enum") or [field["const"]])
+        return ", ".join(f"``{value}``" for value in field.get("enum") or [field["const"]])
     if alternatives := field.get("anyOf") or field.get("oneOf"):
         names = dict.fromkeys(_type_name(one, topics) for one in alternatives if one.get("type") != "null")
         return _union([name for name in names if name])

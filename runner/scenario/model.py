@@ -316,7 +316,7 @@ class Limits(Values):
     time: DurationField | None = None
     """Maximum duration of the run."""
     blind: DurationField | None = None
-    """How long the run may continue while no node can be observed. Default: ``60s``."""
+    """Time without any sample from the agents after which the run is aborted. Default: ``60s``."""
     lose_quorum: bool = False
     """Whether to allow kills that take down half of the stake or more."""
 

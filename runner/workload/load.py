@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from dataclasses import dataclass
 from typing import Any, Literal
 
@@ -24,7 +25,7 @@ class Demand:
     value: int | float | str | bool | None
 
     def __str__(self) -> str:
-        shown = {None: "null", True: "true", False: "false"}.get(self.value, self.value)  # type: ignore[arg-type]
+        shown = self.value if isinstance(self.value, str) else json.dumps(self.value)
         return f"{'.'.join(map(str, self.place))} {self.op} {shown}"
 
 

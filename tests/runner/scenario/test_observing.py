@@ -95,7 +95,7 @@ def test_what_is_sent_is_left_as_it_is_and_reads_as_itself_again():
             "{http: /, rpc: a, prometheus: /, ports: {r: 1}, facts: {a: b}}",
             "'rpc' and 'prometheus' cannot be combined",
         ),
-        ("{prometheus: /m, ports: {r: 1}, facts: {a: b c}}", "is no series"),
+        ("{prometheus: /m, ports: {r: 1}, facts: {a: b c}}", "is not a valid series"),
         ("{prometheus: /m, ports: {r: 1}, facts: {a: [b, c]}}", "must be a single series"),
         ("[{facts: {a: b}}]", "the first item of 'observe' must be a query"),
         ("{log: '(?P<a>b)', every: 1s}", "'every' cannot be used with 'log'"),

@@ -117,9 +117,9 @@ def test_a_node_that_is_called_like_a_group():
     ("marks", "words"),
     [
         ({"labels": {}, "annotations": {"a/b": "3"}}, "x.yaml:9:70: v1 has no label 'zone'"),
-        ({"labels": {"zone": "eu"}}, "x.yaml:9:92: v1 has no annotation 'a/b', which says its stake"),
-        ({"labels": {"zone": "eu"}, "annotations": {"a/b": "much"}}, "is 'much', which is no stake"),
-        ({"labels": {"zone": "eu"}, "annotations": {"a/b": "0"}}, "is '0', which is no stake"),
+        ({"labels": {"zone": "eu"}}, "x.yaml:9:92: v1 has no annotation 'a/b' to read its stake from"),
+        ({"labels": {"zone": "eu"}, "annotations": {"a/b": "much"}}, "is 'much', which is not a valid stake"),
+        ({"labels": {"zone": "eu"}, "annotations": {"a/b": "0"}}, "is '0', which is not a valid stake"),
     ],
 )
 def test_nodes_that_do_not_say_what_is_asked(marks, words):
@@ -168,7 +168,7 @@ def test_one_group_needs_no_brackets():
 def test_nodes_that_nobody_starts_again_are_not_kept_down():
     text = TEXT.replace("{of: miners, zone: eu}", "boot")
     scenario = looked(text)[0].scenario
-    with pytest.raises(PlanError, match="boot-1 would not come back"):
+    with pytest.raises(PlanError, match="boot-1 cannot be restarted"):
         make(scenario, nodes_of(scenario.network), 1)
 
 

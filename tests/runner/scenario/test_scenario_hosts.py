@@ -74,9 +74,9 @@ def test_of_a_state_only_what_is_allowed_is_touched(tmp_path):
     loaded = load(of_state(tmp_path, ("host: v", ", allow: [t-1]")), file=str(tmp_path / "s.yaml"))
     assert loaded.problems == []
     assert loaded.told == [
-        "state.json: 1 of 3 machines may be touched",
+        "state.json: 1 of 3 machines are allowed as targets",
         "  t-1  192.0.2.1  digitalocean_droplet.t-1",
-        "  left alone, as 'allow' does not name them: t-2, prod",
+        "  excluded, because 'allow' does not match them: t-2, prod",
     ]
     (group,) = loaded.scenario.network.groups
     assert (group.hosts, group.zones) == (("t-1", "t-1"), ("ams3", "ams3"))
@@ -98,7 +98,7 @@ def test_of_a_state_only_what_is_allowed_is_touched(tmp_path):
         (("host: v", ", allow: [t-2]"), "digitalocean_droplet.t-2 has no address"),
         (
             ("host: v", ", allow: [t-1, x-*]"),
-            "'allow' has 'x-*', which is no machine there (available: t-1, t-2, prod)",
+            "'allow' pattern 'x-*' matches no machine (available: t-1, t-2, prod)",
         ),
         (("host: v", ", allow: [t-1], inventory: [prod]"), "'inventory' and 'terraform' cannot be combined"),
     ],

@@ -4,6 +4,7 @@ import pytest
 from scenario_texts import marked, scenario
 
 from runner.scenario import load
+from runner.scenario.load_fields import SendFields
 from runner.scenario.workload import load_preset, presets
 
 OWN = "{send: {http: /x?$key, ports: {rpc: 1}}}"
@@ -89,7 +90,7 @@ def test_programs_are_named_before_they_run():
         ("{send: {rpc: send, «command: [x], params: [$key], ports: {rpc: 1}}}", "cannot be combined"),
         ("{send: {command: [x, $key], «ok: a == 1}}", "cannot be used with 'command'"),
         ("{send: «{http: /$height, ports: {rpc: 1}}}", "allowed in 'find'"),
-        ("{send: transactions, «find: {http: /x, ports: {rpc: 1}}}", "to read blocks"),
+        ("{send: transactions, «find: {http: /x, ports: {rpc: 1}}}", "'$height'"),
         ("{send: transactions, «read: {http: /x, ports: {rpc: 1}}}", "'read' request must contain '$key'"),
         ("{send: {use: «etdc}}", "did you mean 'etcd'"),
         ("{send: {use: etcd, «post: {a: $key}}}", "a preset has its own request"),
@@ -122,8 +123,8 @@ SPLIT = "{at: 10s, for: 20s, partition: halves, name: split}"
         ("transactions", "{always: {nothing_lost: «transaction}}", "did you mean 'transactions'"),
         ("transactions", "{always: {serves: {load: «kv}}}", "there is no workload 'kv'"),
         (BLIND, "{always: «nothing_lost}", "give it a 'find'"),
-        (BY_KEY, "{always: «nothing_twice}", "to read blocks"),
-        (BY_KEY, "{always: «included}", "to read blocks"),
+        (BY_KEY, "{always: «nothing_twice}", "'$height'"),
+        (BY_KEY, "{always: «included}", "'$height'"),
         (BY_PROGRAM, "{always: «nothing_twice}", "whose program reports 'KEY twice' ('counts: true')"),
         ("transactions", "{before: faults, that: «[connected, nothing_lost]}", "cannot be used in a trigger"),
     ],
@@ -189,3 +190,9 @@ def test_a_value_that_cannot_be_compared_is_one_error(path, value):
     text, places = marked(scenario(more=f"workload: {with_value(path, '«' + value)}\n"))
     (problem,) = load(text).problems
     assert ("'value'" in problem.message, places) == (True, [(problem.line, problem.column)])
+
+
+@pytest.mark.parametrize("value", ["0", "1", "1.0", "false", "true", "null", "done"])
+def test_a_success_condition_is_shown_as_written(value):
+    condition = f"result.code == {value}"
+    assert str(SendFields(ok=condition).ok) == condition
