@@ -64,9 +64,13 @@ def test_the_lease_is_kept_while_much_has_to_be_caught_up_with(run):
     ("does", "why", "detail"),
     [
         (lambda run: run.live.stop.ask("Ctrl-C"), "interrupt", "Ctrl-C"),
-        (lambda run: run.hosts.tell("lease"), "lease", "nothing was heard of the runner for 8 s"),
+        (lambda run: run.hosts.tell("lease"), "lease", "the runner did not renew its lease for 8 s"),
         (lambda run: run.hosts.tell("gone", why="it is no more"), "error", "it is no more"),
-        (lambda run: setattr(run.hosts, "blind", True), "abort", "nothing could be observed for 2 s"),
+        (
+            lambda run: setattr(run.hosts, "blind", True),
+            "abort",
+            "no samples arrived from the agents for 2 s",
+        ),
     ],
 )
 def test_what_ends_a_run_in_the_middle_of_a_fault(monkeypatch, tmp_path, does, why, detail):
