@@ -1,4 +1,4 @@
-"""When links, use, names and connections are looked at: before the first fault, in the phase, after it."""
+"""Scheduling of link, resource, DNS and connection measurements around faults."""
 
 import time
 
@@ -117,7 +117,7 @@ def test_a_phase_is_measured_again_only_if_the_links_are_others():
     run.play(14.0)
     assert [c["trial"] for c in run.events("links_check")] == [None, "bad"]
     run.play(19.0)
-    # Two are measured side by side: which one is over first is chance.
+    # The two measurements run concurrently, so either may finish first.
     assert sorted(c["trial"] for c in run.events("links_check")[2:]) == ["bad", "more", "more"]
     without = {c["trial"]: c["without"]["n1 n2"] for c in run.events("links_check")[2:]}
     assert without == {"bad": {"delay_s": 0.05}, "more": {"loss": 0.3}}

@@ -1,4 +1,4 @@
-"""What is refused and what is doubted."""
+"""Plan errors and warnings."""
 
 from dataclasses import replace
 

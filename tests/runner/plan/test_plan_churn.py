@@ -1,4 +1,4 @@
-"""Faults that say themselves when they hit whom, and faults that stay: churn and upgrades on the timeline."""
+"""Planning of churn and upgrades."""
 
 from dataclasses import replace
 
@@ -157,7 +157,7 @@ def test_churn_is_told_in_full():
     assert wording.whom(trial, plan)[1:] == [f"absent: {who} from 10s to 15s", f"join: {who} at 15s"]
     for_good = planned(step("churn", "churn", {"leave": 1}, "10s", "5s"))
     assert wording.whom(for_good.trials[0], for_good)[1:] == [
-        f"absent: {for_good.trials[0].chosen.targets[0]} from 10s on"
+        f"absent: {for_good.trials[0].chosen.targets[0]} from 10s onwards"
     ]
 
 

@@ -1,6 +1,4 @@
-"""Links that are slow or lossy, starving, failing names and resets in plans: normal links, predictions,
-doubts, words.
-"""
+"""Planning of traffic shaping, resource limits, DNS failures and connection resets."""
 
 from dataclasses import replace
 

@@ -1,4 +1,4 @@
-"""A run told in lines: what is said, when, and how little."""
+"""The text and timing of progress lines."""
 
 import pytest
 from written_run import ZERO, event

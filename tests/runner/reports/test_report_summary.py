@@ -160,5 +160,5 @@ def test_many_loads_leave_room(held):
     held["workload"] = {f"load{i}": {**LOAD, "lost": None, "outage": None} for i in range(5)}
     text = "\n".join(lines_of(held))
     assert "load1: 1650 requests, 1363 acknowledged, 137 refused, 150 unknown, lost" in text
-    assert "… and 3 more loads" in text
+    assert "… and 3 more workloads" in text
     assert len(text.splitlines()) <= 23
