@@ -496,9 +496,9 @@ def test_a_fault_that_lasts_to_the_end_of_the_run_is_not_said_to_be_gone_and_to_
     verdict = judge(scenario(), journal.events())
     assert (verdict.exit_code, verdict.faults[0].healed) == (0, None)
     assert "'split' verified until the end of the run (heal not checked)" in verdict.reasons[0]
-    assert "gone" not in verdict.reasons[0]
+    assert "healed" not in verdict.reasons[0]
     text = summary(verdict.to_json(), directory="run")
-    assert "not looked at" in text
+    assert "  not checked" in text
     assert "stays" not in text
 
 
