@@ -399,7 +399,7 @@ def test_a_step_that_hits_nobody_fails_and_holds_up_nobody(chaos, up):
         (action("nobody", "kill", of="n9", for_="1s"), "the action 'kill' failed: there is no node"),
         (
             action("in vain", "wait", when="height < 0", within="200ms"),
-            "the action 'wait' failed: not within",
+            "the action 'wait' failed: condition not met within",
         ),
     ],
     ids=["a fault", "waiting"],
