@@ -41,7 +41,7 @@ def test_bad_input_is_2_and_nothing_was_started(scenario, tmp_path, what):
     [
         (program("/nowhere/to-be-found"), ["s1", "/nowhere/to-be-found"]),
         (program("sh, -c, 'echo cannot find my keys; exit 3'", ", ready: {port: 99, within: 5s}"), ["s1", "my keys", ".log"]),
-        (program("true"), ["s1 ended by itself", "before the steady state", ".log"]),
+        (program("true"), ["s1 exited unexpectedly", "ended by itself before the steady state", ".log"]),
         (program("sleep, 60", ", ready: {port: 99, within: 1s}"), ["s1", "1s", "99", ".log"]),
         (program("sleep, 60", ", ready: {log: ready, within: 1s}"), ["s1", "ready", ".log"]),
     ],
