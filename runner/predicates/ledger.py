@@ -323,6 +323,27 @@ class Ledger:
         lower = sorted((h for h in own if h < below and own[h] != EMPTY), reverse=True)
         return next((h for h in lower if any(self.latest[n].get(h) == own[h] for n in others)), -1)
 
+    def may_be_reorg(self, a: str, b: str, height: int, since: float) -> bool:
+        """Check whether a reorg of both nodes after the sample at ``since`` explains a conflict.
+
+        It does if the conflict is new, and the node with the older hash has moved to a higher tip since.
+        """
+        reports = self._conflict(a, b, height)
+        if not reports or not reports[0][0] <= since < reports[1][0]:
+            return False
+        older = reports[0][1]
+        if self.before.get(older, (since, 0))[0] <= since or self.tip[older][0] <= height:
+            return False
+        others = (self._conflict(a, b, h) for h in self.forked[-FORKS:])
+        return not any(other and other[1][0] <= since for other in others)
+
+    def _conflict(self, a: str, b: str, height: int) -> list[tuple[float, str]]:
+        """Return when each of two nodes reported its block, in order, if their blocks at a height differ."""
+        blocks = {self.latest.get(node, {}).get(height, EMPTY): node for node in (a, b)}
+        if len(blocks) < 2 or EMPTY in blocks:
+            return []
+        return sorted((self.said[height][digest][node], node) for digest, node in blocks.items())
+
     def slot_conflict(self, a: str, b: str, since: float) -> int | None:
         """Return the last height that two nodes reported, if only one has a block there as of ``since``."""
         if not self.forked:

@@ -7,6 +7,7 @@ from itertools import islice, takewhile
 from runner.predicates.evidence import Coverage, Evidence, Needs, NodeEvidence, Observed
 from runner.predicates.ledger import Ledger
 from runner.predicates.scoped import FactField, Scoped
+from runner.predicates.share import parse_share
 from runner.predicates.snapshot import EMPTY
 from runner.predicates.state import NO_HASH, no_points, short
 from runner.predicates.view import View
@@ -108,7 +109,10 @@ class PrefixIntact(Scoped, name="prefix_intact"):
             return (Observed.MISMATCH, behind) if view.phase == "after" else None
         text = f"did not return its {self.fact} block from before the fault again"
         if anchor is not None and view.now.t - self._earliest(view, node) < FIRST_SAMPLES * view.sample_s:
-            return Observed.PENDING, text
+            # Where an intact prefix is the failure, the wait counts towards the resolution.
+            is_failure = view.negated or parse_share(self.share).is_capped
+            opening = view.phase != "after" and self._earliest(view, node) == view.span_start
+            return (Observed.GAP if is_failure and opening else Observed.PENDING), text
         falls = takewhile(lambda fall: fall.t > view.begun, reversed(view.memory.falls.get(self.fact, [])))
         if any(fall.node == node for fall in falls):
             return Observed.GAP, text  # after a rewrite, other nodes' confirmations may be outdated too

@@ -152,7 +152,7 @@ class Progress(Paced, name="progress", short="fact"):
                 continue
             if view.phase == "during" or (self.gain and not view.memory.was_down(node, start)):
                 start = view.memory.visibility.first_current(node, self.fact, start)
-            if speed and view.phase == "after" and node in series:
+            if speed and view.phase == "after" and node in series and not _only_fell(series[node], start):
                 # The stall and the catch-up jump that ends it are not part of the speed after the recovery.
                 times = series[node].times
                 start = max(start, times[min(bisect_right(times, start), len(times) - 1)])
@@ -246,6 +246,12 @@ class Progress(Paced, name="progress", short="fact"):
         if until < view.now.t:
             memory.rates[self.fact] = median(speeds)
         return median(speeds)
+
+
+def _only_fell(series: Series[float], since: float) -> bool:
+    """Return whether the only change after ``since`` was a decrease."""
+    before, now = series.at(since), series.values[-1]
+    return before is not None and now is not None and now < before and series.times[-2] <= since
 
 
 def _speed(series: Series[float], since: float, until: float) -> float:

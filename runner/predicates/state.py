@@ -153,6 +153,10 @@ class Agree(Scoped, name="agree", short="fact"):
                 why = f"cannot be compared: it reported no {self.fact} at a height that the others reported"
                 nodes.update(dict.fromkeys(branch.nodes, (Observed.GAP, why)))
                 continue
+            if ledger.may_be_reorg(main.nodes[0], branch.nodes[0], height, since):
+                why = f"cannot be compared yet: a reorg may have replaced the block at height {height}"
+                nodes.update(dict.fromkeys(branch.nodes, (Observed.GAP, why)))
+                continue
             why = f"has {short(branch.chain[height])} at height {height}"
             nodes.update(dict.fromkeys(branch.nodes, (Observed.MISMATCH, why)))
             if not text:

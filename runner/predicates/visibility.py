@@ -37,6 +37,8 @@ class Visibility:
         self.polls: dict[str, dict[str, list[Span]]] = {}
         """Fact polled less often than the samples → node → the request and arrival time of each response."""
         self._spans: dict[tuple[str, str], list[Span]] = {}
+        self._lone_polls: dict[str, dict[str, Span]] = {}
+        """Node → fact → its only poll before a silence, which dates the value until the next poll."""
 
     def interrupt(self, since: float, *, node: str = "", fact: str = "") -> None:
         """Record that a node (default: every node) or one of its facts is unobserved after ``since``."""
@@ -49,11 +51,15 @@ class Visibility:
         spans = self._spans.get((node, fact))
         if spans and spans[-1][1] == inf:
             spans[-1] = spans[-1][0], t
+        for polled, poll in () if fact else self._lone_polls.get(node, {}).items():
+            self.polls[polled][node] = [poll]
 
     def polled(self, t: float, node: str, requested: Mapping[str, float | None]) -> None:
         """Record the request times of facts that arrived at ``t``; None: every sample has them again."""
         for fact, at in requested.items():
             of = self.polls.setdefault(fact, {})
+            if self._lone_polls.get(node, {}).pop(fact, None):
+                of.pop(node, None)
             if (due := self.due(node, fact)) < t:
                 self._spans.setdefault((node, fact), []).insert(0, (due, t))
             if at is None:
@@ -64,9 +70,9 @@ class Visibility:
     def fall_silent(self, node: str, since: float) -> None:
         """Record that a node stopped responding. A lone poll before that says nothing about its interval."""
         self.silent[node] = since
-        for of in self.polls.values():
+        for fact, of in self.polls.items():
             if len(of.get(node, ())) == 1:
-                del of[node]
+                self._lone_polls.setdefault(node, {})[fact] = of.pop(node)[0]
 
     def due(self, node: str, fact: str) -> float:
         """Return when the next response of a slow poll is late, so that the last value no longer counts."""

@@ -148,3 +148,33 @@ def test_the_hold_of_a_member_is_extended_although_the_list_is_unknown():
     progress = {"progress": "height"}
     for that in ([progress], [progress, "unreported"]):
         assert verdict(split(facts), expect("after", *that, of="split", within="2s", hold="1s")) == "violated"
+
+
+@pytest.mark.parametrize(("switching", "expected"), [(N, "held"), (["n2"], "violated")])
+def test_a_reorg_of_all_nodes_is_no_disagreement_with_a_follower(switching, expected):
+    def facts(t, node):
+        height = int(2 * t) - (node == "n2")
+        return {"head": [height, f"{'new' if t >= 15 and node in switching else 'old'}{height}"]}
+
+    assert verdict(split(facts), expect("always", {"agree": "head"})) == expected
+
+
+def test_a_fall_is_not_the_first_rise_of_a_recovery():
+    events = split(lambda t, node: {"height": int(min(t, 10)) if t < 21.5 else 5})
+    slow = {"progress": {"fact": "height", "rate": "10%"}}
+    assert verdict(events, expect("after", slow, of="split", within="6s")) == "violated"
+
+
+def test_a_silence_does_not_refresh_a_slowly_polled_value():
+    defect = Episode("wrong_root", ("n1",), 6, 23)
+    script = Script("facts", tuple(N), 4, 32, Episode("partition", ("n3",), 6, 22), (defect,))
+    view = Visibility(Queries("facts", poll_ticks=30), (Episode("garbage", ("n1",), 7, 9),))
+    good = Generated("during", {}, (Check("root", {"is": "root == good", "of": ["n1"]}),))
+    assert simulated(script, view, good) == ["unknown"]
+
+
+def test_waiting_for_a_confirmation_does_not_hide_an_intact_prefix():
+    fault, defect = Episode("partition", ("n3",), 9, 15), Episode("rollback", ("n1",), 15, 24)
+    script = Script("chain", tuple(N), 7, 23, fault, (defect,), block_ticks=1)
+    broken = Generated("always", {}, (Check("prefix_intact", {}, negated=True),))
+    assert simulated(script, Visibility(Queries("chain", "tip")), broken) == ["unknown"]

@@ -96,7 +96,12 @@ class Scope:
             rises = (new[n].height() - old[n].height() for old, new in pairwise(self.states) for n in new)
             if max(rises) >= RECENT_BLOCKS:
                 return False
-        return self.is_fully_observed
+        return self.is_fully_observed and not (names & {"fork_depth", "reorg_depth"} and self._forks_unseen())
+
+    def _forks_unseen(self) -> bool:
+        """Return whether a fork begins at a stopped node, so that its first blocks are never sampled."""
+        forks = (d for d in self.script.defects if d.kind in ("fork", "final_fork"))
+        return any(state[n].stopped for d in forks for state in self.states[d.start :][:1] for n in d.nodes)
 
     def is_silent(self, name: str, tick: int) -> bool:
         """Return whether a node fails to respond although no fault has stopped it."""
