@@ -48,7 +48,7 @@ class Activity(Fault, Called, kind="activity", momentary=True):
     @property
     def activity(self) -> dict[str, Any]:
         """The activity as passed to Chaos Toolkit, with ``name`` and ``type`` filled in."""
-        return self.written(self._step, self.type)
+        return self.to_toolkit_dict(self._step, self.type)
 
     def choose(self, pool: Pool) -> Chosen:
         """Select no nodes."""

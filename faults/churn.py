@@ -105,7 +105,7 @@ class Churn(Fault, Targets, kind="churn", short="leave", timed=True):
         return value if isinstance(value, dict) else {"leave": value, "join": value}
 
     @model_validator(mode="after")
-    def _somebody(self) -> Churn:
+    def _require_rate(self) -> Churn:
         if self.leave is None and self.join is None:
             raise ValueError("give 'leave' or 'join', or both: churn: {leave: 10%/m, join: 10%/m}")
         return self
@@ -123,12 +123,12 @@ class Churn(Fault, Targets, kind="churn", short="leave", timed=True):
         size = len(members) - len(waiting) or len(members)
         leaves, joins = self._counts(size, pool)
         gone = [n for n in members if n in left]
-        self._room(leaves, joins, len(present), len(gone) + len(waiting), pool)
+        self._check_capacity(leaves, joins, len(present), len(gone) + len(waiting), pool)
         drawing = _Drawing(pool, present, gone, waiting)
         drawing.run(self._waves(leaves, joins, pool), self._rates(leaves, joins, pool))
         return Chosen(in_order(drawing.touched(), pool), draws=drawing.draws)
 
-    def _room(self, leaves: int, joins: int, present: int, free: int, pool: Pool) -> None:
+    def _check_capacity(self, leaves: int, joins: int, present: int, free: int, pool: Pool) -> None:
         """Reject counts that exceed the available nodes. ``free`` counts departed and waiting nodes."""
         both = self.leave is not None and self.leave.per and self.join is not None and self.join.per
         if leaves > present + (joins if both else 0):
@@ -272,7 +272,7 @@ class _Drawing:
         self.present.remove(node)
         self.gone.append(node)
         self._run -= self._stake[node]
-        self._note("leave", node, at)
+        self._record("leave", node, at)
 
     def _join(self, at: float) -> None:
         if self.gone:
@@ -282,8 +282,8 @@ class _Drawing:
             self._total += self._stake[node]
         self.present.append(node)
         self._run += self._stake[node]
-        self._note("join", node, at)
+        self._record("join", node, at)
 
-    def _note(self, what: str, node: str, at: float) -> None:
+    def _record(self, what: str, node: str, at: float) -> None:
         times = 1 + sum(node in of for name, of in self.draws.items() if name.split()[0] == what)
         self.draws.setdefault(what if times == 1 else f"{what} {times}", {})[node] = at

@@ -36,7 +36,7 @@ class Clock(Fault, Targets, kind="clock"):
     """Interval between strobe jumps, and the delay before the first jump."""
 
     @model_validator(mode="after")
-    def _some_error(self) -> Clock:
+    def _validate_skew(self) -> Clock:
         if self.offset is None and self.drift is None and self.strobe is None and not self.freeze:
             raise ValueError("give at least one of 'offset', 'drift', 'strobe' and 'freeze: true'")
         if (self.strobe is None) != (self.every is None):

@@ -134,13 +134,13 @@ class Partition(Fault, Targets, kind="partition", short="shape"):
         if self.shape == "bridge":
             bridge = self._bridge(base, pool)
             base = tuple(n for n in base if n not in bridge)
-        sides = self._listed(base, pool) if self.sides is not None else self._shaped(base, pool)
+        sides = self._explicit_sides(base, pool) if self.sides is not None else self._sides_from_shape(base, pool)
         for name, members in sides.items():
             if not members:
                 raise ChoiceError(f"side '{name}' would be empty ({len(base)} nodes to partition)")
         placed = {n for members in sides.values() for n in members} | set(bridge)
         outside = [n for n in pool.names if n not in placed]
-        bridge += self._place(outside, sides, pool)
+        bridge += self._assign_others(outside, sides, pool)
         ordered = {name: in_order(members, pool) for name, members in sides.items()}
         if bridge:
             ordered[BRIDGE] = in_order(bridge, pool)
@@ -151,7 +151,7 @@ class Partition(Fault, Targets, kind="partition", short="shape"):
             return select(self.over, pool, avoid_busy=False)
         return (pool.rng.choice(base),)
 
-    def _shaped(self, base: Sequence[str], pool: Pool) -> dict[str, list[str]]:
+    def _sides_from_shape(self, base: Sequence[str], pool: Pool) -> dict[str, list[str]]:
         weights = self._weights(pool)
         if self.shape == "minority":
             small = self._amount(Amount("minority"), base, base, pool)
@@ -167,7 +167,7 @@ class Partition(Fault, Targets, kind="partition", short="shape"):
         dealt = deal(base, [Fraction(1, count)] * count, pool.rng, weights)
         return dict(zip(LETTERS, dealt, strict=False))
 
-    def _listed(self, base: Sequence[str], pool: Pool) -> dict[str, list[str]]:
+    def _explicit_sides(self, base: Sequence[str], pool: Pool) -> dict[str, list[str]]:
         """Fill the sides: selectors first, then amounts (relative to all of ``base``), then ``rest``."""
         assert self.sides is not None
         sets = {
@@ -210,7 +210,7 @@ class Partition(Fault, Targets, kind="partition", short="shape"):
             )
         return order[:count]
 
-    def _place(self, outside: Sequence[str], sides: dict[str, list[str]], pool: Pool) -> tuple[str, ...]:
+    def _assign_others(self, outside: Sequence[str], sides: dict[str, list[str]], pool: Pool) -> tuple[str, ...]:
         """Assign the nodes outside ``of`` according to ``others``, and return the bridge nodes."""
         if self.others == "bridge" or not outside:
             return tuple(outside)

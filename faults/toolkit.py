@@ -185,7 +185,7 @@ class Called(Values):
             made._raw = deepcopy(dict(value))
         return made
 
-    def written(self, name: str, kind: str) -> dict[str, Any]:
+    def to_toolkit_dict(self, name: str, kind: str) -> dict[str, Any]:
         """Return the original input for Chaos Toolkit, with a default name and type."""
         return {"name": self.called or name, "type": kind, **deepcopy(self._raw)}
 

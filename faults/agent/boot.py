@@ -50,7 +50,7 @@ def boot(agent: Callable[[bool], int], folder: Folder | None = None) -> NoReturn
     """
     with contextlib.suppress(OSError):
         os.setsid()
-    owner, groups = Owner.is_this_process(), above_us()
+    owner, groups = Owner.claim(), above_us()
     try:
         lock = _locked(folder) if folder else None
         rootless = _enter()
@@ -89,7 +89,7 @@ def _locked(folder: Folder) -> Lock:
             if time.monotonic() > until:
                 raise
             if folder.removed:
-                folder.again()
+                folder.reopen()
             else:
                 time.sleep(_AGAIN_S)
 

@@ -85,7 +85,7 @@ class Schedule:
             return change
         return None
 
-    def leave_out(self, names: Container[str]) -> None:
+    def exclude_nodes(self, names: Container[str]) -> None:
         """Exclude the processes of these nodes from all pending changes."""
         self._pending = [without(change, names) for change in self._pending]
 
@@ -123,11 +123,11 @@ class Lease:
         """Set the lease to expire ``seconds`` after ``now``."""
         self._until = now + seconds
 
-    def left(self, now: float) -> float:
+    def remaining_s(self, now: float) -> float:
         """Return the seconds until expiry, or 0 if the lease has expired or was never granted."""
         return max(0.0, self._until - now) if self._until is not None else 0.0
 
-    def ran_out(self, now: float) -> bool:
+    def just_expired(self, now: float) -> bool:
         """Return True on the first call after the lease has expired."""
         if self._until is None or now < self._until:
             return False

@@ -102,7 +102,7 @@ class Clocks:
 
         self._worker.ask(partial(self._keeper.adopt, node, pid, dict(self._lines[node])), adopted)
 
-    def want(
+    def reconcile(
         self,
         conditions: Mapping[str, Mapping[str, Any]],
         nodes: Mapping[str, Node],
@@ -145,7 +145,7 @@ class Clocks:
             return
         try:
             if line is not None:
-                self._note(node)
+                self._record_undo(node)
         except OSError as problem:
             one(f"the clock of {node.name}: the undo record cannot be written ({problem.strerror})")
             return
@@ -178,7 +178,7 @@ class Clocks:
         assert self._keeper
         where, pids = (node.name, node.place.inode), self.pids_of(node)
         if line is None:
-            return partial(self._take_back, self._keeper, *where, pids)
+            return partial(self._restore, self._keeper, *where, pids)
         return partial(self._keeper.set, *where, dict(line), pids)
 
     def follow(self, node: Node, done: Callable[[], None]) -> None:
@@ -196,7 +196,7 @@ class Clocks:
             done()
 
         try:
-            self._note(node)
+            self._record_undo(node)
         except OSError as problem:
             was_set(None, problem)
             return
@@ -215,14 +215,14 @@ class Clocks:
         noted = self._noted.pop(node.name, {})
         self._worker.ask(self._job(node, None), was_set)
 
-    def _note(self, node: Node) -> None:
+    def _record_undo(self, node: Node) -> None:
         """Write the undo record for clock skew in the node's namespace. Raises OSError."""
         assert self._keeper
         noted, inode = self._noted.setdefault(node.name, {}), node.place.inode
         if inode not in noted:
-            noted[inode] = self._undo.note(KIND, node=node.name, inode=inode, keeper=self._keeper.pid)
+            noted[inode] = self._undo.record_undo(KIND, node=node.name, inode=inode, keeper=self._keeper.pid)
 
-    def _take_back(self, keeper: Keeper, node: str, inode: int, pids: Sequence[int] | None) -> dict[str, Any]:
+    def _restore(self, keeper: Keeper, node: str, inode: int, pids: Sequence[int] | None) -> dict[str, Any]:
         """Restore a node's clock through the clock tracer, or directly if the tracer has died."""
         try:
             return keeper.set(node, inode, None, pids)

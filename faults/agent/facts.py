@@ -19,7 +19,7 @@ def machine_facts(holders: Iterable[Holder]) -> dict[str, Any]:
         "ptrace": _first("/proc/sys/kernel/yama/ptrace_scope", "0") != "3",
         "user_namespaces": _first("/proc/sys/user/max_user_namespaces", "0") != "0",
         "diag_destroy": resets.supported(),
-        **{name: fact for holder in holders for name, fact in holder.can().items()},
+        **{name: fact for holder in holders for name, fact in holder.capabilities().items()},
         "kernel": platform.release(),
         "machine": platform.machine(),
     }

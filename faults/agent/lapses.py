@@ -22,7 +22,7 @@ class Lapses:
         self._open: dict[str | None, _Lapse] = {}
         self._good: float | None = None
 
-    def see(
+    def record_check(
         self, gone: Mapping[str | None, str], now: float, floor: Mapping[str | None, float] | None = None
     ) -> None:
         """Record a check at ``now``. ``gone`` describes the missing state of each affected node.
@@ -36,17 +36,17 @@ class Lapses:
             if node not in self._open:
                 since = max(self._good if self._good is not None else now, (floor or {}).get(node, 0.0))
                 self._open[node] = _Lapse(since, detail)
-                self._say(node, None)
+                self._emit_lapse(node, None)
         self._good = now
 
-    def trust(self, now: float) -> None:
+    def mark_applied(self, now: float) -> None:
         """Record that the state was applied at ``now``, so that no new lapse is dated earlier."""
         self._good = now
 
     def end(self, node: str | None, now: float) -> None:
         """End a lapse, because the fault is in effect again or is no longer required."""
         if node in self._open:
-            self._say(node, now)
+            self._emit_lapse(node, now)
             del self._open[node]
 
     def end_all(self, now: float, *, but: Collection[str | None] = ()) -> None:
@@ -58,7 +58,7 @@ class Lapses:
         """Report a lapse that was detected only after it had ended."""
         self._emit("lapsed", what=self._what, detail=detail, **{"from": since, "to": until})
 
-    def _say(self, node: str | None, until: float | None) -> None:
+    def _emit_lapse(self, node: str | None, until: float | None) -> None:
         lapse = self._open[node]
         named = {"node": node} if node is not None else {}
         times = {"from": lapse.since, "to": until}

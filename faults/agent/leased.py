@@ -37,15 +37,15 @@ class LeasedTable:
         self._rules: list[bytes] = []
         self._generation = -1
 
-    def others(self) -> str | None:
+    def foreign_owner(self) -> str | None:
         """Return the owner of a conflicting table with the same name, or None if there is none."""
-        whose = self.nft.note(self._name, family=FAMILY)
+        whose = self.nft.table_comment(self._name, family=FAMILY)
         return None if whose in (None, self._note) else whose or "unknown owner"
 
     def make(self, commands: Sequence[bytes], left_s: float) -> None:
         """Recreate the table from these commands, with ``left_s`` seconds of lease remaining."""
         first = nft.table(self._name, family=FAMILY, note=self._note)
-        lease = self._life(left_s) if left_s > 0 else []
+        lease = self._lease_commands(left_s) if left_s > 0 else []
         self.nft.commit([first, nft.delete_table(self._name, family=FAMILY), first, *commands, *lease])
         self._rules = self.nft.rules(self._name, family=FAMILY)
         self._generation = self.nft.generation()
@@ -59,10 +59,10 @@ class LeasedTable:
     def renew(self, seconds: float) -> None:
         """Renew the lease for ``seconds``. Raises FileNotFoundError if the table is gone."""
         flush = nft.flush(self._name, _ALIVE[0], family=FAMILY)
-        self.nft.commit([flush, *self._life(seconds)])
+        self.nft.commit([flush, *self._lease_commands(seconds)])
         self._generation += 1
 
-    def _life(self, seconds: float) -> list[bytes]:
+    def _lease_commands(self, seconds: float) -> list[bytes]:
         life_ms = max(1, int(seconds * 1000))
         return nft.elements(self._name, _ALIVE[0], _PROTOCOLS, timeout_ms=life_ms, family=FAMILY)
 
@@ -133,5 +133,5 @@ def remove_from(inode: int, name: str, note: str) -> None:
 
 
 def _delete(table: nft.Nft, name: str, note: str) -> None:
-    if table.note(name, family=FAMILY) == note:
+    if table.table_comment(name, family=FAMILY) == note:
         table.commit([nft.delete_table(name, family=FAMILY)])

@@ -302,7 +302,7 @@ class Nft(Netlink):
             return False
         return attributes(answer[0][4:]).get(2, _be32(0)) == _be32(0)
 
-    def note(self, name: str, *, family: int = NFPROTO_IPV4) -> str | None:
+    def table_comment(self, name: str, *, family: int = NFPROTO_IPV4) -> str | None:
         """Return a table's comment (possibly empty), or None if the table does not exist."""
         try:
             answer = self.ask(_SUBSYSTEM | _GETTABLE, 0, _generic(family) + attr(1, text(name)))

@@ -56,7 +56,7 @@ class Nodes:
         self._emit = emit
         self._stops = Stops(undo)
         self._foreign = foreign
-        self._starter = Starter(loop, emit, holder, spawners, self._born, self._stops)
+        self._starter = Starter(loop, emit, holder, spawners, self._on_started, self._stops)
         self._look: Timer | None = None
         self._pause = _FIRST_LOOK_S
         self.all: dict[str, Node] = {}
@@ -116,7 +116,7 @@ class Nodes:
                 if why == "first":
                     self.volumes.mount(name, node.spec.data, node.spec.disk)
                     place(node.spec.data, node.spec.files)
-                    self.disks.begins(node)
+                    self.disks.record_initial_files(node)
             except OSError as problem:
                 tell(name, None, f"a file of {name} could not be written: {problem}")
                 return
@@ -137,16 +137,16 @@ class Nodes:
             self._emit("problem", text=error, node=node.name)
         done(node.name, pid, error)
 
-    def _born(self, node: Node, pid: int, pidfd: int) -> None:
+    def _on_started(self, node: Node, pid: int, pidfd: int) -> None:
         node.pid, node.pidfd, node.silent = pid, pidfd, False
         node.expected = node.unwanted
         node.started_at = now()
         if isinstance(node.place, FoundPlace):
-            node.place.born(pid)
+            node.place.record_start(pid)
         if node.spec.spawner is None:
             self._loop.when_readable(pidfd, partial(self._ended, node, pid))
 
-    def met(self, name: str, pid: int) -> None:
+    def watch_main(self, name: str, pid: int) -> None:
         """Watch the externally started main process of an attached node through a pidfd."""
         node = self.all[name]
         if node.pid is not None:
@@ -163,7 +163,7 @@ class Nodes:
     def leave(self, node: Node) -> None:
         """Resume and stop watching the processes of an attached node that was replaced or has moved."""
         node.released_at = now()
-        self._stops.over(node.name)
+        self._stops.resume(node.name)
         if node.pidfd is not None:
             self._loop.forget(node.pidfd)
             os.close(node.pidfd)
@@ -204,9 +204,9 @@ class Nodes:
             node.back_off = 0 if lived > _SETTLED_S else node.back_off
             wait = _BACK_OFF_S[min(node.back_off, len(_BACK_OFF_S) - 1)]
             node.back_off += 1
-            node.timer = self._loop.after(wait, partial(self._again, node))
+            node.timer = self._loop.after(wait, partial(self._auto_restart, node))
 
-    def _again(self, node: Node) -> None:
+    def _auto_restart(self, node: Node) -> None:
         node.timer = None
         if node.begun and node.pid is None and not node.starting:
             self.start(node.name, "supervisor")
@@ -225,7 +225,7 @@ class Nodes:
 
     # --- conditions
 
-    def want(self, wanted: Mapping[str, Want], since: float) -> int:
+    def reconcile(self, wanted: Mapping[str, Want], since: float) -> int:
         """Apply the desired states and return how many nodes change. Unlisted nodes should run.
 
         SIGKILL and SIGSTOP reach the main processes before this returns. Repeated scans of /proc do the rest.
@@ -255,18 +255,18 @@ class Nodes:
         new = node.want.status
         node.down_told = False
         if isinstance(node.task, Ending):
-            self._overtaken(node, node.task)
+            self._escalate_to_kill(node, node.task)
         elif new == DOWN:
             self._begin(node, self._going_down(node, since))
         elif old == DOWN:
-            self._rise(node, "heal")
+            self._bring_up(node, "heal")
         elif new == PAUSED:
             self._begin(node, self._pausing(node, since))
         else:
-            by_us = partial(self._stops.by_us, node.name)
+            by_us = partial(self._stops.paused_by_agent, node.name)
             self._begin(node, Resuming(since, partial(self._resumed, node), by_us))
 
-    def _overtaken(self, node: Node, task: Ending) -> None:
+    def _escalate_to_kill(self, node: Node, task: Ending) -> None:
         """Escalate a termination to SIGKILL if a new status requires it. That status applies next."""
         if node.want.status != DOWN or signal_number(node.want.signal) == signal.SIGKILL:
             task.number = signal.SIGKILL
@@ -281,11 +281,11 @@ class Nodes:
         node.down_told = True
         self._emit("down", node=node.name, gone=task.pids, leaked_s=task.leaked_s)
         if node.want.status != DOWN:
-            self._rise(node, "heal")
+            self._bring_up(node, "heal")
         else:
             leave_down(self._loop, node, lambda text: self._emit("problem", text=text, node=node.name))
 
-    def _rise(self, node: Node, why: str) -> None:
+    def _bring_up(self, node: Node, why: str) -> None:
         """Restart a node that the agent terminated, or wait for its supervisor to do so."""
         if not node.begun or not (node.startable or node.spec.supervised):
             return
@@ -301,7 +301,7 @@ class Nodes:
         else:
             self.start(node.name, why)
 
-    def again(self, node: Node, since: float, done: Callable[[float], None]) -> None:
+    def reapply_status(self, node: Node, since: float, done: Callable[[float], None]) -> None:
         """Kill or pause, as the active status requires, the processes that appeared at ``since``.
 
         ``done`` receives the seconds from ``since`` to completion.
@@ -332,7 +332,7 @@ class Nodes:
             then()
 
     def _pausing(self, node: Node, since: float) -> Pausing:
-        return Pausing(since, partial(self._paused, node), partial(self._stops.note, node.name))
+        return Pausing(since, partial(self._paused, node), partial(self._stops.record_undo, node.name))
 
     def _paused(self, node: Node, task: Task) -> None:
         if isinstance(task, Pausing) and task.refused:
@@ -368,7 +368,7 @@ class Nodes:
                 again = partial(self._gone_for, why, node, wipes)
                 self._begin(node, Ending(task.since, again, signal.SIGKILL, now()))
                 return
-        self._rise(node, why)
+        self._bring_up(node, why)
 
     def stop(
         self, names: Iterable[str], name_of_signal: str, within: float, done: Callable[[], None]
@@ -389,7 +389,7 @@ class Nodes:
     def _begin(self, node: Node, task: Task) -> None:
         if isinstance(task, Ending) and node.revival:
             try:
-                node.revival.note()
+                node.revival.record_undo()
             except OSError as problem:
                 text = (
                     f"{node.name} was not killed: the undo record for restarting it cannot be written: "
@@ -403,9 +403,9 @@ class Nodes:
             self._stop_timer(node)
             node.expected, node.released_at = True, now()
             if task.number == signal.SIGKILL:
-                self._tell(node, signal.SIGKILL, task)
+                self._signal_main(node, signal.SIGKILL, task)
         elif isinstance(task, Pausing) and (main := self._running(node)) and task.may_stop([main.pid]):
-            self._tell(node, signal.SIGSTOP, task)
+            self._signal_main(node, signal.SIGSTOP, task)
         self._pause = _FIRST_LOOK_S
         if self._look is None:
             self._look = self._loop.after(0, self._step)
@@ -415,7 +415,7 @@ class Nodes:
         main = read(node.pid, self._foreign) if node.pid is not None else None
         return None if main is None or main.stopped else main
 
-    def _tell(self, node: Node, number: int, task: Task) -> None:
+    def _signal_main(self, node: Node, number: int, task: Task) -> None:
         """Signal the main process at once; the passes over /proc find the others."""
         if node.pidfd is None or node.pid is None:
             return
@@ -438,7 +438,7 @@ class Nodes:
             node.task = None
             node.settled_at = instant
             if not isinstance(task, Pausing):
-                self._stops.over(node.name)
+                self._stops.resume(node.name)
             task.done(task)
             if node.task is None and node.want.status == DOWN and not node.down_told:
                 self._begin(node, self._going_down(node, task.since))

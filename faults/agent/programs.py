@@ -59,7 +59,7 @@ class Command:
         self._loop.when_readable(self._pipe, self._read)
         self._loop.when_readable(child.pidfd, lambda: self._ended(child))
         if timeout:
-            self._timer = self._loop.after(timeout, lambda: self._too_long(child, argv, timeout))
+            self._timer = self._loop.after(timeout, lambda: self._on_timeout(child, argv, timeout))
 
     def _read(self) -> None:
         while True:
@@ -74,7 +74,7 @@ class Command:
             if self._log >= 0:
                 os.write(self._log, block)
 
-    def _too_long(self, child: Child, argv: Sequence[str], timeout: float) -> None:
+    def _on_timeout(self, child: Child, argv: Sequence[str], timeout: float) -> None:
         with contextlib.suppress(ProcessLookupError):
             os.killpg(child.pid, signal.SIGKILL)
         said = f"{argv[0]} did not exit within {timeout:g} s"

@@ -100,8 +100,8 @@ class Server:
         self._eye: LineWriter | None = None
         self._no_eye = no_eye
         if eye is not None:
-            self._eye = LineWriter(self._loop, eye, self._eye_ended)
-            LineReader(self._loop, eye, self._from_eye, self._eye_ended)
+            self._eye = LineWriter(self._loop, eye, self._monitor_exited)
+            LineReader(self._loop, eye, self._from_monitor, self._monitor_exited)
         channel.open(self._line, loop.stop)
 
     def run(self) -> None:
@@ -113,9 +113,9 @@ class Server:
             self._nodes.volumes.keep()
 
     @property
-    def holds(self) -> bool:
+    def has_conditions(self) -> bool:
         """Whether any condition is active or scheduled, so that healing would have an effect."""
-        return self._timeline.holds
+        return self._timeline.has_conditions
 
     @property
     def lease_left(self) -> float:
@@ -141,13 +141,13 @@ class Server:
         if odd:
             reply.error(f"{do}: {odd} is not a finite number", "refused")
         elif request.get("eye") is not True:
-            self._answer(do, request, reply)
+            self._dispatch(do, request, reply)
         elif self._eye:
             self._eye.write(line)
         else:
             reply.error(f"the monitor process is unavailable: {self._no_eye}", "missing")
 
-    def _answer(self, do: str, request: Mapping[str, Any], reply: Reply) -> None:
+    def _dispatch(self, do: str, request: Mapping[str, Any], reply: Reply) -> None:
         handler: Callable[..., Any] | None = getattr(self, f"_do_{do}", None)
         try:
             if handler is None:
@@ -199,7 +199,7 @@ class Server:
         for spec, place in zip(specs, self._lab.add(len(specs))):
             place.ports = spec.ports
             self._nodes.all[spec.name] = Node(spec, place)
-        self._tell_eye()
+        self._send_nodes_to_monitor()
         return {"addresses": {s.name: self._nodes[s.name].place.address for s in specs}}
 
     def _do_attach(self, request: Mapping[str, Any], reply: Reply) -> dict[str, Any]:
@@ -211,10 +211,10 @@ class Server:
             raise Refused(str(problem), "held") from None
         for node in fresh:
             self._nodes.peers.pop(node.name, None)  # the node may have moved here from another host
-            self._follow.meet(node)
+            self._follow.register(node)
         # Apply active link faults to the new nodes, which may share a namespace with other nodes.
         self._timeline.follow_peers()
-        self._tell_eye()
+        self._send_nodes_to_monitor()
         return {"nodes": describe(self._nodes, fresh)}
 
     def _do_leave(self, request: Mapping[str, Any], reply: Reply) -> None:
@@ -222,7 +222,7 @@ class Server:
         if self._lab is not None:
             raise Refused("a local agent does not support 'leave': its nodes cannot move to another host")
         names = [name for name in request["nodes"] if name not in self._nodes.peers]
-        self._timeline.known(names)
+        self._timeline.require_nodes(names)
         self._follow.leave(names, lambda left: reply.ok({"left": left}))
 
     def _do_peers(self, request: Mapping[str, Any], reply: Reply) -> dict[str, Any]:
@@ -231,15 +231,15 @@ class Server:
         self._nodes.peers.clear()
         self._nodes.peers.update(fresh)
         self._timeline.follow_peers()
-        self._tell_eye()
+        self._send_nodes_to_monitor()
         return {}
 
     def _do_refind(self, request: Mapping[str, Any], reply: Reply) -> dict[str, Any]:
         """Rediscover externally replaced nodes. Each value is a ``find`` as in ``attach``, or null."""
         if self._lab is not None:
             raise Refused("a local agent does not support 'refind': its nodes are never replaced externally")
-        self._timeline.known(request["nodes"])
-        self._follow.refind(
+        self._timeline.require_nodes(request["nodes"])
+        self._follow.rediscover(
             {name: None if raw is None else read_description(raw) for name, raw in request["nodes"].items()}
         )
         return {}
@@ -247,11 +247,11 @@ class Server:
     def _do_describe(self, request: Mapping[str, Any], reply: Reply) -> dict[str, Any]:
         """Update node specifications once addresses are known, effective from the next start."""
         specs = [read_spec(n) for n in request["nodes"]]
-        self._timeline.known(s.name for s in specs)
+        self._timeline.require_nodes(s.name for s in specs)
         for spec in specs:
             self._nodes[spec.name].spec = spec
             self._nodes[spec.name].place.ports = spec.ports or self._nodes[spec.name].place.ports
-        self._tell_eye()
+        self._send_nodes_to_monitor()
         return {}
 
     def _do_spawner(self, request: Mapping[str, Any], reply: Reply) -> dict[str, Any]:
@@ -297,7 +297,7 @@ class Server:
         )
 
     def _do_start(self, request: Mapping[str, Any], reply: Reply) -> None:
-        names = self._named(request)
+        names = self._requested_nodes(request)
         left = set(names)
         result: dict[str, dict[str, Any]] = {"pids": {}, "errors": {}}
 
@@ -316,30 +316,30 @@ class Server:
             reply.ok(result)
 
     def _do_stop(self, request: Mapping[str, Any], reply: Reply) -> None:
-        names = self._named(request)
+        names = self._requested_nodes(request)
         within = float(request.get("within", 5.0))
         self._nodes.stop(names, request.get("signal", "term"), within, partial(reply.ok, {}))
 
     def _do_members(self, request: Mapping[str, Any], reply: Reply) -> dict[str, Any]:
-        found = self._nodes.members(self._nodes[n] for n in self._named(request))
+        found = self._nodes.members(self._nodes[n] for n in self._requested_nodes(request))
         return {
             name: [{"pid": m.pid, "state": m.state, "comm": m.comm} for m in who]
             for name, who in found.items()
         }
 
     def _do_programs(self, request: Mapping[str, Any], reply: Reply) -> None:
-        found = self._nodes.members(self._nodes[n] for n in self._named(request))
+        found = self._nodes.members(self._nodes[n] for n in self._requested_nodes(request))
         identify(self._loop, {name: [m.pid for m in who] for name, who in found.items()}, reply.ok)
 
     def _do_watched(self, request: Mapping[str, Any], reply: Reply) -> dict[str, Any]:
         return self._crashes.coverage()
 
     def _do_clock(self, request: Mapping[str, Any], reply: Reply) -> None:
-        self._clocks.measure([self._nodes[n] for n in self._named(request)], reply.either)
+        self._clocks.measure([self._nodes[n] for n in self._requested_nodes(request)], reply.either)
 
     def _do_usage(self, request: Mapping[str, Any], reply: Reply) -> None:
         speeds = {name: int(speed) for name, speed in (request.get("speeds") or {}).items()}
-        self._usage.measure(self._named(request), speeds, reply.ok)
+        self._usage.measure(self._requested_nodes(request), speeds, reply.ok)
 
     def _do_renew(self, request: Mapping[str, Any], reply: Reply) -> dict[str, Any]:
         return {"until": self._timeline.renew(float(request["lease"]))}
@@ -372,31 +372,31 @@ class Server:
 
         self._timeline.heal(key, healed)
 
-    def _named(self, request: Mapping[str, Any]) -> list[str]:
+    def _requested_nodes(self, request: Mapping[str, Any]) -> list[str]:
         """Return the request's nodes without duplicates, or all nodes if it omits ``nodes``."""
         given: Iterable[str] | None = request.get("nodes")
         names = list(self._nodes.all if given is None else dict.fromkeys(given))
-        self._timeline.known(names)
+        self._timeline.require_nodes(names)
         return names
 
     def _namespace(self, node: str | None) -> int | None:
         if node is None or node == _SWITCH:
             return None
-        self._timeline.known([node])
+        self._timeline.require_nodes([node])
         return self._nodes[node].place.namespace
 
     def _moved(self) -> None:
         if self._claims:
             self._claims.follow(self._ground.places())
-        self._tell_eye()
+        self._send_nodes_to_monitor()
 
     # --- the monitor process
 
-    def _from_eye(self, line: bytes) -> None:
+    def _from_monitor(self, line: bytes) -> None:
         if not line.startswith(_OWN_REPLIES):
             self._channel.send(line)
 
-    def _tell_eye(self) -> None:
+    def _send_nodes_to_monitor(self) -> None:
         if self._eye is None:
             return
         us = os.getpid()
@@ -405,7 +405,7 @@ class Server:
             | {"others": n.place.others}
             | ({"pids": sorted(n.known)} if n.place.shared else {})
             | ({"away": True} if n.place.away else {})
-            | dict(n.place.lives_in)
+            | dict(n.place.cgroup_and_sandbox)
             for n in self._nodes.all.values()
         ]
         nodes += [{"name": name, "ns": None} for name in self._nodes.peers]  # they may have moved away
@@ -414,7 +414,7 @@ class Server:
         told = {"do": "nodes", "nodes": nodes, "far": far, "ports": ports}
         self._eye.write(encode({"id": 0, "eye": True, **told}))
 
-    def _eye_ended(self) -> None:
+    def _monitor_exited(self) -> None:
         if self._eye is not None:
             self._eye, self._no_eye = None, "it has exited"
             self.emit("problem", text="the monitor process has exited: the nodes are no longer observed")

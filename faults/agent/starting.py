@@ -76,7 +76,7 @@ class Starter:
         if node.unwanted:
             ready(node, None, None)
         elif node.spec.spawner:
-            self._ask(node, node.spec.spawner, ready)
+            self._request_fork(node, node.spec.spawner, ready)
         else:
             self._fork(node, ready)
         self._queue.popleft()
@@ -140,7 +140,7 @@ class Starter:
 
     # --- through a spawner
 
-    def _ask(self, node: Node, name: str, ready: Ready) -> None:
+    def _request_fork(self, node: Node, name: str, ready: Ready) -> None:
         spawner = self._spawners.get(name)
         if spawner is None:
             ready(node, None, f"{node.name}: there is no spawner {name!r}")
@@ -204,7 +204,7 @@ class Starter:
     def _stop(self, node: Node, pidfd: int) -> None:
         assert node.pid is not None
         try:
-            self._stops.note(node.name, [node.pid])
+            self._stops.record_undo(node.name, [node.pid])
             syscalls.pidfd_send_signal(pidfd, signal.SIGSTOP)
         except ProcessLookupError:
             return

@@ -22,21 +22,21 @@ class Stops:
         self._undo = undo
         self._noted: dict[str, dict[int, dict[str, Any]]] = {}
 
-    def note(self, node: str, pids: Iterable[int]) -> None:
+    def record_undo(self, node: str, pids: Iterable[int]) -> None:
         """Record processes before stopping them. If this raises OSError, do not stop any of them."""
         noted = self._noted.setdefault(node, {})
         for pid in pids:
             fields = {"node": node, "pid": pid, "started": started(pid)}
             known = noted.get(pid)
             if known is None or known["started"] != fields["started"]:
-                noted[pid] = {**fields, "n": self._undo.note(KIND, **fields)}
+                noted[pid] = {**fields, "n": self._undo.record_undo(KIND, **fields)}
 
-    def by_us(self, node: str, process: Member) -> bool:
+    def paused_by_agent(self, node: str, process: Member) -> bool:
         """Return whether the agent, rather than another program, stopped the process."""
         record = self._noted.get(node, {}).get(process.pid)
         return record is not None and record["started"] == process.started
 
-    def over(self, node: str) -> None:
+    def resume(self, node: str) -> None:
         """Resume a node's recorded processes, including former members, and close their records."""
         for record in self._noted.pop(node, {}).values():
             if record["n"]:

@@ -72,14 +72,14 @@ class Timeline:
         return self._cuts is not None and (isinstance(self._cuts, SwitchCuts) or self._cuts.works())
 
     @property
-    def holds(self) -> bool:
+    def has_conditions(self) -> bool:
         """Whether any condition is active or scheduled."""
         return any(self._state.values()) or self._schedule.next_at is not None
 
     @property
     def lease_left(self) -> float:
         """Seconds until the lease runs out; 0 where there is none."""
-        return self._lease.left(_boot_time())
+        return self._lease.remaining_s(_boot_time())
 
     # --- requests
 
@@ -93,7 +93,7 @@ class Timeline:
         self._schedule.replace(generation, read)
         if read and not self._lease.held:
             self.renew(_FIRST_LEASE_S)
-        self._set_moment()
+        self._arm_timer()
 
     @property
     def generation(self) -> int:
@@ -120,12 +120,12 @@ class Timeline:
     def heal(self, key: str, done: Callable[[list[str]], None]) -> None:
         """Remove all active and scheduled conditions. Pass undo failures to ``done``."""
         self._schedule.clear()
-        self._set_moment()
+        self._arm_timer()
         self._begin(Change(self._schedule.generation, now(), key, {}, ()), done)
 
-    def leave_out(self, names: Container[str], done: Callable[[list[str]], None]) -> None:
+    def exclude_nodes(self, names: Container[str], done: Callable[[list[str]], None]) -> None:
         """Remove these nodes' active and scheduled process conditions. Keep cuts and link faults."""
-        self._schedule.leave_out(names)
+        self._schedule.exclude_nodes(names)
         held = Change(self._schedule.generation, now(), "leave", self._state, ())
         self._begin(without(held, names), done)
 
@@ -143,7 +143,7 @@ class Timeline:
         for holder in self._holders:
             holder.follow(self._nodes[name])
 
-    def follow_places(self) -> None:
+    def follow_locations(self) -> None:
         """Update the cuts after nodes have changed namespace or address."""
         if self._cuts:
             try:
@@ -155,7 +155,7 @@ class Timeline:
 
     def follow_peers(self) -> None:
         """Update the active conditions after nodes on other hosts have changed address."""
-        self.follow_places()
+        self.follow_locations()
         for holder in self._holders:
             holder.follow_peers()
 
@@ -183,24 +183,24 @@ class Timeline:
         state = raw.get("state") or {}
         status, cuts = state.get("status") or {}, wanted_cuts.read(state)
         events = raw.get("events") or ()
-        self.known(name for part in (status, state.get("clocks") or {}) for name in part)
+        self.require_nodes(name for part in (status, state.get("clocks") or {}) for name in part)
         self._known_anywhere(cuts.names())
         for one in status.values():
             signal_number(one.get("signal", "kill"))
             if one["is"] not in (DOWN, PAUSED):
                 raise ValueError(f"a node's status must be {DOWN!r} or {PAUSED!r}, not {one['is']!r}")
         wiped = {name for name, one in status.items() if one.get("wipe")}
-        self._know_versions(state.get("versions") or {})
+        self._check_versions(state.get("versions") or {})
         for event in events:
             if event["do"] == "reset":
                 read_pairs(event["pairs"], self._nodes.places)
                 continue
-            self.known(event["nodes"])
+            self.require_nodes(event["nodes"])
             if event["do"] not in ("restart", "start"):
                 raise ValueError(f"unknown event {event['do']!r}")
             signal_number(event.get("signal", "kill"))
             wiped |= set(event["nodes"] if event.get("wipe") else ())
-        self._nodes.disks.foresee(self._nodes[name] for name in wiped)
+        self._nodes.disks.record_outside_writes(self._nodes[name] for name in wiped)
         prepared = {_CUTS: self._prepare(cuts) if self._cuts else None}
         unknown = (
             set(state)
@@ -213,8 +213,8 @@ class Timeline:
             prepared[holder.part] = holder.prepare(state.get(holder.part))
         return Change(generation, float(raw["at"]), str(raw.get("key", "")), state, events, prepared)
 
-    def _know_versions(self, versions: Mapping[str, str]) -> None:
-        self.known(versions)
+    def _check_versions(self, versions: Mapping[str, str]) -> None:
+        self.require_nodes(versions)
         for name, version in versions.items():
             spec = self._nodes[name].spec
             if version != spec.version and version not in spec.versions:
@@ -229,10 +229,10 @@ class Timeline:
         return self._nodes.places
 
     def _known_anywhere(self, names: Iterable[str]) -> None:
-        """Check names like ``known``, but also accept nodes on other hosts."""
-        self.known(name for name in names if name not in self._nodes.peers)
+        """Check names like ``require_nodes``, but also accept nodes on other hosts."""
+        self.require_nodes(name for name in names if name not in self._nodes.peers)
 
-    def known(self, names: Iterable[str]) -> None:
+    def require_nodes(self, names: Iterable[str]) -> None:
         """Raise LookupError unless every name is a node of this agent."""
         for name in names:
             if name not in self._nodes.all:
@@ -240,7 +240,7 @@ class Timeline:
 
     # --- applying changes
 
-    def _set_moment(self) -> None:
+    def _arm_timer(self) -> None:
         if self._moment:
             self._moment.cancel()
         at = self._schedule.next_at
@@ -249,7 +249,7 @@ class Timeline:
     def _due(self) -> None:
         while change := self._schedule.due(now()):
             self._begin(change, _nobody)
-        self._set_moment()
+        self._arm_timer()
 
     def _begin(self, change: Change, done: Callable[[list[str]], None]) -> None:
         """Apply a change in this order: cuts, holders, resets, processes, clocks, node starts."""
@@ -270,14 +270,14 @@ class Timeline:
             if event["do"] == "reset":
                 problems += self._reset(event)
         wanted = self._wanted(change.state)
-        self._nodes.want(wanted, since)
+        self._nodes.reconcile(wanted, since)
         for event in change.events:
             if event["do"] == "restart":
                 how = event.get("signal", "kill")
                 self._nodes.restart(event["nodes"], how, bool(event.get("wipe")), since)
         self._state = change.state
         self._end_lapses(wanted)
-        self._clocks.want(change.state.get("clocks") or {}, self._nodes.all, finished)
+        self._clocks.reconcile(change.state.get("clocks") or {}, self._nodes.all, finished)
         for event in change.events:
             if event["do"] == "start":
                 for name in event["nodes"]:
@@ -313,7 +313,7 @@ class Timeline:
             problems.extend(more)
             left -= 1
             self._lapsed[holder.part].end_all(now())
-            self._lapsed[holder.part].trust(now())
+            self._lapsed[holder.part].mark_applied(now())
             if not left:
                 done(problems)
 
@@ -338,14 +338,14 @@ class Timeline:
         if self._cuts is None:
             return [f"partitions: {self._no_cuts}"]
         instant = now()
-        self._look_at_cuts(instant)
+        self._check_partitions(instant)
         try:
             prepared: Any = (change.prepared or {}).get(_CUTS) or self._prepare(wanted)
             self._cuts.commit(prepared, instant)
         except OSError as problem:
             return [f"partitions: {problem}"]
         self._lapsed[_CUTS].end_all(instant)
-        self._lapsed[_CUTS].trust(now())
+        self._lapsed[_CUTS].mark_applied(now())
         return []
 
     # --- periodic checks
@@ -356,31 +356,31 @@ class Timeline:
         coming = self._schedule.next_at
         if coming is not None and coming - instant < _READY_AHEAD_S:
             return  # do not delay an imminent change
-        if self._lease.ran_out(_boot_time()):
+        if self._lease.just_expired(_boot_time()):
             self.heal("lease", lambda left: self._emit("lease", left=left))
-        self._look_at_cuts(instant)
+        self._check_partitions(instant)
         if self._cuts and not self._cuts.cutting and coming is None and not self._state.get("links"):
             # Removing a chain drops the namespace's queued packets, so link faults must have ended.
             with contextlib.suppress(OSError):  # tried again at the next tick
                 self._cuts.rest()
         if instant >= self._next_look:
-            self._look_at_processes()
+            self._check_processes()
             for holder in self._holders:
-                self._lapsed[holder.part].see(
-                    holder.look(instant) if self._state.get(holder.part) else {}, instant
+                self._lapsed[holder.part].record_check(
+                    holder.find_drift(instant) if self._state.get(holder.part) else {}, instant
                 )
             self._next_look = instant + max(_LOOK_EVERY_S, (now() - instant) / _LOOK_SHARE)
 
-    def _look_at_cuts(self, instant: float) -> None:
+    def _check_partitions(self, instant: float) -> None:
         if self._cuts is None or not self._cuts.cutting:
             return
         try:
             missing = self._cuts.check()
         except OSError as problem:
             missing = f"the partition rules cannot be read back: {problem}"
-        self._lapsed[_CUTS].see({None: missing} if missing else {}, instant)
+        self._lapsed[_CUTS].record_check({None: missing} if missing else {}, instant)
 
-    def _look_at_processes(self) -> None:
+    def _check_processes(self) -> None:
         instant = now()
         watched = [
             n
@@ -397,7 +397,7 @@ class Timeline:
                 gone[node.want.status][node.name] = f"running: {who}"
         for what, named in gone.items():
             floor: dict[str | None, float] = {name: self._nodes[name].settled_at for name in named if name}
-            self._lapsed[what].see(named, instant, floor)
+            self._lapsed[what].record_check(named, instant, floor)
 
     def _escaped(self, node: Node, member: Member) -> bool:
         """Return whether a process runs despite a fault. New processes are handled separately."""

@@ -71,7 +71,7 @@ class Undo:
         """Return whether records of this kind are written."""
         return self._fd >= 0 and (self._kinds is None or what in self._kinds)
 
-    def note(self, what: str, **fields: Any) -> int:
+    def record_undo(self, what: str, **fields: Any) -> int:
         """Record a change before it is made, and return the record's number.
 
         Raises OSError if the write fails, as on a full disk. The caller must then not make the change.

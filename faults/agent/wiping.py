@@ -27,11 +27,11 @@ class Wiping:
         self._emit = emit
         self._members = members
 
-    def begins(self, node: Node) -> None:
+    def record_initial_files(self, node: Node) -> None:
         """Record the files that exist before a node's first start, which it did not write itself."""
         node.placed = frozenset(_files(node.spec.data))
 
-    def foresee(self, nodes: Iterable[Node]) -> None:
+    def record_outside_writes(self, nodes: Iterable[Node]) -> None:
         """Record where else these nodes write, before they are killed for a wipe."""
         alive = [n for n in nodes if n.pid is not None and not n.place.found]
         for name, found in (self._members(alive) if alive else {}).items():

@@ -130,7 +130,7 @@ def before_rollback_control(context: Experiment, **_: Any) -> None:
     """Enter the rollback phase, in which ``heal`` ends the run."""
     if (here := network.used()) is not None:
         here.over = _why()
-        here.answer_rest()
+        here.evaluate_remaining()
 
 
 def after_activity_control(
@@ -184,11 +184,11 @@ def _end(why: str) -> dict[str, Any]:
         return {}
     over: Mapping[str, Any] = judging.WELL
     if here.child is None:
-        here.leave()
+        here.detach()
     else:
         why = why or ("" if here.begun else "the experiment's method never started")
         if not why:
-            here.answer_rest()
+            here.evaluate_remaining()
         here.finish(why)
         over = here.child.close(why)
     over = judging.summed(over, here.said, here.broken)

@@ -65,14 +65,14 @@ class Child:
             self.over = told.get("over", self.over)
 
     @property
-    def why(self) -> str:
+    def exit_reason(self) -> str:
         """The reason that the subprocess ended; empty while it is running."""
         if self._process.poll() is None and not self.over:
             return ""
         problems = [str(p) for p in self.over.get("problems", ())]
-        return "; ".join([str(self.over.get("message") or ""), *problems]).strip("; ") or self._last_words()
+        return "; ".join([str(self.over.get("message") or ""), *problems]).strip("; ") or self._last_error_line()
 
-    def _last_words(self) -> str:
+    def _last_error_line(self) -> str:
         self._said.seek(0)
         said = self._said.read().decode(errors="replace").strip().splitlines()
         return said[-1] if said else "the process that runs the network exited"
@@ -82,12 +82,12 @@ class Child:
         while not (self.run.name and listens(self.run)):
             if self._process.poll() is not None:
                 self._process.wait()
-                return self.why
+                return self.exit_reason
             time.sleep(LOOK_S)
         try:
             request(self.run, {"do": "steady"}, within_s=None)
         except ControlError as error:
-            return self.why or str(error)
+            return self.exit_reason or str(error)
         return ""
 
     def finish(self, why: str = "", **more: Any) -> None:

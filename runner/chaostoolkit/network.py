@@ -97,11 +97,11 @@ class LiveNetwork:
 
     def ask(self, do: str, *, within_s: float | None = None, **fields: Any) -> Mapping[str, Any]:
         """Send a control request. Raises ActivityFailed with the network's error message."""
-        with self._in_words():
+        with self._translate_errors():
             return request(self.run, {"do": do, **fields}, within_s=within_s)
 
     @contextlib.contextmanager
-    def _in_words(self) -> Iterator[None]:
+    def _translate_errors(self) -> Iterator[None]:
         from chaoslib.exceptions import ActivityFailed
 
         if self.missing:
@@ -109,7 +109,7 @@ class LiveNetwork:
         try:
             yield
         except ControlError as error:
-            said = self.child.why if self.child is not None and not error.refused else ""
+            said = self.child.exit_reason if self.child is not None and not error.refused else ""
             raise ActivityFailed(said or str(error)) from None
 
     def begin(self, steps: Iterable[Mapping[str, Any]] = ()) -> None:
@@ -118,14 +118,14 @@ class LiveNetwork:
             self._since_s = self._begun_at()
             ahead = [step for step in steps if self.announced.get(str(step.get("name"))) != step]
             if ahead:
-                self.ask("inject", steps=ahead, since_s=self._since_s, **self._whose)
+                self.ask("inject", steps=ahead, since_s=self._since_s, **self._owner_fields)
                 self.announced |= {str(step["name"]): step for step in ahead}
 
     def _begun_at(self) -> float:
         """Announce the start of the method and return the current timeline offset."""
         if self.child is not None:
             return float(self.ask("begin")["since_s"])
-        with self._in_words():
+        with self._translate_errors():
             self._presence = Presence(self.run)
         return float(self._presence.told["since_s"])
 
@@ -133,9 +133,9 @@ class LiveNetwork:
         """Abort the method and cancel its pending steps."""
         if self.child is not None:
             self.finish(why)
-        elif self._whose:
+        elif self._owner_fields:
             with contextlib.suppress(ControlError):
-                request(self.run, {"do": "withdraw", **self._whose})
+                request(self.run, {"do": "withdraw", **self._owner_fields})
 
     def finish(self, why: str) -> None:
         """End the run if the experiment owns it; ``why`` is the reason for ending early."""
@@ -145,14 +145,14 @@ class LiveNetwork:
             skipped = not (why or failed or self.answered)
             self.child.finish(why, expect=self._asked_of, failed=failed, skipped=skipped)
 
-    def answer_rest(self) -> None:
+    def evaluate_remaining(self) -> None:
         """Evaluate the expectations that a continuous hypothesis checked too early."""
         if self.continuous and self.child is not None and not self.over:
             for expectation in self.expected:
                 if expectation not in self.answered and "before" not in expectation:
                     self.expect(expectation)
 
-    def leave(self) -> None:
+    def detach(self) -> None:
         """Detach from an existing network and heal the experiment's faults on it."""
         presence, self._presence = self._presence, None
         if presence is None:
@@ -166,7 +166,7 @@ class LiveNetwork:
                 logger.info(f"Seatrial: healed at the end of the experiment: {', '.join(healed)}")
 
     @property
-    def _whose(self) -> dict[str, Any]:
+    def _owner_fields(self) -> dict[str, Any]:
         return {} if self._presence is None else {"whose": self._presence.whose}
 
     def inject(self, step: Mapping[str, Any]) -> Answer:
@@ -176,7 +176,7 @@ class LiveNetwork:
         if self.announced.get(name) == step:
             del self.announced[name]
         else:
-            name = str(self.ask("inject", steps=[step], since_s=self._since_s, **self._whose)["trial"])
+            name = str(self.ask("inject", steps=[step], since_s=self._since_s, **self._owner_fields)["trial"])
         begun = dict(self.ask("begun", step=name))
         self.injected.add(name)
         return begun
@@ -198,30 +198,30 @@ class LiveNetwork:
         if self.child is not None and self.over is not None:
             self.finish(self.over)
             return {"healed": "everything"}
-        return dict(self.ask("heal", **({} if self.over is None else self._whose)))
+        return dict(self.ask("heal", **({} if self.over is None else self._owner_fields)))
 
     # -- expectations
 
     def expect(self, expectation: Mapping[str, Any]) -> Answer:
         """Wait until an expectation can be judged, and return its result."""
         steady = "before" in expectation
-        said = self._unjudged(
+        said = self._trivial_result(
             repr(sorted(expectation.items())), names_in_expectation(expectation, {}), steady
         )
         if said is None:
             said = self._steady(expectation) if steady else self._found(expectation)
-        return self._tell(expectation, said)
+        return self._record_result(expectation, said)
 
     def proved(self) -> Answer:
         """Report whether all faults took effect and healed."""
-        said = self._unjudged("proved", frozenset(), False)
+        said = self._trivial_result("proved", frozenset(), False)
         if said is None:
-            said = judging.proofs(self._judged(None, lambda v: all(map(is_proved, v.faults))))
+            said = judging.proofs(self._await_verdict(None, lambda v: all(map(is_proved, v.faults))))
             if self.broken and said["verdict"] == "held":
                 said |= {"verdict": "unknown", "reason": "; ".join(self.broken)}
-        return self._tell(None, said)
+        return self._record_result(None, said)
 
-    def _unjudged(self, key: str, about: frozenset[str], steady: bool) -> Answer | None:
+    def _trivial_result(self, key: str, about: frozenset[str], steady: bool) -> Answer | None:
         """Return the result if there is nothing to judge, or else None.
 
         This keeps an experiment that injected no fault from passing.
@@ -239,7 +239,7 @@ class LiveNetwork:
             return dict(judging.UNTOLD)
         return None if steady else dict(judging.NOT_DUE)
 
-    def _tell(self, expectation: Mapping[str, Any] | None, said: Answer) -> Answer:
+    def _record_result(self, expectation: Mapping[str, Any] | None, said: Answer) -> Answer:
         what = judging.phrase(expectation)
         if said["verdict"] in ("violated", "unknown"):
             logger.warning(f"Seatrial: {what}: {said['verdict']}: {said['reason']}")
@@ -265,12 +265,12 @@ class LiveNetwork:
 
     def _found(self, expectation: Mapping[str, Any]) -> Answer:
         known = lambda v: all(e.verdict != "unknown" for e in v.expectations)  # noqa: E731
-        found = judging.together(self._judged(expectation, known).expectations)
+        found = judging.together(self._await_verdict(expectation, known).expectations)
         if expectation not in [*self.expected, *self._asked_of]:
             self._asked_of.append(expectation)
         return found
 
-    def _judged(self, expectation: Mapping[str, Any] | None, known: Callable[[Verdict], bool]) -> Verdict:
+    def _await_verdict(self, expectation: Mapping[str, Any] | None, known: Callable[[Verdict], bool]) -> Verdict:
         """Poll the journal until the verdict is final, and return it.
 
         It is final once the rest of the window cannot change it, or the window has closed and its

@@ -67,14 +67,14 @@ class Arguments:
         Raises KeyError with the name of a variable whose value is known only at run time.
         """
         given = provider.get("arguments")
-        arguments = self._put(given) if self.replaced else given
+        arguments = self._substitute(given) if self.replaced else given
         return {k: v for k, v in arguments.items() if v is not None} if isinstance(arguments, Mapping) else {}
 
-    def _put(self, value: Any) -> Any:
+    def _substitute(self, value: Any) -> Any:
         if isinstance(value, Mapping):
-            return {k: self._put(v) for k, v in value.items()}
+            return {k: self._substitute(v) for k, v in value.items()}
         if isinstance(value, list):
-            return [self._put(v) for v in value]
+            return [self._substitute(v) for v in value]
         if not isinstance(value, str):
             return value
         whole = _REFERENCE.fullmatch(value)

@@ -40,7 +40,7 @@ def exporting(export: Sequence[str], events: int | None = None) -> Iterator[Expo
         return
     from runner.exporters.exports import Exports
 
-    exports = Exports(export) if events is None else Exports.to_leader(events)
+    exports = Exports(export) if events is None else Exports.to_parent(events)
     try:
         yield exports
     finally:
@@ -60,7 +60,7 @@ def away_teller(exports: Exports | None) -> Callable[[], None]:
     told: dict[str, str] = {}
 
     def tell() -> None:
-        away = exports.away() if exports else {}
+        away = exports.unavailable_targets() if exports else {}
         for name in away.keys() - told.keys():
             console.note(clean(f"seatrial: export to {name} is failing: {away[name]}; trials continue"))
         for name in told.keys() - away.keys():

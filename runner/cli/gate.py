@@ -154,7 +154,7 @@ def gate(
             if stored and data["answer"] == "launch" and len(data["trials"]) == len(stored.history.results):
                 console.note("seatrial: no trial was left to run; the decision is about the recorded inputs")
             if exports:
-                exports.tell("gate", {key: data[key] for key in ("gate", "answer", "reasons")})
+                exports.emit("gate", {key: data[key] for key in ("gate", "answer", "reasons")})
         _finish(folder, data, junit=junit, markdown=markdown, sign=sign, json=json, color=not no_color)
 
 

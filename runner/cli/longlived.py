@@ -143,7 +143,7 @@ def watch(
                 _begin(len(history.past), out, hours, zone, quiet_hours, days)
             course.run()
             if exports:
-                exports.tell("stopped", {"why": course.spent or course.ended_by})
+                exports.emit("stopped", {"why": course.spent or course.ended_by})
     except (HistoryError, DirectoryError) as error:
         console.fail(str(error), exit_codes.ABORTED)
     _finish(course)
@@ -200,7 +200,7 @@ def _waits(exports: Exports | None) -> Callable[[datetime, str, str], None]:
 
     def tell(until: datetime, why: str, detail: str) -> None:
         if exports:
-            exports.tell("waiting", {"until": until.isoformat(), "why": why, "detail": detail})
+            exports.emit("waiting", {"until": until.isoformat(), "why": why, "detail": detail})
 
     return tell
 

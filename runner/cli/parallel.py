@@ -69,7 +69,7 @@ def _done(label: str, ended: Ended[int]) -> Done:
     verdict: dict[str, Any] | None = None
     with suppress(ValueError):
         verdict = json.loads(ended.out)
-    code, message = ended.code, ended.last_words
+    code, message = ended.code, ended.last_error_line
     if code < 0:
         code, message = exit_codes.ABORTED, f"the trial's process was killed by signal {-code}"
     return Done(label, code, verdict, None, message)

@@ -213,14 +213,14 @@ class Pods(TrialProcesses):
                 self._lost.pop(index, None)
                 with contextlib.suppress(queue.Empty):
                     if task := self._tasks.get(timeout=STAY_S):
-                        self._give(pod, task)
+                        self._run_task(pod, task)
             except NetworkError as error:
                 since = since or time.monotonic()
                 if time.monotonic() > since + AGAIN_WITHIN_S:
                     self._lost[index] = str(error)
                 self._left.wait(PAUSE_S)
 
-    def _give(self, pod: Errand, task: _Task) -> None:
+    def _run_task(self, pod: Errand, task: _Task) -> None:
         """Run a trial in a pod. If it cannot start there, requeue it and raise NetworkError."""
         try:
             if self.stopped:
@@ -236,7 +236,7 @@ class Pods(TrialProcesses):
             self._tasks.put(task)
             raise
         try:
-            code, said, directory = unpack(self._through(stream, trial), task.out, task.run)
+            code, said, directory = unpack(self._exchange(stream, trial), task.out, task.run)
             run = json.dumps({"run": directory.name}) if directory else ""
             if directory and self._heard:
                 now = {"wall": datetime.now(UTC).isoformat(), OF: directory.name}
@@ -248,7 +248,7 @@ class Pods(TrialProcesses):
             why = f"the trial returned no result: {error}"
             self._over.put(Ended(task.trial, -signal.SIGKILL, "", why))  # treat it as killed
 
-    def _through(self, stream: Stream, trial: str) -> bytes:
+    def _exchange(self, stream: Stream, trial: str) -> bytes:
         """Send a trial and return its result archive. Raises NetworkError or OSError on disconnect."""
         said, told, heard = bytearray(), 0, time.monotonic()
         try:

@@ -194,10 +194,10 @@ class _Asked:
         check_size(asked, has_budget=budget is not None)
         for name, several in swept.items():
             for value in several:
-                self._try(name, value)
+                self._validate_value(name, value)
         return asked
 
-    def _try(self, name: str, value: str) -> None:
+    def _validate_value(self, name: str, value: str) -> None:
         others = [p for p in self.params if p.partition("=")[0].strip() != name]
         given = [*others, f"{name}={value}"]
         scenario = source.load([self.file], network=self.network, params=given, sets=self.sets)[0]

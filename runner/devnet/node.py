@@ -81,7 +81,7 @@ class Node:
         self._listener.setblocking(False)
         self._epoll = select.epoll()
         self._epoll.register(self._listener, select.EPOLLIN)
-        self._status = StatusServer(config.status_host, config.status_port, self._answer)
+        self._status = StatusServer(config.status_host, config.status_port, self._handle_request)
         self._both = select.epoll()
         self._both.register(self._epoll, select.EPOLLIN)
         self._both.register(self._status.epoll, select.EPOLLIN)
@@ -96,18 +96,18 @@ class Node:
         ran = 0.0
         due = time.monotonic()
         while True:
-            self._quiet_until(ran + self._tick_s)
+            self._serve_status_until(ran + self._tick_s)
             ready = self._wait(due)
             if not ready and time.monotonic() < due:
                 continue
             if ready:
                 self._receive()
-            self._carry_out(self.core.handle(read_clocks(), Tick()))
+            self._execute(self.core.handle(read_clocks(), Tick()))
             self._write_out()
             ran = time.monotonic()
             due = ran + self.core.due_s(read_clocks())
 
-    def _quiet_until(self, end: float) -> None:
+    def _serve_status_until(self, end: float) -> None:
         """Serve only the status API until the monotonic time ``end``."""
         while (left := end - time.monotonic()) > 0:
             if self._status_ready(left):
@@ -135,7 +135,7 @@ class Node:
                 continue
             connection = self._by_fd.get(fd)
             if connection is not None:
-                self._stir(connection, event)
+                self._handle_socket(connection, event)
 
     def _accept(self) -> None:
         for _ in range(32):
@@ -145,7 +145,7 @@ class Node:
                 return
             self._next_link += 1
             self._adopt(_Connection(self._next_link, sock, standing=True), select.EPOLLIN)
-            self._tell(Accepted(self._next_link))
+            self._dispatch(Accepted(self._next_link))
 
     def _adopt(self, connection: _Connection, events: int) -> None:
         connection.sock.setblocking(False)
@@ -154,14 +154,14 @@ class Node:
         self._by_fd[connection.sock.fileno()] = connection
         self._epoll.register(connection.sock, events)
 
-    def _stir(self, connection: _Connection, event: int) -> None:
+    def _handle_socket(self, connection: _Connection, event: int) -> None:
         if not connection.standing:
             if connection.sock.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR):
                 self._lost(connection)
                 return
             connection.standing = True
             self._epoll.modify(connection.sock, select.EPOLLIN)
-            self._tell(Dialled(connection.link))
+            self._dispatch(Dialled(connection.link))
             return
         if event & select.EPOLLOUT:
             self._push(connection)
@@ -181,11 +181,11 @@ class Node:
         try:
             frames = connection.splitter.feed(data)
         except Malformed:
-            self._tell(Received(connection.link, None))
+            self._dispatch(Received(connection.link, None))
             return
         for frame in frames:
             if connection.link in self._connections:
-                self._tell(Received(connection.link, frame))
+                self._dispatch(Received(connection.link, frame))
 
     def _push(self, connection: _Connection) -> None:
         try:
@@ -207,14 +207,14 @@ class Node:
 
     def _lost(self, connection: _Connection) -> None:
         self._forget(connection)
-        self._tell(Closed(connection.link))
+        self._dispatch(Closed(connection.link))
 
     # -- actions of the core --
 
-    def _tell(self, event: Event) -> None:
-        self._carry_out(self.core.handle(read_clocks(), event))
+    def _dispatch(self, event: Event) -> None:
+        self._execute(self.core.handle(read_clocks(), event))
 
-    def _carry_out(self, actions: Iterable[Action]) -> None:
+    def _execute(self, actions: Iterable[Action]) -> None:
         for action in actions:
             if isinstance(action, Store):
                 self._unwritten.append(action.record)
@@ -252,7 +252,7 @@ class Node:
             self._adopt(_Connection(action.link, sock, standing=False), select.EPOLLOUT)
         else:
             sock.close()
-            self._tell(Closed(action.link))
+            self._dispatch(Closed(action.link))
 
     # -- disk, log, status --
 
@@ -273,7 +273,7 @@ class Node:
         stamp = time.strftime("%H:%M:%S", time.gmtime(wall))
         self._lines.append(f"{stamp}.{int(wall % 1 * 1000):03d} {text}\n")
 
-    def _answer(self, path: str, posted: bytes | None) -> tuple[int, Any]:
+    def _handle_request(self, path: str, posted: bytes | None) -> tuple[int, Any]:
         self._write_disk()  # never report state that a crash could lose
         facts = self.core.facts(read_clocks())
         if posted is not None:
@@ -302,7 +302,7 @@ class Node:
             return 400, {"error": 'expected {"key": TEXT}, of up to 128 printable characters, none a quote'}
         if not self.core.has_room():
             return 503, {"error": "too many transactions are waiting"}
-        self._tell(Submitted(transaction))
+        self._dispatch(Submitted(transaction))
         self._write_disk()
         return 200, {"accepted": True}
 

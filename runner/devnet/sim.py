@@ -129,7 +129,7 @@ class Simulation:
             machine.life += 1
             machine.crashed, machine.paused = None, False
             machine.core = build(machine.config)(machine.config, [list(record) for record in machine.disk])
-            self._look(name)
+            self._check_finality(name)
             self._schedule_tick(machine, self.t + self.rng.random() * 0.02)
 
     def kill(self, *names: str, wipe: bool = False) -> None:
@@ -140,7 +140,7 @@ class Simulation:
             machine.life += 1
             machine.inbox.clear()
             for link in list(machine.links):
-                self._let_go(machine, link)
+                self._close_link(machine, link)
             if wipe:
                 machine.disk.clear()
                 self._seen.pop(name, None)
@@ -233,7 +233,7 @@ class Simulation:
         applied = [self.applied(name) for name, machine in self.machines.items() if machine.core is not None]
         return [key for key in self.accepted if not all(key in one for one in applied)]
 
-    def doubled(self) -> list[str]:
+    def duplicated(self) -> list[str]:
         """Return transactions that a running node has applied more than once."""
         found = {key: None for name in self.names for key, times in self.applied(name).items() if times > 1}
         return list(found)
@@ -257,13 +257,13 @@ class Simulation:
 
     # -- time --
 
-    def _later(self, t: float, action: Callable[[], None]) -> None:
+    def _schedule(self, t: float, action: Callable[[], None]) -> None:
         heapq.heappush(self._heap, (max(t, self.t), next(self._order), action))
 
     def _schedule_tick(self, machine: Machine, t: float) -> None:
         machine.next_tick = t
         life = machine.life
-        self._later(t, lambda: self._tick(machine, life, t))
+        self._schedule(t, lambda: self._tick(machine, life, t))
 
     def _tick(self, machine: Machine, life: int, t: float) -> None:
         if machine.life != life or machine.next_tick != t or machine.core is None or machine.paused:
@@ -299,11 +299,11 @@ class Simulation:
             self._act(machine, action)
         if core.ledger.finalized.hash != machine.final:
             machine.final = core.ledger.finalized.hash
-            self._look(name)
+            self._check_finality(name)
 
-    def _look(self, name: str) -> None:
+    def _check_finality(self, name: str) -> None:
         """Check a node's finalized blocks against all earlier reports, for conflicts and regressions."""
-        facts = self.facts_or_nothing(name)
+        facts = self.facts_or_empty(name)
         if not facts:
             return
         for height, block in facts["recent"]:
@@ -316,7 +316,7 @@ class Simulation:
             self.backs.append(f"{self.t:.2f} {name}: {self._seen[name]} → {height}")
         self._seen[name] = height
 
-    def facts_or_nothing(self, name: str) -> dict[str, Any]:
+    def facts_or_empty(self, name: str) -> dict[str, Any]:
         """Return ``facts``, or an empty dictionary if the node hangs or raises an error."""
         try:
             return self.facts(name)
@@ -331,7 +331,7 @@ class Simulation:
         elif isinstance(action, Log):
             machine.log.append((self.t, action.text))
         elif isinstance(action, Close):
-            self._let_go(machine, action.link)
+            self._close_link(machine, action.link)
         elif isinstance(action, Dial):
             self._dial(machine, action)
         elif action.link in machine.links:
@@ -349,7 +349,7 @@ class Simulation:
         wire = Wire((machine.config.name, name), [action.link, None])
         machine.links[action.link] = (wire, 0)
         self.wires.append(wire)
-        self._later(self.t + self._delay(), lambda: self._answer(machine, wire, machine.life))
+        self._schedule(self.t + self._delay(), lambda: self._answer(machine, wire, machine.life))
 
     def _answer(self, machine: Machine, wire: Wire, life: int) -> None:
         link = wire.link[0]
@@ -357,7 +357,7 @@ class Simulation:
             return  # the attempt was abandoned or blocked; a blocked dial times out
         other = self.machines[wire.ends[1]]
         if other.core is None:
-            self._let_go(machine, link)
+            self._close_link(machine, link)
             self._deliver(machine, Closed(link))
             return
         other.accepted += 1
@@ -375,7 +375,7 @@ class Simulation:
             return
         at = max(wire.last[side], self.t + self._delay())
         wire.last[side] = at
-        self._later(at, lambda: self._arrive(wire, side, data))
+        self._schedule(at, lambda: self._arrive(wire, side, data))
 
     def _arrive(self, wire: Wire, side: int, data: bytes | None) -> None:
         if self._severed(wire):
@@ -387,13 +387,13 @@ class Simulation:
             return
         machine = self.machines[wire.ends[there]]
         if data is None:
-            self._let_go(machine, link, tell=False)
+            self._close_link(machine, link, tell=False)
             self._deliver(machine, Closed(link))
             return
         for frame in wire.splitters[there].feed(data):
             self._deliver(machine, Received(link, frame))
 
-    def _let_go(self, machine: Machine, link: int, *, tell: bool = True) -> None:
+    def _close_link(self, machine: Machine, link: int, *, tell: bool = True) -> None:
         wire, side = machine.links.pop(link, (None, 0))
         if wire is None:
             return

@@ -90,7 +90,7 @@ class Spawner:
             for fd, _ in watch.poll():
                 if fd == self._wake.fileno():
                     self._drain()
-                elif not self._take():
+                elif not self._read_requests():
                     return
             self._reap()
 
@@ -99,7 +99,7 @@ class Spawner:
             while self._wake.recv(4096):
                 pass
 
-    def _take(self) -> bool:
+    def _read_requests(self) -> bool:
         """Read and handle available requests. Return False on EOF or an overlong line."""
         room = socket.CMSG_SPACE(64 * 4)
         try:
@@ -129,10 +129,10 @@ class Spawner:
             if len(fds) != 2:
                 raise ValueError("a request needs two descriptors: network namespace and start pipe")
             self._check(request)
-            self._say({"name": name, "pid": self._fork(request, *fds)})
+            self._respond({"name": name, "pid": self._fork(request, *fds)})
         except (ValueError, KeyError, TypeError, AttributeError, OSError) as why:
             text = f"the request lacks {why}" if isinstance(why, KeyError) else str(why)
-            self._say({"name": name, "error": text})
+            self._respond({"name": name, "error": text})
         finally:
             for fd in fds:
                 os.close(fd)
@@ -172,9 +172,9 @@ class Spawner:
             if not pid:
                 return
             name = self._names.pop(pid, None)
-            self._say({"name": name, "pid": pid, "exit": os.waitstatus_to_exitcode(status)})
+            self._respond({"name": name, "pid": pid, "exit": os.waitstatus_to_exitcode(status)})
 
-    def _say(self, answer: dict[str, Any]) -> None:
+    def _respond(self, answer: dict[str, Any]) -> None:
         with contextlib.suppress(OSError):
             self._sock.sendall(json.dumps(answer).encode() + b"\n")
 

@@ -107,7 +107,7 @@ class StatusServer:
             elif fd in self._clients:
                 client = self._clients[fd]
                 try:
-                    self._talk(client, event)
+                    self._handle_client(client, event)
                 except OSError:
                     self._close(client)
 
@@ -127,7 +127,7 @@ class StatusServer:
         self._clients.pop(client.sock.fileno(), None)
         client.sock.close()
 
-    def _talk(self, client: _Client, event: int) -> None:
+    def _handle_client(self, client: _Client, event: int) -> None:
         if event & select.EPOLLIN:
             data = client.sock.recv(16384)
             if not data:

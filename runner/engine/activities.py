@@ -89,7 +89,7 @@ class Activities:
 
         Returns early if the run is interrupted.
         """
-        wanted = list(self._wanted())
+        wanted = list(self._all_activities())
         problems: list[str] = []
         if not wanted:
             return problems
@@ -104,14 +104,14 @@ class Activities:
             if text := answer.get("problem"):  # absent if the run ended meanwhile
                 if answer.get("about") == ALL:
                     kind, activity = wanted[0]  # report it at the first use
-                    problems.append(self._placed((kind,), activity, text))
+                    problems.append(self._with_position((kind,), activity, text))
                 else:
-                    problems.append(self._placed(("control", "configuration"), answer, text))
+                    problems.append(self._with_position(("control", "configuration"), answer, text))
 
         def checked(kind: str, activity: Mapping[str, Any], answer: Reply) -> None:
             if problem := answer.get("problem"):
                 text = f"{kind} '{activity['name']}': {problem}{self._homeless}"
-                problems.append(self._placed((kind,), activity, text))
+                problems.append(self._with_position((kind,), activity, text))
 
         def stopped() -> bool:
             return self._live.stop.asked > 0
@@ -125,7 +125,7 @@ class Activities:
         self._checked = not problems and not stopped()
         return problems
 
-    def _wanted(self) -> Iterator[tuple[str, Mapping[str, Any]]]:
+    def _all_activities(self) -> Iterator[tuple[str, Mapping[str, Any]]]:
         for step in self._scenario.timeline:
             if isinstance(step.fault, Activity):
                 yield "activity", step.fault.activity
@@ -134,7 +134,7 @@ class Activities:
         for rollback in self._scenario.chaostoolkit.rollbacks:
             yield "rollback", rollback
 
-    def _placed(self, kinds: tuple[str, ...], activity: Mapping[str, Any], text: str) -> str:
+    def _with_position(self, kinds: tuple[str, ...], activity: Mapping[str, Any], text: str) -> str:
         """Format a problem with the activity's position in the scenario file."""
         name = activity.get("about") or activity.get("name")
         named = [p for p in self._scenario.programs if p.kind in kinds and p.name == name]
@@ -145,62 +145,62 @@ class Activities:
     def _wait(self, stopped: Callable[[], bool]) -> None:
         """Wait for all replies or until ``stopped``, renewing the lease if the network is up."""
         while self._process.busy and not stopped():
-            self._live.take_events()
-            self._process.look()
+            self._live.process_events()
+            self._process.kill_if_overdue()
             if self._live.is_up:
                 with suppress(LinkError):
-                    self._live.while_there(self._live.lease.keep_up)
+                    self._live.if_reachable(self._live.lease.renew_if_due)
 
     # -- during the run
 
-    def take(self, event: Mapping[str, Any]) -> None:
+    def handle_event(self, event: Mapping[str, Any]) -> None:
         """Process an event from the worker."""
-        self._process.take(event)
+        self._process.handle_event(event)
 
-    def begun(self, change: PlannedChange) -> None:
+    def on_change(self, change: PlannedChange) -> None:
         """Start the activities that begin with this change."""
         for trial in self._live.scheduler.plan.trials:
             new = trial.name in change.starts and trial.name not in self._begun
             if new and isinstance(trial.fault, Activity):
                 activity = trial.fault.activity
                 self._begun[trial.name] = self._live.clock.now()
-                self._run(activity, partial(self._step_over, trial.name, activity["name"]))
+                self._run(activity, partial(self._on_activity_result, trial.name, activity["name"]))
 
-    def ask_due(self) -> None:
+    def poll_probes(self) -> None:
         """Run the probes that are due and not already in flight."""
         now = self._live.clock.now()
         for probe in self._probes:
             if probe.asked is None and now >= probe.due:
                 probe.asked, probe.due = now, now + EVERY_S - (now - probe.due) % EVERY_S
-                self._run(probe.activity, partial(self._answered, probe))
-        self._process.look()
+                self._run(probe.activity, partial(self._on_probe_result, probe))
+        self._process.kill_if_overdue()
 
     def _run(self, activity: Mapping[str, Any], then: Callable[[Reply], None], *, keep: bool = False) -> None:
         """Run an activity; with ``keep``, its child processes may outlive the run."""
         limit_s = within_s(activity)
         self._process.ask("run", then, limit_s, activity=activity, within_s=limit_s, keep=keep)
 
-    def _answered(self, probe: _Probe, answer: Reply) -> None:
+    def _on_probe_result(self, probe: _Probe, answer: Reply) -> None:
         asked, probe.asked = probe.asked, None
         if not self._over:
-            said = self._said(answer, asked)
+            said = self._result_fields(answer, asked)
             self._live.write(
                 "probe", key=probe.key, name=probe.activity["name"], met=answer.get("met"), **said
             )
 
-    def _step_over(self, trial: str, name: str, answer: Reply) -> None:
-        said = self._said(answer, self._begun[trial])
+    def _on_activity_result(self, trial: str, name: str, answer: Reply) -> None:
+        said = self._result_fields(answer, self._begun[trial])
         self._live.write("activity", trial=trial, name=name, of="step", status=answer["status"], **said)
         if self._over:
             return
         live = self._live
         try:
-            live.go_on_with(finish(live.scheduler.plan, trial, live.clock.timeline()))
+            live.switch_plan(finish(live.scheduler.plan, trial, live.clock.timeline()))
         except PlanError as error:
             live.end("abort", f"the steps after '{trial}' could not be scheduled: {error}")
         live.after_sample()
 
-    def _said(self, answer: Reply, asked: float | None) -> Result:
+    def _result_fields(self, answer: Reply, asked: float | None) -> Result:
         """Return the journal fields that activities and probes share."""
         clock = self._live.clock
         moments = {k: clock.from_monotonic(answer[k]) for k in ("from", "to") if k in answer}
@@ -219,17 +219,17 @@ class Activities:
         left: list[str] = []
         if self._checked:
             if self._process.busy:
-                self._process.end_all()
+                self._process.cancel_all()
                 until = self._live.clock.now() + ENDED_WITHIN_S
                 self._wait(lambda: self._live.stop.urgent or self._live.clock.now() > until)
             if self._process.busy:
                 self._process.close()  # unresponsive: a new worker runs the rollbacks
             for activity in self._scenario.chaostoolkit.rollbacks:
-                left += self._rolled_back(activity)
+                left += self._run_rollback(activity)
         self._process.close()
         return left
 
-    def _rolled_back(self, activity: Mapping[str, Any]) -> list[str]:
+    def _run_rollback(self, activity: Mapping[str, Any]) -> list[str]:
         live, name, answers = self._live, activity["name"], list[Reply]()
         since = live.clock.now()
         if not live.stop.urgent:
@@ -240,7 +240,7 @@ class Activities:
             if answers
             else {"status": "unfinished", "why": "the run was interrupted twice and stopped immediately"}
         )
-        said, status = self._said(answer, since), answer["status"]
+        said, status = self._result_fields(answer, since), answer["status"]
         live.write("activity", trial=None, name=name, of="rollback", status=status, **said)
         return [] if status == "succeeded" else [f"rollback '{name}': {answer['why']}"]
 

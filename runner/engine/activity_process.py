@@ -48,7 +48,7 @@ class ActivityProcess:
     """A handle on the worker process.
 
     ``settings`` are the fields of the ``open`` request. ``put`` queues ``beside`` events from any thread, and
-    the run's thread passes them to ``take``. ``run`` is the run directory, exported to activities.
+    the run's thread passes them to ``handle_event``. ``run`` is the run directory, exported to activities.
     """
 
     def __init__(
@@ -122,11 +122,11 @@ class ActivityProcess:
         else:
             self._requests.put(json.dumps({"do": do, "id": self._number, **fields}).encode() + b"\n")
 
-    def end_all(self) -> None:
+    def cancel_all(self) -> None:
         """Cancel all running activities; each replies with ``status: unfinished``."""
         self._requests.put(b'{"do": "end", "id": 0}\n')
 
-    def take(self, event: Mapping[str, Any]) -> None:
+    def handle_event(self, event: Mapping[str, Any]) -> None:
         """Process an event that was queued with ``put``."""
         if "answer" in event:
             asked = self._asked.pop(event["answer"]["id"], None)
@@ -136,7 +136,7 @@ class ActivityProcess:
             self._process = None
             self._answer_all(self._failure(event["why"]))
 
-    def look(self) -> None:
+    def kill_if_overdue(self) -> None:
         """Kill the worker if a reply is overdue."""
         now = self._clock.now()
         if self._process is not None and any(a.until < now for a in self._asked.values()):

@@ -69,46 +69,46 @@ class AgentEvents:
         self.codes: dict[int, int] = {}
         self._how: dict[str, Callable[[Mapping[str, Any]], None]] = {
             "sample": self._sample,
-            "beat": lambda event: live.witness.beat(event),
-            "began": lambda event: live.scheduler.began(event),
+            "beat": lambda event: live.witness.on_heartbeat(event),
+            "began": lambda event: live.scheduler.on_applied(event),
             "line": self._line,
-            **dict.fromkeys(("log_read", "log_gap"), lambda event: live.logs.take(event)),
+            **dict.fromkeys(("log_read", "log_gap"), lambda event: live.logs.handle_event(event)),
             "lost": self._events_lost,
-            **dict.fromkeys(("load", "found", "read", "load_control"), lambda event: live.loads.told(event)),
-            "gone": self._is_gone,
+            **dict.fromkeys(("load", "found", "read", "load_control"), lambda event: live.loads.handle_event(event)),
+            "gone": self._on_agent_lost,
             "link": self._link_changed,
-            "given_up": self._given_up,
-            "awaited": self._is_awaited,
+            "given_up": self._on_host_abandoned,
+            "awaited": self._on_restart_pending,
             "exec-exit": self._command_ended,
-            "moved": self._has_moved,
-            "beside": lambda event: live.activities.take(event),
-            **dict.fromkeys(PASSED_ON, self._of_node),
+            "moved": self._on_node_moved,
+            "beside": lambda event: live.activities.handle_event(event),
+            **dict.fromkeys(PASSED_ON, self._on_node_event),
         }
 
-    def late_s(self, now: float) -> float:
+    def restart_delay_s(self, now: float) -> float:
         """Return the longest supervisor restart delay so far, by which later windows are shifted."""
         since = [min(now - at, LONGEST_WAIT_S) for at in self._awaited.values()]
         return max([self._late_s, *since])
 
-    def take(self, event: Mapping[str, Any]) -> None:
+    def dispatch(self, event: Mapping[str, Any]) -> None:
         """Dispatch one event, ignoring unknown kinds."""
         known = self._how.get(event["event"])
         if known is not None:
             known(event)
 
     def _line(self, event: Mapping[str, Any]) -> None:
-        if not self._live.observation.hear(event, self._live.driver.link):
-            self._live.logs.take(event)
+        if not self._live.observation.add_log_line(event, self._live.driver.link):
+            self._live.logs.handle_event(event)
 
     def _events_lost(self, event: Mapping[str, Any]) -> None:
         """Journal that a host dropped events while it was unreachable."""
-        self._live.logs.take(event)
-        self._pass_on(event)
+        self._live.logs.handle_event(event)
+        self._journal(event)
 
-    def _is_gone(self, event: Mapping[str, Any]) -> None:
+    def _on_agent_lost(self, event: Mapping[str, Any]) -> None:
         self.gone = str(event.get("why") or UNEXPECTED)
 
-    def _given_up(self, event: Mapping[str, Any]) -> None:
+    def _on_host_abandoned(self, event: Mapping[str, Any]) -> None:
         self.lost.discard(event["host"])
         self._live.write("progress", text=str(event["why"]))
 
@@ -117,24 +117,24 @@ class AgentEvents:
         for reply in self.waiting.pop(event["pid"], ()):
             reply({"code": event["code"]})
 
-    def _is_awaited(self, event: Mapping[str, Any]) -> None:
+    def _on_restart_pending(self, event: Mapping[str, Any]) -> None:
         self._awaited[event["node"]] = self._time(event["at"])
 
-    def _has_moved(self, event: Mapping[str, Any]) -> None:
+    def _on_node_moved(self, event: Mapping[str, Any]) -> None:
         self.moved = True
-        self._live.scheduler.again(partial(self._placed, event))
-        self._live.while_there(lambda: self._live.loads.moved(event["node"]))
+        self._live.scheduler.resend_state(partial(self._journal_move, event))
+        self._live.if_reachable(lambda: self._live.loads.on_node_moved(event["node"]))
 
-    def _placed(self, event: Mapping[str, Any], done: float) -> None:
+    def _journal_move(self, event: Mapping[str, Any], done: float) -> None:
         """Journal that active faults now apply to a moved node, and for how long it escaped them."""
         since = self._time(event["at"] if event["since"] is None else event["since"])
-        leaked_s = max(0.0, done - since) if self._live.scheduler.concerns(event["node"]) else 0.0
+        leaked_s = max(0.0, done - since) if self._live.scheduler.affects(event["node"]) else 0.0
         told = {k: event[k] for k in ("node", "host", "addresses", "pids", "netns")}
         self._live.write(
             "place", t=done, **told, why="the node moved to another host", leaked_s=round(leaked_s, 6)
         )
 
-    def _of_node(self, event: Mapping[str, Any]) -> None:
+    def _on_node_event(self, event: Mapping[str, Any]) -> None:
         """Update state from a node or host event, and journal the event."""
         name = event["event"]
         if name in ("started", "resumed"):
@@ -142,18 +142,18 @@ class AgentEvents:
             if (since := self._awaited.pop(event["node"], None)) is not None:
                 self._late_s = max(self._late_s, min(self.risen - since, LONGEST_WAIT_S))
         if name in ("started", "exited", "place"):
-            self._runs(event, bool(event["pids"]) if name == "place" else name == "started")
+            self._set_alive(event, bool(event["pids"]) if name == "place" else name == "started")
         elif name == "down":
             self._awaited.pop(event["node"], None)  # another fault keeps the node down
         elif name == "wiped":
             self._live.readiness.wiped(event["node"])
         if name == "place" and event["why"] != "found":
-            self._live.while_there(self._live.logs.follow)
-        self._pass_on(event)
+            self._live.if_reachable(self._live.logs.follow)
+        self._journal(event)
         if name == "lease":
             self._live.lease_ended()
 
-    def _runs(self, event: Mapping[str, Any], alive: bool) -> None:
+    def _set_alive(self, event: Mapping[str, Any], alive: bool) -> None:
         """Record whether a node's process is alive; a new process starts as not ready."""
         node = event["node"]
         if event["event"] == "started" or (alive and not self.runs.get(node)):
@@ -162,7 +162,7 @@ class AgentEvents:
             self._live.readiness.ended(node, event.get("logged"))
         self.runs[node] = alive
 
-    def _pass_on(self, event: Mapping[str, Any]) -> None:
+    def _journal(self, event: Mapping[str, Any]) -> None:
         """Journal an event with its timestamps converted to the run clock."""
         fields = {
             k: self._time(v) if k in INSTANTS and v is not None else v
@@ -179,22 +179,22 @@ class AgentEvents:
         else:
             self.lost.discard(event["host"])
             live.lease.renew_soon()
-            live.scheduler.back(event["generation"])
+            live.scheduler.on_reconnect(event["generation"])
             self.seen = live.clock.now()
-            live.while_there(lambda: live.witness.watch(live.scheduler.plan))
-        self._pass_on({k: v for k, v in event.items() if k != "generation"})
+            live.if_reachable(lambda: live.witness.watch(live.scheduler.plan))
+        self._journal({k: v for k, v in event.items() if k != "generation"})
 
     def _sample(self, event: Mapping[str, Any]) -> None:
         live, witness = self._live, self._live.witness
         earlier = event["at"] < witness.changed_at  # the heartbeat state is newer than this sample
-        reach = None if witness.swept or earlier else reach_of(live.scheduler.model, witness.beats)
+        reach = None if witness.scans_every_sample or earlier else reach_of(live.scheduler.model, witness.beats)
         self.seen = live.clock.now()
         self.sampled = at = self._time(event["at"])
-        fields = live.observation.take(event, at, live.driver.link, reach, self.runs)
+        fields = live.observation.convert_sample(event, at, live.driver.link, reach, self.runs)
         fields["t"] = at
         live.write("sample", **fields)
-        live.loads.sampled(fields["nodes"])
-        live.while_there(lambda: live.observation.ask_on(live.driver, swept=witness.swept))
+        live.loads.on_sample(fields["nodes"])
+        live.if_reachable(lambda: live.observation.update_queries(live.driver, swept=witness.scans_every_sample))
         live.after_sample()
 
     def _time(self, at: float) -> float:

@@ -44,7 +44,7 @@ def audit(
         if responses is None:
             break
         for key, height in heights.items():
-            audits[key].take(height, responses.get(key, {"status": 0, "why": "unreachable"}))
+            audits[key].add_response(height, responses.get(key, {"status": 0, "why": "unreachable"}))
     return {fact: {n: audits[f"{n}/{fact}"].result() for n in chains} for fact, chains in by_fact.items()}
 
 
@@ -73,13 +73,13 @@ class _NodeAudit:
     def next_height(self) -> int | None:
         if self._failures >= MAX_FAILURES:
             return None
-        control = self._slots.wanted()
+        control = self._slots.next_height()
         return self._queue.pop(0) if control is None and self._queue else control
 
     def request(self, requests: Mapping[str, Mapping[str, Any]], height: int) -> dict[str, Any]:
         return at_height(requests[self._question.key], self._question.height(height))
 
-    def take(self, height: int, response: Mapping[str, Any]) -> None:
+    def add_response(self, height: int, response: Mapping[str, Any]) -> None:
         key, query, status = self._question.key, Answered(self._question, patience=1), response["status"]
         outcome = 200 <= status < 300 or (f"status {status}" if status else response.get("why", ""))
         sample = {
@@ -87,7 +87,7 @@ class _NodeAudit:
             "bodies": {key: response.get("body", "")},
             "asked": {key: height},
         }
-        query.take(sample, 0.0, lambda node, at: at)
+        query.update(sample, 0.0, lambda node, at: at)
         result = query.result(self._fact)
         if result == "found":
             self._hashes[height] = dict(query.points(self._fact))[height]
@@ -96,7 +96,7 @@ class _NodeAudit:
             if result == "failed" and height not in self._reasons:
                 self._queue.append(height)  # one retry
             self._reasons[height] = query.why or "no such block"
-        if (empty := self._slots.take(height, result)) is not None:
+        if (empty := self._slots.add_result(height, result)) is not None:
             self._hashes[empty] = EMPTY
 
     def result(self) -> NodeAudit:

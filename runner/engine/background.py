@@ -15,7 +15,7 @@ Then = Callable[[Any], None]
 
 
 class Background:
-    """Asynchronous agent requests. ``take`` delivers results, and passes errors to ``failed``."""
+    """Asynchronous agent requests. ``deliver_results`` delivers results, and passes errors to ``failed``."""
 
     def __init__(self, fleet: Fleet, failed: Callable[[LinkError], None]) -> None:
         self._fleet, self._failed = fleet, failed
@@ -33,7 +33,7 @@ class Background:
         """Submit a ``Fleet.request``; ``then`` gets the result, or ``otherwise`` runs on failure."""
         self._waiting.append((self._pool.submit(self._fleet.request, do, **fields), then, otherwise))
 
-    def take(self) -> None:
+    def deliver_results(self) -> None:
         """Run the callbacks of completed requests."""
         done = [w for w in self._waiting if w[0].done()]
         self._waiting = [w for w in self._waiting if w not in done]

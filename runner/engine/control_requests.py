@@ -29,7 +29,7 @@ class ControlContext(TimelineContext, Protocol):
     is_down: bool
 
     @property
-    def settles(self) -> bool:
+    def is_ending(self) -> bool:
         """Whether the run is ending and its network may be kept; injections are deferred meanwhile."""
 
 
@@ -39,10 +39,10 @@ class ControlRequests:
     def __init__(self, live: ControlContext) -> None:
         self._live = live
 
-    def take(self, message: Mapping[str, Any], reply: Reply) -> None:
+    def handle(self, message: Mapping[str, Any], reply: Reply) -> None:
         """Handle a request. Errors that it causes are sent as the reply, not raised."""
-        if message.get("do") in JOINS and self._live.settles:
-            self._live.run_control.answer_later(lambda: self._once_it_stays(message, reply))
+        if message.get("do") in JOINS and self._live.is_ending:
+            self._live.run_control.defer_reply(lambda: self._handle_after_run(message, reply))
             return
         try:
             do = {
@@ -61,7 +61,7 @@ class ControlRequests:
         except (RequestRefused, ChoiceError, PlanError, growing.NoStep) as error:
             reply({"error": str(error), "refused": True})
 
-    def _once_it_stays(self, message: Mapping[str, Any], reply: Reply) -> bool:
+    def _handle_after_run(self, message: Mapping[str, Any], reply: Reply) -> bool:
         """Defer a request until the run has ended; return whether it was handled.
 
         A fault injected into a run that is ending would be healed with the run, or never.
@@ -69,9 +69,9 @@ class ControlRequests:
         if self._live.is_down:
             reply({"error": "the run is over, and its network has been shut down", "refused": True})
             return True
-        if self._live.settles:
+        if self._live.is_ending:
             return False
-        self.take(message, reply)
+        self.handle(message, reply)
         return True
 
     def _status(self, message: Mapping[str, Any], reply: Reply) -> None:

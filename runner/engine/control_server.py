@@ -47,9 +47,9 @@ class ControlServer:
                 link, _ = self._socket.accept()
             except OSError:
                 return
-            threading.Thread(target=self._one, args=(link,), daemon=True).start()
+            threading.Thread(target=self._serve_connection, args=(link,), daemon=True).start()
 
-    def _one(self, link: socket.socket) -> None:
+    def _serve_connection(self, link: socket.socket) -> None:
         with link, contextlib.suppress(OSError):
             link.settimeout(WITHIN_S)
             data = b""
@@ -65,21 +65,21 @@ class ControlServer:
             except ValueError as error:
                 link.sendall(json.dumps({"error": f"invalid control request: {error}"}).encode() + b"\n")
                 return
-            reply = self._answered(message)
+            reply = self._await_reply(message)
             if "whose" in reply:
-                reply = self._outlast(link, reply)
+                reply = self._hold_session(link, reply)
             link.sendall(json.dumps(reply).encode() + b"\n")
 
-    def _outlast(self, link: socket.socket, reply: Mapping[str, Any]) -> Mapping[str, Any]:
+    def _hold_session(self, link: socket.socket, reply: Mapping[str, Any]) -> Mapping[str, Any]:
         """Confirm a session, wait for the client's EOF, and return the reply to ``leave``."""
         with contextlib.suppress(OSError):
             link.sendall(json.dumps(reply).encode() + b"\n")
             link.settimeout(None)
             while link.recv(1 << 16):
                 pass
-        return self._answered({"do": "leave", "whose": reply["whose"]})
+        return self._await_reply({"do": "leave", "whose": reply["whose"]})
 
-    def _answered(self, message: Mapping[str, Any]) -> Mapping[str, Any]:
+    def _await_reply(self, message: Mapping[str, Any]) -> Mapping[str, Any]:
         """Queue a request for the event loop and wait for its reply."""
         box: queue.SimpleQueue[Mapping[str, Any]] = queue.SimpleQueue()
         self._put({"event": "control", "message": message, "reply": box.put})

@@ -30,7 +30,7 @@ class EarlyEnd:
         self._next = 0.0
         self._every_s = EVERY_S
 
-    def look(self, plan: Plan, now: float, at: float, events: Iterable[Event]) -> Early:
+    def check(self, plan: Plan, now: float, at: float, events: Iterable[Event]) -> Early:
         """Return the reason to end the run now, or "" to continue.
 
         ``now`` is on the run clock and ``at`` on the timeline; ``events`` is the journal so far.

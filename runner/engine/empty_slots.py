@@ -47,11 +47,11 @@ class EmptySlots:
         copy._tips.extend(self._tips)
         return copy
 
-    def wanted(self) -> int | None:
+    def next_height(self) -> int | None:
         """Return the height that the next control must query, if any."""
         return self._controls[0][1][0] if self._controls else None
 
-    def take(self, height: int, result: Lookup) -> int | None:
+    def add_result(self, height: int, result: Lookup) -> int | None:
         """Take the result of a query; return the height that it proves empty, if any."""
         if not self._controls:
             if result == "absent":

@@ -40,9 +40,9 @@ def run_audit(live: AuditContext) -> None:
         reply = pool.submit(link.request, "fetch", eye=True, gets=gets, timeout=timeout_s, within_s=within_s)
         try:
             while not must_stop(timeout_s):
-                live.take_events(0)
-                live.activities.ask_due()
-                live.while_there(live.lease.keep_up)
+                live.process_events(0)
+                live.activities.poll_probes()
+                live.if_reachable(live.lease.renew_if_due)
                 if wait([reply], POLL_S).done:
                     return dict(reply.result())
         except LinkError as error:

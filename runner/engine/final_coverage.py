@@ -19,6 +19,6 @@ def confirm_coverage(live: EventLoop, logs: Logs, until: float) -> None:
         live.write("watched", **live.driver.link.request("watched", within_s=5.0))
     with suppress(LinkError):
         while not (logs.drain(until) or live.stop.asked or live.clock.now() > until + DRAIN_WITHIN_S):
-            live.take_events(0)
+            live.process_events(0)
     with suppress(LinkError):
-        live.take_events(0)
+        live.process_events(0)

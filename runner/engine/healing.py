@@ -38,7 +38,7 @@ def heal(live: HealContext) -> list[str]:
             if not link.awaited:
                 return left
         except LinkError as error:
-            live.take_events()  # if the agent has exited, an event gives the reason
+            live.process_events()  # if the agent has exited, an event gives the reason
             if error.kind != "away":
                 return [] if live.agent_events.gone else [str(error)]
         _await_hosts(live, link.awaited)
@@ -52,8 +52,8 @@ def _goes_on(live: HealContext) -> bool:
 def _await_hosts(live: HealContext, hosts: frozenset[str]) -> None:
     """Wait until one of the hosts reconnects, or heals itself because its lease expired."""
     while live.driver.link.awaited >= hosts and hosts and _goes_on(live):
-        live.take_events()
-        live.while_there(live.lease.keep_up)
+        live.process_events()
+        live.if_reachable(live.lease.renew_if_due)
 
 
 def _heal_and_watch(live: HealContext) -> list[str]:
@@ -65,14 +65,14 @@ def _heal_and_watch(live: HealContext) -> list[str]:
             return []
         if live.clock.now() > until:
             return [f"the agent did not report a healthy network within {HEAL_WITHIN_S:g} s"]
-        live.take_events()
-        live.lease.keep_up()
+        live.process_events()
+        live.lease.renew_if_due()
     healed = live.clock.now()
     while _goes_on(live) and _is_looked_at(live, live.clock.now() - healed):
-        live.take_events()
-        live.activities.ask_due()
-        live.lease.keep_up()
-        live.witness.do_due()
+        live.process_events()
+        live.activities.poll_probes()
+        live.lease.renew_if_due()
+        live.witness.run_due()
     return []
 
 

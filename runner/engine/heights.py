@@ -93,7 +93,7 @@ class HeightSchedule:
         free = set()
         for node in tips:
             chain = chains[node]
-            control, reread = chain.slots.wanted(), chain.reread_height(t)
+            control, reread = chain.slots.next_height(), chain.reread_height(t)
             yield chain.spare or chain.lookup, reread
             yield chain.lookup, control
             if chain.lookup is not chain.spare and control is None and (chain.spare or reread is None):

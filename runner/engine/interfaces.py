@@ -30,10 +30,10 @@ class EventLoop(Protocol):
     def agent_lost(self) -> bool:
         """Whether an agent is permanently lost."""
 
-    def take_events(self, wait_s: float = ...) -> None:
+    def process_events(self, wait_s: float = ...) -> None:
         """Process all queued events, waiting up to ``wait_s`` for the first."""
 
-    def while_there(self, work: Callable[[], None]) -> None:
+    def if_reachable(self, work: Callable[[], None]) -> None:
         """Run ``work`` if an agent is reachable."""
 
 
@@ -44,7 +44,7 @@ class Timeline(Protocol):
     scheduler: Scheduler
     write: Write
 
-    def go_on_with(self, plan: Plan) -> None:
+    def switch_plan(self, plan: Plan) -> None:
         """Switch to a new plan."""
 
     def end(self, why: str, detail: str) -> None:

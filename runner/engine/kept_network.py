@@ -15,11 +15,11 @@ def stay(live: EventLoop, scheduler: Scheduler, readiness: Readiness, reachabili
     scheduler.set_plan(growing.cleared(scheduler.plan, live.clock.timeline()))
 
     def go_on() -> None:
-        live.lease.keep_up()
-        readiness.look()
+        live.lease.renew_if_due()
+        readiness.poll()
         scheduler.send_ahead()
-        reachability.do_due()
+        reachability.run_due()
 
     while live.stop.asked == asked and not live.agent_lost:
-        live.take_events()
-        live.while_there(go_on)
+        live.process_events()
+        live.if_reachable(go_on)

@@ -19,11 +19,11 @@ class LeaseRenewal:
         self._renewed: float | None = None
 
     @property
-    def is_kept(self) -> bool:
+    def is_active(self) -> bool:
         """Whether the agents have been given a lease."""
         return self._renewed is not None
 
-    def keep_up(self) -> None:
+    def renew_if_due(self) -> None:
         """Renew the lease if a renewal is due. Raises LinkError."""
         if self._renewed is not None and self._clock.now() - self._renewed > self.lasts_s / EARLY:
             self.renew()
@@ -34,5 +34,5 @@ class LeaseRenewal:
         self._ask(self.lasts_s)
 
     def renew_soon(self) -> None:
-        """Force a renewal at the next ``keep_up``, because an agent may have missed the last one."""
+        """Force a renewal at the next ``renew_if_due``, because an agent may have missed the last one."""
         self._renewed = float("-inf")

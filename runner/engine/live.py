@@ -102,7 +102,7 @@ class Live:
             time_of=self.clock.from_monotonic,
         )
         self.agent_events = AgentEvents(self)
-        self.readiness = Readiness(self.driver, self.clock, self.write, self._not_set_up)
+        self.readiness = Readiness(self.driver, self.clock, self.write, self._on_setup_failure)
         self.triggers = Triggers(self.clock, self.watch, self.write, self._genesis)
         log = directory.logs / "activities.log"
         self.loads = Loads(self, self._scenario, directory.path.name, plan.seed)
@@ -132,7 +132,7 @@ class Live:
     def __exit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
-        self.take_down()
+        self.tear_down()
         self.record.close()
 
     def _write(self, event: str, /, *, t: float | None = None, **fields: Any) -> None:
@@ -173,14 +173,14 @@ class Live:
         self.scheduler = Scheduler(self._plan, link, self.clock, lease_s=self.lease.lasts_s, write=self.write)
         self.witness = Witness(link, self.clock, self._names, self._plan.seed, self.write)
         self.scheduler.on_begun.append(
-            lambda change, at: self.witness.begun(change, self.scheduler.plan, self.scheduler.next_at())
+            lambda change, at: self.witness.on_change(change, self.scheduler.plan, self.scheduler.next_at())
         )
-        self.scheduler.on_begun.append(lambda change, at: self.activities.begun(change))
+        self.scheduler.on_begun.append(lambda change, at: self.activities.on_change(change))
         self.lease.renew()
         refuse_impossible(self._plan, self.scheduler, link.capabilities)
-        self.scheduler.lay_out()
+        self.scheduler.apply_baseline()
         try:
-            self.driver.start(lambda text: self.write("progress", text=text), self._meanwhile)
+            self.driver.start(lambda text: self.write("progress", text=text), self._poll_during_start)
         except _Interrupted:
             self.end("interrupt", self.stop.why)
             return
@@ -199,15 +199,15 @@ class Live:
             header["led"] = True
         self.write("run", **header)
 
-    def _meanwhile(self) -> None:
+    def _poll_during_start(self) -> None:
         """Process events during start-up, so that a signal need not wait for the last node."""
         if self.stop.asked:
             raise _Interrupted
-        self.take_events(0)
-        self.while_there(self.lease.keep_up)
+        self.process_events(0)
+        self.if_reachable(self.lease.renew_if_due)
 
     def _observe(self) -> None:
-        self.observation.begin(self.driver, swept=self.witness.swept)
+        self.observation.begin(self.driver, swept=self.witness.scans_every_sample)
         self.logs.follow(anew=True)
 
     # -- the timeline
@@ -218,14 +218,14 @@ class Live:
         blind = self._limit("blind") or BLIND_S
         self.agent_events.seen = self.clock.now()
         while not self._ended:
-            self.take_events()
-            self.activities.ask_due()
+            self.process_events()
+            self.activities.poll_probes()
             now = self.clock.now()
             if self.stop.asked:
                 self.end("interrupt", self.stop.why)
             elif self.agent_events.gone:
                 self.end("error", self.agent_events.gone)
-            elif lost := self.record.look():
+            elif lost := self.record.directory_problem():
                 self.write("problem", text=lost)
                 self.end("error", lost)
             elif limit is not None and now > limit:
@@ -233,13 +233,13 @@ class Live:
             elif now - self.agent_events.seen > blind:
                 self.end("abort", f"no samples arrived from the agents for {blind:g} s")
             else:
-                self.while_there(self._turn)
+                self.if_reachable(self._tick)
         if self.ended_by in ("plan", "decided"):
             run_audit(self)
 
-    def _turn(self) -> None:
-        self.lease.keep_up()
-        self.readiness.look()
+    def _tick(self) -> None:
+        self.lease.renew_if_due()
+        self.readiness.poll()
         if self.agent_events.moved:
             self.lease.renew()
             self._observe()
@@ -248,9 +248,9 @@ class Live:
         if self.clock.zero is None:
             self._steady_state.check()
         else:
-            self._go_on()
+            self._advance_timeline()
 
-    def while_there(self, work: Callable[[], None]) -> None:
+    def if_reachable(self, work: Callable[[], None]) -> None:
         """Run ``work`` if an agent is reachable; a lost connection leaves it for a later call.
 
         A reconnected host's events must be processed first, because its lease may have expired.
@@ -276,17 +276,17 @@ class Live:
         for trial in self._plan.trials:
             self._write_step(trial)
 
-    def _go_on(self) -> None:
-        self.witness.do_due()
+    def _advance_timeline(self) -> None:
+        self.witness.run_due()
         self.scheduler.send_ahead()
         if self._closes[0] is not self.scheduler.plan:
             self._closes = self.scheduler.plan, closes_at(self.scheduler.plan, self._scenario.expect)
-        closes, late_s = self._closes[1], self.agent_events.late_s(self.clock.now())
+        closes, late_s = self._closes[1], self.agent_events.restart_delay_s(self.clock.now())
         is_over = closes is not None and self.clock.timeline() >= closes + late_s
         if is_over and not self.run_control.led and not self.watch.awaits_progress:
-            self.take_events()
+            self.process_events()
             self.end("plan", "")
-        elif why := self._early_end.look(
+        elif why := self._early_end.check(
             self.scheduler.plan, self.clock.now(), self.clock.timeline(), self.record
         ):
             self.end(why, "")
@@ -295,43 +295,43 @@ class Live:
         """Evaluate triggers and abort conditions against the latest observations."""
         if self.clock.zero is None:
             return
-        found = self.triggers.look(self.scheduler.plan)
+        found = self.triggers.evaluate(self.scheduler.plan)
         if found.step and self.followed is not None:  # a kept network has no run to abort
             soon = self.clock.timeline() + SOON_S
-            self.go_on_with(growing.withdrawn(self.scheduler.plan, {found.step}, soon))
+            self.switch_plan(growing.withdrawn(self.scheduler.plan, {found.step}, soon))
         elif found.abort or found.unmet:
             self.end("abort", found.abort or found.unmet)
         elif found.plan is not None:
-            self.go_on_with(found.plan)
+            self.switch_plan(found.plan)
 
-    def go_on_with(self, plan: Plan) -> None:
+    def switch_plan(self, plan: Plan) -> None:
         """Switch to a new plan, and journal its new or changed trials."""
         before = {t.name: t for t in self.scheduler.plan.trials}
         self.scheduler.set_plan(plan)
         for trial in plan.trials:
             if before.get(trial.name) != trial:
                 self._write_step(trial)
-        self.while_there(lambda: self.witness.watch(plan))
+        self.if_reachable(lambda: self.witness.watch(plan))
 
     def _write_step(self, trial: PlannedTrial) -> None:
         self.write("step", **journal_entries.step(trial, self.clock.zero or 0.0))
 
     # -- events
 
-    def take_events(self, wait_s: float = TICK_S) -> None:
+    def process_events(self, wait_s: float = TICK_S) -> None:
         """Process all queued events, waiting up to ``wait_s`` for the first.
 
         The lease is renewed between events, so a backlog cannot make it expire.
         """
         while (event := self.clock.next_event(self._events, wait_s)) is not None:
             if event["event"] == "control":
-                ControlRequests(self).take(event["message"], event["reply"])
+                ControlRequests(self).handle(event["message"], event["reply"])
             else:
-                self.agent_events.take(event)
-            if self.lease.is_kept:
-                self.while_there(self.lease.keep_up)
+                self.agent_events.dispatch(event)
+            if self.lease.is_active:
+                self.if_reachable(self.lease.renew_if_due)
             wait_s = 0.0
-        self.run_control.answer()
+        self.run_control.retry_replies()
 
     def _genesis(self) -> float | None:
         """Return the genesis time on the run clock, or None if the driver does not know it."""
@@ -346,7 +346,7 @@ class Live:
             self._ended = True
             self._why = (why, detail)
 
-    def _not_set_up(self, why: str) -> None:
+    def _on_setup_failure(self, why: str) -> None:
         """End with an error, so that a node's failed set-up is not blamed on the network."""
         self.write("problem", text=why)
         self.end("error", why)
@@ -366,7 +366,7 @@ class Live:
         return self._scenario.expect
 
     @property
-    def listens(self) -> bool:
+    def is_listening(self) -> bool:
         """Whether the control socket is listening."""
         return self._control is not None
 
@@ -376,7 +376,7 @@ class Live:
         return self._ended
 
     @property
-    def settles(self) -> bool:
+    def is_ending(self) -> bool:
         """Whether the run is ending and its network may be kept; injections are deferred meanwhile."""
         soon = self._ended or (self._for_hand and self.clock.zero is not None)
         return soon and self.followed is None
@@ -406,10 +406,10 @@ class Live:
         confirm_coverage(self, self.logs, self._over)
         return left
 
-    def take_down(self) -> list[str]:
+    def tear_down(self) -> list[str]:
         """Tear down the network and its resources; describe anything left behind."""
         self.is_down = True
-        self.run_control.answer()
+        self.run_control.retry_replies()
         if self._control is not None:
             self._control.close()
             self._control = None
@@ -424,7 +424,7 @@ class Live:
         self.write("healed", left=left)
         self.write("end", why=self._why[0], detail=self._why[1], kept=kept, over=round(self._over, 6))
 
-    def stay(self) -> None:
+    def keep_network(self) -> None:
         """Keep the network up until a signal, ``seatrial down`` or the agent's exit."""
         self.followed = self.scheduler.plan
         stay(self, self.scheduler, self.readiness, self.witness)

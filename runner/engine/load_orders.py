@@ -74,7 +74,7 @@ class Sending:
         """Return the number of the node's first request that is due at or after ``t``."""
         return max(0, ceil((t - self.at - self.phase(node)) / self.every))
 
-    def journalled(self) -> WorkloadEvent:
+    def journal_fields(self) -> WorkloadEvent:
         """Return the fields of the ``workload`` event."""
         find = self.load.find
         lookups = {"find": find, "read": self.load.read}
@@ -124,18 +124,18 @@ class Orders:
                     "stream": sending.senders.index(name),
                     "phase": sending.phase(name),
                     "number": of.get(name, 0),
-                    **self._ask(load.send, name),
+                    **self._build_request(load.send, name),
                 }
                 for name in senders
             ],
             "walks": [
-                {**self.looking(load, name), "from": start}
+                {**self.read_back_request(load, name), "from": start}
                 for name in (sending.readers if walks else ())
                 if name in nodes
             ],
-            "finds": [self.looking(load, name) for name in sending.readers if name in nodes and not walks],
+            "finds": [self.read_back_request(load, name) for name in sending.readers if name in nodes and not walks],
             "reads": [
-                {"node": name, **self._ask(load.read, name)}
+                {"node": name, **self._build_request(load.read, name)}
                 for name in sending.read_at
                 if load.read and name in nodes
             ],
@@ -145,12 +145,12 @@ class Orders:
 
     def headers(self, load: Load, node: str) -> list[Any]:
         """Return a node's request headers with its current credentials. Raises NetworkError."""
-        return [self._ask(one, node).get("headers") for one in (load.send, load.find, load.read) if one]
+        return [self._build_request(one, node).get("headers") for one in (load.send, load.find, load.read) if one]
 
-    def looking(self, load: Load, node: str) -> dict[str, Any]:
+    def read_back_request(self, load: Load, node: str) -> dict[str, Any]:
         """Return a node's read-back request. Raises NetworkError."""
         assert load.find is not None
-        out = {"node": node, **self._ask(load.find, node)}
+        out = {"node": node, **self._build_request(load.find, node)}
         if load.find.by_height:
             out |= {"behind": load.find.behind, "coded": load.find.coded}
         if load.find.hash is not None:
@@ -159,9 +159,9 @@ class Orders:
             out["post"] = json.loads(json.dumps(out["post"]).replace("$hash", "$height"))
         return out
 
-    def _ask(self, request: LoadRequest, name: str) -> dict[str, Any]:
+    def _build_request(self, request: LoadRequest, name: str) -> dict[str, Any]:
         try:
-            out = self._asked(request, self._nodes[name], self._puts[name])
+            out = self._transport_fields(request, self._nodes[name], self._puts[name])
         except (Unset, ValueError) as error:
             raise NetworkError(f"'workload': {error}") from None
         if request.value is not None:
@@ -173,7 +173,7 @@ class Orders:
             out["errors"] = [list(path) for path in request.errors]
         return out
 
-    def _asked(self, request: LoadRequest, node: NodeInfo, put: Put) -> dict[str, Any]:
+    def _transport_fields(self, request: LoadRequest, node: NodeInfo, put: Put) -> dict[str, Any]:
         ask = request.ask
 
         def asked(text: str) -> str:

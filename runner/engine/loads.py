@@ -80,12 +80,12 @@ class Loads:
         requests = [r for load in self._loads for r in (load.send, load.find, load.read) if r is not None]
         return missing((r.ask for r in requests), "workload")
 
-    def sampled(self, nodes: Mapping[str, Any]) -> None:
+    def on_sample(self, nodes: Mapping[str, Any]) -> None:
         """Refresh credentials and relay keys or, before the start, record heights. Raises LinkError."""
         if self._refused:
-            self._live.while_there(self._renew)
+            self._live.if_reachable(self._refresh_credentials)
         if self._latest and not self._over:
-            self._live.while_there(self._relay)
+            self._live.if_reachable(self._relay)
         if self._sending or not self._loads:
             return
         for name, said in nodes.items():
@@ -112,7 +112,7 @@ class Loads:
         """Whether there are workloads that have not been started."""
         return bool(self._loads) and not self._sending
 
-    def awaited(self, now: float, hold_s: float) -> str:
+    def pending_reason(self, now: float, hold_s: float) -> str:
         """Describe what the steady state still needs from the workloads; empty if nothing.
 
         ``hold_s`` is the default hold of ``before`` expectations, which must be measured under load.
@@ -140,14 +140,14 @@ class Loads:
                 "st" + blake2b(f"{self._run} {load.name}".encode(), digest_size=3).hexdigest(),
                 max(zero, self._live.clock.now()) + AHEAD_S,
                 load.timeout.seconds(self._live.driver.network.units),
-                self._chosen(load.to),
-                self._chosen(load.at) if load.find else (),
-                read_at=self._chosen(load.read_at or load.at) if load.read else (),
+                self._select_nodes(load.to),
+                self._select_nodes(load.at) if load.find else (),
+                read_at=self._select_nodes(load.read_at or load.at) if load.read else (),
                 several_hosts=self._live.driver.link.several,
             )
             self._warm_ups[load.name] = self._warm_up(sending)
-            self._live.write("workload", **sending.journalled())
-            self._order(sending, sending.nodes, {})
+            self._live.write("workload", **sending.journal_fields())
+            self._start_streams(sending, sending.nodes, {})
 
     def _warm_up(self, sending: Sending) -> WarmUp:
         load = sending.load
@@ -157,12 +157,12 @@ class Loads:
         first = [node for node in sending.senders if sending.phase(node) < FIRST_REQUESTS_S]
         return WarmUp(sending.at, first, controls, load.within.seconds(self._live.driver.network.units))
 
-    def _chosen(self, targets: Targets) -> tuple[str, ...]:
+    def _select_nodes(self, targets: Targets) -> tuple[str, ...]:
         nodes = tuple(self._live.driver.nodes)
         pool = Pool(nodes=nodes, rng=random.Random(self._seed), quorum=self._live.driver.network.quorum)
         return select(targets, pool, avoid_busy=False)
 
-    def _order(self, sending: Sending, nodes: tuple[str, ...], of: Mapping[str, int]) -> None:
+    def _start_streams(self, sending: Sending, nodes: tuple[str, ...], of: Mapping[str, int]) -> None:
         """Start the workload on these nodes' hosts, from the request numbers in ``of``."""
         name = sending.load.name
         called = f"{name}/{len(sending.ids)}" if sending.ids else name
@@ -183,16 +183,16 @@ class Loads:
             **orders.load(sending, nodes, start, of),
         )
 
-    def moved(self, node: str) -> None:
+    def on_node_moved(self, node: str) -> None:
         """Hand a moved node's requests and block reading over to its new host.
 
         Raises LinkError, NetworkError.
         """
-        for sending in self._each():
+        for sending in self._running():
             if node in sending.nodes:
                 self._hand_over(sending, node)
 
-    def _each(self) -> Iterable[Sending]:
+    def _running(self) -> Iterable[Sending]:
         return {id(s): s for s in self._sending.values()}.values()
 
     def _hand_over(self, sending: Sending, node: str) -> None:
@@ -202,13 +202,13 @@ class Loads:
         }
         for called in sending.ids:
             self._live.driver.link.request("hand_over", eye=True, load=called, of=of)
-        self._order(sending, (node,), of)
+        self._start_streams(sending, (node,), of)
 
-    def _renew(self) -> None:
+    def _refresh_credentials(self) -> None:
         """Restart streams whose credentials changed; some nodes rotate them at every start."""
         refused, self._refused = self._refused, set()
         orders = Orders(self._live.driver, self._folder)
-        for sending in self._each():
+        for sending in self._running():
             for node in refused & sending.headers.keys():
                 try:
                     changed = orders.headers(sending.load, node) != sending.headers[node]
@@ -219,13 +219,13 @@ class Loads:
 
     # -- agent events
 
-    def told(self, event: Mapping[str, Any]) -> None:
+    def handle_event(self, event: Mapping[str, Any]) -> None:
         """Journal request outcomes and read-back results."""
         sending = self._sending.get(event["load"])
         if sending is None:
             return
         warm_up = self._warm_ups[sending.load.name]
-        warm_up.take(event)
+        warm_up.handle_event(event)
         if event["event"] == "load":
             is_split = sending.several_hosts or len(sending.ids) > 1
             for node, news in event["nodes"].items():
@@ -245,10 +245,10 @@ class Loads:
         """Stop sending and read acknowledged writes back. Writes that cannot be read stay unknown."""
         if self._live.ended_by not in COMPLETE:
             return
-        self._refused = {n for s in self._each() for n, headers in s.headers.items() if any(headers)}
+        self._refused = {n for s in self._running() for n, headers in s.headers.items() if any(headers)}
         if self._refused:  # a node that gets no writes has not rejected stale credentials yet
             with suppress(LinkError):
-                self._live.while_there(self._renew)
+                self._live.if_reachable(self._refresh_credentials)
         self._over = True
         for load in self._loads:
             sending = self._sending.get(load.name)
@@ -264,7 +264,7 @@ class Loads:
 
     def _finish(self, load: Load, sending: Sending) -> None:
         for called in sending.ids:
-            self._ask("unload", 2 * sending.timeout, load=called)  # the last write, then its read
+            self._request("unload", 2 * sending.timeout, load=called)  # the last write, then its read
         if load.find is None:
             return
         within = load.within.seconds(self._live.driver.network.units)
@@ -276,23 +276,23 @@ class Loads:
             until = self._live.clock.now() + within
             for called in sending.ids:  # all read concurrently; the latest hand-over's result wins
                 how["within"] = max(LEAST_S, until - self._live.clock.now())
-                nodes |= self._ask("seek", 2 * how["within"] + UNLOADED_S, load=called, **how)["nodes"]
+                nodes |= self._request("seek", 2 * how["within"] + UNLOADED_S, load=called, **how)["nodes"]
         else:
             orders = Orders(self._live.driver, self._folder)
-            streams = [orders.looking(load, name) for name in sending.readers]
-            nodes = self._ask("seek", 2 * within, load=load.name, streams=streams, **how)["nodes"]
+            streams = [orders.read_back_request(load, name) for name in sending.readers]
+            nodes = self._request("seek", 2 * within, load=load.name, streams=streams, **how)["nodes"]
         self._live.write("sought", load=load.name, nodes=nodes, within=within)
 
-    def _ask(self, do: str, within_s: float, **fields: Any) -> Any:
+    def _request(self, do: str, within_s: float, **fields: Any) -> Any:
         """Send a request, and process events until all that precede its reply are handled."""
         within_s += UNLOADED_S
-        meanwhile = self._meanwhile
+        meanwhile = self._poll
         reply = self._live.driver.link.request(do, eye=True, within_s=within_s, meanwhile=meanwhile, **fields)
-        self._live.take_events(0)
+        self._live.process_events(0)
         return reply
 
-    def _meanwhile(self) -> None:
-        self._live.take_events(0)
-        self._live.while_there(self._live.lease.keep_up)
+    def _poll(self) -> None:
+        self._live.process_events(0)
+        self._live.if_reachable(self._live.lease.renew_if_due)
         if self._live.stop.asked or self._live.agent_lost:
             raise _Interrupted

@@ -72,7 +72,7 @@ class Logs:
         reply = self._driver.link.request("logs", eye=True, within_s=_REPLY_WITHIN_S, limit_s=DRAIN_STEP_S)
         return self._time_of(reply["at"]) >= until
 
-    def take(self, event: Mapping[str, Any]) -> None:
+    def handle_event(self, event: Mapping[str, Any]) -> None:
         """Journal an agent's ``line``, ``log_gap`` or ``log_read`` event, or the gap behind a ``lost``."""
         if not self._judged:
             return

@@ -58,7 +58,7 @@ class Measurements:
         self._ending = True
         self._jobs, self._looks, self._ahead = [], [], []
 
-    def do_due(self) -> None:
+    def run_due(self) -> None:
         """Run the jobs that are due, and deliver background results."""
         now = self.timeline()
         due = [job for jobs in (self._looks, self._ahead, self._jobs) for job in jobs if job[0] <= now]
@@ -70,7 +70,7 @@ class Measurements:
                 job()
             except LinkError as error:
                 self.missed(str(error))
-        self._background.take()
+        self._background.deliver_results()
 
     def forget(self, trials: Collection[str]) -> None:
         """Discard the state of these trials."""
@@ -78,7 +78,7 @@ class Measurements:
         for kind in self._kinds:
             kind.forget(trials)
 
-    def foresee(self, plan: Plan) -> None:
+    def schedule_baselines(self, plan: Plan) -> None:
         """Schedule baseline measurements for newly planned faults."""
         compared = frozenset().union(*self._compared.values())
         fresh = [t for t in plan.trials if t.fault.claims() & compared and t.name not in self._foreseen]
@@ -100,7 +100,7 @@ class Measurements:
             if mine := [t for t in trials if t.fault.claims() & names]:
                 kind.before(plan, mine, room)
 
-    def begun(self, change: PlannedChange, plan: Plan, next_s: float | None) -> None:
+    def on_change(self, change: PlannedChange, plan: Plan, next_s: float | None) -> None:
         """Schedule the measurements of the phase between this change and the next."""
         now = self.timeline()
         until = now + SETTLE_S + LAST_S if self._ending else next_s

@@ -66,7 +66,7 @@ class NodeChain:
             if lookup.asked is None:
                 continue
             points = lookup.fresh.get(self.fact, [])
-            if (empty := self.slots.take(lookup.asked, lookup.result(self.fact))) is not None:
+            if (empty := self.slots.add_result(lookup.asked, lookup.result(self.fact))) is not None:
                 points.append([empty, EMPTY])
             # A block above the tip is not final yet, or is on a chain that the node has left.
             lookup.fresh[self.fact] = [p for p in points if self.reached is not None and p[0] <= self.reached]
@@ -92,7 +92,7 @@ class NodeChain:
         self._anchors_first = not self._anchors_first
         if height is None and (self._anchors_first or self._tracer is None):
             height = self.anchors.routine_height(self.tip, t)
-        return self._tracer.wanted(self.tip) if height is None and self._tracer else height
+        return self._tracer.next_height(self.tip) if height is None and self._tracer else height
 
     def idle_height(self) -> int | None:
         """Choose the tip if no other query would notice that its block was replaced."""

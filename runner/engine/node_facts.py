@@ -68,7 +68,7 @@ class Answered:
     _awaited: int = 0
     _read: tuple[str, int | None, Reading] | None = None
 
-    def take(self, sample: Mapping[str, Any], t: float, wall_of: WallOf) -> bool:
+    def update(self, sample: Mapping[str, Any], t: float, wall_of: WallOf) -> bool:
         """Take this query's part of the sample at ``t``, and return whether anything changed."""
         key = self.question.key
         if self.question.on_demand and self.asked is None and key not in sample.get("answers", ()):
@@ -78,7 +78,7 @@ class Answered:
         self._body = sample.get("bodies", {}).get(key, self._body)
         outcome = sample.get("answers", {}).get(key)
         if outcome is None:
-            return self._await()
+            return self._on_missed_poll()
         self._awaited, self.heard = 0, True
         late = sample["sent"].get(key) if "sent" in sample else None
         self.sent = t if late is None else round(t - (sample["at"] - late), 6)
@@ -86,11 +86,11 @@ class Answered:
         if self.question.about is not None:
             self.asked, self._absent = _number(sample.get("asked", {}).get(key)), outcome == "status 404"
         if outcome is not True and (limit := self._own_limit(outcome)):
-            self._settle(None, limit)
+            self._set_status(None, limit)
         elif outcome is True or (self.question.observer.tells_errors and outcome.startswith("status")):
             self._take_body(sample, outcome, wall_of)
         else:
-            self._settle(False, str(outcome))
+            self._set_status(False, str(outcome))
         if self._absent and not self.facts:
             self.facts = before[2]  # an empty slot leaves the latest block in place
         is_news = self.dated or bool(self.fresh) or self.asked is not None
@@ -125,7 +125,7 @@ class Answered:
         if self.sent < before:
             self._read, self.responded, self.facts, self.fresh, self.asked = None, False, {}, {}, None
             if self.answers and self.question.about is None:
-                self._settle(None, NOT_YET)
+                self._set_status(None, NOT_YET)
 
     def _own_limit(self, outcome: str) -> str:
         if self.question.ask.command and outcome == "timeout":
@@ -137,7 +137,7 @@ class Answered:
         try:
             reading = self._reading()
         except Senseless as why:
-            self._settle(False, str(why) if outcome is True else str(outcome))
+            self._set_status(False, str(why) if outcome is True else str(outcome))
             return
         self.responded = True
         # A repeated body has the same timestamp, so its clock offset must be recomputed.
@@ -150,10 +150,10 @@ class Answered:
             self.fresh = {name: list(points) for name, points in reading.points.items()}
         if self.asked is not None:
             self._absent = bool(_NO_BLOCK.search(reading.error)) if reading.error else outcome is True
-            facts = self._about_a_height(facts)
-        self._settle(True, reading.why, facts)
+            facts = self._record_history(facts)
+        self._set_status(True, reading.why, facts)
 
-    def hear(self, line: str, t: float, wall_of: WallOf) -> None:
+    def add_log_line(self, line: str, t: float, wall_of: WallOf) -> None:
         """Extract facts from a matching log line."""
         found = _facts(self.question.observer.reading(line), self.question.node, t, wall_of)
         self.facts |= found
@@ -163,7 +163,7 @@ class Answered:
         """Drop facts that were logged before the current process started."""
         self.facts = {name: value for name, value in self.facts.items() if self._logged[name] >= before}
 
-    def _await(self) -> bool:
+    def _on_missed_poll(self) -> bool:
         """Date the facts if a response is late, then expire them; return whether either happened now.
 
         Otherwise a hung node's old facts would count until the query timed out. A query that already failed
@@ -173,12 +173,12 @@ class Answered:
         if self.question.about is not None or not (self.heard and self.answers):
             return False
         if self._awaited >= self.patience:
-            self._settle(None, NOT_YET)
+            self._set_status(None, NOT_YET)
             return True
         was_dated, self.dated = self.dated, True
         return not was_dated
 
-    def _about_a_height(self, facts: Mapping[str, Any]) -> dict[str, Any]:
+    def _record_history(self, facts: Mapping[str, Any]) -> dict[str, Any]:
         """Record points fetched by height as history, and keep the highest as the fact's value."""
         out = dict(facts)
         for name, value in facts.items():
@@ -195,7 +195,7 @@ class Answered:
             self._read = self._body, self.asked, reading
         return self._read[2]
 
-    def _settle(self, answers: bool | None, why: str, facts: dict[str, Any] | None = None) -> None:
+    def _set_status(self, answers: bool | None, why: str, facts: dict[str, Any] | None = None) -> None:
         self.answers, self.why, self.facts = answers, why, facts or {}
 
 
@@ -237,7 +237,7 @@ def why_of(said: Sequence[Answered]) -> str:
 
 
 def _by_precedence(said: Sequence[Answered]) -> list[Answered]:
-    return sorted(said, key=lambda one: (one.question.ask.follows, one.question.about is not None))
+    return sorted(said, key=lambda one: (one.question.ask.is_derived, one.question.about is not None))
 
 
 def event_times(said: Sequence[Answered]) -> dict[str, float]:
@@ -248,7 +248,7 @@ def event_times(said: Sequence[Answered]) -> dict[str, float]:
     times: dict[str, float] = {}
     lacking: dict[str, float] = {}
     for one in _by_precedence(said):
-        if one.question.ask.follows:
+        if one.question.ask.is_derived:
             known = lacking | times
             for name in one.facts:
                 inputs = inputs_of(one.question.ask.facts[name], known)
@@ -262,7 +262,7 @@ def event_times(said: Sequence[Answered]) -> dict[str, float]:
 
 def _derived(query: Answered, facts: Mapping[str, Any], said: Sequence[Answered]) -> dict[str, Any]:
     """Derive facts from others. The fact of a failed query is unknown, which is not the same as ``null``."""
-    failed = (one for one in said if one.question.is_asked and one.failed)
+    failed = (one for one in said if one.question.is_polled and one.failed)
     unknown = {name for one in failed for name in one.question.observer.facts} - facts.keys()
     found = query.question.observer.reading(json.dumps(facts)).facts
     return {name: v for name, v in found.items() if not inputs_of(query.question.ask.facts[name], unknown)}
@@ -288,7 +288,7 @@ def together(said: Sequence[Answered]) -> dict[str, Any]:
                 for name, value in one.facts.items()
                 if not isinstance(value, list) or value[0] <= top
             }
-        if one.question.ask.follows:
+        if one.question.ask.is_derived:
             one.facts = _derived(one, out, said)
         for name, value in one.facts.items():
             out.setdefault(name, value)

@@ -19,7 +19,7 @@ class NodeRecord:
 
     def __init__(self, name: str, queries: Sequence[Answered], watched: Watched) -> None:
         self._name, self.queries = name, queries
-        self._polled = [one for one in queries if one.question.is_asked]
+        self._polled = [one for one in queries if one.question.is_polled]
         followed = {
             fact
             for one in self._polled
@@ -47,7 +47,7 @@ class NodeRecord:
         """Return the node's entry for the sample at ``t``. A ``key`` frame repeats what is unchanged."""
         polled = self._polled
         restarted_at = self._restart() if self.restarted_at <= t else None
-        changes = [one.take(sample, t, wall_of) for one in polled]
+        changes = [one.update(sample, t, wall_of) for one in polled]
         if restarted_at is not None:
             for one in polled:
                 one.discard(before=restarted_at)

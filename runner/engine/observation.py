@@ -69,7 +69,7 @@ class Observation:
     def begin(self, driver: Driver, *, swept: bool) -> None:
         """Start observing, or restart after nodes have moved. Raises LinkError, NetworkError."""
         if not self._begun:
-            self._name_nodes(driver)
+            self._substitute_variables(driver)
         self._sent = self._entries(driver)
         driver.link.request(
             "observe",
@@ -81,7 +81,7 @@ class Observation:
             processes=True,
         )
 
-    def _name_nodes(self, driver: Driver) -> None:
+    def _substitute_variables(self, driver: Driver) -> None:
         """Rebuild the queries with each node's variables substituted in its fact paths."""
         try:
             self._asked = questions.questions(self._scenario, self._names, putting(driver), self._watched)
@@ -97,7 +97,7 @@ class Observation:
         putters = putting(driver)
         for node in driver.nodes:
             put = putters[node.name]
-            for one in (one for one in self._asked[node.name] if one.is_asked):
+            for one in (one for one in self._asked[node.name] if one.is_polled):
                 try:
                     made = questions.entry(one, self._round_s, self._folder, node.address, put)
                 except Unset as why:
@@ -108,7 +108,7 @@ class Observation:
                 out.append(made)
         return out
 
-    def take(
+    def convert_sample(
         self,
         sample: Mapping[str, Any],
         t: float,
@@ -123,7 +123,7 @@ class Observation:
         refused = {key: why for key, why in answers.items() if str(why).startswith(REFUSED)}
         self._refused = bool(refused)
         told = {key: f"{why}: {self._unset[key]}" for key, why in refused.items() if key in self._unset}
-        return self._sampler.take({**sample, "answers": {**answers, **told}}, t, link.wall, reach, runs)
+        return self._sampler.convert({**sample, "answers": {**answers, **told}}, t, link.wall, reach, runs)
 
     def follow(self, record: Mapping[str, Any]) -> None:
         """Take a journal event, to learn when faults start and end and when nodes restart."""
@@ -155,16 +155,16 @@ class Observation:
         records = {node: self._sampler.records[node] for node in nodes}
         return audit(records, {request["key"]: request for request in self._sent}, fetch)
 
-    def hear(self, event: Mapping[str, Any], link: Fleet) -> bool:
+    def add_log_line(self, event: Mapping[str, Any], link: Fleet) -> bool:
         """Consume a log line if it matched an observer's pattern; return whether it did."""
         if event["pattern"] not in self.patterns:
             return False
-        self._sampler.hear(
+        self._sampler.add_log_line(
             event["node"], self.patterns[event["pattern"]], event["text"], event["at"], link.wall
         )
         return True
 
-    def ask_on(self, driver: Driver, *, swept: bool) -> None:
+    def update_queries(self, driver: Driver, *, swept: bool) -> None:
         """Request the next heights, and resend all queries if credentials have changed.
 
         Raises LinkError, NetworkError.

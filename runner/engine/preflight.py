@@ -25,7 +25,7 @@ def refuse_impossible(plan: Plan, scheduler: Scheduler, hosts: Mapping[str, Any]
     lacking = [p for name, can in named.items() for p in lacks(wanted, can, name)]
     problems = [str(p) for p in lacking or disagree(wanted, named)]
     if not problems:
-        refused = scheduler.rehearse()
+        refused = scheduler.dry_run()
         problems = [refused] if refused else []
     if problems:
         raise Impossible(problems)

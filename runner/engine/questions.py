@@ -49,9 +49,9 @@ class NodeQuestion:
     """Whether this query by height only reads known blocks again."""
 
     @property
-    def is_asked(self) -> bool:
+    def is_polled(self) -> bool:
         """Whether the query polls the node, rather than reading its log or deriving facts."""
-        return self.ask.log is None and not self.ask.follows
+        return self.ask.log is None and not self.ask.is_derived
 
     def height(self, height: int) -> int | str:
         """Format a height for this query."""
@@ -197,7 +197,7 @@ def observer_of(ask: Observe, group: Group) -> Observer:
         return replace(program, port=port or program.port)
     if ask.log is not None:
         return logs.log(ask.log)
-    if ask.follows:
+    if ask.is_derived:
         return following(ask.facts)
     if ask.command:
         return commands.command(ask.command[0], ask.facts, {"command": ask.command})

@@ -77,24 +77,24 @@ class Readiness:
 
     # -- polling
 
-    def look(self) -> None:
+    def poll(self) -> None:
         """Collect finished checks, and poll the nodes that are not ready yet."""
         for ready, (answer, asked) in list(self._asked.items()):
             if answer.done():
                 del self._asked[ready]
                 self._next[ready] = time.monotonic() + AGAIN_S
-                self._take(ready, answer, asked)
+                self._on_check_result(ready, answer, asked)
         waiting: dict[Ready, dict[str, _Life]] = {}
         for node, life in self._lives.items():
             if not life.passed:
                 waiting.setdefault(self._checks[node], {})[node] = life
             elif not life.done:
-                self._go_on(node, life)
+                self._set_up_or_report(node, life)
         now = time.monotonic()
         for ready, lives in waiting.items():
             if ready not in self._asked and self._next.get(ready, now) <= now:
-                self._asked[ready] = self._submit(partial(self._ask, ready, lives)), lives
-        self._take_set_up()
+                self._asked[ready] = self._submit(partial(self._run_check, ready, lives)), lives
+        self._collect_setups()
 
     def close(self) -> None:
         """Stop polling."""
@@ -106,7 +106,7 @@ class Readiness:
             self._pool = ThreadPoolExecutor(AT_ONCE, thread_name_prefix="ready")
         return self._pool.submit(work)
 
-    def _ask(self, ready: Ready, lives: dict[str, _Life]) -> tuple[float, Sequence[str]]:
+    def _run_check(self, ready: Ready, lives: dict[str, _Life]) -> tuple[float, Sequence[str]]:
         """Run a check in a worker thread; return its completion time and the unready nodes."""
         read = {n: life.logged for n, life in lives.items()}
         left = unready(self._driver, ready, list(lives), read)
@@ -114,7 +114,7 @@ class Readiness:
             life.logged = read[node]
         return time.monotonic(), left
 
-    def _take(
+    def _on_check_result(
         self, ready: Ready, answer: Future[tuple[float, Sequence[str]]], asked: dict[str, _Life]
     ) -> None:
         try:
@@ -126,12 +126,12 @@ class Readiness:
                 continue  # the process has exited meanwhile
             if node not in left:
                 life.passed = True
-                self._go_on(node, life, at)
+                self._set_up_or_report(node, life, at)
             elif not life.told and at - life.since > ready.within.seconds():
                 life.told = True
-                self._tell(node, at, False, f"not ready within {ready.within}: {lacks(ready)}")
+                self._report(node, at, False, f"not ready within {ready.within}: {lacks(ready)}")
 
-    def _go_on(self, node: str, life: _Life, at: float | None = None) -> None:
+    def _set_up_or_report(self, node: str, life: _Life, at: float | None = None) -> None:
         """Set up a node whose check passed or is absent; if it needs no set-up, report it as ready."""
         life.done = True
         # Drivers written for the first release have no set_up_again.
@@ -139,9 +139,9 @@ class Readiness:
             self._bare.discard(node)
             self._set_up.append((node, life, self._submit(partial(self._driver.set_up_again, node))))
         elif node in self._checks:
-            self._tell(node, time.monotonic() if at is None else at, True, shows(self._checks[node]))
+            self._report(node, time.monotonic() if at is None else at, True, shows(self._checks[node]))
 
-    def _take_set_up(self) -> None:
+    def _collect_setups(self) -> None:
         over = [entry for entry in self._set_up if entry[2].done()]
         self._set_up = [entry for entry in self._set_up if entry not in over]
         for node, life, done in over:
@@ -153,7 +153,7 @@ class Readiness:
             elif error is not None:
                 raise error
             elif node in self._checks:
-                self._tell(node, time.monotonic(), True, shows(self._checks[node]))
+                self._report(node, time.monotonic(), True, shows(self._checks[node]))
 
-    def _tell(self, node: str, at: float, up: bool, why: str) -> None:
+    def _report(self, node: str, at: float, up: bool, why: str) -> None:
         self._write("ready", t=self._clock.from_monotonic(at), node=node, up=up, why=why)

@@ -36,15 +36,15 @@ class JournalRecord:
                 self.lost = self.lost or str(error)
         self._unwritten.append(event)
 
-    def look(self) -> str:
+    def directory_problem(self) -> str:
         """Return why the run directory is unusable, or "". Checks at most once a second."""
         now = time.monotonic()
         if not self.lost and now - self._looked > LOOK_EVERY_S:
             self._looked = now
-            self.lost = self._look()
+            self.lost = self._check_directory()
         return self.lost
 
-    def _look(self) -> str:
+    def _check_directory(self) -> str:
         path = self._directory.path
         try:
             same = os.path.samestat(os.stat(self._directory.journal), os.fstat(self._file))

@@ -65,7 +65,7 @@ class ReorgTracer:
                     self._suspects = [h for h in self._suspects if h > height]
         return confirmed
 
-    def wanted(self, tip: int) -> int | None:
+    def next_height(self, tip: int) -> int | None:
         """Choose the next height to query. A height that cannot be read is given up."""
         if self._suspects:
             height = self._suspects[min(self._step, len(self._suspects) // 2)]

@@ -123,29 +123,29 @@ def run_scenario(
             inputs.after_setup()
             live.follow_timeline(options.timeout_s)
         except (Impossible, Missing) as error:
-            return _refused(error, live.take_down(), directory)
+            return _refused(error, live.tear_down(), directory)
         except (NetworkError, LinkError) as error:
             live.end("error", str(error))
         except BaseException as error:
             live.end("error", f"internal error: {error!r}")
             live.heal()
             failed = live.activities.roll_back()
-            live.finish(live.take_down() + failed, kept=False)
+            live.finish(live.tear_down() + failed, kept=False)
             raise
         left = live.heal()  # provisional: teardown reports leftovers more reliably
         live.loads.finish()
         failed = live.activities.roll_back()
-        kept = live.listens and not stopping.asked and _is_kept(options.keep, scenario, live)
+        kept = live.is_listening and not stopping.asked and _is_kept(options.keep, scenario, live)
         if not kept:
-            left = live.take_down()
+            left = live.tear_down()
         inputs.record_end(directory)
         live.finish(left + failed, kept=kept)
         verdict = judge(live.judged, live.record)
         _write(live, scenario, directory, verdict)
         if kept:
             live.write("kept", verdict=verdict.verdict, reasons=list(verdict.reasons))
-            live.stay()
-            left = live.take_down()
+            live.keep_network()
+            left = live.tear_down()
     left += failed
     code = NOT_HEALED if left else verdict.exit_code
     return Outcome(code, live.why or "; ".join(left), directory.path, verdict)
@@ -168,7 +168,7 @@ def _write(live: Live, scenario: Scenario, directory: RunDirectory, verdict: Ver
             directory.write_plan(as_json(live.scheduler.plan))
         directory.write_verdict(verdict)
     except DirectoryError:
-        if not live.record.look():
+        if not live.record.directory_problem():
             raise
 
 

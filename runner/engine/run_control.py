@@ -33,22 +33,22 @@ class RunControl:
         if self._begins_at is None:
             self._begins_at = now
 
-    def lets_begin(self) -> bool:
+    def may_begin(self) -> bool:
         """Record that the steady state is reached; return whether the timeline may start."""
         self.was_steady = True
         return self._begins_at is not None
 
-    def bears(self, now: float) -> bool:
+    def tolerates_unsteady(self, now: float) -> bool:
         """Return whether the loss of a previously reached steady state is tolerated at ``now``."""
         if not self.led or not self.was_steady:
             return False
         return self._begins_at is None or now < self._begins_at + AGAIN_WITHIN_S
 
-    def answer_later(self, answered: Callable[[], bool]) -> None:
+    def defer_reply(self, answered: Callable[[], bool]) -> None:
         """Call ``answered`` now, and then repeatedly until it returns True."""
         if not answered():
             self._waiting.append(answered)
 
-    def answer(self) -> None:
+    def retry_replies(self) -> None:
         """Retry the deferred replies."""
         self._waiting = [answered for answered in self._waiting if not answered()]

@@ -40,7 +40,7 @@ class Sampler:
         self._key_at = float("-inf")
         self._count = 0
 
-    def take(
+    def convert(
         self,
         sample: Mapping[str, Any],
         t: float,
@@ -59,7 +59,7 @@ class Sampler:
         key = t - self._key_at >= KEY_FRAME_S
         if key:
             self._key_at = t
-        born = self._births(sample, t)
+        born = self._process_starts(sample, t)
         nodes = {}
         for name, record in self.records.items():
             entry = record.entry(sample, t, wall_of, runs.get(name), key=key)
@@ -77,18 +77,18 @@ class Sampler:
             out["born"] = dict(self._born if key else born)
         return out
 
-    def hear(self, node: str, pattern: str, line: str, t: float, wall_of: WallOf) -> None:
+    def add_log_line(self, node: str, pattern: str, line: str, t: float, wall_of: WallOf) -> None:
         """Pass a log line to the node's queries that use this pattern."""
         for one in self.records[node].queries:
             if one.question.ask.log == pattern:
-                one.hear(line, t, wall_of)
+                one.add_log_line(line, t, wall_of)
 
     def restarted(self, node: str, t: float) -> None:
         """Note a restart. Both the agent and the process table may report the same one."""
         if node in self.records and t > self._restarts.get(node, -math.inf) + SAME_START_S:
             self.records[node].restarted_at = self._restarts[node] = t
 
-    def _births(self, sample: Mapping[str, Any], t: float) -> dict[str, float | None]:
+    def _process_starts(self, sample: Mapping[str, Any], t: float) -> dict[str, float | None]:
         """Return the changed process start times. They also reveal restarts by a node's own supervisor."""
         born: dict[str, float | None] = {}
         for name, at in (sample.get("born") or {}).items():

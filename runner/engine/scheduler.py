@@ -68,7 +68,7 @@ class Scheduler:
         self._made: dict[float, tuple[PlannedChange, tuple[Any, ...]]] = {}
         """Cache of time → change and its message content, which every loop iteration needs."""
 
-    def rehearse(self) -> str:
+    def dry_run(self) -> str:
         """Dry-run the plan on the agents; return their reason for refusing it, or "".
 
         All known changes are scheduled far in the future and cancelled immediately. Raises LinkError.
@@ -84,7 +84,7 @@ class Scheduler:
         self._reconcile([])
         return ""
 
-    def lay_out(self) -> None:
+    def apply_baseline(self) -> None:
         """Apply the network's baseline conditions, if any, before the nodes start."""
         normal = healthy(self.plan, float("-inf"))
         if normal.describe():
@@ -94,7 +94,7 @@ class Scheduler:
         """Send the changes due within half a lease, unless already sent or a change is imminent."""
         now = self._clock.timeline()
         again: list[PlannedChange] = []
-        made = self._coming(now + self._lease_s / 2)
+        made = self._upcoming(now + self._lease_s / 2)
         coming, message = [change for change, _ in made], [told for _, told in made]
         if message == self._last_message and not self._owed:
             return
@@ -108,7 +108,7 @@ class Scheduler:
         if again:
             self._again[again[0].key], self._owed = self._owed, []
 
-    def _coming(self, until_s: float) -> list[tuple[PlannedChange, tuple[Any, ...]]]:
+    def _upcoming(self, until_s: float) -> list[tuple[PlannedChange, tuple[Any, ...]]]:
         """Return the pending changes that start by ``until_s``."""
         first, last = (bisect_right(self._instants, t) for t in (self._begun_until, until_s))
         right = (t for t in self._right if self._begun_until < t <= until_s)
@@ -119,14 +119,14 @@ class Scheduler:
                 self._made[at] = change, (change.key, at, change.model.describe(), change.events)
         return [self._made[at] for at in ahead]
 
-    def again(self, then: Callable[[float], None]) -> None:
+    def resend_state(self, then: Callable[[float], None]) -> None:
         """Resend the current state with the next changes, for a host that may lack it.
 
         ``then`` receives the run-clock time at which the state was applied.
         """
         self._owed.append(then)
 
-    def concerns(self, node: str) -> bool:
+    def affects(self, node: str) -> bool:
         """Return whether any active condition affects a node."""
         state = self.model.describe()
         links = [state.pop(part, None) or {} for part in of_links()]
@@ -143,7 +143,7 @@ class Scheduler:
         """Return the timeline time of the next change, if any."""
         return next(iter(self._instants[bisect_right(self._instants, self._begun_until) :]), None)
 
-    def soon(self) -> float:
+    def earliest_start(self) -> float:
         """Return the timeline time at which an interactive change should start.
 
         A single host allows a shorter lead, unless an imminent change could be reordered with this one.
@@ -162,15 +162,15 @@ class Scheduler:
         """Return whether the agents have reported the change as applied."""
         return key in self._begun
 
-    def back(self, generation: int | None) -> None:
+    def on_reconnect(self, generation: int | None) -> None:
         """Handle an agent's reconnection; ``generation`` is the last one that it received."""
         if generation == self._generation:
             self._arrived = self._newest
         else:  # the agent may have missed the current state
             self._last_message = []
-            self.again(lambda done: None)
+            self.resend_state(lambda done: None)
 
-    def began(self, event: Mapping[str, Any]) -> None:
+    def on_applied(self, event: Mapping[str, Any]) -> None:
         """Journal the model that is active after a change that the agents report as applied."""
         for then in self._again.pop(event["key"], ()):
             then(self._clock.from_monotonic(event["done"]))
@@ -223,11 +223,11 @@ class Scheduler:
         return {
             "at": self._clock.to_monotonic(at),
             "key": change.key,
-            "state": moved_state(self._described(change), lambda t: self._clock.to_monotonic(zero + t)),
+            "state": moved_state(self._desired_state(change), lambda t: self._clock.to_monotonic(zero + t)),
             "events": [dict(e) for e in change.events],
         }
 
-    def _described(self, change: PlannedChange) -> dict[str, Any]:
+    def _desired_state(self, change: PlannedChange) -> dict[str, Any]:
         """Return a change's desired state, from the cache if possible: every generation resends it."""
         made, told = self._made.get(change.at_s, (None, ()))
         state: dict[str, Any] = told[2] if made is change else change.model.describe()

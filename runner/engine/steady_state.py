@@ -60,14 +60,14 @@ class SteadyStateWait:
         state = live.watch.steady(now - self._warm_up_s)
         if live.over:
             return
-        if live.loads.unstarted and (state.reached or live.watch.all_answer):
+        if live.loads.unstarted and (state.reached or live.watch.all_respond):
             live.loads.begin(now)
-        workload = live.loads.awaited(now, state.learnt.get("hold_s", 0.0))
+        workload = live.loads.pending_reason(now, state.learnt.get("hold_s", 0.0))
         self._warming_since = now if workload else None
         if state.reached and not workload:
-            if live.run_control.lets_begin():
+            if live.run_control.may_begin():
                 live.begin_timeline(now, state.learnt)
-        elif state.failed and not live.run_control.bears(now):
+        elif state.failed and not live.run_control.tolerates_unsteady(now):
             live.end("abort", f"the steady state was not reached: {state.reason}")
         else:
             self._announce(now, workload or state.reason)

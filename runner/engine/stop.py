@@ -35,7 +35,7 @@ class Stop:
     def __enter__(self) -> Stop:
         if threading.current_thread() is threading.main_thread():
             for number in WATCHED:
-                self._before[number] = signal.signal(number, self._take)
+                self._before[number] = signal.signal(number, self._on_signal)
             self._follow_leader()
         return self
 
@@ -52,5 +52,5 @@ class Stop:
             if str(os.getppid()) != leader:
                 self.ask("the controlling Seatrial process exited")
 
-    def _take(self, number: int, frame: FrameType | None) -> None:
+    def _on_signal(self, number: int, frame: FrameType | None) -> None:
         self.ask("Ctrl-C" if number == signal.SIGINT else signal.Signals(number).name)

@@ -74,7 +74,7 @@ class TimelineRequests:
 
     def _inject(self, message: Mapping[str, Any], reply: Reply) -> None:
         """Add steps to the timeline. A step without ``at`` starts, or awaits its condition, from now."""
-        live, now, soon = self._live, self._now(), self._soon()
+        live, now, soon = self._live, self._now(), self._earliest_start()
         plan, since = live.scheduler.plan, float(message.get("since_s") or 0.0)
         known = {s.name for s in plan.scenario.timeline}
         known |= {t.step for t in live.watch.history.trials.values()}
@@ -109,7 +109,7 @@ class TimelineRequests:
                 f"'{late.name}' is scheduled in the past: it starts at {late.start_s:g}s, and the timeline"
                 f" is at {now:.1f}s"
             )
-        live.go_on_with(grown)
+        live.switch_plan(grown)
         session_steps |= names
         live.scheduler.send_ahead()
         reply(_joined(grown, steps[0]["name"]))
@@ -127,7 +127,7 @@ class TimelineRequests:
                 return True
             if live.over and not over:
                 raise RequestRefused(f"the run was over before '{name}' began: {live.why or 'it was ended'}")
-            if why := live.triggers.given_up(name):
+            if why := live.triggers.abandon_reason(name):
                 raise RequestRefused(why)
             if name in plan.withdrawn:
                 raise RequestRefused(
@@ -137,7 +137,7 @@ class TimelineRequests:
                 raise RequestRefused(f"there is no step '{name}'")
             return False
 
-        self._later(answered, reply)
+        self._defer(answered, reply)
 
     def _await(self, message: Mapping[str, Any], reply: Reply) -> None:
         """Reply at a time given in step syntax: ``at`` a time, or ``when`` a condition holds."""
@@ -162,11 +162,11 @@ class TimelineRequests:
                 raise RequestRefused(f"condition not met within {until - opens:g} s: {found.reason}")
             return False
 
-        self._later(answered, reply)
+        self._defer(answered, reply)
 
     def _heal(self, message: Mapping[str, Any], reply: Reply) -> None:
         """End all active faults. Pending steps remain, except those of the session ``whose``."""
-        live, at = self._live, self._soon()
+        live, at = self._live, self._earliest_start()
         session_steps = live.run_control.present.get(str(message.get("whose")), set())
         plan = (
             growing.withdrawn(live.scheduler.plan, session_steps, at)
@@ -177,7 +177,7 @@ class TimelineRequests:
 
     def _withdraw(self, message: Mapping[str, Any], reply: Reply) -> None:
         """End a session's active faults and cancel its pending steps."""
-        live, at = self._live, self._soon()
+        live, at = self._live, self._earliest_start()
         session_steps = live.run_control.present.get(str(message.get("whose")), set())
         self._end_with(growing.withdrawn(live.scheduler.plan, session_steps, at), at, reply)
 
@@ -191,7 +191,7 @@ class TimelineRequests:
         live = self._live
         before = live.scheduler.plan
         names = [t.name for t in after.trials if t not in before.trials and t.start_s <= at]
-        live.go_on_with(after)
+        live.switch_plan(after)
         live.scheduler.send_ahead()
 
         def answered() -> bool:
@@ -202,7 +202,7 @@ class TimelineRequests:
                 return True
             return False
 
-        self._later(answered, reply)
+        self._defer(answered, reply)
 
     def _expect(self, message: Mapping[str, Any], reply: Reply) -> None:
         """Reply with the scenario reduced to this expectation (or none), and when it can be judged."""
@@ -230,13 +230,13 @@ class TimelineRequests:
                     return True
                 return False
 
-            self._later(answered, reply)
+            self._defer(answered, reply)
             return
         resolved = live.scheduler.plan.scenario.resolved
         wanted = growing.read({**resolved, "abort": [], "expect": [message.get("expect")]}, "the expectation")
-        self._later(self._held(wanted.expect[0], asked, reply), reply)
+        self._defer(self._poll_expectation(wanted.expect[0], asked, reply), reply)
 
-    def _held(self, expectation: Expectation, asked: float, reply: Reply) -> Callable[[], bool]:
+    def _poll_expectation(self, expectation: Expectation, asked: float, reply: Reply) -> Callable[[], bool]:
         """Return a poll function that replies once the expectation has held long enough or timed out."""
         live, units = self._live, self._live.scheduler.plan.scenario.network.units
         within, hold = lengths(expectation, units, live.watch.history.hold_s())
@@ -280,7 +280,7 @@ class TimelineRequests:
             reply({"since_s": 0.0 if live.run_control.led else live.clock.timeline(), **whose})
             return True
 
-        self._later(answered, reply)
+        self._defer(answered, reply)
 
     def _forget(self) -> None:
         """Drop finished steps when a new session starts on a kept network."""
@@ -322,9 +322,9 @@ class TimelineRequests:
                 reply({})
             return live.followed is not None
 
-        self._later(answered, reply)
+        self._defer(answered, reply)
 
-    def _later(self, answered: Callable[[], bool], reply: Reply) -> None:
+    def _defer(self, answered: Callable[[], bool], reply: Reply) -> None:
         """Poll ``answered`` until it replies, turning RequestRefused into an error reply."""
 
         def tried() -> bool:
@@ -334,7 +334,7 @@ class TimelineRequests:
                 reply({"error": str(error), "refused": True})
                 return True
 
-        self._live.run_control.answer_later(tried)
+        self._live.run_control.defer_reply(tried)
 
     def _refuse_if_over(self) -> None:
         if self._live.over:
@@ -346,10 +346,10 @@ class TimelineRequests:
             raise RequestRefused("the network is not in its steady state yet")
         return self._live.clock.timeline()
 
-    def _soon(self) -> float:
+    def _earliest_start(self) -> float:
         """Return the timeline time for a change that should start immediately."""
         self._now()
-        return self._live.scheduler.soon()
+        return self._live.scheduler.earliest_start()
 
 
 def _plain(step: Mapping[str, Any] | str) -> dict[str, Any]:

@@ -50,7 +50,7 @@ class Triggers:
         self._abort_since: dict[int, float] = {}
         self._given_up: dict[str, str] = {}
 
-    def given_up(self, step: str) -> str:
+    def abandon_reason(self, step: str) -> str:
         """Return why a conditional step was abandoned, or "" if it started or still may."""
         return self._given_up.get(step, "")
 
@@ -58,14 +58,14 @@ class Triggers:
         """Discard the state of these steps, so that their names can be reused."""
         self._given_up = {k: v for k, v in self._given_up.items() if k not in steps}
 
-    def look(self, plan: Plan) -> TriggerOutcome:
+    def evaluate(self, plan: Plan) -> TriggerOutcome:
         """Evaluate all pending conditions."""
         try:
-            return self._look(plan)
+            return self._evaluate(plan)
         except PlanError as error:
             return TriggerOutcome(unmet=f"a step could not be scheduled: {error}")
 
-    def _look(self, plan: Plan) -> TriggerOutcome:
+    def _evaluate(self, plan: Plan) -> TriggerOutcome:
         now = self._clock.timeline()
         changed = plan
         for step in plan.scenario.timeline:
@@ -93,13 +93,13 @@ class Triggers:
         if opens is None or now < opens - (REDRAW_S if redrawn else LEAD_S):
             return plan, ""
         if step.when is None or redrawn:
-            return self._activated(plan, step, max(now + LEAD_S, opens))
+            return self._activate(plan, step, max(now + LEAD_S, opens))
         if now < opens:
             return plan, ""
         finding = self._watch.evaluate(step.when, since=opens)
         if finding.answer is Answer.HELD:
             self._write("trigger", step=step.name, when=finding.reason, met=True)
-            return self._activated(plan, step, now + LEAD_S)
+            return self._activate(plan, step, now + LEAD_S)
         if now > waited_until(step.within, plan.scenario.network.units, opens):
             self._write("trigger", step=step.name, when=finding.reason, met=False)
             return (
@@ -109,7 +109,7 @@ class Triggers:
             )
         return plan, ""
 
-    def _activated(self, plan: Plan, step: Step, at_s: float) -> tuple[Plan, str]:
+    def _activate(self, plan: Plan, step: Step, at_s: float) -> tuple[Plan, str]:
         try:
             return planning.activate(plan, step.name, at_s, facts=self._watch.facts()), ""
         except PlanError as error:

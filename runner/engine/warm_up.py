@@ -34,7 +34,7 @@ class WarmUp:
         """Whether a control by key is unfinished, so that hosts without a writer need acknowledged keys."""
         return any(nodes for nodes in self._unrejected.values()) or bool(self._unfound)
 
-    def take(self, event: Mapping[str, Any]) -> None:
+    def handle_event(self, event: Mapping[str, Any]) -> None:
         """Take an event of the workload."""
         if event["event"] == "load" and self.ready is None:
             for node, news in event["nodes"].items():

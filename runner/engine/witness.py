@@ -103,7 +103,7 @@ class Witness:
         """When a heartbeat last changed state, on the runner's CLOCK_MONOTONIC."""
 
     @property
-    def swept(self) -> bool:
+    def scans_every_sample(self) -> bool:
         """Whether every sample includes a reachability scan; otherwise heartbeats are used."""
         return len(self._names) <= SWEEP_OVER and not self._link.several
 
@@ -117,7 +117,7 @@ class Witness:
         coming = self._measurements.probes(plan, models)
         probes = [*self._probed, *(p for p in coming if p not in self._probed)]
         pairs += [(a, b) for a, b, _ in probes if (a, b) not in pairs]
-        self._measurements.foresee(plan)
+        self._measurements.schedule_baselines(plan)
         slow = patience([healthy(plan, 0.0), *models], self._names)
         same = set(pairs) <= set(self._watched) and (probes, slow) == (self._probed, self._patience)
         if same and not anew:
@@ -151,7 +151,7 @@ class Witness:
         """Discard these trials' state, so that trials that reuse their names are measured again."""
         self._measurements.forget(trials)
 
-    def beat(self, event: Mapping[str, Any]) -> None:
+    def on_heartbeat(self, event: Mapping[str, Any]) -> None:
         """Record and journal a change in a heartbeat's state."""
         pair = (event["pair"][0], event["pair"][1])
         self.beats[pair] = event["through"]
@@ -160,18 +160,18 @@ class Witness:
         told = cast("FromHost", {k: event[k] for k in ("host", "raw") if k in event})
         self._write("beat", pair=list(pair), through=event["through"], since=since, **told)
 
-    def begun(self, change: PlannedChange, plan: Plan, until_s: float | None) -> None:
+    def on_change(self, change: PlannedChange, plan: Plan, until_s: float | None) -> None:
         """Schedule the measurements between this change and the next one, at ``until_s``."""
-        self._measurements.begun(change, plan, until_s)
+        self._measurements.on_change(change, plan, until_s)
         self._model = change.model
         self._expect_silence()
         now = self._clock.timeline()
-        if not self.swept and (until_s is None or until_s - now > 2.0):
-            self._measurements.look(now + SETTLE_S, self.sweep)
+        if not self.scans_every_sample and (until_s is None or until_s - now > 2.0):
+            self._measurements.look(now + SETTLE_S, self.scan)
 
-    def do_due(self) -> None:
+    def run_due(self) -> None:
         """Run the measurements that are due."""
-        self._measurements.do_due()
+        self._measurements.run_due()
 
     def end(self) -> None:
         """Enter the final phase; measurements of the last heal continue while ``busy`` is true."""
@@ -182,7 +182,7 @@ class Witness:
         """Whether something is still being measured."""
         return self._measurements.busy
 
-    def sweep(self) -> None:
+    def scan(self) -> None:
         """Probe every ordered pair once."""
         swept = self._link.request("sweep", eye=True, within_s=30)
         self._write("sweep", reach=swept["reach"], at=self._clock.from_monotonic(swept["at"]))

@@ -89,7 +89,7 @@ class Elasticsearch:
         }
         body = json.dumps(template).encode()
         try:
-            self._ask("PUT", f"/_index_template/{self._stream}", body, "application/json")
+            self._request("PUT", f"/_index_template/{self._stream}", body, "application/json")
         except Refused as error:
             self._no_template = f" (the server also rejected the index template: {error})"
         self._has_template = True
@@ -97,7 +97,7 @@ class Elasticsearch:
     def _bulk(self, part: Sequence[tuple[str, bytes]]) -> tuple[list[tuple[str, bytes]], str]:
         """Send one bulk request; return the documents to retry and the reason."""
         body = b"".join(line({"create": {"_id": name}}) + text for name, text in part)
-        answer = self._ask("POST", f"/{self._stream}/_bulk", body, "application/x-ndjson")
+        answer = self._request("POST", f"/{self._stream}/_bulk", body, "application/x-ndjson")
         again, why = [], ""
         for document, item in zip(part, answer["items"], strict=True):
             told = item["create"]
@@ -109,7 +109,7 @@ class Elasticsearch:
                 self._refused.append(_reason(told))
         return again, why
 
-    def _ask(self, method: str, path: str, body: bytes, kind: str) -> Any:
+    def _request(self, method: str, path: str, body: bytes, kind: str) -> Any:
         headers = {"Content-Type": kind, "Accept": "application/json", **self._headers}
         try:
             return json.loads(ask(method, self._url + path, body, headers))

@@ -40,7 +40,7 @@ class Exports:
         self._deliveries = [Delivery(text, how) for text, how in opened]
 
     @classmethod
-    def to_leader(cls, descriptor: int) -> Exports:
+    def to_parent(cls, descriptor: int) -> Exports:
         """Create exports that forward a trial's events to the parent, which owns the targets."""
         exports = cls(())
         exports._deliveries = [Delivery("the parent process", lambda: ToLeader(descriptor))]
@@ -52,15 +52,15 @@ class Exports:
             for delivery in self._deliveries:
                 delivery.put(event)
 
-    def judged(self, verdict: Mapping[str, Any]) -> None:
+    def emit_verdict(self, verdict: Mapping[str, Any]) -> None:
         """Export the content of a run's verdict.json."""
-        self.tell("verdict", verdict)
+        self.emit("verdict", verdict)
 
-    def tell(self, event: str, about: Mapping[str, Any]) -> None:
+    def emit(self, event: str, about: Mapping[str, Any]) -> None:
         """Export an event that is not in a journal, adding the current timestamp."""
         self.feed({**about, "event": event, "wall": datetime.now(UTC).isoformat()})
 
-    def away(self) -> dict[str, str]:
+    def unavailable_targets(self) -> dict[str, str]:
         """Map each currently unavailable target to the reason."""
         return {d.name: why for d in self._deliveries if (why := d.away)}
 

@@ -32,14 +32,14 @@ class Faults:
             case "heal":
                 self._healing = True
             case "healed" if not event.get("left"):
-                self._are({})
+                self._set_active({})
             case "model":
                 if not self._healing:
-                    self._are(self._at(float(event.get("asked", event["t"])) + SLACK_S))
+                    self._set_active(self._at(float(event.get("asked", event["t"])) + SLACK_S))
                 elif not event.get("problems"):
-                    self._are({})
+                    self._set_active({})
 
-    def _are(self, hit: dict[str, frozenset[str]]) -> None:
+    def _set_active(self, hit: dict[str, frozenset[str]]) -> None:
         if hit != self.hit:
             self.hit = hit
 

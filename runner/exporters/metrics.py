@@ -71,14 +71,14 @@ class Metrics:
                 own = tuple(({"run": run, **labels} if run else labels, v) for labels, v in family.samples)
                 before = found.get(family.name)
                 found[family.name] = replace(family, samples=(*(before.samples if before else ()), *own))
-        return [*found.values(), *(f for f in self._of_command() if f.samples)]
+        return [*found.values(), *(f for f in self._campaign_metrics() if f.samples)]
 
     def _forget(self, before: float) -> None:
         self._runs = {
             of: m for of, m in self._runs.items() if not of or m.left_at is None or m.left_at > before
         }
 
-    def _of_command(self) -> Iterable[Family]:
+    def _campaign_metrics(self) -> Iterable[Family]:
         yield Family(
             "seatrial_verdicts_total",
             "counter",
@@ -129,7 +129,7 @@ class RunMetrics:
         """Update the metrics from one event."""
         kind = event["event"]
         if kind == "run" and event.get("run") != self.run.get("run"):
-            self._begin_anew(left=self.left)  # the next run may begin before the next scrape
+            self._reset(left=self.left)  # the next run may begin before the next scrape
             self.began = _seconds(event)
         before = self.faults.hit
         self.faults.feed(event)
@@ -147,15 +147,15 @@ class RunMetrics:
             self.verdict = event
         elif kind == "exit":
             if self.ended is None:  # the runner died, so the active faults are unknown
-                self._begin_anew()
+                self._reset()
             self.left_at = _seconds(event)
 
-    def _begin_anew(self, left: int | None = None) -> None:
+    def _reset(self, left: int | None = None) -> None:
         vars(self).update(vars(RunMetrics(left=left, verdict=self.verdict)))
 
     def families(self) -> list[Family]:
         """Return every metric that has a sample, in a fixed order."""
-        return [f for f in (*self._of_run(), *self._of_faults(), *self._of_verdict()) if f.samples]
+        return [f for f in (*self._run_metrics(), *self._fault_metrics(), *self._verdict_metrics()) if f.samples]
 
     def _load(self, event: Event) -> None:
         for node, told in event["nodes"].items():
@@ -164,7 +164,7 @@ class RunMetrics:
             for outcome in ("refused", "unknown"):
                 self.answers[event["load"], outcome] += _count((told.get(outcome) or {}).values())
 
-    def _of_run(self) -> Iterable[Family]:
+    def _run_metrics(self) -> Iterable[Family]:
         run = self.run
         if run:
             labels = {
@@ -203,7 +203,7 @@ class RunMetrics:
             tuple(({"load": load, "outcome": outcome}, n) for (load, outcome), n in self.answers.items()),
         )
 
-    def _of_faults(self) -> Iterable[Family]:
+    def _fault_metrics(self) -> Iterable[Family]:
         trials, hit = self.faults.trials, self.faults.hit
         kinds = {t.step: t.kind for t in trials.values()}
         now = {trials[name].step for name in hit}
@@ -233,7 +233,7 @@ class RunMetrics:
             tuple(({"fault": step, "kind": kind}, self.begun[step]) for step, kind in kinds.items()),
         )
 
-    def _of_verdict(self) -> Iterable[Family]:
+    def _verdict_metrics(self) -> Iterable[Family]:
         verdict = self.verdict
         if not verdict:
             return

@@ -63,7 +63,7 @@ class Otlp:
         """Finish and send the traces of runs without a verdict. Raises Later, Refused."""
         for trace in self._traces.values():
             trace.finish()
-            self._take(trace)
+            self._drain_trace(trace)
         self._send_trace()
 
     def _feed(self, event: Event) -> None:
@@ -74,9 +74,9 @@ class Otlp:
         if event["event"] == "exit":  # the run's process exited, so no more events follow
             trace.finish()
             del self._traces[of]
-        self._take(trace)
+        self._drain_trace(trace)
 
-    def _take(self, trace: RunTrace) -> None:
+    def _drain_trace(self, trace: RunTrace) -> None:
         self._records += trace.records
         self._spans += trace.spans
         trace.records, trace.spans = [], []

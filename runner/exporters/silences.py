@@ -70,19 +70,19 @@ class Silences:
             self._given = events
             for event in events:
                 for notice in self._notices.of(event):
-                    self._take(notice)
+                    self._handle_notice(notice)
         if self._on and self._clock() >= self._renewed_at + RENEW_S:
             self._fits = False
-        self._fit()
+        self._reconcile()
         return self._renewed_at + RENEW_S - self._clock() if self._on else None
 
     def close(self) -> None:
         """Leave the silence active for the recovery period. Raises Later, Refused."""
         if self._on:
             self._end(list(self._on))
-        self._fit()
+        self._reconcile()
 
-    def _take(self, notice: Notice) -> None:
+    def _handle_notice(self, notice: Notice) -> None:
         """Update the desired state from one notice."""
         key = (notice.run, str(notice.about.get("trial", "")))
         match notice.event:
@@ -112,47 +112,47 @@ class Silences:
             self._on.pop(key, None)
         self._recovered_at, self._fits = self._clock() + self._recover_s, False
 
-    def _fit(self) -> None:
+    def _reconcile(self) -> None:
         """Reconcile the silence with the desired state. Raises Later, Refused."""
         if self._fits:
             return
         try:
-            self._bring()
+            self._update_silence()
         except Declined as error:
             why = reason(error.body)
             raise Refused(f"{error}: {why}" if why else str(error)) from None
         self._fits, self._renewed_at = True, self._clock()
 
-    def _bring(self) -> None:
-        there = self._there()
+    def _update_silence(self) -> None:
+        there = self._fetch_silence()
         now = self._clock()
         ends_at = now + HOLD_S if self._on else self._recovered_at
         if self._unwanted:
             return
         if ends_at <= now:
             if there:
-                self._ask("DELETE", f"/silence/{self._id}")
+                self._request("DELETE", f"/silence/{self._id}")
                 self._id = ""
             return
         silence = {
             "matchers": self._matchers,
-            "startsAt": there["startsAt"] if there else self._moment(now),
-            "endsAt": self._moment(ends_at),
+            "startsAt": there["startsAt"] if there else self._timestamp(now),
+            "endsAt": self._timestamp(ends_at),
             "createdBy": "Seatrial",
             "comment": self._comment,
             **({"id": self._id} if there else {}),
         }
-        self._id = self._ask("POST", "/silences", silence)["silenceID"]
+        self._id = self._request("POST", "/silences", silence)["silenceID"]
         self._ends_at = ends_at
 
-    def _there(self) -> Mapping[str, Any]:
+    def _fetch_silence(self) -> Mapping[str, Any]:
         """Fetch the silence; return an empty mapping if it is absent or expired."""
         if not self._id:
             if self._zero is None:
-                self._ask("GET", "/status")
+                self._request("GET", "/status")
             return {}
         try:
-            found: Mapping[str, Any] = self._ask("GET", f"/silence/{self._id}")
+            found: Mapping[str, Any] = self._request("GET", f"/silence/{self._id}")
         except Declined as error:
             if error.status != 404:
                 raise
@@ -163,7 +163,7 @@ class Silences:
         self._unwanted |= datetime.fromisoformat(found["endsAt"]) < self._at(self._ends_at - EARLY_S)
         return {}
 
-    def _ask(self, method: str, path: str, body: Mapping[str, Any] | None = None) -> Any:
+    def _request(self, method: str, path: str, body: Mapping[str, Any] | None = None) -> Any:
         text = None if body is None else json.dumps(body).encode()
         answer, headers = answered(method, self._api + path, text, self._headers)
         with suppress(TypeError, ValueError):
@@ -178,7 +178,7 @@ class Silences:
         zero = self._zero or datetime.now(UTC) - timedelta(seconds=self._clock())
         return zero + timedelta(seconds=moment)
 
-    def _moment(self, moment: float) -> str:
+    def _timestamp(self, moment: float) -> str:
         return self._at(moment).isoformat()
 
 

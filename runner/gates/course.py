@@ -53,7 +53,7 @@ class TrialProcesses(Processes[Key]):
 
 def result_of(trial: GateTrial, ended: Ended[Key], trials: Path, *, never: Sequence[str] = ()) -> Result:
     """Read the result of an exited trial from its run folder under ``trials``."""
-    result = read_result(trial, ended.folder(trials), never=never, message=ended.complaint)
+    result = read_result(trial, ended.folder(trials), never=never, message=ended.error_message)
     return replace(result, exit_code=ended.code if ended.code >= 0 else result.exit_code)
 
 
@@ -62,7 +62,7 @@ def early_end(gate: Gate, series: Series, trial: GateTrial) -> list[str]:
     watches = bool(set(gate.rules.never) - set(series.ignores))
     if gate.brief and not watches:
         return ["--brief"]
-    may_fail = gate.rules.failures(series.times) and not trial.undisturbed
+    may_fail = gate.rules.allowed_failures(series.times) and not trial.undisturbed
     return [] if may_fail and (watches or gate.rules.slower is not None) else ["--fail-early"]
 
 
@@ -124,7 +124,7 @@ class Course:
                 processes.inherited = (lock,)
                 while self._step(processes):
                     for ended in processes.wait():
-                        self._take(ended, cancelled=bool(processes.stopped))
+                        self._handle_exit(ended, cancelled=bool(processes.stopped))
         return self._decision
 
     def _recover(self) -> None:
@@ -143,7 +143,7 @@ class Course:
 
     def _step(self, processes: TrialProcesses) -> bool:
         """Start or stop trials as the decision requires. Return whether there is anything to wait for."""
-        is_settled, waiting = self._decision.is_settled, self._waiting()
+        is_settled, waiting = self._decision.is_settled, self._pending_trials()
         if processes.stopped and processes.stopped != CERTAIN:
             self.ended_by = self.ended_by or f"interrupted ({processes.stopped})"
         elif not self.ended_by and not processes.stopped:
@@ -154,7 +154,7 @@ class Course:
             processes.stop(CERTAIN if is_settled else self.ended_by)
         return True
 
-    def _waiting(self) -> list[GateTrial]:
+    def _pending_trials(self) -> list[GateTrial]:
         if self.ended_by or (self._decision.is_settled and not self._whole):
             return []
         waiting = to_come(self._gate, self._decision.tallies, self.results, self._running, whole=self._whole)
@@ -187,7 +187,7 @@ class Course:
         try:
             processes.begin(trial, series, out=self._folder.trials, words=words, run=attempt.run)
         except OSError as error:
-            self._take(Ended(trial, ABORTED, "", str(error)), cancelled=True)
+            self._handle_exit(Ended(trial, ABORTED, "", str(error)), cancelled=True)
             raise DirectoryError(f"{trial} cannot be started: {error}") from None
 
     def _record(self, trial: GateTrial) -> Attempt:
@@ -211,26 +211,26 @@ class Course:
         except OSError as error:
             self.ended_by = f"the network could not be reset: {error.strerror}: {error.filename}"
 
-    def _take_reset(self, network: str, ended: Ended[Key], *, cancelled: bool) -> None:
+    def _handle_reset_exit(self, network: str, ended: Ended[Key], *, cancelled: bool) -> None:
         trial = self._resetting.pop(network)
         if not ended.code:
             self._fresh.add(network)
         elif self._gate.reset and not cancelled:
             # A rollout also fails when the release does not start, so resuming must not be a free retry.
-            reason = resetting.why(self._gate.reset, ended.code, ended.last_words)
+            reason = resetting.why(self._gate.reset, ended.code, ended.last_error_line)
             self.ended_by = f"the network could not be reset: {reason}"
             self._close(self._record(trial), Ending(ABORTED, "inconclusive", self.ended_by))
 
-    def _take(self, ended: Ended[Key], *, cancelled: bool) -> None:
+    def _handle_exit(self, ended: Ended[Key], *, cancelled: bool) -> None:
         if isinstance(ended.key, str):
-            self._take_reset(ended.key, ended, cancelled=cancelled)
+            self._handle_reset_exit(ended.key, ended, cancelled=cancelled)
             return
         attempt = self._running.pop(ended.key)
         found = read_result(attempt.trial, self._folder.trials / attempt.run, never=self._gate.rules.never)
         ending = Ending(
             ended.code if ended.code >= 0 else found.exit_code,
             "violated" if ended.is_violated else found.outcome,
-            "" if found.counts else ended.complaint,
+            "" if found.counts else ended.error_message,
             cancelled,
             found.broken,
             tuple(self._sources.changed(attempt.sources)),
@@ -246,7 +246,7 @@ class Course:
         elif result.exit_code == BAD_INPUT and not result.counts:
             self.ended_by = f"{result.trial} cannot be run: {result.reasons[0]}"
         elif result.unwell:
-            self._stop_if_still_unwell(attempt.network, result)
+            self._stop_if_still_unhealthy(attempt.network, result)
 
     def _close(self, attempt: Attempt, ending: Ending) -> Entry:
         """Complete a trial's record, and read its result as any later session would."""
@@ -264,7 +264,7 @@ class Course:
             self._held[attempt.network] = self._clock.now() + HELD_S
             self._note(f"{attempt.trial} was lost: its lease on the network expires within {HELD_S:g} s")
 
-    def _stop_if_still_unwell(self, network: str, result: Result) -> None:
+    def _stop_if_still_unhealthy(self, network: str, result: Result) -> None:
         """End the session if a network is unhealthy from the start, or twice in a row."""
         own = [e.result for e in self._history.entries.values() if e.attempt.network == network]
         if all(r.unwell for r in own[-2:]):

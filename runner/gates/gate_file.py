@@ -277,7 +277,7 @@ class _Reader:
         total = 0
         for index, item in enumerate(self._fields.scenarios):
             loc: Loc = ("scenarios", index)
-            made = self._one(item, loc)
+            made = self._load_series(item, loc)
             if made is None:
                 continue
             scenario, plain_series = made
@@ -303,12 +303,12 @@ class _Reader:
                 out.append(cell)
         return out
 
-    def _one(self, item: SeriesFields, loc: Loc) -> tuple[Scenario, Series] | None:
+    def _load_series(self, item: SeriesFields, loc: Loc) -> tuple[Scenario, Series] | None:
         file = _path(self._folder, item.file)
         written = _written(file)
         network = item.network or ("" if "network" in written else self._fields.network)
         there = self._network or (_path(self._folder, network) if network else "")
-        words = {name: self._word(value, (*loc, "set", name)) for name, value in item.set.items()}
+        words = {name: self._format_argument(value, (*loc, "set", name)) for name, value in item.set.items()}
         known = written.get("parameters")
         known = known if isinstance(known, dict) else {}
         params = {n: v for n, v in words.items() if n in known}
@@ -347,7 +347,7 @@ class _Reader:
         )
         return scenario, series
 
-    def _word(self, value: Any, loc: Loc) -> str:
+    def _format_argument(self, value: Any, loc: Loc) -> str:
         """Format a value as a command-line argument."""
         if isinstance(value, dict | list):
             return json.dumps(value, ensure_ascii=False)

@@ -54,15 +54,15 @@ class Rules:
     slower: float | None = None
 
     @property
-    def is_count_alone(self) -> bool:
+    def depends_only_on_counts(self) -> bool:
         """Whether enough held trials decide a series, regardless of its remaining trials."""
         return not self.never and self.slower is None
 
-    def failures(self, times: int) -> int:
+    def allowed_failures(self, times: int) -> int:
         """Return how many of ``times`` trials may be violated."""
         return math.floor(times * (1 - self.held))
 
-    def unknowns(self, trials: int) -> int:
+    def allowed_inconclusive(self, trials: int) -> int:
         """Return how many of ``trials`` trials may be inconclusive."""
         return (
             self.inconclusive

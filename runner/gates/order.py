@@ -25,14 +25,14 @@ def to_come(
 ) -> list[GateTrial]:
     """Return the trials that could still change the decision, in order, excluding ``running``."""
     silent = sum(not r.counts and not r.unwell for r in results)
-    made_up_for = silent <= gate.rules.unknowns(gate.trials())
+    made_up_for = silent <= gate.rules.allowed_inconclusive(gate.trials())
     out: list[tuple[float, int, GateTrial]] = []
     for place, tally in enumerate(tallies):
         name = tally.series.name
         own = [r for r in results if r.trial.series == name and not r.unwell]
         if len(own) >= IN_VAIN and not any(r.counts for r in own):
             continue
-        enough = tally.passes and gate.rules.is_count_alone and not whole
+        enough = tally.passes and gate.rules.depends_only_on_counts and not whole
         for undisturbed, wanted in ((True, gate.undisturbed), (False, 0 if enough else tally.wanted)):
             tried = [r for r in own if r.trial.undisturbed == undisturbed]
             done = sum(r.counts for r in tried) if made_up_for else len(tried)

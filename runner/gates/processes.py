@@ -45,12 +45,12 @@ class Ended(Generic[Key]):
     err: str
 
     @property
-    def last_words(self) -> str:
+    def last_error_line(self) -> str:
         """The last line of stderr."""
         return (self.err.strip().splitlines() or [""])[-1].removeprefix("seatrial: ")
 
     @property
-    def complaint(self) -> str:
+    def error_message(self) -> str:
         """Why a trial left no verdict. For bad input (exit 2), the causes precede the last line."""
         lines = [line.removeprefix("seatrial: ") for line in self.err.strip().splitlines()]
         return (
@@ -108,7 +108,7 @@ class Processes(Generic[Key]):
 
     def __enter__(self) -> Self:
         for number in WATCHED:
-            self._before[number] = signal.signal(number, self._take)
+            self._before[number] = signal.signal(number, self._handle_signal)
         return self
 
     def __exit__(
@@ -169,7 +169,7 @@ class Processes(Generic[Key]):
                     look.register(child.told.read_fd, select.POLLIN)
             ready = {descriptor for descriptor, _ in look.poll(max(until - time.monotonic(), 0) * 1000)}
             for child in self._running.values():
-                self._hear(child)
+                self._read_events(child)
             over = [self._running.pop(descriptor) for descriptor in ready & self._running.keys()]
             if over or not ready or time.monotonic() > until:
                 return [self._ended(child) for child in over]
@@ -181,27 +181,27 @@ class Processes(Generic[Key]):
             if child.process.poll() is None:
                 child.process.send_signal(signal.SIGTERM)
 
-    def _hear(self, child: _Child[Key]) -> None:
+    def _read_events(self, child: _Child[Key]) -> None:
         """Forward a trial's pending events."""
         for event in child.told.events() if child.told and self._heard else ():
             if event["event"] in ("run", "verdict"):
                 child.run = str(event["run"])
-            self._pass_on(child, event)
+            self._forward_event(child, event)
 
-    def _pass_on(self, child: _Child[Key], event: Event) -> None:
+    def _forward_event(self, child: _Child[Key], event: Event) -> None:
         if self._heard:
             self._heard({**event, OF: child.run} if self._side_by_side else event)
 
     def _ended(self, child: _Child[Key]) -> Ended[Key]:
         ended = _ended(child)
-        self._hear(child)
+        self._read_events(child)
         if child.told:
             child.told.close()
             now = datetime.now(UTC).isoformat()
-            self._pass_on(child, {"event": "exit", "wall": now, "code": ended.code})
+            self._forward_event(child, {"event": "exit", "wall": now, "code": ended.code})
         return ended
 
-    def _take(self, number: int, frame: FrameType | None) -> None:
+    def _handle_signal(self, number: int, frame: FrameType | None) -> None:
         self.stop("Ctrl-C" if number == signal.SIGINT else signal.Signals(number).name)
 
 

@@ -57,7 +57,7 @@ def held(gate: Gate, tallies: Sequence[Tally], results: Sequence[Result]) -> Rul
     if brief := sum(r.held and r.ended == "decided" for r in results):
         rule.caveats.append(f"'brief' ended {count(brief, 'trial')} early: {BRIEF}")
     for t in tallies:
-        name, conclusive, may = t.series.name, t.held + t.violated, gate.rules.failures(t.wanted)
+        name, conclusive, may = t.series.name, t.held + t.violated, gate.rules.allowed_failures(t.wanted)
         if t.passes is None:
             rule.gaps.append(_incomplete(t))
         elif t.passes:
@@ -103,7 +103,7 @@ def never(name: str, tallies: Sequence[Tally], results: Sequence[Result]) -> Rul
 def inconclusive(gate: Gate, results: Sequence[Result]) -> Rule:
     """Check that few trials were inconclusive. More are a lack of evidence, not a defect of the release."""
     found = [r for r in results if not r.counts and not r.unwell]
-    may = gate.rules.unknowns(gate.trials())
+    may = gate.rules.allowed_inconclusive(gate.trials())
     text = f"{count(len(found), 'trial was', 'trials were')} inconclusive, {may} allowed"
     if len(found) <= may:
         return Rule("inconclusive", support=[text])
@@ -144,7 +144,7 @@ def _compare(t: Tally, baseline: Baseline, rule: Rule) -> None:
     before = baseline.recoveries[t.series.name]
     for name in {**t.recoveries, **before}:
         found, label = t.comparisons.get(name), f"{t.series.name}: {name}"
-        if found is None or not found.is_sure:
+        if found is None or not found.has_enough_trials:
             sizes = f"{len(t.recoveries.get(name, ()))} now, {len(before.get(name, ()))} in the baseline"
             rule.gaps.append(f"{label}: too few trials to compare ({sizes}; each side needs {ENOUGH})")
         elif math.isinf(found.before_s):

@@ -54,7 +54,7 @@ class Comparison:
         return self.now_s / self.before_s if self.before_s else math.inf if self.now_s else 1.0
 
     @property
-    def is_sure(self) -> bool:
+    def has_enough_trials(self) -> bool:
         """Whether there were enough trials to compare."""
         return min(self.trials) >= ENOUGH
 

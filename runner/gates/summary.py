@@ -44,7 +44,7 @@ def summarize(found: FoundRuns) -> dict[str, Any]:
         key=lambda key: (
             groups[key][0].scenario,
             groups[key][0].undisturbed,
-            [f.place(values[key].get(f.name, "")) for f in factors],
+            [f.index_of(values[key].get(f.name, "")) for f in factors],
         ),
     )
     return {

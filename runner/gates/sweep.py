@@ -55,7 +55,7 @@ class Sweep:
         """The total number of combinations."""
         return math.prod(map(len, self.values.values()))
 
-    def chosen(self) -> list[Mapping[str, str]]:
+    def selected_combinations(self) -> list[Mapping[str, str]]:
         """Return all combinations, or a sample that fits the budget.
 
         With a time budget the order is random, so that the completed ones are also a fair sample.
@@ -71,7 +71,7 @@ class Sweep:
         one = Series(
             self.name, self.file, self.times, self.network, self.params, self.sets, shares=self.shares
         )
-        series = [s for cell in self.chosen() for s in cells_of(one, {n: [v] for n, v in cell.items()})]
+        series = [s for cell in self.selected_combinations() for s in cells_of(one, {n: [v] for n, v in cell.items()})]
         return Gate(
             f"{self.name} sweep",
             tuple(series),

@@ -63,7 +63,7 @@ def load_resumed(folder: Path, times: int | None) -> tuple[Sweep, tuple[Result, 
     if times and sweep.trials is not None:
         raise SetupError(f"{folder}: --times cannot change in a sweep with a trial budget; start a new sweep")
     resumed = replace(sweep, times=times or sweep.times)
-    if resumed.chosen() != sweep.chosen():
+    if resumed.selected_combinations() != sweep.selected_combinations():
         raise SetupError(
             f"--times {times}: the sweep's combinations would change at the limit of {MAX_TRIALS:,} trials"
         )

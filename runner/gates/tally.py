@@ -49,7 +49,7 @@ def tally(gate: Gate, series: Series, own: Sequence[Result], baseline: Baseline 
     controls = [r for r in own if r.trial.undisturbed]
     held = sum(r.held for r in faulted)
     violated = sum(r.counts and not r.held for r in faulted)
-    may_fail = gate.rules.failures(series.times)
+    may_fail = gate.rules.allowed_failures(series.times)
     recoveries, identity = recoveries_of(faulted), identity_of(own)
     exact_s = max((r.sampled_s for r in faulted if r.counts), default=0.0)
     slower = math.inf if gate.rules.slower is None else gate.rules.slower

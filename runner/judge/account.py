@@ -135,7 +135,7 @@ class Account(Timeline):
     """Per host, the times at which its processes were sampled."""
     _between: dict[str, list[Look]] = field(default_factory=dict)
 
-    def looks_at(self, node: str) -> list[Look]:
+    def process_samples(self, node: str) -> list[Look]:
         """Return a node's process samples in time order, including those between regular samples."""
         return sorted([*self.looks.get(node, ()), *self._between.get(node, ())], key=lambda look: look.t)
 
@@ -178,9 +178,9 @@ class Account(Timeline):
         self.last_t = max(self.last_t, float(event["t"]))
         kind = event["event"]
         if kind in LOG_EVENTS:
-            self.logs.take(typed(event))
+            self.logs.record(typed(event))
         if kind in PROCESS_EVENTS:
-            self.processes.take(typed(event))
+            self.processes.record(typed(event))
         if kind in LIFE:
             self.life.append(cast("LifeEvent", event))
             if kind == "started":
@@ -221,7 +221,7 @@ class Account(Timeline):
         self.port_beats.setdefault(key, []).append((float(event["since"]), bool(event["through"])))
 
     def _sweep(self, event: SweepEvent) -> None:
-        self.sweeps.append((self._dates.take(event), as_reach(event["reach"])))
+        self.sweeps.append((self._dates.record(event), as_reach(event["reach"])))
 
     def _sample(self, event: SampleEvent) -> None:
         t = float(event["t"])
@@ -231,7 +231,7 @@ class Account(Timeline):
             if "version" in facts or node in self._new:
                 self._report(t, node, facts)
         self._look(t, event)
-        swept = self._dates.take(event)
+        swept = self._dates.record(event)
         if len(self.nodes) > SWEPT_EACH or len({node.host for node in self.nodes}) > 1:
             return  # Reachability was derived from heartbeats, which already count as evidence.
         if event.get("reach"):
@@ -321,7 +321,7 @@ class Account(Timeline):
 
     def _place(self, event: PlaceEvent) -> None:
         self.places.append(event)
-        self.unfollowed.take(event)
+        self.unfollowed.record(event)
 
     def _wiped(self, event: WipedEvent) -> None:
         self.wipes.append(event)
@@ -330,14 +330,14 @@ class Account(Timeline):
         self.blind.append((float(event["from"]), float(event["to"])))
 
     def _link(self, event: LinkEvent) -> None:
-        self.outages.take(event)
+        self.outages.record(event)
 
     def _lapsed(self, event: LapsedEvent) -> None:
         self.lapses.append(event)
 
     def _problem(self, event: ProblemEvent) -> None:
         self.problems.append(event)
-        self.unfollowed.take(event)
+        self.unfollowed.record(event)
 
     def _trigger(self, event: TriggerEvent) -> None:
         self.triggers.append(event)
@@ -378,7 +378,7 @@ class Account(Timeline):
         return min([self.closed, *(float(h["t"]) for h in self.heals)])
 
     @property
-    def why_ended(self) -> str:
+    def end_reason(self) -> str:
         """The reason for the end, e.g. ``plan`` or ``abort``; ``killed`` if the journal has none."""
         return str(self.end.get("why", "plan")) if self.end else "killed"
 

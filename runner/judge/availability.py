@@ -18,7 +18,7 @@ def excused(line: ModelLine, header: RunEvent) -> dict[str, list[Span]]:
     found: dict[str, list[Span]] = {}
     for index, change in enumerate(line.changes):
         end = line.changes[index + 1].done if index + 1 < len(line.changes) else inf
-        for node in change.renewed(line.changes[index - 1].state if index else {}):
+        for node in change.restarted(line.changes[index - 1].state if index else {}):
             found.setdefault(node, []).append((change.at, change.done + STARTUP_GRACE_S))
         if change.status() or change.state.get("cuts"):
             for node in stakes.keys() - _with_quorum(change, stakes, needed):

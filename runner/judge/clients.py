@@ -95,7 +95,7 @@ def _latencies(load: Requests, account: Account) -> Mapping[str, Latency]:
 
 
 def _latency(seen: Tally) -> Latency:
-    return Latency(*(seen.within_ms(share) or 0.0 for share in (0.5, 0.95, 0.99)))
+    return Latency(*(seen.quantile_ms(share) or 0.0 for share in (0.5, 0.95, 0.99)))
 
 
 def _joined(spans: Iterable[Span]) -> Iterator[Span]:

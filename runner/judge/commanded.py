@@ -33,7 +33,7 @@ class InForce:
         found = {n for n, s in self.state.get("status", {}).items() if s.get("wipe")}
         return found.union(*(order.get("nodes", ()) for order in self.events if order.get("wipe")))
 
-    def renewed(self, before: Mapping[str, Any]) -> set[str]:
+    def restarted(self, before: Mapping[str, Any]) -> set[str]:
         """Return the nodes that this change restarts, including version changes from ``before``."""
         now, old = self.state.get("versions") or {}, before.get("versions") or {}
         found = {n for n in (*now, *old) if now.get(n) != old.get(n)} if now != old else set()
@@ -73,11 +73,11 @@ class ModelLine:
         healthy: list[Mapping[str, Any]] = [{}] if self.index(start) < 0 else []
         return healthy + [c.state for c in self.between(start, end)]
 
-    def renewed(self, start: float, end: float) -> set[str]:
+    def restarted(self, start: float, end: float) -> set[str]:
         """Return the nodes restarted by changes in ``(start, end]``."""
         found = set[str]()
         for i in range(self.index(start) + 1, self.index(end) + 1):
-            found |= self.changes[i].renewed(self.changes[i - 1].state if i else {})
+            found |= self.changes[i].restarted(self.changes[i - 1].state if i else {})
         return found
 
     def near(self, asked: float, slack: float = 0.05) -> InForce | None:

@@ -37,7 +37,7 @@ class Crossing:
         self._unix: set[tuple[str, str]] = set()
         self._together: set[tuple[str, str]] = set()
 
-    def take(
+    def record(
         self,
         at: float,
         streams: Iterable[Sequence[Any]],
@@ -59,17 +59,17 @@ class Crossing:
         self._since = at if self._since is None else self._since
         self._until = at
 
-    def told(self) -> dict[str, Any]:
+    def journal_fields(self) -> dict[str, Any]:
         """Return the journal fields: the pairs that had traffic and the count of idle connections."""
         return {
             "moved": sorted({(a, b) for a, b, _ in self._moved}),
             "idle": len(self._idle - self._moved),
-            **({"beyond": beyond} if (beyond := self._beyond()) else {}),
+            **({"beyond": beyond} if (beyond := self._bypasses()) else {}),
             "from": self._since,
             "to": self._until,
         }
 
-    def _beyond(self) -> list[tuple[str, str, str]]:
+    def _bypasses(self) -> list[tuple[str, str, str]]:
         """Return the pairs whose traffic may bypass the partition, with the reasons.
 
         In a shared network namespace, a packet may use any local address. Only a stalled connection shows

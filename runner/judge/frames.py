@@ -40,7 +40,7 @@ def frames_of(
             tolerate_s=expectation.tolerate.seconds(units) if expectation.tolerate else 0.0,
             zero=account.start,
             sample_s=sample_s,
-            ran_to_plan=expectation.phase != "always" or account.why_ended in ("plan", "end"),
+            ran_to_plan=expectation.phase != "always" or account.end_reason in ("plan", "end"),
             run_end=account.closed,
             cut_short=(broken_off(account) or "the run ended") if is_short else "",
         )

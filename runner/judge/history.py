@@ -117,19 +117,19 @@ class History(Timeline):
         elif event["event"] == "problem" or event["event"] == "place":
             self._moved(event)
         elif event["event"] == "sweep":
-            self._sweeps.take(event)
+            self._sweeps.record(event)
 
     def _run(self, event: RunEvent) -> None:
         self.roster = Roster(tuple(map(node_of, event.get("nodes", ()))))
         self.units = event.get("units") or {}
         self.memory.audits = bool(event.get("audits"))
-        self._nodes.named(event)
+        self._nodes.record_header(event)
 
     def _steady(self, event: SteadyEvent) -> None:
         super()._steady(event)
         self._learn_degrees()
         for pace in self.memory.paces.values():
-            pace.settle(float(event["zero"]))
+            pace.freeze(float(event["zero"]))
         self._paced = {fact for fact, pace in self.memory.paces.items() if pace.learned}
 
     def _step(self, event: StepEvent) -> None:
@@ -153,7 +153,7 @@ class History(Timeline):
         if self.zero is not None and change.at < self.memory.first_fault and (change.state or change.events):
             self.memory.first_fault = change.at
             for pace in self.memory.paces.values():
-                pace.settle(change.at)
+                pace.freeze(change.at)
                 pace.disturbed = True
         self._nodes.changed(change)
 
@@ -161,26 +161,26 @@ class History(Timeline):
         """Compare the blocks that were read again at the end with all earlier reports."""
         fact, nodes = event["fact"], event["nodes"]
         self.memory.audited.add(fact)
-        self.memory.take(float(event["t"]), [(n, {}, {fact: of["points"]}) for n, of in nodes.items()])
+        self.memory.record(float(event["t"]), [(n, {}, {fact: of["points"]}) for n, of in nodes.items()])
         for node, of in nodes.items():
             if not of["points"] and of.get("why"):
                 self.memory.audit_failures[fact, node] = str(of["why"])
 
     def _moved(self, event: ProblemEvent | PlaceEvent) -> None:
-        self._unfollowed.take(event)
-        self.memory.unfollowed = self._unfollowed.whys()
+        self._unfollowed.record(event)
+        self.memory.unfollowed = self._unfollowed.reasons()
 
     # -- samples
 
     def _missed(self, event: MissedEvent) -> tuple[Snapshot, ...]:
         if event.get("what", "sample") != "sample":
             return ()
-        return (self._blind(float(event["t"])),)
+        return (self._unobserved_snapshot(float(event["t"])),)
 
-    def _blind(self, t: float) -> Snapshot:
+    def _unobserved_snapshot(self, t: float) -> Snapshot:
         self.memory.visibility.interrupt(self.memory.looked[1])
         before = self._taken.nodes if self._taken else {}
-        nodes = self._nodes.unseen(t, self.roster.names, before)
+        nodes = self._nodes.unobserved_views(t, self.roster.names, before)
         self.snapshot = Snapshot(t, nodes, model=self.line.state(t))
         return self.snapshot
 
@@ -190,15 +190,15 @@ class History(Timeline):
         if len(self._times) > 1 and (gap := t - self._times[-1]) > max(
             GAP * self.memory.sample_s, LEAST_GAP_S
         ):
-            made.append(self._blind(t - gap / 2))
+            made.append(self._unobserved_snapshot(t - gap / 2))
         self._times.append(t)
-        self.memory.sample_s = self._every()
+        self.memory.sample_s = self._sampling_interval_s()
         self.memory.visibility.resume(t)
         self.memory.looked = self.memory.looked[1], t
         if self.first_sample is None:
             self.first_sample = t
         before = self._taken
-        nodes = self._nodes.seen(event, self.roster.names, before.nodes if before else {})
+        nodes = self._nodes.apply_sample(event, self.roster.names, before.nodes if before else {})
         self._taken = Snapshot(
             t,
             nodes,
@@ -208,13 +208,13 @@ class History(Timeline):
             self.line.state(t),
             self._escaped(float(event.get("swept", t)), t),
         )
-        self.snapshot = self._within_reach(self._taken)
+        self.snapshot = self._hide_unreachable(self._taken)
         if self.zero is None:
             self._recent.append(replace(self.snapshot, nodes={}))
         made.append(self.snapshot)
         return tuple(made)
 
-    def _within_reach(self, seen: Snapshot) -> Snapshot:
+    def _hide_unreachable(self, seen: Snapshot) -> Snapshot:
         """Mark nodes on unreachable hosts as unobserved. If there are any, drop the graphs too."""
         zero = self.zero or 0.0
         lost = self._account.outages.excuses(seen.t)
@@ -225,7 +225,7 @@ class History(Timeline):
             for n in (self.roster.nodes if any(self._account.outages) else ())
             if (o := self._account.outages.hides(n.host, seen.t))
         }
-        for name, why in self._unfollowed.whys().items():
+        for name, why in self._unfollowed.reasons().items():
             view = seen.nodes.get(name)
             if view and why and (view.status, view.answers) == ("running", False):
                 hidden.setdefault(name, why)
@@ -254,7 +254,7 @@ class History(Timeline):
         """Return the reachability at ``t``, or None if the cuts changed since the last scan."""
         if event.get("reach"):
             self._reach = shape.as_reach(event["reach"])
-        cuts = [s.get("cuts") for s in self.line.states(self._sweeps.take(event), t)]
+        cuts = [s.get("cuts") for s in self.line.states(self._sweeps.record(event), t)]
         return None if any(c != cuts[0] for c in cuts) else self._reach
 
     @staticmethod
@@ -268,7 +268,7 @@ class History(Timeline):
 
     # -- learned values
 
-    def _every(self) -> float:
+    def _sampling_interval_s(self) -> float:
         times = list(self._times)
         gaps = [b - a for a, b in itertools.pairwise(times)]
         return statistics.median(gaps) if gaps else 0.5

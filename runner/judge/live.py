@@ -91,9 +91,9 @@ class Watch:
         for snapshot in self.history.feed(event):
             self._cache.clear()
             if self.history.zero is None:
-                self._look_before(snapshot)
+                self._evaluate_before(snapshot)
             else:
-                self._look_after(snapshot)
+                self._evaluate_after(snapshot)
 
     # -- queries from the engine
 
@@ -131,9 +131,9 @@ class Watch:
         return out if interval is None else {**out, "interval_s": round(interval, 3)}
 
     @property
-    def all_answer(self) -> bool:
+    def all_respond(self) -> bool:
         """Whether every node that should be running responds."""
-        return self.history.snapshot is not None and self._all_answer().reached
+        return self.history.snapshot is not None and self._all_respond().reached
 
     def steady(self, now: float) -> Steady:
         """Check whether all ``before`` expectations have held long enough at ``now`` (run clock)."""
@@ -141,7 +141,7 @@ class Watch:
             return Steady(False, reason="nothing was observed yet")
         expectations = [e for e in self._scenario.expect if e.phase == "before"]
         if not expectations:
-            found = self._all_answer()
+            found = self._all_respond()
             late = now > (self.history.first_sample or now) + BEFORE_WITHIN_S
             if late and not found.reached:
                 return replace(
@@ -210,7 +210,7 @@ class Watch:
         )
         return evaluate(that, view)
 
-    def _all_answer(self) -> Steady:
+    def _all_respond(self) -> Steady:
         now = self.history.snapshot
         assert now is not None
         silent = {
@@ -220,14 +220,14 @@ class Watch:
             return Steady(False, reason=grouped(silent))
         return Steady(True, learnt=self.learnt())
 
-    def _look_before(self, snapshot: Snapshot) -> None:
+    def _evaluate_before(self, snapshot: Snapshot) -> None:
         for expectation in self._scenario.expect:
             if expectation.phase == "before":
                 first = self.history.first_sample or snapshot.t
                 found = self._evaluate(expectation.that, "before", first, first)
                 self._before[expectation.name].feed(snapshot.t, found)
 
-    def _look_after(self, snapshot: Snapshot) -> None:
+    def _evaluate_after(self, snapshot: Snapshot) -> None:
         """Follow the ``after`` windows that are open."""
         for expectation in self._scenario.expect:
             if expectation.phase != "after":

@@ -130,7 +130,7 @@ class Nodes:
 
     # -- events
 
-    def named(self, event: RunEvent) -> None:
+    def record_header(self, event: RunEvent) -> None:
         """Record which nodes of a ``run`` event have a readiness check."""
         self._checked = frozenset(n["name"] for n in event.get("nodes", ()) if n.get("ready"))
 
@@ -150,7 +150,7 @@ class Nodes:
     def changed(self, change: InForce) -> None:
         """Record the nodes that a model change wipes or restarts."""
         self._wiped |= change.wiped()
-        renewed = self._line.renewed(nextafter(change.at, -inf), change.at)
+        renewed = self._line.restarted(nextafter(change.at, -inf), change.at)
         self._ending |= renewed
         self._starting |= dict.fromkeys(renewed, change.at)
 
@@ -172,9 +172,9 @@ class Nodes:
 
     # -- samples
 
-    def unseen(self, t: float, names: Iterable[str], before: Mapping[str, NodeView]) -> dict[str, NodeView]:
+    def unobserved_views(self, t: float, names: Iterable[str], before: Mapping[str, NodeView]) -> dict[str, NodeView]:
         """Return the view of every node at a time without a sample."""
-        wanted = self._wanted(t)
+        wanted = self._commanded_status(t)
         return {
             n: NodeView(
                 n,
@@ -186,13 +186,13 @@ class Nodes:
             for n in names
         }
 
-    def seen(
+    def apply_sample(
         self, event: SampleEvent, names: Iterable[str], before: Mapping[str, NodeView]
     ) -> dict[str, NodeView]:
         """Apply a sample, which contains only changes, and return the view of every node."""
         t, entries, key = float(event["t"]), event.get("nodes") or {}, bool(event.get("key"))
-        wanted = self._wanted(t)
-        self._renewed = self._line.renewed(t - AFTERWARDS_S, self._horizon(t))
+        wanted = self._commanded_status(t)
+        self._renewed = self._line.restarted(t - AFTERWARDS_S, self._horizon(t))
         states = self._line.states(t - STALE_S / 2, self._horizon(t))
         clocks = [state.get("clocks") or {} for state in states]
         clocks = clocks if any(clocks) else []
@@ -219,7 +219,7 @@ class Nodes:
             if busy or name not in self._settled or view.status != "running" or view.unready is not None:
                 view = self._by_model(t, view, wanted.get(name, "running"))
             found[name] = view
-        self._memory.take(t, changes)
+        self._memory.record(t, changes)
         if any(said.confirms for said in alike.values()):
             for name, entry in entries.items():
                 self._memory.confirm(t, name, entry.get("confirmed", NOTHING))
@@ -320,7 +320,7 @@ class Nodes:
         """Return the time of the latest change that a sample may already show."""
         return t if t <= self._zero else t + BEFORE_S
 
-    def _wanted(self, t: float) -> dict[str, str]:
+    def _commanded_status(self, t: float) -> dict[str, str]:
         """Return the nodes that the model has paused or down around ``t``, with their status."""
         found: dict[str, str] = {}
         for change in self._line.between(t - AFTERWARDS_S, self._horizon(t)):

@@ -41,7 +41,7 @@ class Outages:
         """Yield the outages that affect the verdict: hosts that were lost or never reconnected."""
         return (o for o in self._all.values() if o.why or o.back is None)
 
-    def take(self, event: LinkEvent) -> None:
+    def record(self, event: LinkEvent) -> None:
         """Record a ``link`` event. A later event for the same outage updates it."""
         host, since, back = str(event["host"]), float(event["lost"]), event.get("back")
         before = self._all.get((host, since))
@@ -71,7 +71,7 @@ class Unfollowed:
     def __init__(self) -> None:
         self._of: dict[str, tuple[float, str, str]] = {}
 
-    def take(self, event: ProblemEvent | PlaceEvent) -> None:
+    def record(self, event: ProblemEvent | PlaceEvent) -> None:
         """Track a node on a ``problem`` marked ``unseen``, until a ``place`` event locates it."""
         node = event.get("node")
         if event["event"] == "problem":
@@ -84,6 +84,6 @@ class Unfollowed:
         """Return the time since which a node is unobservable, or None if it has been found."""
         return self._of[node][0] if node in self._of else None
 
-    def whys(self) -> dict[str, str]:
+    def reasons(self) -> dict[str, str]:
         """Return the nodes not yet found, with the reasons."""
         return {node: why for node, (_, _, why) in self._of.items()}

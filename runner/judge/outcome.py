@@ -27,7 +27,7 @@ _WHY = {
 
 def broken_off(account: Account) -> str:
     """Describe why the run ended abnormally, or return an empty string."""
-    why = account.why_ended
+    why = account.end_reason
     if why in ("plan", "end", *EARLY):
         return ""
     detail = str(account.end.get("detail") or "") if account.end else ""
@@ -38,7 +38,7 @@ def broken_off(account: Account) -> str:
 def undecided(account: Account) -> bool:
     """Check whether the run aborted only because the steady state or a trigger was never met."""
     unmet = any(e.get("met") is False for e in account.triggers)
-    return account.why_ended == "abort" and (account.zero is None or unmet)
+    return account.end_reason == "abort" and (account.zero is None or unmet)
 
 
 def conclude(
@@ -112,7 +112,7 @@ def remedies(
 
 def _watched(account: Account, expectations: Sequence[ExpectationVerdict]) -> str:
     """Describe how long ``always`` was monitored, if the run ended early once it was decided."""
-    if account.why_ended != "decided" or all(e.phase != "always" for e in expectations):
+    if account.end_reason != "decided" or all(e.phase != "always" for e in expectations):
         return ""
     return f"; 'always' was watched for {account.closed - account.start:.0f} s"
 

@@ -22,7 +22,7 @@ class Sweeps:
     def __init__(self) -> None:
         self._known: list[tuple[float, Any]] = []
 
-    def take(self, event: SweepEvent | SampleEvent) -> float:
+    def record(self, event: SweepEvent | SampleEvent) -> float:
         """Return the scan time of a ``sweep`` or ``sample`` event, in run-clock seconds."""
         t = float(event["t"])
         at = float(event["at"] if event["event"] == "sweep" else event.get("swept", t))

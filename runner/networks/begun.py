@@ -16,17 +16,17 @@ class Begun:
         """Generation → the hosts that received it."""
         self._told: dict[tuple[Any, str], dict[str, Mapping[str, Any]]] = {}
 
-    def sent(self, generation: int, hosts: Collection[str]) -> None:
+    def record_sent(self, generation: int, hosts: Collection[str]) -> None:
         """Record which hosts receive the changes of a generation."""
         self._asked[generation] = frozenset(hosts)
 
-    def take(self, host: str, event: Mapping[str, Any]) -> None:
+    def record_began(self, host: str, event: Mapping[str, Any]) -> None:
         """Record a host's ``began`` event."""
         with self._lock:
             key = (event.get("generation"), str(event.get("key", "")))
             self._told.setdefault(key, {})[host] = event
 
-    def everywhere(self, hosts: Set[str], away: Set[str]) -> list[dict[str, Any]]:
+    def pop_confirmed(self, hosts: Set[str], away: Set[str]) -> list[dict[str, Any]]:
         """Pop the changes that all recipients not in ``away`` have confirmed, one event each."""
         with self._lock:
             ready = [

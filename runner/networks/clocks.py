@@ -46,17 +46,17 @@ class Offset:
         """Return the error bound of ``offset_s`` at ``now``; infinite before the first exchange."""
         return self._half_s + DRIFT * max(0.0, now - self._at)
 
-    def ours(self, at: float) -> float:
+    def to_runner(self, at: float) -> float:
         """Convert a monotonic timestamp from the host's clock to the runner's."""
         return at - self.offset_s
 
-    def theirs(self, at: float) -> float:
+    def to_host(self, at: float) -> float:
         """Convert a monotonic timestamp from the runner's clock to the host's."""
         return at + self.offset_s
 
     def wall(self, at: float) -> float:
         """Convert a runner monotonic timestamp to the host's CLOCK_REALTIME, in seconds."""
-        return self.theirs(at) + self._behind_s
+        return self.to_host(at) + self._behind_s
 
 
 def moved(message: Mapping[str, Any], move: Move) -> dict[str, Any]:

@@ -96,7 +96,7 @@ class Observe:
     timeout: Duration | None = None
 
     @property
-    def follows(self) -> bool:
+    def is_derived(self) -> bool:
         """Whether the facts are derived from other facts, without a request."""
         return not (self.use or self.http or self.rpc or self.prometheus or self.command or self.log)
 

@@ -84,7 +84,7 @@ class Fleet:
         host = Host(name)
         host.link = connect(lambda event: self._take(host, event))
         try:
-            host.compare()
+            host.measure_offset()
             if self._addresses:  # desired states refer to nodes on all hosts
                 known = shares.own_addresses(self._addresses, self.host_of)
                 host.link.request("peers", peers=known, ports=self._ports)
@@ -123,7 +123,7 @@ class Fleet:
             for host in self._hosts.values() if self.several else ():
                 peers = {n: a for n, a in known.items() if self.host_of(n) != host.name}
                 fields = {"peers": peers, "ports": self._ports}
-                asked[host.name] = host.asking("peers", fields, within_s=REACTS_WITHIN_S)
+                asked[host.name] = host.prepare_request("peers", fields, within_s=REACTS_WITHIN_S)
             _, errors = self._ask(asked)
             for name, error in errors.items():
                 if name not in self._away:  # an unreachable host is updated when it reconnects
@@ -148,7 +148,7 @@ class Fleet:
         """
         new, old = self._hosts[host], self._hosts[self.host_of(node)]
         found = new.link.request("attach", nodes=[described], within_s=60)
-        place: Mapping[str, Any] = moved_reply("attach", found, new.offset.ours)["nodes"][node]
+        place: Mapping[str, Any] = moved_reply("attach", found, new.offset.to_runner)["nodes"][node]
         with self._moving:
             self._host_of = {**self._host_of, node: host}
             self._addresses[node] = list(place["addresses"])
@@ -191,7 +191,7 @@ class Fleet:
     def hello(self) -> dict[str, Any]:
         """The first agent's ``hello`` reply, with ``now`` converted to the runner's clock."""
         host = next(iter(self._hosts.values()))
-        return {**host.link.hello, "now": host.offset.ours(host.link.hello["now"])}
+        return {**host.link.hello, "now": host.offset.to_runner(host.link.hello["now"])}
 
     @property
     def undone(self) -> list[Mapping[str, Any]]:
@@ -251,23 +251,23 @@ class Fleet:
         for host in self._hosts.values():
             own = shares.share(do, fields, host.name, self._host_asked if do == "heights" else self.host_of)
             if own is not None:
-                asked[host.name] = host.asking(do, own, **how)
+                asked[host.name] = host.prepare_request(do, own, **how)
         if not asked:
             host = next(iter(self._hosts.values()))
-            asked[host.name] = host.asking(do, fields, **how)
+            asked[host.name] = host.prepare_request(do, fields, **how)
         if do == "reconcile":
-            self._begun.sent(fields["generation"], asked)
+            self._begun.record_sent(fields["generation"], asked)
         replies, errors = self._ask(asked)
         lost = all(e.kind == "away" or host in self._given_up for host, e in errors.items())
         if errors and lost and replies and do in WITHOUT_THE_LOST:
             if do == "reconcile":
-                self._begun.sent(fields["generation"], replies)
+                self._begun.record_sent(fields["generation"], replies)
                 self._tell_begun()
         elif errors:
             name, error = next(iter(errors.items()))
             text = f"{name}: {error}" if self.several else str(error)
             raise LinkError(text, error.kind)
-        own_clock = {h: moved_reply(do, r, self._hosts[h].offset.ours) for h, r in replies.items()}
+        own_clock = {h: moved_reply(do, r, self._hosts[h].offset.to_runner) for h, r in replies.items()}
         if do == "sweep" and _apart(r["at"] for r in own_clock.values()) > APART_S:
             raise LinkError(
                 "a host was too busy to start the reachability scan together with the other hosts", "late"
@@ -310,11 +310,11 @@ class Fleet:
         if name in ("gone", "link"):  # emitted by the link, so already on the runner's clock
             self._on_event(self._take_link(host.name, event))
             return
-        told = moved(event, host.offset.ours)
+        told = moved(event, host.offset.to_runner)
         stamp = event.get("since" if name in ("beat", "port_beat") else "at")
         told |= {"host": host.name, **({} if stamp is None else {"raw": stamp})}
         if name == "began":
-            self._begun.take(host.name, told)
+            self._begun.record_began(host.name, told)
             self._tell_begun()
         elif name == "sample":
             with self._lock:
@@ -340,7 +340,7 @@ class Fleet:
                 certain = [told]
             else:  # the timestamp is on the sending host's clock
                 if event["since"] is not None:
-                    told["since"] = self._hosts[sender].offset.ours(event["since"])
+                    told["since"] = self._hosts[sender].offset.to_runner(event["since"])
                 certain = self._heartbeats.beat(sender, told)
         for one in certain:
             self._on_event(one)
@@ -365,7 +365,7 @@ class Fleet:
 
     def _tell_begun(self) -> None:
         """Emit ``began`` for each change that all reachable hosts have confirmed."""
-        for event in self._begun.everywhere(self._hosts.keys(), self._away):
+        for event in self._begun.pop_confirmed(self._hosts.keys(), self._away):
             self._on_event(event)
 
     # -- clocks
@@ -374,7 +374,7 @@ class Fleet:
         while not self._closed.wait(EXCHANGE_EVERY_S):
             for host in list(self._hosts.values()):
                 try:
-                    host.compare()
+                    host.measure_offset()
                 except LinkError:
                     continue  # unreachable: keep the last offset, whose error bound grows
                 self._tell_clock(host)

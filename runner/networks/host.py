@@ -20,14 +20,14 @@ class Host:
         self.link: Link
         self.offset = Offset()
 
-    def compare(self) -> None:
+    def measure_offset(self) -> None:
         """Measure the clock offset with several ``hello`` round trips. Raises LinkError."""
         for _ in range(EXCHANGES):
             before = time.monotonic()
             hello = self.link.request("hello")
             self.offset.exchange(before, time.monotonic(), hello)
 
-    def asking(
+    def prepare_request(
         self,
         do: str,
         fields: Mapping[str, Any],
@@ -37,12 +37,12 @@ class Host:
         meanwhile: Callable[[], None] | None = None,
     ) -> Callable[[], Any]:
         """Return a callable that sends the request; times in ``fields`` are on the runner's clock."""
-        theirs = self._theirs(fields)
+        theirs = self._to_host_clock(fields)
         return lambda: self.link.request(do, within_s=within_s, eye=eye, meanwhile=meanwhile, **theirs)
 
-    def _theirs(self, fields: Mapping[str, Any]) -> dict[str, Any]:
+    def _to_host_clock(self, fields: Mapping[str, Any]) -> dict[str, Any]:
         out = dict(fields)
-        theirs = self.offset.theirs
+        theirs = self.offset.to_host
         if "changes" in out:
             out["changes"] = [
                 {**c, "at": theirs(c["at"]), "state": moved_state(c["state"], theirs)} for c in out["changes"]

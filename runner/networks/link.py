@@ -78,7 +78,7 @@ class AgentLink:
         self._thread = threading.Thread(target=self._run, name="agent-link", daemon=True)
         self._thread.start()
 
-    def greet(self, *, within_s: float = 15.0, **fields: Any) -> Mapping[str, Any]:
+    def handshake(self, *, within_s: float = 15.0, **fields: Any) -> Mapping[str, Any]:
         """Perform the ``hello`` handshake. Raises LinkError."""
         self.hello = self.request("hello", within_s=within_s, **fields)
         return self.hello

@@ -82,7 +82,7 @@ class LocalDriver:
         def connect(take: OnEvent) -> AgentLink:
             link = AgentLink(from_agent[0], to_agent[1], take)
             try:
-                link.greet()
+                link.handshake()
             except LinkError:
                 link.close()
                 raise
@@ -110,8 +110,8 @@ class LocalDriver:
             run=self._run,
             link=self.link,
             env={**_inherited(), "HOME": str(home)},
-            values=lambda: self._values(early=True),
-            choose=self._chosen,
+            values=lambda: self._variables(early=True),
+            choose=self._select,
         )
 
     def start(self, report: Report, meanwhile: Meanwhile = nothing) -> None:
@@ -125,10 +125,10 @@ class LocalDriver:
                 (self._run / "data" / name).mkdir(exist_ok=True)
         try:
             self._setting_up.before_start(meanwhile)
-            self._setting_up.keep(report, meanwhile)
+            self._setting_up.snapshot_data(report, meanwhile)
             self._start_spawner()
             self.link.request(
-                "describe", nodes=[self._described(n, self._words(n)) for n in self.nodes], within_s=60
+                "describe", nodes=[self._described(n, self._argv(n)) for n in self.nodes], within_s=60
             )
             for group in self.network.groups:
                 if not group.waits:
@@ -143,7 +143,7 @@ class LocalDriver:
     def set_up_again(self, name: str) -> None:
         """Run the ``after: start`` steps that target this node."""
         try:
-            self._setting_up.again(name)
+            self._setting_up.rerun_for(name)
         except commands.UnknownName as error:
             raise NetworkError(str(error)) from None
 
@@ -188,10 +188,10 @@ class LocalDriver:
 
     # -- node descriptions
 
-    def _chosen(self, targets: Targets) -> Sequence[str]:
+    def _select(self, targets: Targets) -> Sequence[str]:
         return select(targets, Pool(tuple(self.nodes), random.Random(0)))
 
-    def _values(self, *, early: bool = False) -> dict[str, dict[str, str]]:
+    def _variables(self, *, early: bool = False) -> dict[str, dict[str, str]]:
         """Return the command variables of every node.
 
         Pass ``early`` during set-up, when ``lists`` may refer to values that have not been saved yet.
@@ -210,7 +210,7 @@ class LocalDriver:
         }
         for group in self.network.groups:
             try:
-                lists = commands.lists_of(group, everyone, self._chosen)
+                lists = commands.lists_of(group, everyone, self._select)
             except commands.UnknownName:
                 if not early:
                     raise
@@ -219,16 +219,16 @@ class LocalDriver:
                 everyone[name] |= lists
         return everyone
 
-    def _words(self, node: NodeInfo) -> list[str]:
+    def _argv(self, node: NodeInfo) -> list[str]:
         group = group_of(self.network, node.name)
-        everyone = self._values()
+        everyone = self._variables()
         return commands.substitute_all(group.run, everyone[node.name], everyone)
 
     def _described(self, node: NodeInfo, words: Sequence[str]) -> dict[str, Any]:
         group = group_of(self.network, node.name)
         env: dict[str, str] = {}
         if node.address:
-            everyone = self._values()
+            everyone = self._variables()
             env = {k: commands.substitute(v, everyone[node.name], everyone) for k, v in group.env.items()}
         return {
             "name": node.name,
@@ -255,7 +255,7 @@ class LocalDriver:
 
     def _versions(self, node: NodeInfo, group: Group) -> dict[str, dict[str, Any]]:
         """Return the overrides for each alternative version of a node's program."""
-        everyone = self._values() if group.versions else {}
+        everyone = self._variables() if group.versions else {}
         out: dict[str, dict[str, Any]] = {}
         for name, version in group.versions.items():
             out[name] = {
@@ -276,7 +276,7 @@ class LocalDriver:
                 yield fingerprints.NodeProgram(group.name, f"{group.use} of Seatrial {runner.__version__}")
                 continue
             node = next(n for n in self.nodes if n.name == group.members[0])
-            told = self._described(node, self._words(node))
+            told = self._described(node, self._argv(node))
             where = {"folder": told["cwd"], "path": told["env"]["PATH"]}
             yield from fingerprints.of_command(group.name, told["run"], **where)
             for name, version in told["versions"].items():
@@ -286,7 +286,7 @@ class LocalDriver:
 
     def _files(self, node: NodeInfo, group: Group) -> dict[str, str]:
         """Return the contents of the group's ``files`` with the node's variables expanded."""
-        everyone = self._values() if group.files else {}
+        everyone = self._variables() if group.files else {}
         out = {}
         for name, source in group.files.items():
             path = self._base / commands.substitute(source, everyone[node.name], everyone)

@@ -66,9 +66,9 @@ class SettingUp:
         """Run the steps that precede the first start. Raises NetworkError, LinkError, UnknownName."""
         for step in self._network.setup:
             if step.after is None:
-                self._do(step, self._whom(step), meanwhile)
+                self._run_step(step, self._targets(step), meanwhile)
 
-    def keep(self, report: Report, meanwhile: Meanwhile) -> None:
+    def snapshot_data(self, report: Report, meanwhile: Meanwhile) -> None:
         """Snapshot the data directories, because rerunning set-up could generate different keys."""
         data, aside = self._run / "data", self._run / ASIDE
         made = [name for name in self._saved if any((data / name).iterdir())]
@@ -95,19 +95,19 @@ class SettingUp:
         if steps:
             report(f"setting up: {len(steps)} step{'s' if len(steps) > 1 else ''} after the start")
         for step in steps:
-            self._do(step, [n for n in self._whom(step) if n not in self._waits], meanwhile)
+            self._run_step(step, [n for n in self._targets(step) if n not in self._waits], meanwhile)
 
-    def again(self, name: str) -> None:
+    def rerun_for(self, name: str) -> None:
         """Run the per-node ``after: start`` steps that target this node."""
         for step in self._network.setup:
             if step.after is not None and narrows(step) and name in self._choose(step):
-                self._do(step, [name], nothing)
+                self._run_step(step, [name], nothing)
 
-    def _whom(self, step: Setup) -> Sequence[str | None]:
+    def _targets(self, step: Setup) -> Sequence[str | None]:
         """Return a step's target nodes, or ``[None]`` for an untargeted step, which runs once."""
         return self._choose(step) if narrows(step) else [None]
 
-    def _do(self, step: Setup, whom: Sequence[str | None], meanwhile: Meanwhile) -> None:
+    def _run_step(self, step: Setup, whom: Sequence[str | None], meanwhile: Meanwhile) -> None:
         for name in whom:
             everyone = self._values()
             values = everyone[name] if name else {"run": str(self._run), **self._shared}

@@ -222,7 +222,7 @@ def _quorum_killed(plan: Plan, predicted: Sequence[PlannedPhase]) -> Iterator[st
         down = {n for n, s in phase.model.on_nodes(NodeStatus).items() if s.status is Status.DOWN}
         total = sum(stake[n] for n in phase.model.nodes)
         left = sum(stake[n] for n in phase.model.nodes if n not in down)
-        killers = [n for n in phase.active if "down" in plan.index.called(n)[0].fault.claims()]
+        killers = [n for n in phase.active if "down" in plan.index.by_name(n)[0].fault.claims()]
         if down and killers and not holds_quorum(left, total, plan):
             yield (
                 f"{', '.join(killers)}: the running nodes have no quorum during this fault (stake: {left:g}"
@@ -235,7 +235,7 @@ def _impossible(plan: Plan, predicted: Sequence[PlannedPhase]) -> Iterator[str]:
     for expectation in plan.scenario.expect:
         for window in trial_windows(plan, expectation):
             inside = _inside(window, predicted)
-            trial = next(iter(plan.index.called(window.trial)), None)
+            trial = next(iter(plan.index.by_name(window.trial)), None)
             for that in _leaves(expectation.that):
                 whys = [why for p in inside if (why := _contradicts(plan, that, p, trial))]
                 # For `after`, the hold period may lie anywhere in the window. Otherwise every sample must

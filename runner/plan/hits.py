@@ -29,7 +29,7 @@ class Hits(Mapping[str, tuple[str, ...]]):
 
     def __getitem__(self, word: str) -> tuple[str, ...]:
         step, *rest = word.split(".")
-        trials = self._trials.called(step)
+        trials = self._trials.by_name(step)
         if not trials:
             raise Undecided(word)
         coming = self._trials.next_draws.get(step)

@@ -154,7 +154,7 @@ def _solve(plan: Plan, facts: Mapping[str, Facts]) -> tuple[Plan, list[PlanProbl
         later = []
         for step in waiting:
             try:
-                book.take(_trials(step, book))
+                book.add_trials(_trials(step, book))
             except Undecided:
                 later.append(step)
             except (ChoiceError, times.TimeError) as wrong:
@@ -181,7 +181,7 @@ class _Book:
     """Trials of self-scheduled faults (churn), whose effect may outlast their step."""
     span_count: int = 0
 
-    def take(self, trials: Sequence[PlannedTrial]) -> None:
+    def add_trials(self, trials: Sequence[PlannedTrial]) -> None:
         """Record the trials of a step."""
         self.trials.extend(trials)
         self.timed.extend(t for t in trials if t.fault.timed)
@@ -231,7 +231,7 @@ def _trials(step: Step, book: _Book) -> list[PlannedTrial]:
         try:
             chosen = _choose(step, name, number, at, book, made) if redraw else made[0].chosen
         except Undecided:
-            if not made or not all(map(book.index.called, hangs_on(book.plan)[step.name])):
+            if not made or not all(map(book.index.by_name, hangs_on(book.plan)[step.name])):
                 raise
             book.index.next_draws[step.name] = NextDraw(name, at)
             break
@@ -248,7 +248,7 @@ def _start(step: Step, book: _Book) -> float:
         raise Undecided("its condition")
     at = times.instant(step.at, book.index, book.units)
     if step.at.anchor == "end":
-        ended = [t.name for t in book.index.called(step.at.name)]
+        ended = [t.name for t in book.index.by_name(step.at.name)]
         at = max([at, *(book.plan.finished[name] for name in ended if name in book.plan.finished)])
     if at < 0:
         raise times.TimeError(f"'{step.at}' is {-at:g}s before the steady state")

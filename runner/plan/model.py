@@ -94,7 +94,7 @@ class PlannedTrials:
                     if span.units is None or node in span.units:
                         self.up_from[node] = min(span.start_s, self.up_from.get(node, math.inf))
 
-    def called(self, name: str) -> list[PlannedTrial]:
+    def by_name(self, name: str) -> list[PlannedTrial]:
         """Return all trials of the named step, or the single trial with this name."""
         return [t for t in self._by_step.get(name.partition(".")[0], ()) if name in (t.step, t.name)]
 

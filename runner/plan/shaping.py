@@ -101,7 +101,7 @@ def _late(plan: Plan, predicted: Sequence[PlannedPhase]) -> Iterator[str]:
         delays = [c.delay_s + c.jitter_s for c in phase.model.on_links(LinkCondition)[1].values()]
         if max(delays, default=0.0) < LATE_S:
             continue
-        by = [n for n in phase.active if "shaped" in plan.index.called(n)[0].fault.claims()]
+        by = [n for n in phase.active if "shaped" in plan.index.by_name(n)[0].fault.claims()]
         whose = ", ".join(by) or "links"
         if whose not in told:
             told.add(whose)

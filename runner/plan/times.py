@@ -35,7 +35,7 @@ def instant(moment: Moment, trials: PlannedTrials, units: Mapping[str, float]) -
     if moment.anchor in ("next", "nth"):
         seconds(Duration(1, moment.name), units)
         raise Undecided(str(moment))
-    hits = trials.called(moment.name)
+    hits = trials.by_name(moment.name)
     if not hits:
         raise Undecided(moment.name)
     if moment.anchor == "start":

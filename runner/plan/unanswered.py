@@ -41,7 +41,7 @@ class _Known:
     facts: frozenset[str]
     points: frozenset[str]
 
-    def tells(self, fact: str) -> bool:
+    def reports(self, fact: str) -> bool:
         return fact in self.facts or fact in UNASKED or bool(COUNTED.get(fact, frozenset()) & self.facts)
 
 
@@ -91,7 +91,7 @@ def _why(that: Is | Named, known: list[_Known]) -> str:
             " facts in 'observe'"
         )
     for name in (fact, getattr(subject, "per", None)):
-        mute = [k.group for k in known if name and not k.tells(name)]
+        mute = [k.group for k in known if name and not k.reports(name)]
         everybody = getattr(subject, "share", "all") == "all" and not _narrows(subject)
         everybody = everybody and getattr(subject, "name", "") not in OF_WHOEVER_TELLS
         if mute and (everybody or len(mute) == len(known)):

@@ -38,6 +38,6 @@ def _looks_until(plan: Plan, expectation: Expectation) -> float:
     if expectation.of in plan.open_steps:
         return math.inf  # the step may start at any later time
     if expectation.phase == "before":
-        return max((t.start_s for t in plan.index.called(expectation.of)), default=-math.inf)
+        return max((t.start_s for t in plan.index.by_name(expectation.of)), default=-math.inf)
     ends = [w.closes_s for w in trial_windows(plan, expectation)]
     return max((math.inf if end is None else end for end in ends), default=math.inf)

@@ -46,7 +46,7 @@ def trial_windows(plan: Plan, expectation: Expectation) -> list[PlannedWindow]:
     if expectation.phase == "during":
         return [
             window(t.name, t.start_s, None if t.pending else t.heals_s)
-            for t in plan.index.called(expectation.of)
+            for t in plan.index.by_name(expectation.of)
         ]
     if expectation.of == "faults":
         ends = [t.end_s for t in plan.trials if t.end_s is not None]
@@ -55,6 +55,6 @@ def trial_windows(plan: Plan, expectation: Expectation) -> list[PlannedWindow]:
         return [window("", 0.0, max(ends))]
     return [
         window(t.name, t.start_s, t.end_s)
-        for t in plan.index.called(expectation.of)
+        for t in plan.index.by_name(expectation.of)
         if t.end_s is not None and not (t.pending or t.awaited)
     ]

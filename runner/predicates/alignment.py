@@ -34,7 +34,7 @@ def superseded(view: Instant, fact: str, nodes: Collection[str]) -> dict[str, No
     if not older:
         return {}
     columns = view.memory.series(fact), view.memory.texts.get(fact, {})
-    changes = (of[node].standing() for of in columns for node in nodes if node in of and node not in older)
+    changes = (of[node].unchanged_since() for of in columns for node in nodes if node in of and node not in older)
     changed = max(changes, default=0.0) - view.sample_s / 2
     text = f"has not reported {fact} since it changed at another node"
     return {node: (Observed.GAP, text) for node, t in older.items() if t < changed}

@@ -37,7 +37,7 @@ def unlinked_branches(ledger: Ledger, among: Collection[str]) -> dict[str, Branc
     top = max(tips.values(), default=None)
     linked = {node for node, tip in tips.items() if tip == top}
     waiting = sorted(tips.keys() - linked, key=tips.__getitem__)
-    ledger.settle()
+    ledger.flush()
     branches: dict[str, Branch] = {}
     active: set[str] = set()
     for height in sorted(ledger.said, reverse=True) if waiting else ():

@@ -25,7 +25,7 @@ class Branch:
         few, many = sorted((self.chain, other.chain), key=len)
         return max((h for h, digest in few.items() if many.get(h, digest) != digest), default=None)
 
-    def take(self, other: Branch) -> None:
+    def merge(self, other: Branch) -> None:
         """Merge another branch into this branch."""
         self.nodes += other.nodes
         self.chain |= other.chain
@@ -89,7 +89,7 @@ def _at(height: int, found: list[Branch], nodes: Mapping[str, ToldChain]) -> lis
         same = by_hash.setdefault(digest, [])
         for other in same:
             if digest != EMPTY and other.fork(branch) is None and _near(height, nodes, other, branch):
-                other.take(branch)
+                other.merge(branch)
                 break
         else:
             same.append(branch)

@@ -45,11 +45,11 @@ class Ledger:
     before: dict[str, tuple[float, int]] = field(default_factory=dict)
     """Node → the time at which its tip was reported, and its previous height."""
     latest: dict[str, dict[int, str]] = field(default_factory=dict)
-    """Node → its latest hash for each height. Call ``settle`` before reading."""
+    """Node → its latest hash for each height. Call ``flush`` before reading."""
     chain: dict[str, dict[int, str]] = field(default_factory=dict)
     """The part of ``latest`` valid for each node's current chain; the same dict if all of it is."""
     _fresh: list[tuple[Iterable[str], dict[int, str]]] = field(default_factory=list)
-    """Batched reports that ``settle`` has not applied yet."""
+    """Batched reports that ``flush`` has not applied yet."""
     _parted: set[str] = field(default_factory=set)
     """Nodes with reported hashes that may not belong to their current chain."""
     _again: dict[str, set[int]] = field(default_factory=dict)
@@ -61,7 +61,7 @@ class Ledger:
     """
     _known_sides: dict[tuple[int, int, str], int] = field(default_factory=dict)
 
-    def settle(self) -> None:
+    def flush(self) -> None:
         """Bring ``latest`` and ``chain`` up to date."""
         for nodes, told in self._fresh:
             for node in nodes:
@@ -71,9 +71,9 @@ class Ledger:
                     chain.update(told)
         self._fresh.clear()
 
-    def take(self, t: float, node: str, points: list[Point], tip: Point | None) -> Replaced | None:
+    def record(self, t: float, node: str, points: list[Point], tip: Point | None) -> Replaced | None:
         """Record a node's new points, including ``tip``. Return the blocks replaced, if any."""
-        self.settle()
+        self.flush()
         before = self.tip.get(node)
         self._sides.pop(node, None)
         replaced = self._add(t, node, points)
@@ -90,19 +90,19 @@ class Ledger:
                 del own[height]
         return replaced or None
 
-    def take_all(
+    def record_all(
         self, t: float, nodes: Sequence[str], points: list[Point], tip: Point | None
     ) -> Iterator[tuple[str, Replaced]]:
         """Record the same report for several nodes, in order. Yield (node, replaced blocks)."""
         rest = nodes
         if tip and self._is_new(nodes, points, tip):
-            onwards = self._onwards(nodes, min(points)[0], tip)
+            onwards = self._extending_nodes(nodes, min(points)[0], tip)
             if onwards:
-                self._go_on(t, onwards, points, tip)
+                self._extend(t, onwards, points, tip)
                 done = set(onwards)
                 rest = [n for n in nodes if n not in done]
         for node in rest:
-            found = self.take(t, node, points, tip)
+            found = self.record(t, node, points, tip)
             if found is not None:
                 yield node, found
 
@@ -117,7 +117,7 @@ class Ledger:
                 return False
         return len(points) == 1 or len(dict(points)) == len(points)
 
-    def _onwards(self, nodes: Sequence[str], lowest: int, tip: Point) -> Sequence[str]:
+    def _extending_nodes(self, nodes: Sequence[str], lowest: int, tip: Point) -> Sequence[str]:
         """Return the nodes whose chains the points from height ``lowest`` certainly extend."""
         tips = set(map(self.tip.get, nodes))
         on = all(before is not None and before[0] < lowest for before in tips)
@@ -128,18 +128,18 @@ class Ledger:
                 return nodes
             return [n for n in nodes if n in self.tip and n not in self._parted and self.tip[n][0] < lowest]
         # Invalidation depends on node order, so batch either all nodes or none.
-        if not on or self._is_doubtful(nodes, tip):
+        if not on or self._is_disputed(nodes, tip):
             return ()
         if all(before is not None and before[0] + 1 == lowest for before in tips):
             return nodes
-        self.settle()
+        self.flush()
         for node in nodes:
             chain, before = self.chain[node], self.tip[node]
             if before[0] + 1 < lowest and chain and (splits or self.forked[-1] >= next(iter(chain))):
                 return ()
         return nodes
 
-    def _is_doubtful(self, nodes: Sequence[str], tip: Point) -> bool:
+    def _is_disputed(self, nodes: Sequence[str], tip: Point) -> bool:
         """Check whether the reporters of this tip may have reported different ancestors."""
         if tip in self.disputed:
             return True
@@ -147,7 +147,7 @@ class Ledger:
         sides = {*map(self._sides.get, nodes), *map(self._sides.get, others)}
         if len(sides) == 1 and None not in sides:
             return False
-        self.settle()
+        self.flush()
         some = {self._side(node): node for node in (*others, *nodes) if node in self.chain}.values()
         return len(some) > FEW_SIDES or any(self._differ(a, b, tip[0]) for a, b in combinations(some, 2))
 
@@ -169,12 +169,12 @@ class Ledger:
         sides = self._sides
         sides.update({n: self._next_side(sides[n], height, digest) for n in nodes if n in sides})
 
-    def _go_on(self, t: float, nodes: Sequence[str], points: list[Point], tip: Point) -> None:
+    def _extend(self, t: float, nodes: Sequence[str], points: list[Point], tip: Point) -> None:
         """Record points that only extend the nodes' chains, replacing and invalidating nothing."""
         now = dict.fromkeys(nodes, t)
         for height, digest in points:
             said = self.said.setdefault(height, {})
-            by = self._told_by(said, height, digest)
+            by = self._reporters(said, height, digest)
             by.update(now)
             if len(said) > 1:
                 self._take_side(nodes, height, digest)
@@ -189,7 +189,7 @@ class Ledger:
         self.tip.update(dict.fromkeys(nodes, tip))
         self.top = max(self.top, max(points)[0])
 
-    def _told_by(self, said: dict[str, dict[str, float]], height: int, digest: str) -> dict[str, float]:
+    def _reporters(self, said: dict[str, dict[str, float]], height: int, digest: str) -> dict[str, float]:
         """Return the reporters of a hash at a height. Record a fork on a second distinct hash."""
         by = said.get(digest)
         if by is None:
@@ -211,7 +211,7 @@ class Ledger:
             said = self.said.get(height)
             if said is None:
                 said = self.said[height] = {}
-            self._told_by(said, height, digest).setdefault(node, t)
+            self._reporters(said, height, digest).setdefault(node, t)
             if node in self._again:
                 self._again[node].add(height)
             before = own.get(height)
@@ -220,7 +220,7 @@ class Ledger:
             own[height] = digest
         return replaced
 
-    def company(self, among: set[str]) -> tuple[dict[str, int], dict[str, list[int]]]:
+    def shared_heights(self, among: set[str]) -> tuple[dict[str, int], dict[str, list[int]]]:
         """Return two maps by node: its greatest shared height, and its unshared heights above.
 
         A height is shared if another node in ``among`` also reported a hash for it.
@@ -263,7 +263,7 @@ class Ledger:
             chain.update(points)
         self.top = max(self.top, highest)
         if tip and self.forked:
-            self._doubt(node, tip)
+            self._invalidate_ancestors(node, tip)
 
     def _may_have_moved(self, chain: dict[int, str], tip: int, height: int) -> bool:
         """Check whether a node that jumped from ``tip`` to ``height`` may have switched forks.
@@ -275,7 +275,7 @@ class Ledger:
             return False
         return height <= self.top or not any(h in chain and h < tip for h in self.forked[-2:])
 
-    def _doubt(self, node: str, tip: Point) -> None:
+    def _invalidate_ancestors(self, node: str, tip: Point) -> None:
         """Invalidate the ancestors of a tip if its reporters disagree on them.
 
         Equal hashes imply equal ancestors. A disagreement means that some nodes had a reorg, but not which
@@ -306,7 +306,7 @@ class Ledger:
 
     def fork_depth(self, node: str, among: Collection[str]) -> Depth:
         """Return the bounds on the length of the shorter branch, if the node is on a fork with others."""
-        self.settle()
+        self.flush()
         own = self.chain.get(node, {}) if node in self.tip else {}
         for height in sorted(h for h in self.forked if h in own):
             for digest in sorted(self.said[height].keys() - {own[height]}):
@@ -354,16 +354,16 @@ class Ledger:
             return None
         return height if self.said[height][EMPTY][a if mine[height] == EMPTY else b] >= since else None
 
-    def told(self, node: str, tip: Point, lag: int, since: float) -> ToldChain:
+    def reported_chain(self, node: str, tip: Point, lag: int, since: float) -> ToldChain:
         """Return a node's chain at ``tip`` for comparison. ``since`` is the previous sample time."""
-        self.settle()
+        self.flush()
         came, height = self.before.get(node, (since, 0))
         skipped = came > since and tip[0] - MOST_SKIPPED <= height <= tip[0]
         return ToldChain(tip, self.chain.get(node, {}), lag, height if skipped else None)
 
     def forget(self, node: str) -> None:
         """Discard a wiped node's chain, so that new reports do not count as replacing blocks."""
-        self.settle()
+        self.flush()
         for known in (self.latest, self.chain, self.tip, self.before, self._sides):
             known.pop(node, None)
         self._parted.discard(node)

@@ -154,7 +154,7 @@ def _has_resynced(load: Requests, reader: str, t: float, view: View) -> bool:
     ledger, reading = view.memory.ledgers.get("finalized"), load.read.get(reader)
     if ledger is None or reading is None or not reading.heights:
         return False
-    ledger.settle()
+    ledger.flush()
     others = [ledger.latest[r] for r in load.readers if r not in load.wiped and r in ledger.latest]
     return any(
         height >= reading.height(t) and any(points.get(height) == digest for points in others)

@@ -44,7 +44,7 @@ class LogIndex:
         self._lines: dict[tuple[str, str], list[Line]] = {}
         self._widest_s = 0.0
 
-    def take(self, event: JournalEvent) -> None:
+    def record(self, event: JournalEvent) -> None:
         """Record one of ``LOG_EVENTS``."""
         t = float(event["t"])
         if event["event"] == "log":

@@ -148,7 +148,7 @@ class Memory:
         self._until = 0.0
         self._highest: dict[tuple[tuple[str, ...], float], float | None] = {}
 
-    def take(self, t: float, changes: Sequence[Change]) -> None:
+    def record(self, t: float, changes: Sequence[Change]) -> None:
         """Record the changes in one sample. Values shared by several nodes are processed once."""
         self._until = t
         for _, facts, _ in changes:
@@ -179,7 +179,7 @@ class Memory:
             for point in map(point_of, points):
                 self.confirmations[fact, node].add(t, point)
                 if fact == "head":
-                    self.reorgs.take(t, (node,), (point,))
+                    self.reorgs.record(t, (node,), (point,))
 
     def forget(self, node: str) -> None:
         """Reset the history of a node whose disk a fault wiped, so that it may start over."""
@@ -208,8 +208,8 @@ class Memory:
             self._columns[name], self.paces[name] = Column(), Pace(disturbed=t > self.first_fault)
         pace = self.paces[name]
         if pace.top is None or value > pace.top:
-            pace.take(t, value)
-        return self._columns[name].take(t, value, nodes)
+            pace.record(t, value)
+        return self._columns[name].record(t, value, nodes)
 
     def _points(self, t: float, alike: Alike) -> None:
         name = alike.name
@@ -217,8 +217,8 @@ class Memory:
             self.ledgers[name] = Ledger()
         points = alike.points()
         if name == "head":
-            self.reorgs.take(t, alike.nodes, points, alike.tip)
-        for node, found in self.ledgers[name].take_all(t, alike.nodes, points, alike.tip):
+            self.reorgs.record(t, alike.nodes, points, alike.tip)
+        for node, found in self.ledgers[name].record_all(t, alike.nodes, points, alike.tip):
             for height, old, new in found:
                 self._fell(t, node, name, f"replaced {old[:8]} by {new[:8]} at height {height}")
 
@@ -295,4 +295,4 @@ class Pairs:
                     fresh.append((t, node, (int(height), str(value))))
             self.until[node] = max(times, default=until)
         for t, node, point in sorted(fresh, key=lambda f: f[0]):
-            self.ledger.take(t, node, [point], point)
+            self.ledger.record(t, node, [point], point)

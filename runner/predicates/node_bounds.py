@@ -99,7 +99,7 @@ def value_of(view: View, node: str, fact: str) -> Any:
         return depth.least if (depth := _depth(view, node, fact)) else None
     if fact == "finality_age":
         known = memory.number("finalized", node, t) is not None
-        return t - memory.series("finalized")[node].standing() if known else None
+        return t - memory.series("finalized")[node].unchanged_since() if known else None
     if fact == "lag":
         own = view.fact(node, "height")
         top = view.earlier_top_heights.get(node, view.top_height[0])

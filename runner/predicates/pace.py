@@ -36,7 +36,7 @@ class Pace:
     disturbed: bool = False
     """Whether faults have begun, so that long gaps may be their effect."""
 
-    def take(self, t: float, value: float) -> None:
+    def record(self, t: float, value: float) -> None:
         """Record a reported value."""
         if self.top is None:
             self.top = value
@@ -51,7 +51,7 @@ class Pace:
         found = self.interval()
         return found is not None and now - self.rises[-1][0] <= INTERVALS * found.rise_s
 
-    def settle(self, now: float) -> None:
+    def freeze(self, now: float) -> None:
         """Fix the estimate, if it is established, so that faults cannot change it."""
         if self.learned is None and self.is_established(now):
             self.learned = self.interval()

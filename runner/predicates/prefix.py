@@ -39,7 +39,7 @@ class PrefixIntact(Scoped, name="prefix_intact"):
         ledger = view.memory.ledgers.get(self.fact)
         if ledger is None:
             return no_points(self.fact)
-        ledger.settle()
+        ledger.flush()
         summary = "the blocks finalized before the fault are unchanged"
         refuted = {node: self._refute(view, ledger, node) for node in self.judged(view)}
         if not view.memory.audits or view.phase in ("before", "trigger"):  # no anchors exist for these

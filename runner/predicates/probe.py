@@ -42,7 +42,7 @@ class Probe(Predicate, Called, name="probe"):
     @property
     def activity(self) -> dict[str, Any]:
         """The definition passed to Chaos Toolkit: the declared fields, with ``name`` and ``type``."""
-        return self.written("probe", self.type)
+        return self.to_toolkit_dict("probe", self.type)
 
     @cached_property
     def key(self) -> str:

@@ -49,7 +49,7 @@ class ProcessIndex:
         self._latest: dict[str, Crash] = {}
         self._complete = False
 
-    def take(self, event: JournalEvent) -> None:
+    def record(self, event: JournalEvent) -> None:
         """Record one of ``PROCESS_EVENTS``."""
         t = float(event["t"])
         if event["event"] == "exited" or event["event"] == "crashed":

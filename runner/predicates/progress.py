@@ -52,7 +52,7 @@ def rise(series: Series[float] | None, now: float, base: float, start: float = -
     since, before = series.first(min(base, now)) or (now, value)
     first = max(0, bisect_right(series.times, start) - 1)
     repeated = len(set(series.values[first : first + KEPT]) - {None}) > 2
-    return Rise(value - before, now - since, max(since, series.standing()), repeated)
+    return Rise(value - before, now - since, max(since, series.unchanged_since()), repeated)
 
 
 class Timing(NamedTuple):
@@ -132,7 +132,7 @@ class Progress(Paced, name="progress", short="fact"):
     def _rises(self, view: View, timing: Timing, speed: float) -> dict[str, Rise | None]:
         """Measure the targets, except those that restarted too recently where no deadline applies."""
         now, series = view.now.t, view.memory.series(self.fact)
-        patience_s = self._patience_s(view, timing, speed)
+        patience_s = self._max_pause_s(view, timing, speed)
         # A rise before the fault is no progress during it, and a rise before its end is no recovery.
         earliest = {"after": view.since, "during": view.effect()}.get(view.phase, -inf)
         if speed and view.phase in ("during", "always"):
@@ -162,7 +162,7 @@ class Progress(Paced, name="progress", short="fact"):
             found[node] = shared[key]
         return found
 
-    def _patience_s(self, view: View, timing: Timing, speed: float) -> float:
+    def _max_pause_s(self, view: View, timing: Timing, speed: float) -> float:
         """Return the longest allowed pause. It is doubled under a fault, as faulted proposers miss turns."""
         extra_s = (
             timing.stall_s + view.memory.visibility.poll_interval_s(self.fact)
@@ -203,11 +203,11 @@ class Progress(Paced, name="progress", short="fact"):
     def _has_stalled(self, view: View, rose: Rise, paused_s: float, timing: Timing, speed: float) -> bool:
         if timing.interval_s is None:
             return False
-        limit_s = self._patience_s(view, timing, speed)
+        limit_s = self._max_pause_s(view, timing, speed)
         if view.last and rose.by <= 0 and view.now.t - rose.seen_s <= view.since + view.sample_s:
             limit_s = timing.stall_s
         elif view.last and rose.last <= view.since:
-            limit_s = self._patience_s(view, timing, 0.0)
+            limit_s = self._max_pause_s(view, timing, 0.0)
         elif view.phase == "after" and rose.by <= 0 and not speed:
             limit_s = DUE * timing.interval_s
         return paused_s >= limit_s - (view.sample_s / 2 if rose.by <= 0 else 0.0)
@@ -310,7 +310,7 @@ class Stalled(Paced, name="stalled", short="fact"):
         since = {"during": min(base, view.effect()), "always": base}.get(
             view.phase, base if self.gain else 0.0
         )
-        paused_s = view.now.t - max(since, series.times[0] if self.gain else series.standing())
+        paused_s = view.now.t - max(since, series.times[0] if self.gain else series.unchanged_since())
         if paused_s >= timing.stall_s - view.sample_s:
             return Observed.MATCH, text
         return Observed.PENDING, f"{self.fact} has not risen for {paused_s:.1f} s, which is too short to tell"

@@ -78,7 +78,7 @@ class Tally:
         """The number of acknowledged requests."""
         return self.codes.total() - self.refused - self.unknown
 
-    def within_ms(self, share: float) -> float | None:
+    def quantile_ms(self, share: float) -> float | None:
         """Return the ``share`` quantile (0..1) of acknowledged latencies; None without any."""
         wanted, seen = share * self.acknowledged, 0
         for code in sorted(self.codes):

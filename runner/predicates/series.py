@@ -41,7 +41,7 @@ class Series(Generic[Value]):
                 return max(self.times[i], since), value
         return None
 
-    def standing(self) -> float:
+    def unchanged_since(self) -> float:
         """Return the time since which the last value is unchanged, ignoring reporting gaps."""
         since, last = self.times[-1], self.last()
         for t, value in zip(reversed(self.times), reversed(self.values), strict=True):
@@ -100,7 +100,7 @@ class Column:
         self._of.update(dict.fromkeys(nodes, own))
         return own
 
-    def take(self, t: float, value: float, nodes: Sequence[str]) -> list[tuple[str, float]]:
+    def record(self, t: float, value: float, nodes: Sequence[str]) -> list[tuple[str, float]]:
         """Record a value for several nodes. Return (node, previous value) for each decrease."""
         before = set(map(self._now.get, nodes))
         if before == {value}:

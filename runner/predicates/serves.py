@@ -109,11 +109,11 @@ class Serves(OfLoad, Targets, name="serves", short="load"):
         if isinstance(before, Gap):
             return Evidence(gaps=(before,))
         found = self._compared(load, recent, before.seen, load.late_s(to, start, now), view)
-        if found.summary and before.busy and not self._surely(recent, before, view):
+        if found.summary and before.busy and not self._passes_best_baseline(recent, before, view):
             text = "but the host was short of CPU before the faults, so the baseline is unreliable"
             return _gap(f"{found.summary}; {text}", MORE_CPU)
         busy = load.busy_share(start, now)
-        if found.counterexample and busy > BUSY and self._may_be_ours(recent, before.seen):
+        if found.counterexample and busy > BUSY and self._timeouts_explain(recent, before.seen):
             text = f"but the load generator's host was short of CPU (CPU pressure {in_percent(busy)})"
             return _gap(f"{found.counterexample}; {text}", MORE_CPU)
         requests = Coverage("requests per sample", recent.due - recent.missed)
@@ -142,20 +142,20 @@ class Serves(OfLoad, Targets, name="serves", short="load"):
         """Compare the success rate and the median latency; ``before`` is empty before the faults."""
         usual = _success_rate(before)
         wanted = self.share * usual * recent.due - 1e-9
-        median, limit = recent.within_ms(0.5), self._limit_ms(before.within_ms(0.5), view)
+        median, limit = recent.quantile_ms(0.5), self._limit_ms(before.quantile_ms(0.5), view)
         slow = median is not None and median > limit
         text = f"{in_percent(recent.acknowledged / recent.due)} of {recent.due} requests were acknowledged"
         if median is not None:
             text += f", p50 latency {_ms(median)}"
         if before.due:
-            text += f" (before the faults: {in_percent(usual)}, {_ms(before.within_ms(0.5) or 0.0)})"
+            text += f" (before the faults: {in_percent(usual)}, {_ms(before.quantile_ms(0.5) or 0.0)})"
         if recent.acknowledged >= wanted and not slow:
             return Evidence(summary=text, distance=0.0, unit="%")
         if recent.acknowledged + recent.missed >= wanted and recent.missed:
             remedy = sending_remedy(load) if load.client_failure else CHECK_AGENT
             return _gap(f"{text}; {recent.missed} were not sent or have no recorded response", remedy)
         few = recent.acknowledged < wanted
-        late = late_s > LATE_S and self._may_be_ours(recent, before)
+        late = late_s > LATE_S and self._timeouts_explain(recent, before)
         if late or (not few and median is not None and median - 1000 * late_s <= limit):
             return _gap(f"{text}; but the load generator was up to {late_s:.2f} s late", MORE_CPU)
         if few:
@@ -165,17 +165,17 @@ class Serves(OfLoad, Targets, name="serves", short="load"):
         text += f"; {_ms(limit)} allowed"
         return Evidence(counterexample=text, distance=(median or 0.0) - limit, unit="ms")
 
-    def _may_be_ours(self, recent: Tally, before: Tally) -> bool:
+    def _timeouts_explain(self, recent: Tally, before: Tally) -> bool:
         """Return whether time-outs alone explain the failure. A busy host causes no error responses."""
         return recent.due - recent.rejected >= self.share * _success_rate(before) * recent.due - 1e-9
 
-    def _surely(self, recent: Tally, baseline: Calm, view: View) -> bool:
+    def _passes_best_baseline(self, recent: Tally, baseline: Calm, view: View) -> bool:
         """Return whether the requests also pass against the best baseline that an idle host might show."""
         before = baseline.seen
-        unloaded_ms = (before.within_ms(0.5) or 0.0) - CPU_WAIT_MS - 1000 * baseline.late_s
-        best_ms = max(before.within_ms(FASTEST) or 0.0, unloaded_ms)
+        unloaded_ms = (before.quantile_ms(0.5) or 0.0) - CPU_WAIT_MS - 1000 * baseline.late_s
+        best_ms = max(before.quantile_ms(FASTEST) or 0.0, unloaded_ms)
         usual = 1 - before.rejected / before.due
-        median, limit = recent.within_ms(0.5), self._limit_ms(best_ms, view)
+        median, limit = recent.quantile_ms(0.5), self._limit_ms(best_ms, view)
         return recent.acknowledged >= self.share * usual * recent.due - 1e-9 and (median or 0.0) <= limit
 
     def _limit_ms(self, usual: float | None, view: View) -> float:
@@ -196,7 +196,7 @@ def _success_rate(before: Tally) -> float:
 def _calm(load: Requests, to: list[str], start: float, end: float) -> Calm:
     """Return the requests of an interval, without those of late or busy periods if enough others remain."""
     # The last requests were still in flight when the first fault began.
-    median_ms = tally((load.streams[n], start, end) for n in to).within_ms(0.5) or 0.0
+    median_ms = tally((load.streams[n], start, end) for n in to).quantile_ms(0.5) or 0.0
     end = min(end, max(end - 2 * median_ms / 1000, start + lately_s(load, len(to))))
     quiet = tally(part for n in to for part in load.streams[n].on_time(start, end, CALM_S))
     if quiet.due >= ENOUGH and quiet.acknowledged:

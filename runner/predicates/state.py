@@ -141,7 +141,7 @@ class Agree(Scoped, name="agree", short="fact"):
         if len(set(tips.values())) == 1:
             return "", 0.0, "nodes"  # the common case: all tips are equal
         since = known.looked[0]
-        near = {n: ledger.told(n, tip, lag, since) for n, tip in tips.items() if n not in behind}
+        near = {n: ledger.reported_chain(n, tip, lag, since) for n, tip in tips.items() if n not in behind}
         main, *others = branches(near)
         lowest = min(told.tip[0] for told in near.values()) - lag
         text = ""
@@ -234,7 +234,7 @@ class NoConflict(Scoped, name="no_conflict", short="fact"):
 
     def _compared(self, view: View, ledger: Ledger, targets: set[str]) -> Evidence:
         """Collect the coverage: the targets whose hashes were compared with those of another target."""
-        shared, apart = ledger.company(targets)
+        shared, apart = ledger.shared_heights(targets)
         branches = unlinked_branches(ledger, targets)
         tops = sorted(max(shared.get(n, 0), *apart.get(n, ()), 0) for n in targets & ledger.latest.keys())
         alone = f"cannot be compared: it reported no {self.fact} at a height that the others reported"

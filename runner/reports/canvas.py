@@ -81,7 +81,7 @@ class Sheet:
         """Draw a lane's label in the left margin."""
         self.text(LEFT - 10, y, fit(clean(words), 22), "", "end")
 
-    def beside(self, at_s: float, y: float, words: str, kind: str) -> None:
+    def annotate(self, at_s: float, y: float, words: str, kind: str) -> None:
         """Draw text to the right of a time, or to its left near the right edge."""
         late = self.x(at_s) > WIDTH - RIGHT - 8 * len(words)
         self.text(self.x(at_s) + (-6 if late else 7), y, words, kind, "end" if late else "start")

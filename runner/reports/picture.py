@@ -134,7 +134,7 @@ def _faults(sheet: Sheet, faults: Sequence[Mapping[str, Any]]) -> None:
         if fault.get("effective") is not True or fault.get("healed") is False:
             word = "not healed" if fault.get("healed") is False else "not verified"
             last = _first((fault.get("intervals") or [{}])[-1].get("ended_s"), sheet.end_s)
-            sheet.beside(last, sheet.y + 14, word, "violated small")
+            sheet.annotate(last, sheet.y + 14, word, "violated small")
         sheet.y += LANE
     if len(faults) > MOST_FAULTS:
         sheet.text(LEFT, sheet.y + 12, f"… and {len(faults) - MOST_FAULTS} more faults", "soft small")
@@ -269,7 +269,7 @@ def _expectations(
         if recovery is not None and row.get("phase") == "after":
             words, at = f"recovered after {length(recovery)}", start + recovery
             sheet.bar(at, at, sheet.y + 3, 15, tone)
-        sheet.beside(at, sheet.y + 14, words, "small")
+        sheet.annotate(at, sheet.y + 14, words, "small")
         sheet.y += LANE
     if len(rows) > MOST_EXPECTATIONS:
         sheet.text(

@@ -90,7 +90,7 @@ def _panel(groups: Sequence[Group], measured: str, title: str, over: Factor, ser
     found = []
     for style, value in enumerate(series.texts if series else [""]):
         own = [g for g in groups if series is None or g["values"].get(series.name, "") == value]
-        own.sort(key=lambda g: over.place(_at(g, over)))
+        own.sort(key=lambda g: over.index_of(_at(g, over)))
         cells = [c for g in own if (c := _cell(g, measured, _at(g, over)))]
         found.append((style, cells))
     return Panel(title, found)

@@ -72,20 +72,20 @@ class Row:
     top: float | None = None
 
     @property
-    def has_never(self) -> bool:
+    def has_censored(self) -> bool:
         """Whether any value is censored."""
         cells = [cell for panel in self.panels for cell in panel.cells]
         return any(v is None for c in cells for v in (c.middle, c.high, *c.each))
 
-    def known(self) -> list[float]:
+    def uncensored(self) -> list[float]:
         """Return all uncensored values."""
         cells = [cell for panel in self.panels for cell in panel.cells]
         return [v for c in cells for v in (c.middle, c.low, c.high, *c.each) if v is not None]
 
-    def beyond(self) -> str:
+    def censored_label(self) -> str:
         """Return the label of the strip for censored trials."""
         limit = self.limit_s
-        return "never" if limit is None or limit < max(self.known(), default=0.0) else f"> {limit:g}"
+        return "never" if limit is None or limit < max(self.uncensored(), default=0.0) else f"> {limit:g}"
 
 
 @dataclass
@@ -121,15 +121,15 @@ def draw(
 ) -> None:  # fmt: skip
     """Draw a panel with its upper left corner at (``x``, ``y``) and its x axis at ``bottom``."""
     left, roof = x + LEFT, y + TOP if panel.title else y + 6
-    top = roof + (STRIP if row.has_never else 0)
-    scale = Scale(0.0, row.top, bottom, top) if row.top else upwards(row.known(), bottom, top)
+    top = roof + (STRIP if row.has_censored else 0)
+    scale = Scale(0.0, row.top, bottom, top) if row.top else upwards(row.uncensored(), bottom, top)
     on.text((left + right) / 2, y + 11, fit(panel.title, int((right - left) / LETTER)))
     for tick in scale.ticks():
         on.line(left, scale.at(tick), right, scale.at(tick), FAINT, 'stroke-width=".6"')
         on.text(left - 5, scale.at(tick) + 3.5, f"{tick:.4g}", "end")
-    if row.has_never:
+    if row.has_censored:
         on.line(left, top, right, top, SOFT, 'stroke-dasharray="2 2" stroke-width=".8"')
-        on.text(left - 5, top - STRIP / 2 + 3.5, row.beyond(), "end")
+        on.text(left - 5, top - STRIP / 2 + 3.5, row.censored_label(), "end")
     on.line(left, bottom, right, bottom)
     on.line(left, roof, left, bottom)
     on.text(x + 10, (roof + bottom) / 2, fit(row.measured, int((bottom - roof) / LETTER)), turn=-90)

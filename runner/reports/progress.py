@@ -108,10 +108,10 @@ class Narrator:
             if have == all_:
                 self._quiet_until = self.scene.now + SETUP_EVERY_S
                 return [self._line(f"all {count(all_, 'node')} started; waiting for the steady state")]
-            return self._now_and_then(f"{have} of {all_} nodes started")
+            return self._throttled_line(f"{have} of {all_} nodes started")
         version = f"as {event.get('version')}" if why == "upgrade" else f"again ({why})"
         lines = [] if why == "heal" else [self._line(f"{node} was started {version}")]
-        return lines + self._settle("down", node, began=False)
+        return lines + self._record_evidence("down", node, began=False)
 
     def _churns(self, node: str) -> bool:
         """Return whether a churn step targets the node."""
@@ -134,7 +134,7 @@ class Narrator:
     def _on_problem(self, event: Event) -> list[ProgressLine]:
         return [self._line(str(event.get("text", "")), "bad")]
 
-    def _now_and_then(self, text: str) -> list[ProgressLine]:
+    def _throttled_line(self, text: str) -> list[ProgressLine]:
         if self.scene.now < self._quiet_until:
             return []
         first = self._quiet_until == 0.0
@@ -174,7 +174,7 @@ class Narrator:
             elif claim in ("down", "paused", "clock"):
                 waits = set(step.get("targets", ()))
                 if not began:
-                    waits = {n for n in waits if not self._still(claim, n)}
+                    waits = {n for n in waits if not self._still_faulted(claim, n)}
             else:
                 continue
             if waits:
@@ -184,14 +184,14 @@ class Narrator:
                 for what in sorted(waits):
                     seen = self._seen.get((claim, what, began), float("-inf"))
                     if seen >= at - NEAR_S:
-                        lines += self._settle(claim, what, began=began, at=seen)
+                        lines += self._record_evidence(claim, what, began=began, at=seen)
         return lines
 
-    def _still(self, claim: str, node: str) -> bool:
+    def _still_faulted(self, claim: str, node: str) -> bool:
         """Return whether another fault keeps the node in the same condition."""
         return self.scene.skewed(node) if claim == "clock" else self.scene.status(node) == claim
 
-    def _settle(self, claim: str, what: Any, *, began: bool, at: float | None = None) -> list[ProgressLine]:
+    def _record_evidence(self, claim: str, what: Any, *, began: bool, at: float | None = None) -> list[ProgressLine]:
         """Record an observation; return a line for each fault whose evidence it completes."""
         lines = []
         self._seen[claim, what, began] = self.scene.now if at is None else at
@@ -202,10 +202,10 @@ class Narrator:
             proof.since = max(proof.since, at or self.scene.now)
             if not proof.waits:
                 self._proofs.remove(proof)
-                lines.append(self._proved(proof))
+                lines.append(self._verified_line(proof))
         return lines
 
-    def _proved(self, proof: _Proof) -> ProgressLine:
+    def _verified_line(self, proof: _Proof) -> ProgressLine:
         n = proof.of
         if proof.began:
             seen = {
@@ -226,7 +226,7 @@ class Narrator:
     def _on_beat(self, event: Event) -> list[ProgressLine]:
         pair, through = (str(event["pair"][0]), str(event["pair"][1])), bool(event["through"])
         self._through[pair] = through
-        return self._settle("cut", pair, began=not through, at=event.get("since"))
+        return self._record_evidence("cut", pair, began=not through, at=event.get("since"))
 
     def _on_sweep(self, event: Event) -> list[ProgressLine]:
         """Report the first reachability scan after each state change, if any pairs should be cut."""
@@ -241,20 +241,20 @@ class Narrator:
     def _on_down(self, event: Event) -> list[ProgressLine]:
         node = str(event["node"])
         left = [self._line(f"{node} left", "warn")] if self._churns(node) else []
-        return left + self._settle("down", node, began=True)
+        return left + self._record_evidence("down", node, began=True)
 
     def _on_paused(self, event: Event) -> list[ProgressLine]:
-        return self._settle("paused", str(event["node"]), began=True)
+        return self._record_evidence("paused", str(event["node"]), began=True)
 
     def _on_resumed(self, event: Event) -> list[ProgressLine]:
-        return self._settle("paused", str(event["node"]), began=False)
+        return self._record_evidence("paused", str(event["node"]), began=False)
 
     def _on_clock(self, event: Event) -> list[ProgressLine]:
         node, restored = str(event["node"]), bool(event.get("restored"))
         lines = [self._line(f"{node}: {p}", "bad") for p in _listed(event.get("problems"))]
         if not restored and not event.get("offset_ns"):
             return lines  # the node has no process whose clock could be read
-        return lines + self._settle("clock", node, began=not restored)
+        return lines + self._record_evidence("clock", node, began=not restored)
 
     def _on_activity(self, event: Event) -> list[ProgressLine]:
         """Report a finished Chaos Toolkit activity; one without a ``trial`` is a rollback."""
@@ -316,7 +316,7 @@ class Narrator:
                     or self._awaited
                     or "its conditions are met and must keep holding"
                 )
-            return self._now_and_then(f"waiting for the steady state: {missing}")
+            return self._throttled_line(f"waiting for the steady state: {missing}")
         lost = [n for n in self.scene.names if n in silent - self._silent]
         back = [n for n in self.scene.names if n in self._silent - silent and self.scene.answers.get(n)]
         self._silent = silent

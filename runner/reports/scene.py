@@ -30,13 +30,13 @@ class Cuts:
             frozenset((int(i), int(j)) for i, j in value.get("cut", ())),
         )
 
-    def where(self) -> dict[str, int]:
+    def group_indexes(self) -> dict[str, int]:
         """Return the index of each node's group."""
         return {n: i for i, block in enumerate(self.blocks) for n in block}
 
     def severs(self, a: str, b: str) -> bool:
         """Return whether packets from ``a`` to ``b`` are dropped."""
-        at = self.where()
+        at = self.group_indexes()
         return a != b and (at.get(a, -1), at.get(b, -1)) in self.cut
 
     def agreement(self, seen: Cuts, among: Iterable[str]) -> tuple[int, int]:
@@ -44,7 +44,7 @@ class Cuts:
 
         Equivalent nodes are counted as a group, which avoids enumerating every pair.
         """
-        mine, other = self.where(), seen.where()
+        mine, other = self.group_indexes(), seen.group_indexes()
         groups: dict[tuple[int, int], int] = {}
         for name in among:
             key = (mine.get(name, -1), other.get(name, -1))

@@ -42,7 +42,7 @@ class Factor:
         unit = _NAMES.get(self.unit, re.sub(r"\W+", "_", self.unit.lower()))
         return f"{self.name}_{unit}" if unit else self.name
 
-    def place(self, text: str) -> int:
+    def index_of(self, text: str) -> int:
         """Return a value's index in sort order."""
         return self.texts.index(text)
 

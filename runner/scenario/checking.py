@@ -95,7 +95,7 @@ class Checker:
             self.report.add(("network",), "the 'network' section is invalid: see 'seatrial explain network'")
         if self.report.found or read.network is None:
             return None
-        return self._made(top, read, drafts, expected, aborts, limits, toolkit, sweep, workload)
+        return self._build_scenario(top, read, drafts, expected, aborts, limits, toolkit, sweep, workload)
 
     def _top(self) -> TopFields | None:
         version = self.data.get("seatrial")
@@ -172,7 +172,7 @@ class Checker:
                 self.context.mention("duration", value, ("limits", key))
         return limits
 
-    def _made(
+    def _build_scenario(
         self,
         top: TopFields | None,
         read: NetworkRead,

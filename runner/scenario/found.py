@@ -51,7 +51,7 @@ class FindFields(Values):
     container: Text | None = None
     """Name of a Docker or Podman container."""
 
-    def chosen(self) -> dict[str, str]:
+    def methods(self) -> dict[str, str]:
         """Return the discovery methods that are set, with their values."""
         return {way: getattr(self, way) for way in type(self).model_fields if getattr(self, way) is not None}
 
@@ -78,7 +78,7 @@ def check_found(
             text = "a group needs 'find' to locate its nodes, such as find: {netns: lab-$name}"
             context.report.add(loc, text)
         return
-    ways = find.chosen()
+    ways = find.methods()
     ready = raw.get("ready")
     if isinstance(ready, dict) and "log" in ready and not {"log", "container"} & {*raw, *ways}:
         text = "'ready.log' needs the path of the node's log: add log: /path/to/the/log to the group"

@@ -307,7 +307,7 @@ def _make(
         versions=fields.versions,
         waits=fields.waits,
         options={"layer": fields.layer} if fields.layer is not None else {},
-        find=fields.find.chosen() if fields.find is not None else {},
+        find=fields.find.methods() if fields.find is not None else {},
         addresses=tuple(fields.addresses or ()),
         data=fields.data,
         log=fields.log,

@@ -70,7 +70,7 @@ class Context:
         """Record a reference for validation after parsing."""
         self.mentions.append(Mention(kind, value, loc, self.step))
 
-    def starts(self, kind: str, activity: Mapping[str, Any], loc: Loc) -> None:
+    def record_program(self, kind: str, activity: Mapping[str, Any], loc: Loc) -> None:
         """Record that the scenario runs a Chaos Toolkit activity or probe."""
         name = str(activity.get("name", ""))
         self.programs.append(

@@ -70,7 +70,7 @@ def read_observe(
         for index, one in enumerate(listed(raw))
     ]
     asked = tuple(ask for asks in made for ask in asks or ())
-    if asked and asked[0].follows and None not in made:
+    if asked and asked[0].is_derived and None not in made:
         text = (
             f"the first item of 'observe' must be a query ({', '.join(WAYS)}): an item with only 'facts' "
             "derives them from earlier queries"

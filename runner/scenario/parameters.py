@@ -56,20 +56,20 @@ class Substitution:
             return data
         self.command_names = names_in_commands(data.get("network"))
         return {
-            k: v if k in _LEFT_ALONE else self._put(v, (k,), k in _ASKING, False) for k, v in data.items()
+            k: v if k in _LEFT_ALONE else self._substitute(v, (k,), k in _ASKING, False) for k, v in data.items()
         }
 
-    def _put(self, value: Any, loc: Loc, network: bool, command: bool) -> Any:
+    def _substitute(self, value: Any, loc: Loc, network: bool, command: bool) -> Any:
         if is_foreign(loc, value):
             self.used.update(name for name in variables(value) if name in self.values)
             return value
         if isinstance(value, dict):
             return {
-                k: self._put(v, (*loc, k), network, command or (network and k in _COMMANDS))
+                k: self._substitute(v, (*loc, k), network, command or (network and k in _COMMANDS))
                 for k, v in value.items()
             }
         if isinstance(value, list):
-            return [self._put(v, (*loc, i), network, command) for i, v in enumerate(value)]
+            return [self._substitute(v, (*loc, i), network, command) for i, v in enumerate(value)]
         if isinstance(value, str) and "$" in value:
             return self._text(value, loc, network, command)
         return value
@@ -84,7 +84,7 @@ class Substitution:
             value = self.values[whole[3]]
             if is_sent(loc):
                 return value
-            return self._written(whole[3]).replace("$", "$$") if command else value
+            return self._source_text(whole[3]).replace("$", "$$") if command else value
 
         def put(match: re.Match[str]) -> str:
             dollar, brace, name = match[1], match[2], match[3]
@@ -98,7 +98,7 @@ class Substitution:
                     loc, "'$' is not followed by a name: write $$ for a literal dollar sign", settle=True
                 )
                 return match[0]
-            return self._named(match[0], name, loc, network, command)
+            return self._expand_reference(match[0], name, loc, network, command)
 
         return _REFERENCE.sub(put, text)
 
@@ -112,11 +112,11 @@ class Substitution:
             self.report.add(loc, text, settle=True)
         return False
 
-    def _written(self, name: str) -> str:
+    def _source_text(self, name: str) -> str:
         value = self.values[name]
         return value if isinstance(value, str) else self.texts.get(name) or plain(value)
 
-    def _named(self, written: str, name: str, loc: Loc, network: bool, command: bool) -> str:
+    def _expand_reference(self, written: str, name: str, loc: Loc, network: bool, command: bool) -> str:
         """Expand one reference in a string. A name ends at a ``-`` if the longer name is unknown."""
         rest = written[1 + len(name) :]
         short = name
@@ -125,7 +125,7 @@ class Substitution:
         if short in self.values:
             self.used.add(short)
             self.came_from[loc] = short
-            shown = self._written(short) if self._fits(short, loc) else ""
+            shown = self._source_text(short) if self._fits(short, loc) else ""
             return (shown.replace("$", "$$") if command else shown) + name[len(short) :] + rest
         if network:
             own = {n for n in self.command_names if name == n or name.startswith(n + "-")}

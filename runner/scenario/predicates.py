@@ -202,7 +202,7 @@ def _named(name: str, raw: Any, loc: Loc, context: Context, *, text: str) -> Tha
         return None
     collect(made, raw, loc, context)
     if isinstance(made, Probe):
-        context.starts("probe", made.activity, loc)
+        context.record_program("probe", made.activity, loc)
         text = f"probe: {made.activity['name']}"
     if isinstance(made, OfLoad):
         context.of_loads.append((made, (*loc, "load") if isinstance(raw, dict) and "load" in raw else loc))

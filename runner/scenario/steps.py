@@ -57,7 +57,7 @@ def read_step(raw: Any, loc: Loc, name: str, index: int, context: Context, line:
         if fault is not None:
             fault = fault.of_step(name)
             if isinstance(fault, Activity):
-                context.starts("activity", fault.activity, where)
+                context.record_program("activity", fault.activity, where)
             collect(fault, raw[kind], where, context)
     if fields is None:
         return draft

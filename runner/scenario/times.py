@@ -45,9 +45,9 @@ class _Clock:
         """Return a step's start and end, or None if they cannot be determined."""
         chain = {draft.name: draft}
         last = draft
-        while (before := self._stands_on(last)) is not None and before.name not in self.known:
+        while (before := self._anchor_step(last)) is not None and before.name not in self.known:
             if before.name in chain:
-                self._circle(list(chain), before, last)
+                self._report_cycle(list(chain), before, last)
                 break
             chain[before.name] = last = before
         for one in reversed(chain.values()):
@@ -55,7 +55,7 @@ class _Clock:
                 self.known[one.name] = self._times(one, one.step) if one.step is not None else None
         return self.known[draft.name]
 
-    def _stands_on(self, draft: Draft) -> Draft | None:
+    def _anchor_step(self, draft: Draft) -> Draft | None:
         """Return the other step whose start or end this step's ``at`` refers to."""
         at = draft.step.at if draft.step is not None else None
         if at is None or at.anchor not in ("start", "end"):
@@ -63,7 +63,7 @@ class _Clock:
         other = self.names.steps.get(is_trial(at.name)[0])
         return other if other is not draft else None
 
-    def _circle(self, names: list[str], first: Draft, last: Draft) -> None:
+    def _report_cycle(self, names: list[str], first: Draft, last: Draft) -> None:
         way = " → ".join([*names[names.index(first.name) :], first.name])
         self.context.report.add((*last.loc, "at"), f"steps wait for each other in a cycle: {way}")
         self.known.update(dict.fromkeys(names[names.index(first.name) :]))

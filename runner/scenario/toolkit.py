@@ -77,15 +77,15 @@ def read_toolkit(raw: Any, parameters: Mapping[str, Any], context: Context) -> T
         return Toolkit()
     rollbacks = [a.of_step(f"rollback-{i}").activity for i, a in enumerate(fields.rollbacks, 1)]
     for number, activity in enumerate(rollbacks):
-        context.starts("rollback", activity, (KEY, "rollbacks", number))
+        context.record_program("rollback", activity, (KEY, "rollbacks", number))
     for number in range(len(fields.controls)):
-        context.starts("control", raw["controls"][number], (KEY, "controls", number))
+        context.record_program("control", raw["controls"][number], (KEY, "controls", number))
     for name, value in fields.configuration.items():
         if isinstance(value, dict) and value.get("type") == "probe":
             loc = (KEY, "configuration", name)
             asked = {k: v for k, v in value.items() if k != "tolerance"}
             if fill(Activity, asked, loc, context.report, what=f"the probe for '{name}'") is not None:
-                context.starts("configuration", {**value, "name": name}, loc)
+                context.record_program("configuration", {**value, "name": name}, loc)
     return Toolkit(
         configuration={**parameters, **fields.configuration},
         secrets=fields.secrets,

@@ -208,9 +208,9 @@ def test_who_comes_back_to_the_blob_is_told_by_return_addresses_signed_or_not() 
 
 def test_registers_are_laid_out_as_the_kernel_does() -> None:
     found = UserRegisters.from_buffer_copy(struct.pack("<34Q", *range(34)))
-    assert found.place == ThreadPosition(32, 31, 30)
-    found.go(7)
-    assert found.place.ip == 7
+    assert found.position == ThreadPosition(32, 31, 30)
+    found.set_ip(7)
+    assert found.position.ip == 7
     assert len(bytes(found)) == 272
 
 

@@ -189,20 +189,20 @@ def test_only_packets_that_overtook_an_earlier_one_are_reordered():
     flow = Flow(0, "a", "b", sent=6)
     for number in (3, 0, 1, 2, 5, 4):
         head = HEAD.pack(b"marked!!", 0, number, 0.0)
-        flow.take(packet(head, 200), head, number, 0.0, 1.0)
-    assert flow.figures(())["reordered"] == 2
+        flow.record_arrival(packet(head, 200), head, number, 0.0, 1.0)
+    assert flow.statistics(())["reordered"] == 2
 
 
 def test_what_was_read_in_a_stall_has_no_delay_and_too_much_of_it_is_a_doubt():
     flow = Flow(0, "a", "b", sent=5)
     for number, arrival in enumerate((1.0, 2.0, 3.0, 4.0, 5.0)):
         head = HEAD.pack(b"marked!!", 0, number, arrival - (0.5 if number > 3 else 0.1))
-        flow.take(packet(head, 200), head, number, HEAD.unpack(head)[3], arrival)
-    assert flow.figures(())["delay_s"]["max"] == pytest.approx(0.5)
-    believed = flow.figures([(4.9, 5.1)])
+        flow.record_arrival(packet(head, 200), head, number, HEAD.unpack(head)[3], arrival)
+    assert flow.statistics(())["delay_s"]["max"] == pytest.approx(0.5)
+    believed = flow.statistics([(4.9, 5.1)])
     assert believed["delay_s"]["max"] == pytest.approx(0.1)
     assert (believed["received"], believed["doubt"]) == (5, None)
-    doubtful = flow.figures([(0.9, 3.1)])
+    doubtful = flow.statistics([(0.9, 3.1)])
     assert "too busy" in doubtful["doubt"]
     assert doubtful["delay_s"]["median"] is None
 

@@ -107,7 +107,7 @@ def test_a_port_that_neither_has_is_refused(lab, eye):
 @pytest.mark.parametrize("protocol", [TCP, UDP])
 def test_what_was_packed_is_found_again(ends, protocol):
     family = socket.AF_INET6 if ":" in ends[0] else socket.AF_INET
-    packet = Path(protocol, ends[0], 9, ends[1], P2P).around(b"a beat")
+    packet = Path(protocol, ends[0], 9, ends[1], P2P).encapsulate(b"a beat")
     came = packet if family == socket.AF_INET6 else bytes([0x45]) + bytes(19) + packet
     assert inside(protocol, family, came) == b"a beat"
     assert inside(protocol, family, bytes(len(came))) == b""

@@ -52,15 +52,15 @@ def test_the_oldest_process_is_dated_and_who_came_later_does_not_change_that(sta
     before = time.monotonic()
     first = start()
     seen = node(first)
-    born = looks([seen], home())["n1"].born()
+    born = looks([seen], home())["n1"].start_time()
     assert born is not None
     assert before - 0.05 <= born <= time.monotonic()
     time.sleep(0.05)
     second = start(beside=first)
-    assert looks([seen], home())["n1"].born() == pytest.approx(born, abs=1e-3)
+    assert looks([seen], home())["n1"].start_time() == pytest.approx(born, abs=1e-3)
     first.kill()
     first.wait()
-    later = looks([seen], home())["n1"].born()
+    later = looks([seen], home())["n1"].start_time()
     assert later is not None
     assert later > born + 0.03
     second.kill()
@@ -97,7 +97,7 @@ def test_a_process_that_is_known_is_still_looked_at(start):
     first = start()
     seen = node(first)
     time.sleep(2.1)
-    born = [looks([seen], home())["n1"].born() for _ in range(2)]
+    born = [looks([seen], home())["n1"].start_time() for _ in range(2)]
     assert born[0] == pytest.approx(born[1], abs=1e-3)
     os.kill(first.pid, signal.SIGSTOP)
     os.waitid(os.P_PID, first.pid, os.WSTOPPED)
@@ -109,7 +109,7 @@ def test_a_known_process_whose_number_another_has(start):
     seen = node(first)
     with open(f"/proc/{first.pid}/ns/net") as place:
         time.sleep(2.1)
-        born = looks([seen], home())["n1"].born()
+        born = looks([seen], home())["n1"].start_time()
         first.kill()
         first.wait()
         words = ["nsenter", f"--net=/proc/self/fd/{place.fileno()}", "sleep", "100"]
@@ -127,4 +127,4 @@ def test_a_known_process_whose_number_another_has(start):
                 break
     assert other.pid == first.pid
     assert now.state == "running"
-    assert now.born() > born + 2
+    assert now.start_time() > born + 2

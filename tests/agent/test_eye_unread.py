@@ -64,7 +64,7 @@ def test_connections_of_many_nodes_are_read_less_often_while_nothing_changes(mon
         samples.append(event)
         asked.append(sockets.asked)
         if len(samples) == 30:
-            observer.stir()
+            observer.mark_changed()
         if len(samples) == 34:
             loop.stop()
 

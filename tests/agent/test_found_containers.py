@@ -180,9 +180,9 @@ def test_the_groups_of_a_machine_are_looked_through_once(
     (tmp_path / ID).mkdir()
     (tmp_path / ID / "cgroup.procs").write_text(f"{sleeper.pid}\n")
     place = FoundPlace("n1", Description("container", ID))
-    place.see(find(place.what, Foreign()))
+    place.update(find(place.what, Foreign()))
     monkeypatch.setattr("faults.agent.found.find.folder_of", None)
-    again = place.look(Foreign())
+    again = place.discover(Foreign())
     assert again
     assert again.main == place.main
     place.leave()

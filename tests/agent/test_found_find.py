@@ -313,9 +313,9 @@ def test_a_unit_is_its_cgroup(network: Handmade, tmp_path: Path, monkeypatch: py
     with pytest.raises(NotFound, match=r"unit other\.service is not running"):
         find(Description("unit", "other.service"), nobody())
     place = FoundPlace("n1", Description("unit", "geth.service"))
-    place.see(found)
+    place.update(found)
     systemctl.unlink()  # it is not asked again
-    again = place.look(nobody())
+    again = place.discover(nobody())
     assert again
     assert again.main == found.main
     place.leave()

@@ -442,7 +442,7 @@ def test_records_are_whole_after_a_kill_in_the_middle_of_writing(tmp_path: Path)
         if pid == 0:
             undo = Undo(str(tmp_path))
             while True:
-                number = undo.note("stopped", filler="x" * 3000)
+                number = undo.record_undo("stopped", filler="x" * 3000)
                 os.write(tell, b"%d\n" % number)
         os.close(tell)
         time.sleep(draw.uniform(0.001, 0.02))

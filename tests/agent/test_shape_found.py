@@ -181,7 +181,7 @@ class Notes:
     def __init__(self) -> None:
         self.open: dict[int, dict[str, Any]] = {}
 
-    def note(self, what: str, **fields: Any) -> int:
+    def record_undo(self, what: str, **fields: Any) -> int:
         number = len(self.open) + 1
         self.open[number] = {"what": what, **fields}
         return number
@@ -286,12 +286,12 @@ def test_a_root_of_others_is_refused_and_stays(network: Handmade, trees: Trees) 
 
 def test_what_others_take_away_is_seen(network: Handmade, trees: Trees) -> None:
     trees.hold(links(("1", "2", {"rate_bit_s": 1e6})))
-    assert trees.shape.look(time.monotonic()) == {}
+    assert trees.shape.find_drift(time.monotonic()) == {}
     link = network.link_of("n1")
     network.inside("n1", lambda: subprocess.run(["tc", "qdisc", "del", "dev", link, "root"], check=True))
-    assert "is gone" in trees.shape.look(time.monotonic())["n1"]
+    assert "is gone" in trees.shape.find_drift(time.monotonic())["n1"]
     trees.hold(links(("1", "2", {"rate_bit_s": 2e6})))
-    assert trees.shape.look(time.monotonic()) == {}
+    assert trees.shape.find_drift(time.monotonic()) == {}
 
 
 def test_records_are_enough_to_undo(network: Handmade, trees: Trees) -> None:
@@ -324,4 +324,4 @@ def test_when_nobody_renews_packets_pass_unshaped(network: Handmade, trees: Tree
     time.sleep(1.0)
     assert rate_of(send(network, "n1", "n2", 50, size=958, every_s=0.001), 958) > 2e6
     trees.shape.renew(5, time.monotonic())
-    assert "in time" in trees.shape.look(time.monotonic())["n1"]
+    assert "in time" in trees.shape.find_drift(time.monotonic())["n1"]

@@ -86,8 +86,8 @@ class PolledChains:
             answers = {k: r["status"] == 200 or r.get("why", f"status {r['status']}") for k, r in got.items()}
             bodies = {key: response.get("body", "") for key, response in got.items()}
             sample = {"at": self.t, "answers": answers, "bodies": bodies, "asked": asked}
-            self.write("sample", **self.observation.take(sample, self.t, self, None, {}))
-            self.observation.ask_on(self, swept=False)
+            self.write("sample", **self.observation.convert_sample(sample, self.t, self, None, {}))
+            self.observation.update_queries(self, swept=False)
         return self
 
     def reported(self, node: str, part: str = "points", after: float = 0.0) -> list[list[Any]]:

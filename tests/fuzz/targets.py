@@ -77,7 +77,7 @@ def reading(data: bytes) -> str:
     for observer in observers:
         sampler = Sampler(("n",), {"n": [NodeQuestion("n", "n", observer)]})
         sample = {"answers": {"n": True}, "bodies": {"n": body}, "stamps": {"n": 1.0}}
-        taken = sampler.take(sample, 1.0, lambda _node, at: at, None, {"n": True})
+        taken = sampler.convert(sample, 1.0, lambda _node, at: at, None, {"n": True})
         text = encode(taken)
         if len(text) > 4 * len(body) + 2000:
             raise Broken(f"{len(body)} bytes of a node's answer became {len(text)} in the journal")

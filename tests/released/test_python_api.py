@@ -52,7 +52,7 @@ def test_a_wiped_node_restarts_under_a_driver_without_set_up_again():
     readiness = Readiness(SimpleNamespace(network=network), None, print, failures.append)
     readiness.wiped("n1")
     readiness.started("n1", 0.0, None)
-    readiness.look()
+    readiness.poll()
     readiness.close()
     assert failures == []
 

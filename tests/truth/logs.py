@@ -37,7 +37,7 @@ def read_logs(scenario: Scenario, script: Script, visibility: Visibility) -> lis
         lambda event, **fields: events.append({"event": event, **fields}),
     )
     no_loop = SimpleNamespace(task=lambda *_: None)
-    with TemporaryDirectory() as folder, closing(Tail(no_loop, logs.take, lambda: now)) as tail:
+    with TemporaryDirectory() as folder, closing(Tail(no_loop, logs.handle_event, lambda: now)) as tail:
         files = {name: Path(folder, f"{name}.log") for name in script.nodes}
         for file in files.values():
             file.write_text(CHATTER * 3)

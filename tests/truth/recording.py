@@ -65,8 +65,8 @@ def _samples(scenario: Scenario, world: World, visibility: Visibility) -> Iterat
         if "missed samples" in outages:
             yield _event(t, "missed", why="the monitor did not respond")
         elif "no samples" not in outages:
-            yield _event(t, "sample", **observation.take(monitor.sample(tick), t, monitor, None, {}))
-            observation.ask_on(driver, swept=True)
+            yield _event(t, "sample", **observation.convert_sample(monitor.sample(tick), t, monitor, None, {}))
+            observation.update_queries(driver, swept=True)
     for fact, nodes in observation.audit(names, monitor.fetch).items():
         yield _event(t + 0.05, "audit", fact=fact, nodes=nodes)
 

@@ -53,7 +53,7 @@ class _Turns:
         for send in sends & self._timers.keys():
             self._timers.pop(send).cancel()
 
-    def late(self, who: str) -> float:
+    def max_lag(self, who: str) -> float:
         return 0.0
 
 
@@ -158,7 +158,7 @@ def virtual_agent(api: StoreApi) -> Iterator[VirtualAgent]:
         "monotonic": lambda: agent.loop.now,
         "AgentStream": agent.connect,
         "WatchedNodes": lambda: SimpleNamespace(on_change=lambda call: None),
-        "Pressure": lambda: SimpleNamespace(share=lambda: 0.0),
+        "Pressure": lambda: SimpleNamespace(fraction=lambda: 0.0),
         "Turns": _Turns,
         "Pool": partial(_Pool, api),
         "Asker": partial(_Asker, api),

@@ -26,15 +26,15 @@ def run_workload(
             driver=driver_of(scenario, agent),
             clock=SimpleNamespace(now=lambda: loop.now, to_monotonic=float, from_monotonic=float),
             write=lambda event, **fields: events.append({"t": loop.now, "event": event, **fields}),
-            take_events=lambda within_s: None,
-            while_there=lambda work: work(),
+            process_events=lambda within_s: None,
+            if_reachable=lambda work: work(),
             ended_by="plan",
         )
         loads = Loads(live, scenario, "simulated", 0)
-        agent.on_event = loads.told
+        agent.on_event = loads.handle_event
         loop.advance(0.51)
         loads.begin(loop.now)
-        while loads.awaited(loop.now, 1.0) and loop.now < time_of(store.world.script.steady):
+        while loads.pending_reason(loop.now, 1.0) and loop.now < time_of(store.world.script.steady):
             loop.advance(loop.now + 0.25)
         loop.advance(end)
         loads.finish()

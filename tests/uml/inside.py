@@ -160,7 +160,7 @@ class Notes:
     def __init__(self) -> None:
         self.open: dict[int, dict[str, Any]] = {}
 
-    def note(self, what: str, **fields: Any) -> int:
+    def record_undo(self, what: str, **fields: Any) -> int:
         self.open[len(self.open) + 1] = {"what": what, **fields}
         return len(self.open)
 
@@ -269,12 +269,12 @@ class Checks:
     def looking(self) -> dict[str, Any]:
         """What others take away is seen, and made again by a new order."""
         self.hold(("a", "b", {"delay_s": 0.04}))
-        quiet = dict(self.shape.look(time.monotonic()))
+        quiet = dict(self.shape.find_drift(time.monotonic()))
         run(self.net.switch, "tc", "qdisc", "del", "dev", "vb", "root")
-        gone = list(self.shape.look(time.monotonic()).values())
+        gone = list(self.shape.find_drift(time.monotonic()).values())
         passed = self.measure(100)
         problems = self.hold(("a", "b", {"delay_s": 0.04, "loss": 0.01}))
-        after = {"again": self.measure(100), "look": len(self.shape.look(time.monotonic()))}
+        after = {"again": self.measure(100), "look": len(self.shape.find_drift(time.monotonic()))}
         run(self.net.switch, "nft", "delete", "table", "bridge", "seatrial_links")
         return {
             "quiet": len(quiet),
@@ -282,7 +282,7 @@ class Checks:
             "passed": passed,
             "problems": problems,
             **after,
-            "table": list(self.shape.look(time.monotonic()).values()),
+            "table": list(self.shape.find_drift(time.monotonic()).values()),
         }
 
     def refusing(self) -> str:

@@ -38,7 +38,7 @@ class Notes:
         self.open: dict[int, dict[str, Any]] = {}
         self._last = 0
 
-    def note(self, what: str, **fields: Any) -> int:
+    def record_undo(self, what: str, **fields: Any) -> int:
         self._last += 1
         self.open[self._last] = json.loads(json.dumps({"what": what, **fields}))
         return self._last
@@ -192,7 +192,7 @@ def main() -> None:
     found: dict[str, Any] = {}
     try:
         subprocess.run(["mount", "-t", "cgroup2", "none", str(TOP)], check=True)
-        groups.Owner.is_this_process()
+        groups.Owner.claim()
         before = tree()
         found["works"] = {one: groups.works(one) for one in ("cpu", "memory", "blkio")}
         found["works_same"] = tree() == before

@@ -1,6 +1,6 @@
 """Tracing, patching and restoring one node's processes, across forks and execs.
 
-Methods that use ptrace must run in the node's tracer thread. Every ptrace stop is passed to ``answer``,
+Methods that use ptrace must run in the node's tracer thread. Every ptrace stop is passed to ``handle_status``,
 regardless of which thread waited for it.
 """
 
@@ -54,24 +54,24 @@ class Follower:
         """Return whether this follower is known to trace the thread."""
         return tid in self._threads
 
-    def put_back(self) -> list[int]:
+    def unpatched_pids(self) -> list[int]:
         """Return the pids that should be skewed but whose patch another process has removed."""
         found = []
         for pid, target in self.processes.items():
             with contextlib.suppress(Gone, Refusal):  # Gone: an exec, after which it is patched again
-                if self.line and target and not (target.patched() and target.jumping()):
+                if self.line and target and not (target.patched() and target.has_jumps()):
                     found.append(pid)
         return found
 
-    def take(self, pid: int) -> None:
+    def attach(self, pid: int) -> None:
         """Trace all threads of a process and apply the skew. Raises Refusal or Gone."""
         self._seize(pid)
-        self._cover(pid)
+        self._apply_skew(pid)
 
     def update(self, pid: int, line: Line) -> None:
         """Change the skew of a traced process. Raises Refusal or Gone."""
         self.line = line
-        self._cover(pid)
+        self._apply_skew(pid)
 
     def restore(self, pid: int) -> None:
         """Remove the patch from a process, which stays traced until the tracer thread exits.
@@ -83,7 +83,7 @@ class Follower:
         self.processes[pid] = target
         self.refused.pop(pid, None)
         if target.patched():
-            self._take_out(pid, target)
+            self._remove_patch(pid, target)
 
     def close(self) -> None:
         """Forget all processes. The kernel detaches them when the tracer thread exits."""
@@ -95,7 +95,7 @@ class Follower:
 
     # -- ptrace stops
 
-    def answer(self, tid: int, status: int) -> None:
+    def handle_status(self, tid: int, status: int) -> None:
         """Handle a thread's wait status, then let the thread continue as if it were not traced."""
         if not os.WIFSTOPPED(status):
             self._forget(tid)
@@ -105,30 +105,30 @@ class Follower:
             if event == EVENT_EXEC:
                 self._forget_all(tid)
                 self._threads[tid] = tid
-                self._meet(tid)
+                self._patch_stopped(tid)
             elif tid not in self._threads:
-                self._born(tid)
+                self._register_child(tid)
             if event == EVENT_STOP and number != signal.SIGTRAP:
                 ptrace(LISTEN, tid)  # group-stop: stay stopped until SIGCONT
             else:
                 ptrace(CONT, tid, 0, 0 if event else number)
 
-    def _born(self, tid: int) -> None:
+    def _register_child(self, tid: int) -> None:
         """Register an automatically attached thread or process at its first stop."""
         pid = int(status_field(tid, "Tgid") or 0)
         self._threads[tid] = pid or tid
         if pid == tid and pid not in self.processes:
-            self._meet(pid)
+            self._patch_stopped(pid)
 
-    def _meet(self, pid: int) -> None:
+    def _patch_stopped(self, pid: int) -> None:
         """Patch, or restore, a process that is stopped after an exec or fork."""
         with contextlib.suppress(Gone, Refusal):  # a refusal is kept in ``refused``
             if self.line is None:
                 with Target(pid) as target:
                     if target.patched():
-                        self._take_out(pid, target, still=True)
+                        self._remove_patch(pid, target, still=True)
             else:
-                self._cover(pid, still=True)
+                self._apply_skew(pid, still=True)
 
     def _forget(self, tid: int) -> None:
         pid = self._threads.pop(tid, tid)
@@ -156,7 +156,7 @@ class Follower:
 
     # -- patching
 
-    def _cover(self, pid: int, *, still: bool = False) -> None:
+    def _apply_skew(self, pid: int, *, still: bool = False) -> None:
         """Apply the skew to a traced process. ``still`` means that its only thread is stopped."""
         assert self.line is not None
         target = self.processes.get(pid)
@@ -186,29 +186,29 @@ class Follower:
     def _install(self, pid: int, target: Target, line: Line, still: bool) -> None:
         if target.patched():
             target.update(line)
-            if target.jumping():
+            if target.has_jumps():
                 return
         if target.check():
             target.update(line)
         else:
             target.write_blob(line)
         if still:
-            target.jump_in()
+            target.install_jumps()
             return
-        for _ in self._patiently():
-            if self._jump_in(pid, target):
+        for _ in self._attempts():
+            if self._install_jumps(pid, target):
                 return
         raise Refusal("its vDSO cannot be patched safely: a thread was reading the clock at every attempt")
 
-    def _jump_in(self, pid: int, target: Target) -> bool:
+    def _install_jumps(self, pid: int, target: Target) -> bool:
         """Write the entry jumps if that is safe, and return whether it was.
 
         No thread may be executing the overwritten bytes or return to them from a signal handler. Stopped
         threads are moved to the trampoline if possible.
         """
         inside = {target.base + old: new for old, new in recipe().inside.items()}
-        with Hold(pid, self.answer) as hold:
-            places = hold.places()
+        with Hold(pid, self.handle_status) as hold:
+            places = hold.positions()
             for tid, place in places.items():
                 if any(frame.ip in inside for frame in signal_frames(target, place.sp)):
                     return False
@@ -217,10 +217,10 @@ class Follower:
                     if new is None or not hold.is_held(tid):
                         return False
                     hold.move(tid, target.base + new)
-            target.jump_in()
+            target.install_jumps()
             return True
 
-    def _take_out(self, pid: int, target: Target, *, still: bool = False) -> None:
+    def _remove_patch(self, pid: int, target: Target, *, still: bool = False) -> None:
         """Remove the entry jumps, then erase the blob once each thread has been seen outside it.
 
         Without the jumps, no thread can enter the blob again.
@@ -231,15 +231,15 @@ class Follower:
             return in_blob(target, extent, size, place)
 
         if still:
-            target.jump_out()
+            target.remove_jumps()
             target.wipe()
             return
         cleared: set[int] = set()
-        for attempt in self._patiently():
-            with Hold(pid, self.answer) as hold:
-                places = hold.places()
+        for attempt in self._attempts():
+            with Hold(pid, self.handle_status) as hold:
+                places = hold.positions()
                 if attempt == 0:
-                    target.jump_out()
+                    target.remove_jumps()
                 for tid, place in places.items():
                     if tid not in cleared and (
                         not inside(place)
@@ -253,7 +253,7 @@ class Follower:
             "its clock is restored, but the vDSO patch cannot be erased: a thread is still executing it"
         )
 
-    def _patiently(self) -> Iterator[int]:
+    def _attempts(self) -> Iterator[int]:
         """Yield attempt numbers with backoff, letting all tracees run between attempts.
 
         Stops only when both ``PATIENCE_S`` and ``_TRIES`` are exceeded, so a slow host gets enough attempts.
@@ -268,11 +268,11 @@ class Follower:
             if until > end and count > _TRIES:
                 return
             while time.monotonic() < until:
-                self._answer_all()
+                self._handle_pending()
                 time.sleep(0.0001)
             pause = min(pause * 1.5, 0.05)
 
-    def _answer_all(self) -> None:
+    def _handle_pending(self) -> None:
         while True:
             try:
                 tid, status = os.waitpid(-1, WALL | WNOTHREAD | os.WNOHANG)
@@ -280,4 +280,4 @@ class Follower:
                 return
             if tid == 0:
                 return
-            self.answer(tid, status)
+            self.handle_status(tid, status)

@@ -68,7 +68,7 @@ class Service:
         known = self._nodes.setdefault(node, ClockedNode())
         known.inode = inode
         known.pids = None if pids is None else frozenset(pids)
-        put_back = known.follower.put_back() if known.follower else []
+        put_back = known.follower.unpatched_pids() if known.follower else []
         return {**self._set(node, known, line), "put_back": put_back}
 
     def _set(self, node: str, known: ClockedNode, line: Line | None) -> dict[str, Any]:
@@ -78,7 +78,7 @@ class Service:
             raise Refusal(
                 f"{node} shares the agent's own network namespace, so its processes cannot be identified"
             )
-        follower, tracer = self._following(known, line)
+        follower, tracer = self._traced_node(known, line)
         problems = tracer.call(partial(_each, follower.processes, partial(follower.update, line=line)))
         for attempt in range(_ROUNDS):
             found = self._processes(known, lately=attempt == 0)
@@ -86,22 +86,22 @@ class Service:
             if attempt and not fresh:
                 break
             for pid in fresh:
-                problems.update(tracer.call(partial(_each, [pid], follower.take)))
+                problems.update(tracer.call(partial(_each, [pid], follower.attach)))
             self.pump()
         else:
             problems[0] = f"clock skew is incomplete: new processes kept appearing for {_ROUNDS} rounds"
-        return self._seen(follower, line, problems)
+        return self._build_reply(follower, line, problems)
 
     def adopt(self, node: str, pid: int, line: Line) -> dict[str, Any]:
         """Trace and patch one process that is waiting to exec."""
         known = self._nodes.setdefault(node, ClockedNode())
         where = _namespace(pid)
         known.inode = known.inode or (where if where != self._home else 0)
-        follower, tracer = self._following(known, line)
-        problems = tracer.call(partial(_each, [pid], follower.take))
+        follower, tracer = self._traced_node(known, line)
+        problems = tracer.call(partial(_each, [pid], follower.attach))
         if pid not in follower.processes and not problems:
             problems[pid] = "the process has exited"
-        return self._seen(follower, line, problems, only=pid)
+        return self._build_reply(follower, line, problems, only=pid)
 
     def measure(self, node: str, inode: int, pids: Iterable[int] | None = None) -> list[dict[str, Any]]:
         """Measure the current clock offset of each process of the node."""
@@ -109,7 +109,7 @@ class Service:
         follower = known.follower
         asked = ClockedNode(inode or known.inode, frozenset(pids) if pids is not None else known.pids)
         found = sorted({*self._processes(asked), *(follower.processes if follower else ())})
-        return self._settled(found, follower.line if follower else None)
+        return self._measure_with_retry(found, follower.line if follower else None)
 
     def close(self) -> dict[str, Any]:
         """Restore the clocks of all nodes."""
@@ -139,7 +139,7 @@ class Service:
                 return
             node = self._owner(tid)
             if node and node.follower and node.tracer:
-                node.tracer.call(partial(node.follower.answer, tid, status))
+                node.tracer.call(partial(node.follower.handle_status, tid, status))
 
     def _owner(self, tid: int) -> ClockedNode | None:
         for node in self._nodes.values():
@@ -150,7 +150,7 @@ class Service:
 
     # -- internals
 
-    def _following(self, known: ClockedNode, line: Line) -> tuple[Follower, Tracer]:
+    def _traced_node(self, known: ClockedNode, line: Line) -> tuple[Follower, Tracer]:
         if not self.able:
             raise Refusal(self.why)
         if known.follower is None or known.tracer is None:
@@ -174,11 +174,11 @@ class Service:
             self._glanced = time.monotonic()
         return [p for p in self._census.get(inode, ()) if p not in self._never]
 
-    def _seen(
+    def _build_reply(
         self, follower: Follower, line: Line, problems: dict[int, str], only: int | None = None
     ) -> dict[str, Any]:
         pids = [p for p in follower.processes if only in (None, p)]
-        rows = self._settled(pids, line)
+        rows = self._measure_with_retry(pids, line)
         for row in rows:
             if not row["covered"]:
                 problems.setdefault(row["pid"], row["why"])
@@ -193,7 +193,7 @@ class Service:
             "restored": False,
         }
 
-    def _settled(self, pids: Iterable[int], line: Line | None) -> list[dict[str, Any]]:
+    def _measure_with_retry(self, pids: Iterable[int], line: Line | None) -> list[dict[str, Any]]:
         """Measure the processes, retrying briefly for those that do not show the expected offset.
 
         A process in the middle of an exec or fork is not patched until its ptrace stop is handled. Retries

@@ -83,11 +83,11 @@ class Registers(ctypes.Structure):
     """A thread's general registers, as the kernel's NT_PRSTATUS lays them out."""
 
     @property
-    def place(self) -> ThreadPosition:
+    def position(self) -> ThreadPosition:
         """The thread's current position."""
         raise NotImplementedError
 
-    def go(self, ip: int) -> None:
+    def set_ip(self, ip: int) -> None:
         """Set the instruction pointer to ``ip``."""
         raise NotImplementedError
 

@@ -166,7 +166,7 @@ class Hold:
             self._answer(tid, status)
         self._kept.clear()
 
-    def places(self) -> dict[int, ThreadPosition]:
+    def positions(self) -> dict[int, ThreadPosition]:
         """Stop all running threads and return the position of every thread.
 
         Raises Refusal if a thread cannot be stopped.
@@ -187,7 +187,7 @@ class Hold:
             for tid in awake:
                 self._await(tid)
         for tid in self._kept:
-            found[tid] = registers(tid).place
+            found[tid] = registers(tid).position
         return found
 
     def is_held(self, tid: int) -> bool:
@@ -202,7 +202,7 @@ class Hold:
     def move(self, tid: int, ip: int) -> None:
         """Set the instruction pointer of a held thread."""
         now = registers(tid)
-        now.go(ip)
+        now.set_ip(ip)
         put_set(tid, _GENERAL, now)
 
     def _interrupt(self, tid: int) -> None:
@@ -258,7 +258,7 @@ class Hold:
         """
         waiting: list[int] = []
         for _ in range(_STEPS):
-            if not inside(registers(tid).place):
+            if not inside(registers(tid).position):
                 ptrace(INTERRUPT, tid)
                 ptrace(CONT, tid)
                 break
@@ -273,7 +273,7 @@ class Hold:
             ptrace(CONT, tid)
         for number in waiting:
             _libc.syscall(here().tgkill, self.pid, tid, number)
-        return tid not in self._kept or not inside(registers(tid).place)
+        return tid not in self._kept or not inside(registers(tid).position)
 
     def _stops_again(self, tid: int, waiting: list[int]) -> bool:
         """Wait for a resumed thread to stop; return False if it exited.

@@ -217,7 +217,7 @@ class Target:
         start = self.base + recipe().cave
         return start, start + struct.unpack("<I", self.read(recipe().cave + 12, 4))[0]
 
-    def jumping(self) -> bool:
+    def has_jumps(self) -> bool:
         """Return whether all function entries jump to the blob."""
         return all(self.read(p.at, WORD) == p.jumping for p in recipe().patches)
 
@@ -254,12 +254,12 @@ class Target:
         self.write(recipe().cave + recipe().symbols["index"], bytes([index]))
         return True
 
-    def jump_in(self) -> None:
+    def install_jumps(self) -> None:
         """Make the entries jump to the blob."""
         for patch in recipe().patches:
             self.write(patch.at, patch.jumping)
 
-    def jump_out(self) -> None:
+    def remove_jumps(self) -> None:
         """Restore the function entries. The blob stays for threads that are still executing it."""
         for at, word in self._header(self.image())[1]:
             self.write(at, word)

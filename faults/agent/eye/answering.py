@@ -23,15 +23,15 @@ class Request:
 
     def ok(self, result: Any) -> None:
         """Reply with a result."""
-        self.answer({"ok": result})
+        self.respond({"ok": result})
 
     def failed(self, error: Exception) -> None:
         """Reply with an error."""
         kind = error.kind if isinstance(error, Refused) else "failed"
         text = str(error) if isinstance(error, (Refused, OSError)) else f"{type(error).__name__}: {error}"
-        self.answer({"error": text, "kind": kind})
+        self.respond({"error": text, "kind": kind})
 
-    def answer(self, reply: dict[str, Any]) -> None:
+    def respond(self, reply: dict[str, Any]) -> None:
         """Send a reply with the request's ID added. Later replies are ignored."""
         if not self._answered:
             self._link.send({"id": self._number, **reply})
@@ -46,7 +46,7 @@ class Request:
             raise Refused(f"{name!r} must be between {least:g} and {most:g}, not {value!r:.50}")
         return float(value)
 
-    def moment(self) -> float:
+    def scheduled_time(self) -> float:
         """Return the scheduled time in monotonic seconds (0: immediately). Raises Refused."""
         return self.number("at", 0.0, 0.0, monotonic() + MOST_AHEAD_S)
 

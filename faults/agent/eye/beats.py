@@ -109,13 +109,13 @@ class Beats:
         mark = os.urandom(8).hex() if mark is None else mark
         watched = [Pair(mark, a, b, patience.of(a, b)) for a, b in wanted]
         watched += [
-            Pair(mark, a, b, patience.of(a, b), way) for a, b, p in by_port for way in self._ways(a, b, p)
+            Pair(mark, a, b, patience.of(a, b), way) for a, b, p in by_port for way in self._port_probes(a, b, p)
         ]
-        needed = self._own(watched)
+        needed = self._local_endpoints(watched)
         fresh: dict[_Key, _End] = {}
         try:
             for key in needed - self._ends.keys():
-                if end := self._opened(key):
+                if end := self._open_endpoint(key):
                     fresh[key] = end
         except (Refused, OSError):
             for end in fresh.values():
@@ -141,7 +141,7 @@ class Beats:
         """Stop all heartbeats."""
         self.watch((), 20)
 
-    def _ways(self, a: str, b: str, port: Port) -> list[Way]:
+    def _port_probes(self, a: str, b: str, port: Port) -> list[Way]:
         """List the TCP and UDP probes of a port, at each of the two nodes that has it. Raises Refused."""
         theirs = [to for name, to in ((b, True), (a, False)) if number_of(self._nodes.ports_of(name), port)]
         if not theirs:
@@ -155,7 +155,7 @@ class Beats:
         ends = (here.port(PORT), port) if way.to else (port, there.port(PORT))
         return Path(way.protocol, here.address, ends[0], there.address, ends[1])
 
-    def _opened(self, key: _Key) -> _End | None:
+    def _open_endpoint(self, key: _Key) -> _End | None:
         """Open an endpoint. Return None if the node has no address; its heartbeats count as lost."""
         node, protocol = self._nodes.get(key[0]), key[1]
         try:
@@ -169,7 +169,7 @@ class Beats:
         node = self._nodes.far.get(name) or self._nodes.get(name)
         return node.address, node.port(PORT)
 
-    def _own(self, pairs: Iterable[Pair]) -> set[_Key]:
+    def _local_endpoints(self, pairs: Iterable[Pair]) -> set[_Key]:
         """Return the endpoints needed on this host."""
         return {(n, p.protocol) for p in pairs for n in (p.a, p.b) if n not in self._nodes.far}
 
@@ -191,9 +191,9 @@ class Beats:
                 pair.forget()
 
     def _reopen(self) -> None:
-        for key in self._own(self._pairs) - self._ends.keys():
+        for key in self._local_endpoints(self._pairs) - self._ends.keys():
             try:
-                if end := self._opened(key):
+                if end := self._open_endpoint(key):
                     self._ends[key] = end
             except (Refused, OSError) as error:
                 gone = [p for p in self._pairs if key in ((p.a, p.protocol), (p.b, p.protocol))]
@@ -209,7 +209,7 @@ class Beats:
                 pair.path, pair.destination = self._path(pair, pair.way), (pair.destination[0], 0)
             pair.due = max(pair.due, self._own_s)
         self._stale = False
-        self._needed = len(self._own(self._pairs))
+        self._needed = len(self._local_endpoints(self._pairs))
         self._by_key = {p.key: p for p in self._pairs}
         self._sent = [p for p in self._pairs if p.a not in far]
         self._judged = [p for p in self._pairs if p.b not in far]
@@ -247,7 +247,7 @@ class Beats:
         data = _BEAT.pack(pair.key, number, at)
         try:
             if end:
-                end.sock.sendto(pair.path.around(data) if pair.path else data, pair.destination)
+                end.sock.sendto(pair.path.encapsulate(data) if pair.path else data, pair.destination)
         except OSError as error:  # counts as loss, unless local overload caused it
             if error.errno in OURS:
                 beat.doubt, self._steady = True, at
@@ -273,17 +273,17 @@ class Beats:
                 if pair is None or pair.b != name:
                     continue  # the intended receiver is gone, and another node has its address
                 if pair.a in far:
-                    pair.arrive_from_afar(number, sent, self._own_s, self._period)
+                    pair.arrive_remote(number, sent, self._own_s, self._period)
                 else:
                     pair.arrive(number)
 
     def _judge(self, pair: Pair) -> None:
         if pair.a in self._nodes.far:
             pair.expect(self._own_s, self._period)
-        for through, since in pair.judge(self._own_s, partial(self._look_for_drops, (pair.b, pair.protocol))):
-            self._emit({**pair.told(), "at": monotonic(), "through": through, "since": since})
+        for through, since in pair.judge(self._own_s, partial(self._check_drops, (pair.b, pair.protocol))):
+            self._emit({**pair.event_fields(), "at": monotonic(), "through": through, "since": since})
 
-    def _look_for_drops(self, receiver: _Key) -> None:
+    def _check_drops(self, receiver: _Key) -> None:
         """Mark pending heartbeats as uncertain if the receiver's buffer overflowed."""
         end = self._ends.get(receiver)
         if end is None:

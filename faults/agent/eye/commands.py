@@ -51,7 +51,7 @@ class Commands:
         self._waiting.append(run)
         if not self._starting:
             self._starting = True
-            self.loop.task(self._start(), lambda _: None, self._stumbled)
+            self.loop.task(self._start(), lambda _: None, self._start_failed)
         return run
 
     def _start(self) -> Task[None]:
@@ -65,7 +65,7 @@ class Commands:
                 until = monotonic() + SLICE_S
         self._starting = False
 
-    def _stumbled(self, error: Exception) -> None:
+    def _start_failed(self, error: Exception) -> None:
         self._starting = False
         while self._waiting:
             self._waiting.popleft().settle(Fetched(monotonic(), why=f"cannot be run: {error}"))
@@ -120,12 +120,12 @@ class Run(Exchange):
         self._commands.running.add(self)
         self._pipes = {ends[0][0]: self._out, ends[1][0]: self._errors}
         for fd in self._pipes:
-            loop.watch(fd, select.EPOLLIN, partial(self._came, fd))
+            loop.watch(fd, select.EPOLLIN, partial(self._on_readable, fd))
         self._pidfd = syscalls.pidfd_open(self._child.pid)
         loop.watch(self._pidfd, select.EPOLLIN, self.ended)
         self._timer = loop.at(self.asked + self._timeout, self.expire)
 
-    def _came(self, fd: int, _: int) -> None:
+    def _on_readable(self, fd: int, _: int) -> None:
         self._read(fd)
 
     def _read(self, fd: int) -> bool:

@@ -132,7 +132,7 @@ class Connection:
             why = f"it redirects to {answer.elsewhere}" if answer.elsewhere else ""
             exchange.settle(Fetched(monotonic(), answer.status, answer.body, why))
             if following is not None:
-                self._fetcher.again(following)
+                self._fetcher.submit(following)
         elif not data:
             self._broken("reset")
 
@@ -142,9 +142,9 @@ class Connection:
             exchange, self.current = self.current, None
             following, self.next = self.next, None
             self.close()
-            self._fetcher.again(exchange)
+            self._fetcher.submit(exchange)
             if following is not None:
-                self._fetcher.again(following)
+                self._fetcher.submit(following)
         else:
             self.fail(why)
 
@@ -156,7 +156,7 @@ class Connection:
         if exchange is not None:
             exchange.settle(Fetched(monotonic(), why=why))
         if following is not None:
-            self._fetcher.again(following)
+            self._fetcher.submit(following)
 
     def close(self) -> None:
         """Close the connection and remove it from the pool."""
@@ -167,7 +167,7 @@ class Connection:
         self._fetcher.nodes.own.discard((self.place[0], self._port))
         self._fetcher.forget(self)
 
-    def owes(self, asked: Question) -> bool:
+    def has_abandoned_request(self, asked: Question) -> bool:
         """Return whether an identical, abandoned request is in flight with nothing queued behind it."""
         current = self.current
         return (
@@ -204,10 +204,10 @@ class Fetcher:
         The caller enforces the timeout with ``Exchange.expire``.
         """
         exchange = Exchange(asked, done)
-        self.again(exchange)
+        self.submit(exchange)
         return exchange
 
-    def again(self, exchange: Exchange) -> None:
+    def submit(self, exchange: Exchange) -> None:
         """Submit a request on a pooled connection or a new connection."""
         if exchange.done is None:
             return
@@ -216,7 +216,7 @@ class Fetcher:
         except Refused:
             exchange.settle(Fetched(monotonic(), why="unreachable"))
             return
-        place = exchange.question.place
+        place = exchange.question.endpoint
         kept = self._kept.setdefault(place, [])
         for connection in [c for c in kept if c.lost]:
             connection.close()
@@ -224,7 +224,7 @@ class Fetcher:
             if connection.current is None:
                 connection.ask(node, exchange)
                 return
-            if connection.owes(exchange.question):
+            if connection.has_abandoned_request(exchange.question):
                 connection.next = exchange
                 return
         if len(kept) >= _MOST_CONNECTIONS:

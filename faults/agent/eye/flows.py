@@ -34,7 +34,7 @@ class Flow:
     train: list[tuple[float, int]] = field(default_factory=list)  # (arrival, bytes at IP level)
     offered: float | None = None
 
-    def take(self, data: bytes, head: bytes, number: int, sent: float, now: float) -> None:
+    def record_arrival(self, data: bytes, head: bytes, number: int, sent: float, now: float) -> None:
         """Record the arrival of a packet of the steady stream."""
         self.came[number] = self.came.get(number, 0) + 1
         if self.came[number] == 1:
@@ -42,7 +42,7 @@ class Flow:
             self.delays.append((now, now - sent))
             self.corrupted += data != packet(head, len(data))
 
-    def figures(self, stalls: Iterable[tuple[float, float]]) -> dict[str, Any]:
+    def statistics(self, stalls: Iterable[tuple[float, float]]) -> dict[str, Any]:
         """Return the statistics for the reply, ignoring delays read during ``stalls`` (from, to)."""
         believed = sorted(d for at, d in self.delays if not any(a <= at <= b for a, b in stalls))
         late = len(believed) < len(self.delays) / 2
@@ -50,7 +50,7 @@ class Flow:
             "sent": self.sent,
             "received": len(self.came),
             "duplicated": sum(copies > 1 for copies in self.came.values()),
-            "reordered": self._overtook(),
+            "reordered": self._count_reordered(),
             "corrupted": self.corrupted,
             "delay_s": {k: None if late else _rounded(quantile(believed, q)) for k, q in _QUANTILES.items()},
             "rate_bit_s": _passed(self.train),
@@ -58,7 +58,7 @@ class Flow:
             "doubt": "this machine was too busy to read the probe packets in time" if late else None,
         }
 
-    def _overtook(self) -> int:
+    def _count_reordered(self) -> int:
         """Count reordered packets: those that arrived before a packet sent earlier."""
         least, found = float("inf"), 0
         for number in reversed(self.order):

@@ -185,7 +185,7 @@ class _Measurement:
         began = monotonic()
         yield from self._stream()
         until = monotonic()
-        yield from self._await(until + self._wanted.wait_s, self._has_come)
+        yield from self._await(until + self._wanted.wait_s, self._has_arrived)
         if self._wanted.rate is not None:
             for batch in self._batches(self._wanted.rate):
                 yield from self._train(batch, self._wanted.rate)
@@ -195,12 +195,12 @@ class _Measurement:
             "at": round(began, 6),
             "until": round(until, 6),
             "late_s": round(quantile(sorted(self._late), 0.9) or 0.0, 6),
-            "pairs": {f"{f.a} {f.b}": self._figures(f) for f in self._flows},
+            "pairs": {f"{f.a} {f.b}": self._statistics(f) for f in self._flows},
         }
 
     def _stream(self) -> Task[None]:
         """Send the steady stream, with each packet at a random time within its slot."""
-        count, over = self._thin()
+        count, over = self._limit_stream()
         start = monotonic() + 0.002
         plan = sorted(
             (start + over * (number + random.random()) / count, flow.index, number)
@@ -210,7 +210,7 @@ class _Measurement:
         asked, place = start, 0
         while place < len(plan):
             yield asked
-            self._ran(asked)
+            self._stall_since(asked)
             slice_end = monotonic() + SLICE_S
             while place < len(plan) and plan[place][0] <= (now := monotonic()):
                 due, index, number = plan[place]
@@ -222,7 +222,7 @@ class _Measurement:
             if place < len(plan):
                 asked = min(plan[place][0], monotonic() + _TICK_S)
 
-    def _thin(self) -> tuple[int, float]:
+    def _limit_stream(self) -> tuple[int, float]:
         """Return the packets per pair and the duration. Shrink the stream to fit a bandwidth limit."""
         count, over, rate = self._wanted.count, self._wanted.over_s, self._wanted.rate
         if rate is not None:
@@ -241,7 +241,7 @@ class _Measurement:
                 return
         flow.sent += 1  # other send errors count as packet loss
 
-    def _has_come(self, now: float) -> bool:
+    def _has_arrived(self, now: float) -> bool:
         return all(len(f.came) >= f.sent for f in self._flows)
 
     def _await(self, until: float, over: Callable[[float], bool]) -> Task[None]:
@@ -249,9 +249,9 @@ class _Measurement:
         while (now := monotonic()) < until and not over(now):
             asked = min(now + _TICK_S, until)
             yield asked
-            until += self._ran(asked)
+            until += self._stall_since(asked)
 
-    def _ran(self, asked: float) -> float:
+    def _stall_since(self, asked: float) -> float:
         """Return the stall since wake-up time ``asked``, or 0 if negligible. Raises Refused."""
         if self.broken:
             raise Refused("a node's network namespace was replaced during the measurement", "failed")
@@ -283,7 +283,7 @@ class _Measurement:
                 sent[flow.index] += self._burst(flow, data[flow.index], ahead, until)
             asked = monotonic() + 0.002
             yield asked
-            self._ran(asked)
+            self._stall_since(asked)
             now = monotonic()
         for flow in flows:
             flow.offered = sent[flow.index] * bits / (now - start)
@@ -328,13 +328,13 @@ class _Measurement:
             return
         mark, index, number, sent = HEAD.unpack(head)
         if mark == self._steady and self._flows[index].b == name:
-            self._flows[index].take(data, head, number, sent, now)
+            self._flows[index].record_arrival(data, head, number, sent, now)
 
-    def _figures(self, flow: Flow) -> dict[str, Any]:
-        figures = flow.figures(self._stalls)
-        return {**figures, "doubt": self._doubt(flow) or figures["doubt"]}
+    def _statistics(self, flow: Flow) -> dict[str, Any]:
+        figures = flow.statistics(self._stalls)
+        return {**figures, "doubt": self._warning(flow) or figures["doubt"]}
 
-    def _doubt(self, flow: Flow) -> str | None:
+    def _warning(self, flow: Flow) -> str | None:
         lost = dropped(self._socks[flow.b]) - self._drops[flow.b]
         if lost:
             return f"Seatrial's receive buffer at {flow.b} overflowed: {lost} probe packets were dropped"

@@ -97,7 +97,7 @@ class Receiver:
             self._messages[k].header.vector = ctypes.addressof(self._vectors) + k * ctypes.sizeof(_Iovec)
             self._messages[k].header.vector_length = 1
 
-    def take(self, fd: int) -> list[int]:
+    def receive(self, fd: int) -> list[int]:
         """Return all integers queued at ``fd``. A datagram of another size yields an arbitrary value."""
         out: list[int] = []
         while True:

@@ -71,7 +71,7 @@ class WatchedNode:
         return base + _STEP * self.slot if base else 0
 
     @property
-    def away(self) -> bool:
+    def lacks_namespace(self) -> bool:
         """Whether it has no network namespace now."""
         return self.ns == _AWAY
 
@@ -120,7 +120,7 @@ class WatchedNodes:
         fresh: dict[str, tuple[str, int, tuple[int, int]] | None] = {}
         try:
             for item in described:
-                fresh[str(item["name"])] = None if item["ns"] is None else self._opened(item)
+                fresh[str(item["name"])] = None if item["ns"] is None else self._open_node(item)
         except BaseException:
             for made in fresh.values():
                 if made is not None:
@@ -152,7 +152,7 @@ class WatchedNodes:
                 pids = tuple(map(int, item.get("pids") or ()))
                 self._nodes[old.name] = replace(old, group=group, sandbox=sandbox, others=others, pids=pids)
 
-    def put_far(self, addresses: Mapping[str, Sequence[str]]) -> None:
+    def put_remote(self, addresses: Mapping[str, Sequence[str]]) -> None:
         """Replace the nodes on other hosts (name → addresses)."""
         fresh: dict[str, WatchedNode] = {}
         for name, (address, *others) in addresses.items():
@@ -178,7 +178,7 @@ class WatchedNodes:
         return made is None or (old.address, old.identity) != (made[0], made[2])
 
     @staticmethod
-    def _opened(item: dict[str, Any]) -> tuple[str, int, tuple[int, int]]:
+    def _open_node(item: dict[str, Any]) -> tuple[str, int, tuple[int, int]]:
         name, address, path = str(item["name"]), str(item["address"]), str(item["ns"])
         if not is_address(address):
             raise Refused(f"node {name}: {address!r} is not an IP address")
@@ -197,11 +197,11 @@ class WatchedNodes:
         """Return a node's declared ports."""
         return self.ports.get(name, {})
 
-    def described(self) -> list[dict[str, Any]]:
+    def describe(self) -> list[dict[str, Any]]:
         """Return all nodes in the format of ``put``, for a child process."""
         us = os.getpid()
         return [
-            {"name": n.name, "address": n.address, "ns": f"/proc/{us}/fd/{n.ns}", "away": n.away}
+            {"name": n.name, "address": n.address, "ns": f"/proc/{us}/fd/{n.ns}", "away": n.lacks_namespace}
             for n in self
         ]
 
@@ -218,7 +218,7 @@ class WatchedNodes:
             raise Refused(f"no node is named {name!r}", "missing")
         return node
 
-    def chosen(self, names: Iterable[str] | None) -> list[WatchedNode]:
+    def select(self, names: Iterable[str] | None) -> list[WatchedNode]:
         """Return the named nodes (None: all) in network order. Raises Refused for an unknown name."""
         found = list(self) if names is None else [self.get(n) for n in dict.fromkeys(names)]
         return sorted(found, key=lambda n: n.index)
@@ -226,7 +226,7 @@ class WatchedNodes:
     @contextmanager
     def inside(self, node: WatchedNode) -> Iterator[None]:
         """Enter the node's network namespace for the duration of the context. Raises Refused."""
-        if node.away:
+        if node.lacks_namespace:
             raise Unaddressed(f"node {node.name} has no network namespace now", "failed")
         try:
             enter(node.ns)

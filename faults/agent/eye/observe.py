@@ -122,7 +122,7 @@ class RoundObserver:
         self._skips = False
         """Whether this round leaves the connections out."""
 
-    def stir(self) -> None:
+    def mark_changed(self) -> None:
         """Record a change, so that connections are read with every sample for the next ``CALM_S``."""
         self._stirred = monotonic()
 
@@ -133,7 +133,7 @@ class RoundObserver:
         for target in self._targets:
             if target.exchange is not None:
                 target.exchange.drop()
-        self.stir()
+        self.mark_changed()
         self._wanted = wanted
         self._targets = [_Target(entry) for entry in wanted.questions] if wanted else ()
         self._shape = self._reach = self._table = self._fresh = None
@@ -181,21 +181,21 @@ class RoundObserver:
             # Read the socket tables first: reading blocks the loop and would delay response timestamps.
             self._loop.task(
                 self._sockets.table(None, listened_s=LISTENED_S),
-                lambda table: self._tabled(this, table),
-                lambda error: self._untabled(this, error),
+                lambda table: self._on_socket_table(this, table),
+                lambda error: self._on_socket_error(this, error),
             )
         else:
-            self._ask(this)
+            self._query(this)
 
-    def _tabled(self, this: int, table: Table) -> None:
+    def _on_socket_table(self, this: int, table: Table) -> None:
         if this == self._round:
             self._table, self._read_at = table, table.at
-            self._ask(this)
+            self._query(this)
 
-    def _untabled(self, this: int, error: Exception) -> None:
+    def _on_socket_error(self, this: int, error: Exception) -> None:
         self._emit({"event": "problem", "at": monotonic(), "text": f"sockets: {error}"})
         if this == self._round:
-            self._ask(this)
+            self._query(this)
 
     def _sweep(self, this: int) -> None:
         if self._sweeping:
@@ -209,9 +209,9 @@ class RoundObserver:
                 self._emit({"event": "problem", "at": monotonic(), "text": f"reachability scan: {problem}"})
             self._in(this)
 
-        self._sweeper.sweep(None, lambda _: end(None), lambda error: end(str(error)))
+        self._sweeper.scan(None, lambda _: end(None), lambda error: end(str(error)))
 
-    def _ask(self, this: int) -> None:
+    def _query(self, this: int) -> None:
         wanted = self._wanted
         assert wanted is not None
         for target in self._targets:
@@ -261,7 +261,7 @@ class RoundObserver:
                 "event": "sample",
                 "at": self._began,
                 "took_s": now - self._began,
-                **self._told(),
+                **self._collect_outcomes(),
                 "sockets": self._changed_graph(),
                 "reach": self._changed_reach(),
                 "swept": self._sweeper.latest.at if self._sweeper.latest is not None else None,
@@ -270,7 +270,7 @@ class RoundObserver:
             }
         )
 
-    def _told(self) -> dict[str, Any]:
+    def _collect_outcomes(self) -> dict[str, Any]:
         """Collect the query outcomes since the last sample."""
         answers: dict[str, bool | str] = {}
         bodies: dict[str, str] = {}
@@ -287,7 +287,7 @@ class RoundObserver:
             if target.height is not None:
                 asked[target.key] = target.height
                 target.body = None
-            body = target.entry.kept(outcome.body)
+            body = target.entry.filter_lines(outcome.body)
             if outcome.status and body != target.body:
                 target.body = body
                 bodies[target.key] = body.decode("utf-8", "replace")
@@ -299,13 +299,13 @@ class RoundObserver:
         before, self._processes = self._processes, self._seen
         changed = {n: look for n, look in self._seen.items() if before.get(n) != look}
         if changed:
-            self.stir()
+            self.mark_changed()
             for target in self._targets:  # responses from before a restart are void
                 if target.entry.node in changed and target.entry.node in before:
                     target.next = self._due
         return {
             "processes": {n: look.state for n, look in changed.items()},
-            "born": {n: look.born() for n, look in changed.items()},
+            "born": {n: look.start_time() for n, look in changed.items()},
         }
 
     def _is_unread(self) -> bool:
@@ -325,7 +325,7 @@ class RoundObserver:
         if now == self._shape:
             return None
         self._shape = now
-        self.stir()
+        self.mark_changed()
         return graph
 
     def _changed_reach(self) -> dict[str, Any] | None:

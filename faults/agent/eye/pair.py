@@ -64,7 +64,7 @@ class Pair:
         """The IP protocol of a port probe, or 0 for ordinary UDP heartbeats."""
         return 0 if self.way is None else self.way.protocol
 
-    def told(self) -> dict[str, object]:
+    def event_fields(self) -> dict[str, object]:
         """Return the event fields that identify this pair."""
         if self.way is None:
             return {"event": "beat", "pair": [self.a, self.b]}
@@ -99,7 +99,7 @@ class Pair:
         if 0 <= place < len(self.waiting):
             self.waiting[place].arrived = True
 
-    def arrive_from_afar(self, number: int, sent: float, own: float, period: float) -> None:
+    def arrive_remote(self, number: int, sent: float, own: float, period: float) -> None:
         """Record the arrival of a remote heartbeat and resynchronise the expected schedule."""
         place = number - self.first
         if self.next_sent is not None and place < 0 and sent < self.next_sent - LOST_AFTER_S - self.slack:

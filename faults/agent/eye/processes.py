@@ -52,7 +52,7 @@ class Look(NamedTuple):
     state: str
     oldest: int | None
 
-    def born(self) -> float | None:
+    def start_time(self) -> float | None:
         """Return the earliest start time in monotonic seconds, accurate to one tick."""
         if self.oldest is None:
             return None

@@ -32,7 +32,7 @@ class Question:
     """The maximum response size in bytes, if it exceeds the default."""
 
     @property
-    def place(self) -> tuple[str, str, int]:
+    def endpoint(self) -> tuple[str, str, int]:
         """Node, host and port."""
         return self.node, self.host, self.port
 
@@ -121,7 +121,7 @@ class Entry:
             raise Refused(f"{self.key}: {height!r} is not a height")
         return self._read({**self._described, **filled(self._asked, height)})
 
-    def kept(self, body: bytes) -> bytes:
+    def filter_lines(self, body: bytes) -> bytes:
         """Return the lines that start with a prefix in ``keep``, or the whole body without ``keep``."""
         if not self._keep:
             return body

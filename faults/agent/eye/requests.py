@@ -39,7 +39,7 @@ class Eye:
 
     def __init__(self, loop: EyeLoop, connection: socket.socket) -> None:
         self._loop = loop
-        self._link = AgentStream(loop, connection, self._take, loop.stop)
+        self._link = AgentStream(loop, connection, self._handle_line, loop.stop)
         emit = self._link.send
         self._nodes = WatchedNodes()
         self._beats = Beats(loop, self._nodes, self._heartbeat)
@@ -54,10 +54,10 @@ class Eye:
             self._sockets,
             self._sweeper,
             emit,
-            lambda: self._link.behind,
+            lambda: self._link.is_backlogged,
         )
         self._tail = Tail(loop, emit)
-        self._loads = LoadRelay(loop, self._link, self._nodes.described)
+        self._loads = LoadRelay(loop, self._link, self._nodes.describe)
         self._known: dict[str, Callable[[Request], None]] = {
             "nodes": self._do_nodes,
             "watch": self._do_watch,
@@ -91,12 +91,12 @@ class Eye:
         for part in (*parts, self._nodes):
             part.close()
 
-    def _take(self, line: bytes) -> None:
+    def _handle_line(self, line: bytes) -> None:
         answer(self._link, line, self._known, "the monitor process")
 
     def _heartbeat(self, event: dict[str, Any]) -> None:
         if event["event"] != "sending":
-            self._observer.stir()
+            self._observer.mark_changed()
         self._link.send(event)
 
     def _do_nodes(self, request: Request) -> None:
@@ -104,7 +104,7 @@ class Eye:
         self._nodes.put(described)
         self._loads.follow([str(node["name"]) for node in described if node["ns"] is None])
         if "far" in request.fields:
-            self._nodes.put_far(request.fields["far"])
+            self._nodes.put_remote(request.fields["far"])
         self._nodes.ports = request.fields.get("ports") or {}
         request.ok({})
 
@@ -118,22 +118,22 @@ class Eye:
 
     def _do_processes(self, request: Request) -> None:
         at = monotonic()
-        seen = looks(self._nodes.chosen(request.fields.get("nodes")), self._nodes.home)
+        seen = looks(self._nodes.select(request.fields.get("nodes")), self._nodes.home)
         request.ok({"at": at, "nodes": {n: look.state for n, look in seen.items()}})
 
     def _do_sweep(self, request: Request) -> None:
-        self._sweeper.sweep(
+        self._sweeper.scan(
             request.fields.get("nodes"),
             lambda swept: request.ok(swept.describe()),
             request.failed,
             wait_s=request.seconds("wait", WAIT_S, most=10),
             mark=request.fields.get("mark"),
-            at=request.moment(),
+            at=request.scheduled_time(),
         )
 
     def _do_sockets(self, request: Request) -> None:
         since = None if request.fields.get("since") is None else request.number("since", 0, 0, 1e12)
-        self._tabled(request, request.fields.get("nodes"), lambda table: table.graph(since))
+        self._with_socket_table(request, request.fields.get("nodes"), lambda table: table.graph(since))
 
     def _do_streams(self, request: Request) -> None:
         of = request.fields["of"]
@@ -143,7 +143,7 @@ class Eye:
 
         def look() -> Task[dict[str, Any]]:
             table = yield from self._sockets.table(names)
-            beyond = yield from self._sockets.beyond(pairs)
+            beyond = yield from self._sockets.unfiltered_pairs(pairs)
             seen = {"streams": table.streams(pairs), "relayed": table.relayed(pairs)}
             if ports:
                 seen = {what: at_ports(found, ports, self._nodes.ports) for what, found in seen.items()}
@@ -151,7 +151,7 @@ class Eye:
 
         self._loop.task(look(), request.ok, request.failed)
 
-    def _tabled(
+    def _with_socket_table(
         self, request: Request, names: list[str] | None, result: Callable[[Table], dict[str, Any]]
     ) -> None:
         self._loop.task(self._sockets.table(names), lambda table: request.ok(result(table)), request.failed)
@@ -160,7 +160,7 @@ class Eye:
         gets = {entry.key: entry for entry in map(Entry, request.fields["gets"])}
 
         def done(outcomes: dict[str, Fetched]) -> None:
-            kept = {k: replace(o, body=gets[k].kept(o.body)) for k, o in outcomes.items()}
+            kept = {k: replace(o, body=gets[k].filter_lines(o.body)) for k, o in outcomes.items()}
             request.ok({key: outcome.describe() for key, outcome in kept.items()})
 
         self._asker.fetch(gets, request.seconds("timeout", FETCH_TIMEOUT_S), done)
@@ -178,7 +178,7 @@ class Eye:
                     sweep=bool(fields.get("sweep")),
                     processes=bool(fields.get("processes")),
                     timeout=request.seconds("timeout", FETCH_TIMEOUT_S),
-                    at=request.moment(),
+                    at=request.scheduled_time(),
                 )
             )
         request.ok({})

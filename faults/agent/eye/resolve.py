@@ -146,11 +146,11 @@ class _Question:
             self._sock.connect(self._to)  # to receive ICMP port-unreachable errors
         self._loop.watch(self._sock.fileno(), select.EPOLLIN, lambda _: self._ready())
         self._timers = [
-            *(self._loop.at(now + timeout * i / _TRIES, self._ask) for i in range(_TRIES)),
+            *(self._loop.at(now + timeout * i / _TRIES, self._send) for i in range(_TRIES)),
             self._loop.at(now + timeout, lambda: self._end(False, self._why)),
         ]
 
-    def _ask(self) -> None:
+    def _send(self) -> None:
         head = _HEAD.pack(self._number, _RECURSE, 1, 0, 0, 0)
         try:
             self._sock.send(head + self._question)

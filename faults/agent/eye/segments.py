@@ -49,17 +49,17 @@ class Path(NamedTuple):
     there: str
     to_port: int
 
-    def around(self, data: bytes) -> bytes:
+    def encapsulate(self, data: bytes) -> bytes:
         """Prepend the transport header and the probe prefix to ``data``."""
         data = _MARK + data
         if self.protocol == TCP:
             made = struct.pack(">HHIIBBHHH", self.from_port, self.to_port, 1, 1, 5 << 4, _ACK, 1024, 0, 0)
-            return made[:16] + self._sum(made + data) + made[18:] + data
+            return made[:16] + self._checksum(made + data) + made[18:] + data
         made = struct.pack(">HHHH", self.from_port, self.to_port, 8 + len(data), 0)
-        (right,) = struct.unpack(">H", self._sum(made + data))
+        (right,) = struct.unpack(">H", self._checksum(made + data))
         return made[:6] + struct.pack(">H", right ^ _WRONG or 1) + data
 
-    def _sum(self, packet: bytes) -> bytes:
+    def _checksum(self, packet: bytes) -> bytes:
         """Compute the TCP or UDP checksum, including the pseudo-header."""
         family = _family(self.here)
         ends = socket.inet_pton(family, self.here) + socket.inet_pton(family, self.there)

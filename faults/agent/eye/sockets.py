@@ -53,7 +53,7 @@ class Table:
         """
         edges: dict[tuple[int, int], list[int]] = {}
         half: set[tuple[int, int]] = set()
-        rewritten = self._rewritten()
+        rewritten = self._nat_endpoints()
         for (here, port, there, peer_port), (last, acked) in self.ends.items():
             other = self.ends.get((there, peer_port, here, port))
             if other is not None and here > there:
@@ -114,7 +114,7 @@ class Table:
             if (a, b) in crossing or (b, a) in crossing
         )
 
-    def _rewritten(self) -> dict[tuple[int, bytes], Stray]:
+    def _nat_endpoints(self) -> dict[tuple[int, bytes], Stray]:
         """Index the endpoints that may be behind NAT by node and local port, which their peer sees."""
         return {(s.node, s.port): s for s in self.strays}
 
@@ -131,7 +131,7 @@ class Table:
 
     def _streams(self) -> Iterator[tuple[str, str, str, tuple[int, int]]]:
         """Yield each endpoint's node, peer, port key and value in ``ends``."""
-        rewritten = self._rewritten()
+        rewritten = self._nat_endpoints()
         for (here, port, there, peer_port), seen in self.ends.items():
             b = node_of(there)
             peer = self.nodes[b].name if b in self.nodes else self.far.get(b)
@@ -234,7 +234,7 @@ class Sockets:
 
         ``listened_s`` is the maximum age of cached listening ports.
         """
-        chosen = self._nodes.chosen(names)
+        chosen = self._nodes.select(names)
         everybody = [*self._nodes.far.values(), *self._nodes]
         index = numbers(everybody)
         at = monotonic()
@@ -242,7 +242,7 @@ class Sockets:
         listening: dict[str, list[int]] = {}
         strays: list[Stray] = []
         until = at + SLICE_S
-        together = self._together()
+        together = self._group_by_namespace()
         strange, told = self._read_shared(together, index, strays)
         wanted = {n.index for n in chosen}
         ends |= {end: seen for end, seen in told.items() if node_of(end[0]) in wanted}
@@ -250,27 +250,27 @@ class Sockets:
             ports: set[int] = set()
             if node.identity in together:
                 ports = together[node.identity].ports
-            elif not node.away:
+            elif not node.lacks_namespace:
                 ports = self._dump(node, index, ends, strange, strays, at - listened_s)
             listening[node.name] = sorted(ports)
             if monotonic() >= until:
                 yield None
                 until = monotonic() + SLICE_S
-        self._leave_out_own(ends)
+        self._exclude_own(ends)
         far = {n.index: n.name for n in self._nodes.far.values()}
         strays = [s for s in strays if s.node in wanted]
         return Table(at, {n.index: n for n in chosen}, ends, listening, far, strays)
 
-    def beyond(self, pairs: set[tuple[str, str]]) -> Task[dict[str, list[list[str]]]]:
+    def unfiltered_pairs(self, pairs: set[tuple[str, str]]) -> Task[dict[str, list[list[str]]]]:
         """Find the pairs that could bypass a packet filter. Raises Refused.
 
         They are connected by a Unix socket (``unix``) or share a network namespace (``together``).
         """
-        chosen = [n for n in self._nodes if any(n.name in pair for pair in pairs) and not n.away]
+        chosen = [n for n in self._nodes if any(n.name in pair for pair in pairs) and not n.lacks_namespace]
         peers: dict[int, int] = {}
         until = monotonic() + SLICE_S
         for node in chosen:
-            peers |= self._asked(node, lambda sock: connected(sock, self._buffer))
+            peers |= self._query(node, lambda sock: connected(sock, self._buffer))
             if monotonic() >= until:
                 yield None
                 until = monotonic() + SLICE_S
@@ -289,11 +289,11 @@ class Sockets:
             "together": sorted([a, b] for a, b in ordered if (a, b) in shared or (b, a) in shared),
         }
 
-    def _together(self) -> dict[tuple[int, int], _Shared]:
+    def _group_by_namespace(self) -> dict[tuple[int, int], _Shared]:
         """Group the nodes that have an explicit PID list by namespace."""
         found: dict[tuple[int, int], _Shared] = {}
         for node in self._nodes:
-            if node.pids and not node.away:
+            if node.pids and not node.lacks_namespace:
                 found.setdefault(node.identity, _Shared()).nodes.append(node)
         self._owners = {identity: self._owners.get(identity, Owners()) for identity in found}
         return found
@@ -305,7 +305,7 @@ class Sockets:
         foreign: Strange = {}
         owned = []
         for identity, shared in together.items():
-            found = self._asked(shared.nodes[0], lambda sock, s=shared: rows(sock, self._buffer, s.ports))  # type: ignore[misc]
+            found = self._query(shared.nodes[0], lambda sock, s=shared: rows(sock, self._buffer, s.ports))  # type: ignore[misc]
             owner = self._owners[identity].of(shared.nodes, {row.inode for row in found})
             foreign |= strange(found, owner, index)
             owned.append((found, owner))
@@ -328,7 +328,7 @@ class Sockets:
         known = asked >= since
         if not known:
             asked, ports = monotonic(), set()
-        self._asked(
+        self._query(
             node,
             lambda sock: dump(
                 sock, self._buffer, node.index, index, ends, ports, strange, strays, connections_only=known
@@ -337,7 +337,7 @@ class Sockets:
         self._listening[node.name] = asked, ports
         return ports
 
-    def _asked(self, node: WatchedNode, ask: Callable[[socket.socket], R]) -> R:
+    def _query(self, node: WatchedNode, ask: Callable[[socket.socket], R]) -> R:
         """Run a sock_diag query in the node's namespace. Raises Refused."""
         current = self._nodes.get(node.name)  # the node may have been replaced
         if node.name not in self._kept:
@@ -348,7 +348,7 @@ class Sockets:
             self._kept.pop(node.name).close()  # it may hold a partial response
             raise
 
-    def _leave_out_own(self, ends: dict[End, tuple[int, int]]) -> None:
+    def _exclude_own(self, ends: dict[End, tuple[int, int]]) -> None:
         if self._nodes.own:
             index = {n.name: n.index for n in self._nodes}
             own = {(index[name], port.to_bytes(2, "big")) for name, port in self._nodes.own if name in index}

@@ -27,15 +27,15 @@ class AgentStream:
         loop.watch(sock.fileno(), select.EPOLLIN, self._ready)
 
     @property
-    def behind(self) -> bool:
+    def is_backlogged(self) -> bool:
         """Whether the output buffer is above its backpressure threshold."""
         return len(self._out) > _MUCH
 
     def send(self, message: dict[str, Any]) -> None:
         """Send a JSON object, buffering it if the socket is full."""
-        self.pass_on(json.dumps(message, separators=(",", ":")).encode())
+        self.send_line(json.dumps(message, separators=(",", ":")).encode())
 
-    def pass_on(self, line: bytes) -> None:
+    def send_line(self, line: bytes) -> None:
         """Send an encoded line, appending the newline."""
         had = bool(self._out)
         self._out += line + b"\n"

@@ -85,7 +85,7 @@ class Sweeper:
         self.patience = Patience()
         nodes.on_change(self._replaced)
 
-    def sweep(
+    def scan(
         self,
         names: Iterable[str] | None,
         done: Callable[[Swept], Any],
@@ -130,7 +130,7 @@ class Sweeper:
 
     def _group(self, names: list[str] | None) -> _Group:
         far = self._nodes.far
-        nodes = self._nodes.chosen(None if names is None else [n for n in names if n not in far])
+        nodes = self._nodes.select(None if names is None else [n for n in names if n not in far])
         nodes += [n for n in far.values() if names is None or n.name in names]
         key = tuple(n.name for n in nodes)
         known = self._groups.get(key)
@@ -146,7 +146,7 @@ class Sweeper:
         group = self._group(names)  # bind first: other hosts may start slightly earlier
         if at > monotonic():
             yield at
-            self._still(group)
+            self._check_namespaces(group)
         began = monotonic()
         wait_s += self.patience.slack(group.names) + (APART_S if group.far else 0.0)
         seen = _Seen(group.numbers, group.far, random.getrandbits(31) if mark is None else mark)
@@ -159,14 +159,14 @@ class Sweeper:
             if monotonic() >= until:
                 self._drain(group, seen)
                 yield None
-                self._still(group)
+                self._check_namespaces(group)
                 until = monotonic() + SLICE_S
         yield from self._await(group, seen, wait_s)
         doubt = doubt or drops != group.drops()
         missing = [*seen.missing(), *group.unseen()] if doubt or self.patience else []
         again = [(pair, copies) for pair in missing if (copies := self._copies(group, pair, doubt))]
         if again:
-            yield from self._again(group, seen, again)
+            yield from self._resend(group, seen, again)
             yield from self._await(group, seen, wait_s)
         swept = Swept(began, monotonic() - began, compress(group.names, seen.missing()))
         if len(group.names) == len(self._nodes):
@@ -180,7 +180,7 @@ class Sweeper:
         while not seen.complete() and (now := monotonic()) < until:
             asked = min(now + pause, until)
             yield asked
-            self._still(group)
+            self._check_namespaces(group)
             late = monotonic() - asked
             if late > _STALL_S:
                 until += late
@@ -192,7 +192,7 @@ class Sweeper:
         _, row = self.patience.of(group.names[pair[0]], group.names[pair[1]])
         return min(max(row - 1, int(doubt)), _MOST_AGAIN)
 
-    def _again(self, group: _Group, seen: _Seen, pairs: list[tuple[tuple[int, int], int]]) -> Task[None]:
+    def _resend(self, group: _Group, seen: _Seen, pairs: list[tuple[tuple[int, int], int]]) -> Task[None]:
         until = monotonic() + SLICE_S
         for (i, j), copies in pairs:
             number, sock = seen.number(i).to_bytes(8, sys.byteorder), group.socks[i]
@@ -202,15 +202,15 @@ class Sweeper:
             if monotonic() >= until:
                 self._drain(group, seen)
                 yield None
-                self._still(group)
+                self._check_namespaces(group)
                 until = monotonic() + SLICE_S
 
-    def _still(self, group: _Group) -> None:
+    def _check_namespaces(self, group: _Group) -> None:
         if group not in self._groups.values():
             raise Refused("a node's network namespace was replaced during the reachability scan", "failed")
 
     def _drain(self, group: _Group, seen: _Seen) -> None:
-        take = self._receiver.take
+        take = self._receiver.receive
         for j in seen.open():
             seen.add(j, take(group.fds[j]))
 

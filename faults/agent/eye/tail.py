@@ -129,9 +129,9 @@ class Tail:
                 if lines is None:
                     self._matches.gap(node, block.written, "unsearchable", name)
                 else:
-                    self._matches.add(node, name, self._patterns[name], lines, self._written(block))
+                    self._matches.add(node, name, self._patterns[name], lines, self._write_time(block))
 
-    def _written(self, block: Block) -> Interval:
+    def _write_time(self, block: Block) -> Interval:
         """Prefer the container runtime's timestamp, if it is plausible."""
         wall = entries.seconds(block.stamp)
         if wall is not None:

@@ -18,7 +18,7 @@ _MOST_SAID = 4096
 class CommandRun:
     """A running host command. Raises OSError if it cannot be forked.
 
-    ``pidfd`` becomes readable when the command exits; then call ``why_not`` exactly once.
+    ``pidfd`` becomes readable when the command exits; then call ``failure`` exactly once.
     """
 
     def __init__(self, argv: Sequence[str]) -> None:
@@ -34,7 +34,7 @@ class CommandRun:
         with contextlib.suppress(ProcessLookupError):
             os.killpg(self._child.pid, signal.SIGKILL)
 
-    def why_not(self) -> str | None:
+    def failure(self) -> str | None:
         """Reap the command and return an error message, or None if it succeeded."""
         code = os.waitstatus_to_exitcode(os.waitpid(self._child.pid, 0)[1])
         os.close(self.pidfd)
@@ -54,7 +54,7 @@ def run(argv: Sequence[str], within_s: float) -> str | None:
     poll.register(running.pidfd, select.POLLIN)
     if not poll.poll(within_s * 1000):
         running.end()
-    return running.why_not()
+    return running.failure()
 
 
 def host_above() -> int | None:

@@ -58,15 +58,15 @@ class Follow:
         self._complained: dict[str, str] = {}
         loop.after(_EVERY_S, self._tick)
 
-    def meet(self, node: Node) -> None:
+    def register(self, node: Node) -> None:
         """Record the initial processes of a newly attached node."""
         place = _place(node)
         members = self._nodes.members([node])[node.name]
         node.known = {m.pid: m.started for m in members}
         self._looked_at[node.name] = now()
-        self._see_main(node, place.main or _first(members))
+        self._update_main(node, place.main or _first(members))
 
-    def refind(self, wanted: Mapping[str, Description | None]) -> None:
+    def rediscover(self, wanted: Mapping[str, Description | None]) -> None:
         """Give nodes new discovery descriptions (None: no replacement yet).
 
         Their previous processes and namespaces are restored and released.
@@ -79,15 +79,15 @@ class Follow:
             self._clocks.leave(node)
             self._nodes.leave(node)
             left += [] if place.away else [node]
-            place.become(what)
+            place.reset(what)
             node.known = {}
             self._looked_at.pop(name, None)
             if node.revival:
                 node.revival.follow()
-        self.look()
+        self.poll()
         gone = [node for node in left if node.place.away]
         if gone:
-            self._timeline.follow_places()
+            self._timeline.follow_locations()
             self.moved()
         for node in gone:
             self._apply(node, [], "it is gone", moved=True, held=False)
@@ -115,7 +115,7 @@ class Follow:
             self.moved()
             done(problems)
 
-        self._timeline.leave_out(names, lambda problems: self._nodes.when_quiet(partial(left, problems)))
+        self._timeline.exclude_nodes(names, lambda problems: self._nodes.when_quiet(partial(left, problems)))
 
     def _tick(self) -> None:
         began = now()
@@ -124,7 +124,7 @@ class Follow:
             self._loop.at(coming + _AHEAD_S, self._tick)  # polling must not delay a scheduled change
             return
         before = time.thread_time()  # CPU time, so that other load does not lengthen the interval
-        self.look()
+        self.poll()
         took = time.thread_time() - before
         every = _WHILE_DOWN_S if self._any_down() else _EVERY_S
         self._loop.after(min(max(every, took / _SHARE), _LEAST_OFTEN_S), self._tick)
@@ -133,46 +133,46 @@ class Follow:
         """Return whether any node must stay down, in which case its supervisor may restart it."""
         return any(n.place.found and n.want.status == DOWN for n in self._nodes.all.values())
 
-    def look(self) -> None:
+    def poll(self) -> None:
         """Poll every discovered node once."""
         nodes = [n for n in self._nodes.all.values() if n.place.found]
-        changes = {n.name: why for n in nodes if (why := self._look_at_place(n))}
-        if self._ground.share() or any("process" not in why for why in changes.values()):
-            self._timeline.follow_places()
+        changes = {n.name: why for n in nodes if (why := self._check_location(n))}
+        if self._ground.update_sharing() or any("process" not in why for why in changes.values()):
+            self._timeline.follow_locations()
             self.moved()
         found = self._nodes.members(nodes)
-        mixed = self._mixed(nodes)
+        mixed = self._shared_namespace_members(nodes)
         for node in nodes:
-            self._look_at_processes(node, found[node.name], changes.get(node.name))
+            self._check_processes(node, found[node.name], changes.get(node.name))
             self._looked_at[node.name] = now()
-        if self._mixed(nodes) != mixed:
+        if self._shared_namespace_members(nodes) != mixed:
             self.moved()
 
     @staticmethod
-    def _mixed(nodes: Sequence[Node]) -> list[Mapping[int, int]]:
+    def _shared_namespace_members(nodes: Sequence[Node]) -> list[Mapping[int, int]]:
         """Return the processes of nodes in shared namespaces, where pids attribute connections."""
         return [node.known for node in nodes if node.place.shared]
 
     # --- namespaces and addresses
 
-    def _look_at_place(self, node: Node) -> str | None:
+    def _check_location(self, node: Node) -> str | None:
         """Refresh the node's location and return a description of the change, or None."""
         place = _place(node)
         before = place.main
         if node.starting:
             return None  # the agent is starting it, and it may not be in its namespace yet
         try:
-            found = self._ground.look(place)
+            found = self._ground.rediscover(place)
             if found and found.group != place.group and place.named:
                 self._ground.renew(node)
-            moved = place.see(found) if found else self._left(node)
+            moved = place.update(found) if found else self._release_namespace(node)
         except (FileNotFoundError, ProcessLookupError):
             return None  # its process exited during the poll
         except (ValueError, OSError) as problem:
-            self._complain(node, str(problem))
+            self._report_problem(node, str(problem))
             return None
         self._complained.pop(node.name, None)
-        readdressed = place.see_addresses()
+        readdressed = place.refresh_addresses()
         if moved:
             return "it has left its network namespace" if place.away else "it is in another network namespace"
         if readdressed:
@@ -183,17 +183,17 @@ class Follow:
             return "its process was replaced by another process"
         return None
 
-    def _left(self, node: Node) -> bool:
+    def _release_namespace(self, node: Node) -> bool:
         """Release a vanished node's namespace if only the agent keeps it alive; return True if so."""
         place = _place(node)
         if place.away or node.forked or self._nodes.members([node])[node.name]:
             return False
-        if self._ground.is_home(place) or place.kept_by_others():
+        if self._ground.in_host_namespace(place) or place.is_bind_mounted():
             return False
         place.leave()
         return True
 
-    def _complain(self, node: Node, text: str) -> None:
+    def _report_problem(self, node: Node, text: str) -> None:
         if self._complained.get(node.name) != text:
             self._complained[node.name] = text
             self._emit(
@@ -202,13 +202,13 @@ class Follow:
 
     # --- processes
 
-    def _look_at_processes(self, node: Node, members: list[Member], why: str | None) -> None:
+    def _check_processes(self, node: Node, members: list[Member], why: str | None) -> None:
         fresh = [m for m in members if self._nodes.is_new(node, m)]
         strangers = [m for m in fresh if m.parent not in (*node.known, self._us)]
         first = not node.known
         node.known = {m.pid: m.started for m in members}
-        self._see_supervisor(node, strangers, members)
-        self._see_main(node, _place(node).main if why else _first(members))
+        self._detect_supervisor(node, strangers, members)
+        self._update_main(node, _place(node).main if why else _first(members))
         if not why and not strangers:
             return
         moved = why is not None and "process" not in why
@@ -219,15 +219,15 @@ class Follow:
             return
         self._apply(node, strangers, why or "a new process appeared", moved=moved, held=held)
 
-    def _see_main(self, node: Node, main: Member | None) -> None:
+    def _update_main(self, node: Node, main: Member | None) -> None:
         if main is not None:
-            self._nodes.met(node.name, main.pid)
+            self._nodes.watch_main(node.name, main.pid)
             if main.parent not in (0, 1, self._us) and main.pid == node.pid and not node.unwanted:
                 node.supervisor, node.command = main.parent, command_line(main.pid)
             if node.revival and not node.unwanted:
-                node.revival.see(main)
+                node.revival.capture_identity(main)
 
-    def _see_supervisor(self, node: Node, strangers: list[Member], members: list[Member]) -> None:
+    def _detect_supervisor(self, node: Node, strangers: list[Member], members: list[Member]) -> None:
         """Detect a supervisor that restarts a killed node, even one that the agent also restarts."""
         if not strangers or not node.forked:
             return
@@ -257,11 +257,11 @@ class Follow:
             nonlocal left
             left -= 1
             if not left:
-                self._tell(node, why, max(0.0, now() - since) if held else 0.0)
+                self._emit_location(node, why, max(0.0, now() - since) if held else 0.0)
 
         if node.want.status in (DOWN, PAUSED) and strangers and node.task is None and not node.starting:
             left += 1
-            self._nodes.again(node, since, done)
+            self._nodes.reapply_status(node, since, done)
         if self._clocks.holds(node.name) and strangers:
             left += 1
             self._clocks.follow(node, done)
@@ -269,7 +269,7 @@ class Follow:
             self._timeline.follow(node.name)
         done()
 
-    def _tell(self, node: Node, why: str, leaked_s: float) -> None:
+    def _emit_location(self, node: Node, why: str, leaked_s: float) -> None:
         place = _place(node)
         pids = sorted(m.pid for m in self._nodes.members([node])[node.name])
         if pids:

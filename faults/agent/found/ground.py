@@ -55,13 +55,13 @@ class Ground:
             if missing:
                 raise NodesMissing("; ".join(missing))
             self._share([*self._nodes.all.values(), *fresh])
-            self._refuse_twins([*self._nodes.all.values(), *fresh])
+            self._reject_duplicates([*self._nodes.all.values(), *fresh])
             if claim:
                 claim([*self.places(), *map(_place, fresh)])
         except BaseException:
             for node in fresh:
                 _place(node).leave()
-            self.share()
+            self.update_sharing()
             raise
         for node in fresh:
             self._nodes.all[node.name] = node
@@ -71,17 +71,17 @@ class Ground:
         """Return the locations of all discovered nodes."""
         return [_place(n) for n in self._nodes.all.values() if n.place.found]
 
-    def is_home(self, place: FoundPlace) -> bool:
+    def in_host_namespace(self, place: FoundPlace) -> bool:
         """Return whether a node is in the agent's or host's network namespace, which outlives it."""
         return place.inode in self._home
 
-    def look(self, place: FoundPlace) -> FoundProcesses | None:
+    def rediscover(self, place: FoundPlace) -> FoundProcesses | None:
         """Rediscover a node; return None if it is absent. Raises ValueError if it is ambiguous.
 
         A new process often starts in the host's namespace and enters its own shortly afterward. A move into
         the host's namespace is therefore accepted only after several consecutive polls.
         """
-        found = place.look(self._foreign)
+        found = place.discover(self._foreign)
         if found is None or place.inode in self._home:
             return found
         try:
@@ -99,7 +99,7 @@ class Ground:
             with contextlib.suppress(LookupError):
                 node.spec = node.spec._replace(log=look_up(place.what.value).log)
 
-    def share(self) -> bool:
+    def update_sharing(self) -> bool:
         """Recompute which nodes share a namespace and return whether that changed."""
         return self._share(self._nodes.all.values())
 
@@ -141,20 +141,20 @@ class Ground:
     def _settle(self, node: Node) -> None:
         place = _place(node)
         try:
-            place.see(find(place.what, self._foreign))
+            place.update(find(place.what, self._foreign))
         except ValueError as problem:
             raise ValueError(f"{node.name}: {problem}") from None
         except FileNotFoundError:
             raise NotFound("its process exited during discovery") from None
         except OSError as problem:
             raise ValueError(f"{node.name}: {problem.strerror or problem} ({place.what.value})") from None
-        place.see_addresses()
+        place.refresh_addresses()
         if not place.addresses:
             raise ValueError(
                 f"{node.name}: its network namespace has only loopback addresses; specify 'addresses'"
             )
 
-    def _refuse_twins(self, nodes: Sequence[Node]) -> None:
+    def _reject_duplicates(self, nodes: Sequence[Node]) -> None:
         """Raise ValueError if two nodes have the same processes, or a node's cannot be identified."""
         owner: dict[Any, str] = {}
         for node in nodes:
@@ -168,9 +168,9 @@ class Ground:
             if key in owner:
                 raise ValueError(f"{owner[key]} and {node.name} are the same processes")
             owner[key] = node.name
-        self._refuse_kin([node for node in nodes if _place(node).shared])
+        self._reject_shared_processes([node for node in nodes if _place(node).shared])
 
-    def _refuse_kin(self, nodes: Sequence[Node]) -> None:
+    def _reject_shared_processes(self, nodes: Sequence[Node]) -> None:
         """Raise ValueError if nodes have a process in common, as when one descends from another."""
         owner: dict[int, str] = {}
         for name, members in (self._nodes.members(nodes) if len(nodes) > 1 else {}).items():

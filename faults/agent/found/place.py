@@ -50,7 +50,7 @@ def inside(namespace: int) -> Iterator[None]:
 
 
 class FoundPlace:
-    """The location of a discovered node. ``see`` updates it from a discovery result.
+    """The location of a discovered node. ``update`` updates it from a discovery result.
 
     ``namespace`` is an open descriptor of its network namespace and ``inode`` identifies it; they are -1 and
     0 while the node has none. ``addresses`` are its last known addresses, IPv4 first. ``shared`` means that
@@ -102,7 +102,7 @@ class FoundPlace:
         return self.what.way == CONTAINER and is_name(self.what.value)
 
     @property
-    def lives_in(self) -> Mapping[str, object]:
+    def cgroup_and_sandbox(self) -> Mapping[str, object]:
         """The node's cgroup and sandbox pid, with which the monitor process finds its processes."""
         if self.group is None:
             return {}
@@ -123,19 +123,19 @@ class FoundPlace:
         """The other source addresses that the node may use."""
         return (*self.addresses[1:], *self.beside, *(self.undeclared if self.own else ()))
 
-    def become(self, what: Description | None) -> None:
-        """Reset the location and set a new description for ``look``. None suspends discovery."""
+    def reset(self, what: Description | None) -> None:
+        """Reset the location and set a new description for ``discover``. None suspends discovery."""
         self.leave()
         self.nothing = what is None
         self.what = what or self.what
         self.main = self.group = self.sandbox = None
         self._kin, self.doubts = {}, 0
 
-    def look(self, foreign: Foreign) -> FoundProcesses | None:
+    def discover(self, foreign: Foreign) -> FoundProcesses | None:
         """Discover the node; return None if it is absent. Raises ValueError as ``find`` does."""
         if self.nothing:
             return None
-        alive = self._still(foreign)
+        alive = self._running_main(foreign)
         if alive and self.what.way == "command":
             return alive  # keep the matched process for as long as it runs
         try:
@@ -143,7 +143,7 @@ class FoundPlace:
         except NotFound:
             return alive
 
-    def _still(self, foreign: Foreign) -> FoundProcesses | None:
+    def _running_main(self, foreign: Foreign) -> FoundProcesses | None:
         """Return the last known main process, if it is still running."""
         if self.main is None:
             return None
@@ -171,13 +171,13 @@ class FoundPlace:
             self._ask_again_at = monotonic() + _ASK_EVERY_S
         return find(self.what, foreign)
 
-    def born(self, pid: int) -> None:
+    def record_start(self, pid: int) -> None:
         """Record a process that the agent has started as the node's main process."""
         began = started(pid)  # read() would skip it while it is still in the agent's session
         self.main = Member(pid, "R", "", began, os.getpid())
         self._kin[pid] = began
 
-    def see(self, found: FoundProcesses) -> bool:
+    def update(self, found: FoundProcesses) -> bool:
         """Update the location from ``found``; return whether the namespace changed. Raises OSError."""
         self.main = found.main
         self.group, self.sandbox = found.group or self.group, found.sandbox
@@ -199,7 +199,7 @@ class FoundPlace:
         self.namespace, self.inode, self._links = fd, os.fstat(fd).st_ino, links
         return True
 
-    def see_addresses(self) -> bool:
+    def refresh_addresses(self) -> bool:
         """Refresh the addresses and return whether they changed. If none is left, keep the last."""
         if self._links is None:
             return False
@@ -241,7 +241,7 @@ class FoundPlace:
         self._kin = kin
         return [known[pid] for pid in kin]
 
-    def kept_by_others(self) -> bool:
+    def is_bind_mounted(self) -> bool:
         """Return whether the namespace is bind-mounted, and so persists without processes."""
         try:
             return bool(_names_of(self.inode))

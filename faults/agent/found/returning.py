@@ -1,6 +1,6 @@
 """Restarting discovered nodes through a host command or their own supervisor.
 
-A node's ``awaited`` callback receives the new pid when ``Nodes.met`` sees the process, or the reason why it
+A node's ``awaited`` callback receives the new pid when ``Nodes.watch_main`` sees the process, or the reason why it
 did not start. Another command stops a supervisor from restarting a node that must stay down. Commands for one
 node run in sequence, and those that have become obsolete are skipped.
 """
@@ -91,7 +91,7 @@ def _carry_out(loop: Loop, node: Node) -> None:
     def ended() -> None:
         loop.forget(running.pidfd)
         late.cancel()
-        over(running.why_not())
+        over(running.failure())
 
     def over(why: str | None) -> None:
         node.orders.pop(0)

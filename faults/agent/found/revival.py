@@ -34,14 +34,14 @@ class Revival:
         self._number: int | None = None
         self.identity: Identity | None = None
 
-    def see(self, process: Member) -> None:
+    def capture_identity(self, process: Member) -> None:
         """Record the user, groups and cgroups of the node's process."""
         try:
             self.identity = identity_of(process.pid)
         except OSError:
             return  # it has ended meanwhile
 
-    def note(self) -> None:
+    def record_undo(self) -> None:
         """Write the undo record before the node is killed. Raises OSError."""
         if self._number is None:
             who = self.identity._asdict() if self.identity else None
@@ -51,13 +51,13 @@ class Revival:
                 "find": list(self._place.what),
             }
             fields: dict[str, Any] = {**self._how, **place, "identity": who}
-            self._number = self._undo.note("down", node=self._place.name, **fields)
+            self._number = self._undo.record_undo("down", node=self._place.name, **fields)
 
     def follow(self) -> None:
         """Rewrite an open undo record after the node's description changed. Raises OSError."""
         if (former := self._number) is not None:
             self._number = None
-            self.note()
+            self.record_undo()
             self._undo.done(former)
 
     def done(self) -> None:

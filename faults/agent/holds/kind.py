@@ -54,13 +54,13 @@ class Holder(Protocol):
     def follow_peers(self) -> None:
         """Handle address changes of nodes on other hosts (``Nodes.peers``)."""
 
-    def look(self, now: float) -> Mapping[str | None, str]:
+    def find_drift(self, now: float) -> Mapping[str | None, str]:
         """Describe missing or modified settings by node (None: host-wide). Cheap; never repairs."""
 
     def renew(self, seconds: float, now: float) -> None:
         """Extend the lease to ``seconds`` from ``now``, for mechanisms that expire automatically."""
 
-    def can(self) -> Mapping[str, Any]:
+    def capabilities(self) -> Mapping[str, Any]:
         """Return host capabilities for ``hello``: each is True or the reason it is unavailable."""
 
     def close(self) -> None:

@@ -40,18 +40,18 @@ class Claims:
         Claims are published before checking, so two concurrent daemons cannot both miss a conflict.
         """
         before, rows = self._told, [_row(p) for p in places]
-        self._say(rows)
+        self._publish(rows)
         for holder in self._others():
             for mine in rows:
                 if any(_same(mine, theirs) for theirs in holder["nodes"]):
-                    self._say(before)
+                    self._publish(before)
                     raise Taken(f"{mine['name']} is in use by another run: {held_by(holder)}")
 
     def follow(self, places: Iterable[FoundPlace]) -> None:
         """Update the claims after nodes have moved."""
-        self._say([_row(p) for p in places])
+        self._publish([_row(p) for p in places])
 
-    def _say(self, rows: list[Row]) -> None:
+    def _publish(self, rows: list[Row]) -> None:
         if rows != self._told:
             self._told = rows
             self._tell(rows)

@@ -145,15 +145,15 @@ class SocketChannel:
         except OSError:
             return
         sock.setblocking(False)
-        guest = Connection(self._loop, sock, self._first)
-        leave = self._loop.after(_PATIENCE_S, lambda: self._impatient(guest))
+        guest = Connection(self._loop, sock, self._handle_line)
+        leave = self._loop.after(_PATIENCE_S, lambda: self._on_hello_timeout(guest))
         guest.ended = leave.cancel
 
-    def _impatient(self, guest: Connection) -> None:
+    def _on_hello_timeout(self, guest: Connection) -> None:
         if guest is not self._client:
             guest.close()
 
-    def _first(self, guest: Connection, line: bytes) -> None:
+    def _handle_line(self, guest: Connection, line: bytes) -> None:
         """Handle a line: a request from the current client, or the handshake of a new connection."""
         if guest is self._client:
             self._request(line)

@@ -89,7 +89,7 @@ def _become(folder: Folder, run: str, owner: str, tell: int) -> None:
     except FolderHeld:
         os.write(tell, HELD)
         return
-    Owner.is_this_process()
+    Owner.claim()
     try:
         Daemon(folder, lock, run, owner, tell).serve()
     except Exception as problem:
@@ -118,7 +118,7 @@ class Daemon:
         from faults.agent.server import Server
 
         self._loop = Loop()
-        self._events = self._kept_events(run)
+        self._events = self._saved_events(run)
         self._channel = SocketChannel(
             self._loop, self._listen(), run, self._events, self.describe, self._greeting
         )
@@ -134,7 +134,7 @@ class Daemon:
             run=run,
             claims=Claims(folder, self._claim),
         )
-        self._channel.gives_way = self._gives_way
+        self._channel.gives_way = self._exit_if_runner_dead
         self._runner: tuple[int, int] | None = None
         """The runner's (pid, start time), if it runs on this host."""
         self._ending = False
@@ -144,8 +144,8 @@ class Daemon:
     def serve(self) -> None:
         """Serve until shutdown, then clean up. Records that could not be undone go to the watcher."""
         self._loop.when_readable(self._watcher[1], self._watcher_ended)
-        self._heed_signals()
-        self._loop.after(_LOOK_S, self._look)
+        self._install_signal_handlers()
+        self._loop.after(_LOOK_S, self._check_idle)
         gc.collect()
         gc.freeze()
         self._channel.gone_at = now()  # start the idle timeout only now: start-up is slow on a busy host
@@ -162,13 +162,13 @@ class Daemon:
             "pid": os.getpid(),
             "started": started(os.getpid()),
             "client": self._channel.connected,
-            "holds": self._server.holds,
+            "holds": self._server.has_conditions,
             "ends_in_s": round(max(self._server.lease_left, alone, 0.0), 3),
         }
 
     # --- start-up and handshake
 
-    def _kept_events(self, run: str) -> Events:
+    def _saved_events(self, run: str) -> Events:
         """Load the events that a previous daemon of the same run could not deliver."""
         rows = self._folder.rows(EVENTS)
         self._folder.remove(EVENTS)
@@ -204,7 +204,7 @@ class Daemon:
             "left": self._left,
         }
 
-    def _gives_way(self) -> bool:
+    def _exit_if_runner_dead(self) -> bool:
         """Heal and shut down if the runner is known to be dead, and return whether it is.
 
         A dead runner cannot reconnect, so the next run need not wait for the lease to expire.
@@ -217,20 +217,20 @@ class Daemon:
 
     def _claim(self, nodes: Sequence[Row]) -> None:
         self._nodes = nodes
-        self._lock.tell({**self._holder, "nodes": nodes})
+        self._lock.write_holder({**self._holder, "nodes": nodes})
 
     # --- housekeeping
 
-    def _look(self) -> None:
-        self._loop.after(_LOOK_S, self._look)
+    def _check_idle(self) -> None:
+        self._loop.after(_LOOK_S, self._check_idle)
         with contextlib.suppress(OSError):
             if os.fstat(2).st_size > _MOST_LOG:
                 os.ftruncate(2, 0)
         alone = not self._channel.connected and now() - self._channel.gone_at > _ALONE_S
-        if alone and not self._server.holds and not self._server.lease_left:
+        if alone and not self._server.has_conditions and not self._server.lease_left:
             self._end("no runner is connected")
 
-    def _heed_signals(self) -> None:
+    def _install_signal_handlers(self) -> None:
         wake, woken = os.pipe2(os.O_CLOEXEC | os.O_NONBLOCK)
         signal.signal(signal.SIGTERM, lambda *_: None)
         signal.set_wakeup_fd(woken, warn_on_full_buffer=False)

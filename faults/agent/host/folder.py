@@ -152,7 +152,7 @@ class Folder:
             os.close(fd)
             raise FolderHeld from None
         held = Lock(self, fd)
-        held.tell(holder)
+        held.write_holder(holder)
         return held
 
     @property
@@ -160,7 +160,7 @@ class Folder:
         """Whether the folder was removed after it was opened."""
         return not os.fstat(self.fd).st_nlink
 
-    def again(self) -> None:
+    def reopen(self) -> None:
         """Reopen the folder's path under the same descriptor, creating the folder if necessary."""
         fresh = Folder(self.name)
         os.dup2(fresh.fd, self.fd, inheritable=False)
@@ -179,7 +179,7 @@ class Lock:
         self._fd = fd
         _kept.add(fd)
 
-    def tell(self, holder: Mapping[str, Any]) -> None:
+    def write_holder(self, holder: Mapping[str, Any]) -> None:
         """Write ``holder``, with pid and start time, to the lock file.
 
         Write errors are ignored, so that a full disk does not prevent locking.

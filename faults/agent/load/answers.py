@@ -102,7 +102,7 @@ class Wanted:
         self._place, self._op, self._value = tuple(place), str(op), _number(described.get("value"))
         self.is_about_errors = place[:1] in (["error"], ["errors"])
 
-    def why_not(self, answer: Any, fill: Fill) -> str:
+    def mismatch(self, answer: Any, fill: Fill) -> str:
         """Describe the actual value if the condition fails; otherwise return ""."""
         found = _at(answer, self._place)
         value, wanted = _number(found), self._value
@@ -148,7 +148,7 @@ class Judge:
             if error := _number(_at(answer, place)):
                 why = f"{_dotted(place)} is {excerpt(json.dumps(error), _LONGEST)}"
                 return (UNKNOWN, f"error: {why}") if self._finding else (REFUSED, why)
-        if self._wanted is not None and (why := self._wanted.why_not(answer, fill)):
+        if self._wanted is not None and (why := self._wanted.mismatch(answer, fill)):
             return REFUSED, why
         return DONE if self._value is None else self._value.compare(body, fill)
 

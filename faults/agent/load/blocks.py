@@ -66,14 +66,14 @@ class BlockSource:
             except (ValueError, LookupError, TypeError):
                 done(Reply(FAILED, reply.sent, why="the response has no block hash"))
                 return
-            self._ask(self._entry, digest, self._judge, done)
+            self._request(self._entry, digest, self._judge, done)
 
         if self._hash is None:
-            self._ask(self._entry, f"{height:x}" if self._in_hex else height, self._judge, done)
+            self._request(self._entry, f"{height:x}" if self._in_hex else height, self._judge, done)
         else:
-            self._ask(self._hash, height, self._hash_judge, by_hash)
+            self._request(self._hash, height, self._hash_judge, by_hash)
 
-    def _ask(self, entry: Entry, about: int | str, judge: Judge, done: Callable[[Reply], None]) -> None:
+    def _request(self, entry: Entry, about: int | str, judge: Judge, done: Callable[[Reply], None]) -> None:
         question, sent = entry.of(about), monotonic()
         if isinstance(question, Question):
             question = replace(question, most=_MOST_BYTES)

@@ -23,14 +23,14 @@ class Lookup:
         self.name, self._means = name, means
         self.not_found: set[str] = set()
 
-    def way(self, described: Mapping[str, Any], done: Done) -> Way:
+    def open_transport(self, described: Mapping[str, Any], done: Done) -> Way:
         """Open the lookup at one node. Raises Refused."""
 
         def interpreted(key: Key, at: float, said: Said) -> None:
             is_missing = said[0] == UNKNOWN and signature(said[1]) in self.not_found
             done(key, at, (REFUSED, said[1]) if is_missing else said)
 
-        return self._means.way(described, interpreted, finding=True)
+        return self._means.create(described, interpreted, finding=True)
 
 
 class Control:
@@ -46,7 +46,7 @@ class Control:
     ) -> None:
         self.node = str(described["node"])
         self._lookup, self._prefix, self._timeout, self._report = lookup, prefix, timeout, report
-        self.way = lookup.way(described, self._responded)
+        self.way = lookup.open_transport(described, self._responded)
         self._candidates: list[Key] = []
         """The first and the latest acknowledged key: the first may be lost, the latest not replicated yet."""
         self._found: Key | None = None

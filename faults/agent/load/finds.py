@@ -24,7 +24,7 @@ class Finds:
         """The highest height read, if keys are read back from blocks."""
         self._told: int | None = None
 
-    def saw(self, key: Key, twice: bool = False) -> None:
+    def record_found(self, key: Key, twice: bool = False) -> None:
         """Record a key as found; ``twice`` means that the node itself reported a duplicate."""
         stream, number = key
         page = self._pages.setdefault((stream, number // _PAGE), bytearray(_PAGE))
@@ -59,7 +59,7 @@ class Finds:
             first += end - start
         return True
 
-    def tell(self) -> dict[str, Any] | None:
+    def report(self) -> dict[str, Any] | None:
         """Return the fields of a ``found`` event, or None if nothing is new."""
         if not self._new and not self._notes and self.height == self._told:
             return None

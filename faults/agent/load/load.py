@@ -72,9 +72,9 @@ class Load:
             turns.add(stream.first + stream.sent * every, stream.send)
         for walk in self._walks:
             self._timers.append(loop.at(at, walk.step))
-        turns.late(self.name)  # start measuring scheduling lag
-        self._every(_TELL_S, self.tell)
-        self._every(_LOOK_S, self._look)
+        turns.max_lag(self.name)  # start measuring scheduling lag
+        self._every(_TELL_S, self.report)
+        self._every(_LOOK_S, self._poll)
 
     def _open_lookups(self, fields: Mapping[str, Any]) -> None:
         def report(result: dict[str, Any]) -> None:
@@ -118,7 +118,7 @@ class Load:
             if said is DONE and (readers or controls):
                 self._look_up(asked, node, self._fanout)
 
-        stream.way = self._means.way(described, responded)
+        stream.way = self._means.create(described, responded)
         return stream
 
     def _look_up(self, key: Key, writer: str, fanout: int) -> None:
@@ -149,7 +149,7 @@ class Load:
 
         self._timers.append(self._loop.at(due, again))
 
-    def _look(self) -> None:
+    def _poll(self) -> None:
         now = monotonic()
         for client in self._clients():
             client.way.look(now)
@@ -169,24 +169,24 @@ class Load:
         if self._sought is not None:
             self._sought()
 
-    def tell(self) -> None:
+    def report(self) -> None:
         """Emit events for the results since the last report."""
         at = monotonic()
-        told = {stream.node: news for stream in self._streams if (news := stream.tell()) is not None}
+        told = {stream.node: news for stream in self._streams if (news := stream.report()) is not None}
         if told:
-            about = {"load": self.name, "late_s": round(self._turns.late(self.name), 4), "nodes": told}
-            busy = self._pressure.share()
+            about = {"load": self.name, "late_s": round(self._turns.max_lag(self.name), 4), "nodes": told}
+            busy = self._pressure.fraction()
             if busy is not None:
                 about["busy"] = round(busy, 3)
             self._emit({"event": "load", "at": at, **about})
         for reader in self._reads.readers:
-            if read := reader.tell():
+            if read := reader.report():
                 self._emit({"event": "read", "at": at, "load": self.name, **read})
         for finds in self._finds:
-            if found := finds.tell():
+            if found := finds.report():
                 self._emit({"event": "found", "at": at, "load": self.name, **found})
         for walk in self._walks:
-            for found in walk.tell(at):
+            for found in walk.report(at):
                 self._emit({"event": "found", "at": at, "load": self.name, **found})
 
     def hand_over(self, of: Mapping[str, Any]) -> None:
@@ -200,7 +200,7 @@ class Load:
         for walk in [walk for walk in self._walks if walk.node in of]:
             walk.close()
             self._walks.remove(walk)
-        self.tell()
+        self.report()
         for reader in [reader for reader in self._reads.readers if reader.node in of]:
             reader.way.close()
             self._reads.readers.remove(reader)
@@ -213,12 +213,12 @@ class Load:
         self._turns.remove({stream.send for stream in self._streams})
 
         def settled() -> None:
-            self.tell()
+            self.report()
             done({"sent": {stream.node: stream.sent for stream in self._streams}})
 
         self._settled.append(settled)
 
-    def seek(
+    def read_back(
         self, of: Ranges, within: float, asked: Sequence[Mapping[str, Any]], done: Callable[[Any], None]
     ) -> None:
         """Read these keys back, from blocks or by lookup, and call ``done`` with each node's result.
@@ -242,7 +242,7 @@ class Load:
                     results[walk.node] = result
             if len(results) == len(asked or self._walks):
                 self._sought = None
-                self.tell()
+                self.report()
                 done({"nodes": results})
 
         searches = []
@@ -256,13 +256,13 @@ class Load:
             search = Search(
                 self._loop, self._prefix, of, finds, until=until, timeout=self._timeout, done=found
             )
-            search.way = self._find.way(described, search.settled)
+            search.way = self._find.open_transport(described, search.settled)
             searches.append(search)
             self._finds.append(finds)
         self._searches = searches
         self._sought = sought
         for search in searches:
-            search.go_on()
+            search.advance()
 
     def moved(self, names: frozenset[str]) -> None:
         """Reset the transports to nodes whose network namespace was replaced or removed."""

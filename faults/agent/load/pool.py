@@ -140,7 +140,7 @@ class Connection:
         token, self.token = self.token, None
         keep = answer.keep and bool(data) and not self._rest
         if first and keep:
-            self._pool.learn(data, answer.status)
+            self._pool.cache_headers(data, answer.status)
         self._pool.answered(token, self.used, answer.status, answer.body)
         if keep:
             self._pool.free(self)
@@ -233,9 +233,9 @@ class Pool:
                 self._failed(token, False, why)
         if not self._pause:
             self._pause = monotonic() + _PAUSE_S
-            self.loop.at(self._pause, self._again)
+            self.loop.at(self._pause, self._reconnect)
 
-    def _again(self) -> None:
+    def _reconnect(self) -> None:
         self._pause = 0.0
         self._connect()
 
@@ -257,7 +257,7 @@ class Pool:
             self._failed(token, True, why)
         self._connect()
 
-    def learn(self, answer: bytes, status: int) -> None:
+    def cache_headers(self, answer: bytes, status: int) -> None:
         """Cache the headers of a response that arrived in one read."""
         stop = answer.find(b"\r\n\r\n") + 4
         if _LENGTH in answer[:stop].lower():

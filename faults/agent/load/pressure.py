@@ -24,7 +24,7 @@ class Pressure:
             return None
         return int(found[1]) / 1e6 if found else None
 
-    def share(self) -> float | None:
+    def fraction(self) -> float | None:
         """Return the pressure since the last call, from 0 to 1, or None if it is unavailable."""
         before, since = self._total, self._at
         self._at, self._total = monotonic(), self._read()

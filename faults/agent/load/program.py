@@ -80,7 +80,7 @@ class ByProgram:
                 os.close(fd)
             said = getattr(error, "strerror", None) or error
             self._why = f"{self._command.words[0]} cannot be run: {said}"
-            self._later()
+            self._schedule_restart()
             return
         finally:
             for fd in (stdin, stdout, stderr):
@@ -91,11 +91,11 @@ class ByProgram:
         self._pipes = {out: bytearray(), errors: bytearray()}
         for fd in (self._in, out, errors):
             os.set_blocking(fd, False)
-        self._loop.watch(out, select.EPOLLIN, partial(self._hear, out))
-        self._loop.watch(errors, select.EPOLLIN, partial(self._hear, errors))
-        self._loop.watch(self._in, select.EPOLLOUT, self._tell)
+        self._loop.watch(out, select.EPOLLIN, partial(self._on_readable, out))
+        self._loop.watch(errors, select.EPOLLIN, partial(self._on_readable, errors))
+        self._loop.watch(self._in, select.EPOLLOUT, self._write_requests)
 
-    def _later(self) -> None:
+    def _schedule_restart(self) -> None:
         self._timer = self._loop.at(monotonic() + _AGAIN_S, self._start)
 
     def ask(self, asked: Key, key: bytes, until: float) -> None:
@@ -105,9 +105,9 @@ class ByProgram:
             line = b"send %b %d %b\n" % (key, asked[1], self._words.of(*asked))
         self._waiting.append((asked, key, line, until))
         if self._child is not None and len(self._waiting) == 1 and self._child.returncode is None:
-            self._tell(0)
+            self._write_requests(0)
 
-    def _tell(self, events: int) -> None:
+    def _write_requests(self, events: int) -> None:
         waiting = self._waiting
         if events & select.EPOLLERR and self._child is not None:  # the program closed its stdin
             self._loop.forget(self._in)
@@ -127,7 +127,7 @@ class ByProgram:
             self._untils.append((until, key))
         self._loop.change(self._in, 0)
 
-    def _hear(self, fd: int, _: int) -> None:
+    def _on_readable(self, fd: int, _: int) -> None:
         self._read(fd)
 
     def _read(self, fd: int) -> bool:
@@ -148,10 +148,10 @@ class ByProgram:
         into[:] = rest[-ERRORS:]
         now = monotonic()
         for line in lines:
-            self._answered(bytes(line), now)
+            self._handle_response(bytes(line), now)
         return True
 
-    def _answered(self, line: bytes, now: float) -> None:
+    def _handle_response(self, line: bytes, now: float) -> None:
         words = line.split(None, 1)
         if not words:
             return
@@ -182,7 +182,7 @@ class ByProgram:
                 pass
         code = self._child.wait()
         errors = bytes(list(self._pipes.values())[1])
-        self._let_go()
+        self._release()
         self._why = f"the program has ended: {complaint(code, errors)}"
         now = monotonic()
         owed, self._owed = self._owed, {}
@@ -193,9 +193,9 @@ class ByProgram:
         if now - self._began > _AGAIN_S:
             self._start()
         else:
-            self._later()
+            self._schedule_restart()
 
-    def _let_go(self) -> None:
+    def _release(self) -> None:
         self._child = None
         for fd in (self._in, self._pidfd, *self._pipes):
             self._loop.forget(fd)
@@ -227,4 +227,4 @@ class ByProgram:
         if self._child is not None:
             self._child.kill()
             self._child.wait()
-            self._let_go()
+            self._release()

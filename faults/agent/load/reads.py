@@ -21,7 +21,7 @@ class Reader:
 
     def __init__(self, lookup: Lookup, described: Mapping[str, Any]) -> None:
         self.node = str(described["node"])
-        self.way = lookup.way(described, self._responded)
+        self.way = lookup.open_transport(described, self._responded)
         self.in_flight = 0
         self._results: dict[str, list[Key]] = {}
         self._why = ""
@@ -33,7 +33,7 @@ class Reader:
         else:
             self._why = said[1]
 
-    def tell(self) -> dict[str, Any] | None:
+    def report(self) -> dict[str, Any] | None:
         """Return the fields of a ``read`` event, or None if nothing is new."""
         news: dict[str, Any] = {name: ranges.by_stream(keys) for name, keys in self._results.items()}
         if self._why:

@@ -85,12 +85,12 @@ class LoadRelay:
 
     def _take(self, line: bytes) -> None:
         if not line.startswith(b'{"id":'):
-            self._link.pass_on(line)
+            self._link.send_line(line)
             return
         reply = json.loads(line)
         request = self._asked.pop(reply["id"], None)
         if request is not None:
-            request.answer({k: v for k, v in reply.items() if k != "id"})
+            request.respond({k: v for k, v in reply.items() if k != "id"})
 
     def _ended(self) -> None:
         """Report an unexpected exit of the generator and fail its pending requests."""

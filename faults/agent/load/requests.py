@@ -24,7 +24,7 @@ class Loads:
 
     def __init__(self, loop: EyeLoop, connection: socket.socket) -> None:
         self._loop = loop
-        self._link = AgentStream(loop, connection, self._take, loop.stop)
+        self._link = AgentStream(loop, connection, self._handle_line, loop.stop)
         self._nodes = WatchedNodes()
         self._turns = Turns(loop)
         self._loads: dict[str, Load] = {}
@@ -39,7 +39,7 @@ class Loads:
             "drop": self._do_drop,
         }
 
-    def _take(self, line: bytes) -> None:
+    def _handle_line(self, line: bytes) -> None:
         answer(self._link, line, self._known, "the load generator")
 
     def _do_nodes(self, request: Request) -> None:
@@ -81,7 +81,7 @@ class Loads:
     def _do_seek(self, request: Request) -> None:
         of = {int(stream): ranges.read(text) for stream, text in request.fields["of"].items()}
         within = request.seconds("within", 30.0)
-        self._load(request).seek(of, within, request.fields.get("streams") or (), request.ok)
+        self._load(request).read_back(of, within, request.fields.get("streams") or (), request.ok)
 
     def _do_drop(self, request: Request) -> None:
         load = self._loads.pop(str(request.fields["load"]), None)

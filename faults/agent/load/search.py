@@ -57,7 +57,7 @@ class Search:
         self._over = loop.at(self._end_by, lambda: self._end(self._why or _LATE))
         self.way: Way
 
-    def go_on(self) -> None:
+    def advance(self) -> None:
         """Send lookups up to the concurrency limit."""
         if self._ended:
             return
@@ -85,7 +85,7 @@ class Search:
         else:  # keys that keep failing go last, so that they do not hide the others
             self._left, self._again, self._stuck = chain(self._left, self._again), [], False
             at = now + _PAUSE_S if self._last else min(now + _PAUSE_S, self._until)
-            self._timer = self._loop.at(at, self.go_on)
+            self._timer = self._loop.at(at, self.advance)
 
     def settled(self, key: Key, at: float, said: Said) -> None:
         """Record the outcome of one lookup."""
@@ -96,7 +96,7 @@ class Search:
         if not self._why:
             self._answered = max(self._answered, at)
         if kind in (ACKED, TWICE):
-            self._finds.saw(key, twice=kind == TWICE)
+            self._finds.record_found(key, twice=kind == TWICE)
         elif kind in (REFUSED, WRONG) and self._last:
             self._finds.note("missing", key)
             if kind == WRONG:
@@ -104,7 +104,7 @@ class Search:
         else:
             self._again.append(key)
         if self._timer is None:
-            self._timer = self._loop.at(0.0, self.go_on)
+            self._timer = self._loop.at(0.0, self.advance)
 
     def _end(self, result: bool | str) -> None:
         self.close()

@@ -74,7 +74,7 @@ class Stream:
             why = why.partition(":")[0]
         reasons.setdefault(why, []).append(asked[1])
 
-    def tell(self) -> dict[str, Any] | None:
+    def report(self) -> dict[str, Any] | None:
         """Return this stream's entry for a ``load`` event, or None if nothing is new."""
         if self.sent == self._told and not self._acked and not self._others:
             return None

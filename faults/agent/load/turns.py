@@ -46,7 +46,7 @@ class Turns:
         self._late: dict[str, float] = {}
         """Caller of ``late`` → maximum scheduling lag (s) since its last call."""
         # Edge-triggered, so the timerfd is never read. Pending responses are handled before each tick.
-        loop.watch(self._fd, select.EPOLLIN | select.EPOLLET, self._rung)
+        loop.watch(self._fd, select.EPOLLIN | select.EPOLLET, self._on_timer)
 
     def add(self, at: float, send: Send) -> None:
         """Call ``send`` from ``at`` on."""
@@ -58,7 +58,7 @@ class Turns:
         self._heap = [entry for entry in self._heap if entry[2] not in sends]
         heapq.heapify(self._heap)
 
-    def _rung(self, _: int) -> None:
+    def _on_timer(self, _: int) -> None:
         self._loop.at(0.0, self._turn)
 
     def _turn(self) -> None:
@@ -75,7 +75,7 @@ class Turns:
             heapq.heapreplace(heap, (due if due > now else now + TURN_S, order, send))
         self._arm(now)
 
-    def late(self, who: str) -> float:
+    def max_lag(self, who: str) -> float:
         """Return the maximum lag (s) since ``who`` last called, including a tick that is overdue now."""
         before = self._late.get(who, 0.0)
         self._late[who] = 0.0

@@ -126,14 +126,14 @@ class Walk:
             self._result = "the blocks could not all be read again in time"
         return self._result
 
-    def tell(self, now: float) -> list[dict[str, Any]]:
+    def report(self, now: float) -> list[dict[str, Any]]:
         """Return the fields of the new ``found`` events."""
-        news = self._finds.tell()
+        news = self._finds.report()
         events = [{k: v for k, v in news.items() if k != "twice"}] if news else []
         audit, self._audit = self._audit, None
         if audit is not None:
             unconfirmed = ranges.by_stream(key for block in audit.unconfirmed for key in block.keys)
-            events.append({**(audit.finds.tell() or {}), "audit": True, "unconfirmed": unconfirmed})
+            events.append({**(audit.finds.report() or {}), "audit": True, "unconfirmed": unconfirmed})
             # Ages, not times: only the time of the event is converted to the runner's clock.
             blocks = [
                 [None if seen.after == -inf else round(now - seen.after, 3), round(now - seen.by, 3), keys]
@@ -282,7 +282,7 @@ class Walk:
 
 def _record(finds: Finds, block: _Block) -> None:
     for key in block.keys:
-        finds.saw(key)
+        finds.record_found(key)
     for key in block.wrong:
         finds.note("wrong", key)
 

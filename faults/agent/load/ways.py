@@ -51,7 +51,7 @@ class Means:
         """Substitute a request's ``$key``, ``$word`` and ``$number`` in a text."""
         return filled(text, key_text(self.prefix, key), key[1], self.words.of(*key))
 
-    def way(self, described: Mapping[str, Any], done: Done, *, finding: bool = False) -> Way:
+    def create(self, described: Mapping[str, Any], done: Done, *, finding: bool = False) -> Way:
         """Create the transport that ``described`` specifies. Raises Refused."""
         value = value_of(described)
 

@@ -65,16 +65,16 @@ class Program:
             ready = self._wait()
             for modules, one in list(self._copies.items()):
                 if one.tells in ready:
-                    self._hear_copy(modules, one)
+                    self._read_fork_server(modules, one)
             for descriptor in ready & set(self._pending):
-                self._hear(descriptor)
+                self._read_response(descriptor)
             if self._asks in ready:
                 data = os.read(self._asks, _CHUNK)
                 if not data:
                     break
                 *lines, rest = (rest + data).split(b"\n")
                 for line in lines:
-                    self._take(json.loads(line))
+                    self._dispatch(json.loads(line))
         os.close(self._lives)
         for one in self._copies.values():
             os.close(one.asks)
@@ -92,16 +92,16 @@ class Program:
         for descriptor in (self._asks, *self._pending, *(c.tells for c in self._copies.values())):
             poll.register(descriptor, select.POLLIN)
         ready = {found for found, _ in poll.poll(1000 * WAKE_S if self._pending or self._copies else None)}
-        for pid in self._own():
+        for pid in self._supervisor_pids():
             with suppress(ProcessLookupError):
                 os.kill(pid, signal.SIGCONT)
         return ready
 
-    def _own(self) -> frozenset[int]:
+    def _supervisor_pids(self) -> frozenset[int]:
         """Return the PIDs of guards and fork servers, which clean up their own descendants."""
         return frozenset(self._guards | {one.pid for one in self._copies.values()})
 
-    def _take(self, message: Message) -> None:
+    def _dispatch(self, message: Message) -> None:
         if self._held is not None:
             self._held.append(message)
             return
@@ -118,9 +118,9 @@ class Program:
     def _open(self, message: Message) -> None:
         def over(answer: Mapping[str, Any]) -> None:
             held, self._held = self._held or [], None
-            self._tell(message, problem=answer.get("why", ""), about=answer.get("about", ""))
+            self._respond(message, problem=answer.get("why", ""), about=answer.get("about", ""))
             for one in held:
-                self._take(one)
+                self._dispatch(one)
 
         def loaded(answer: dict[str, Any]) -> None:
             if answer["status"] != "succeeded":
@@ -165,24 +165,24 @@ class Program:
         def checked(answer: dict[str, Any]) -> None:
             modules = tuple(toolkit.modules(activity))
             if answer.get("copy") and modules and activity.get("type") == "probe":
-                self._copy(modules)
-            self._tell(message, problem=answer.get("why", ""))
+                self._start_fork_server(modules)
+            self._respond(message, problem=answer.get("why", ""))
 
         self._start(Task(str(activity.get("name")), work, CHECK_WITHIN_S, self._world.hide), checked)
 
-    def _copy(self, modules: tuple[str, ...]) -> None:
+    def _start_fork_server(self, modules: tuple[str, ...]) -> None:
         if modules not in self._copies:
             world = self._world
             self._copies[modules] = copy(modules, lambda asks, tells: Program(asks, tells, world).serve())
 
-    def _hear_copy(self, modules: tuple[str, ...], one: Copy) -> None:
-        answers = one.hear()
+    def _read_fork_server(self, modules: tuple[str, ...], one: Copy) -> None:
+        answers = one.read_responses()
         if answers is None:  # the fork server exited; later probes run without it
             del self._copies[modules]
             self._guards -= reap()[0]
             answers = [{"id": number, **_killed()} for number in one.owed]
         for answer in answers:
-            self._tell(answer, **answer)
+            self._respond(answer, **answer)
 
     def _run(self, message: Message) -> None:
         activity = message["activity"]
@@ -193,7 +193,7 @@ class Program:
 
         def over(answer: dict[str, Any]) -> None:
             self._kept.update(answer.pop("kept", ()))
-            self._tell(message, **{**_NOTHING, **answer})
+            self._respond(message, **{**_NOTHING, **answer})
 
         task = Task(
             str(activity.get("name")),
@@ -212,7 +212,7 @@ class Program:
         self._guards.add(guarded.pid)
         self._pending[guarded.answer] = _Pending(then, guarded.stop)
 
-    def _hear(self, descriptor: int) -> None:
+    def _read_response(self, descriptor: int) -> None:
         """Read the next chunk of a response, and complete the request at EOF."""
         pending = self._pending[descriptor]
         data = os.read(descriptor, _CHUNK)
@@ -226,10 +226,10 @@ class Program:
         if pending.told:
             pending.then(json.loads(pending.told))
             return
-        kill_below(self._own() | self._kept)  # the dead guard's children were reparented here
+        kill_below(self._supervisor_pids() | self._kept)  # the dead guard's children were reparented here
         pending.then(_killed())
 
-    def _tell(self, message: Message, **fields: Any) -> None:
+    def _respond(self, message: Message, **fields: Any) -> None:
         data = json.dumps({"id": message["id"], **fields}).encode() + b"\n"
         while data:
             data = data[os.write(self._tells, data) :]

@@ -57,10 +57,10 @@ class Copy:
         """Forward a request."""
         if message["do"] == "run":
             self.owed.add(message["id"])
-        with suppress(BrokenPipeError):  # the server just exited, which ``hear`` will detect
+        with suppress(BrokenPipeError):  # the server just exited, which ``read_responses`` will detect
             os.write(self.asks, json.dumps(message).encode() + b"\n")
 
-    def hear(self) -> list[dict[str, Any]] | None:
+    def read_responses(self) -> list[dict[str, Any]] | None:
         """Return the responses received, or None if the server has exited."""
         data = os.read(self.tells, _CHUNK)
         if not data:

@@ -94,7 +94,7 @@ def start(task: Task, life: int, close: tuple[int, ...]) -> Guarded:
         try:
             for descriptor in (ours, stop, *close):
                 os.close(descriptor)
-            _Guard(task, life, theirs, stops).stand()
+            _Guard(task, life, theirs, stops).supervise()
             code = 0
         except BaseException:
             traceback.print_exc()
@@ -111,7 +111,7 @@ class _Guard:
         self._answer = b""
         self._printed = _Printed(task)
 
-    def stand(self) -> None:
+    def supervise(self) -> None:
         """Run the worker, send its response, and clean up its process tree."""
         for number in _SIGNALS:
             signal.signal(number, signal.SIG_IGN)
@@ -135,7 +135,7 @@ class _Guard:
         if stays:
             self._linger()
             self._end(child)
-        while self._read in self._look(0):
+        while self._read in self._poll(0):
             pass
         self._printed.finish()
 
@@ -161,7 +161,7 @@ class _Guard:
                     "status": "timeout",
                     "why": f"it timed out after {self._task.within_s:g} s and was killed",
                 }
-            ready = self._look(min(left_s, LOOK_S), ended, self._stops)
+            ready = self._poll(min(left_s, LOOK_S), ended, self._stops)
             if {self._life, self._stops} & ready:
                 return {"status": "unfinished", "why": "it was cancelled"}
             if ended in ready and self._told not in ready:
@@ -172,7 +172,7 @@ class _Guard:
         found: Answer = json.loads(self._answer)
         return found
 
-    def _look(self, within_s: float, *more: int) -> set[int]:
+    def _poll(self, within_s: float, *more: int) -> set[int]:
         """Poll and read the response and output pipes; return the ready descriptors."""
         poll = select.poll()
         for descriptor in (self._life, *more, *(d for d in (self._told, self._read) if d >= 0)):
@@ -192,7 +192,7 @@ class _Guard:
 
     def _linger(self) -> None:
         """Wait until the server exits or the task has no processes left."""
-        while reap()[1] and self._life not in self._look(IDLE_S):
+        while reap()[1] and self._life not in self._poll(IDLE_S):
             pass
 
     def _end(self, child: int) -> None:

@@ -100,7 +100,7 @@ class _Export:
         self.around = {key: value for key, value in around.items() if value}
         self.foreign = frozenset(s.name for s in self.scenario.timeline if isinstance(s.fault, Activity))
 
-    def leave(self, what: str, why: str) -> None:
+    def omit(self, what: str, why: str) -> None:
         """Record an item that is omitted from the experiment."""
         self.left_out.append(LeftOut(what, why))
 
@@ -109,7 +109,7 @@ class _Export:
         used = set(variables(self.scenario.resolved))
         for name, value in self.scenario.parameters.items():
             if name not in used:
-                self.leave(f"parameter '{name}'", f"the value {value} is inlined; export again to change it")
+                self.omit(f"parameter '{name}'", f"the value {value} is inlined; export again to change it")
         return {name: value for name, value in self.scenario.parameters.items() if name in used}
 
     def control(self) -> dict[str, Any]:
@@ -137,7 +137,7 @@ class _Export:
                     f"'{expectation.of}' is run by Chaos Toolkit, "
                     "which does not report its end time to Seatrial"
                 )
-                self.leave(f"expectation '{expectation.name}'", why)
+                self.omit(f"expectation '{expectation.name}'", why)
             else:
                 arguments = self._literal(meant(said))
                 yield own("probe", expectation.name, "probes.expect", arguments, tolerance=MET)
@@ -152,7 +152,7 @@ class _Export:
         raw = dict(zip(names, self.scenario.resolved.get("timeline", ()), strict=True))
         now, last, slow = 0.0, "", ""
         for start, step in in_order(self.scenario):
-            if (at := self._moment(step)) is not None:
+            if (at := self._schedule_fields(step)) is not None:
                 func, arguments = arguments_of({**raw[step.name], **at, "name": step.name})
                 yield own("action", step.name, f"actions.{func}", self._literal(arguments))
                 slow = ""
@@ -160,12 +160,12 @@ class _Export:
                 self.reached.add(step.name)
                 after = step.at.name if step.at is not None and step.at.anchor == "end" else ""
                 if unsure := (after if after != last else "") if after in self.foreign else slow:
-                    self.leave(f"exact start time of '{step.name}'", f"the duration of '{unsure}' is unknown")
-                yield self._reached(step, raw[step.name], start - now)
+                    self.omit(f"exact start time of '{step.name}'", f"the duration of '{unsure}' is unknown")
+                yield self._sequential_activity(step, raw[step.name], start - now)
                 slow = step.name if step.name in self.foreign else slow
             now, last = start, step.name
 
-    def _moment(self, step: Step) -> dict[str, Any] | None:
+    def _schedule_fields(self, step: Step) -> dict[str, Any] | None:
         """Return field overrides for a step that can be scheduled, or None if it cannot be."""
         if step.name in self.foreign:
             return None
@@ -175,14 +175,14 @@ class _Export:
         moment = without(step, other)
         return None if moment is None or moment.name in self.reached else {"at": str(moment)}
 
-    def _reached(self, step: Step, raw: Mapping[str, Any], wait_s: float) -> dict[str, Any]:
+    def _sequential_activity(self, step: Step, raw: Mapping[str, Any], wait_s: float) -> dict[str, Any]:
         """Build an activity that starts ``wait_s`` after the method reaches it."""
         if isinstance(step.fault, Activity):
             activity = {"type": step.fault.type, **step.fault.activity}
             self.foreign_part(f"'{step.name}'", activity)
             for key in ("when", "roll", "repeat"):
                 if key in raw:
-                    self.leave(
+                    self.omit(
                         f"'{key}' of '{step.name}'", "Chaos Toolkit runs each activity once, in method order"
                     )
         else:
@@ -198,10 +198,10 @@ class _Export:
         provider = activity["provider"]
         if "timeout" in activity:
             advice = "" if provider["type"] == "python" else "; set 'timeout' on the provider instead"
-            self.leave(f"'timeout' of {what}", f"Chaos Toolkit waits until an activity ends{advice}")
+            self.omit(f"'timeout' of {what}", f"Chaos Toolkit waits until an activity ends{advice}")
         if provider["type"] == "python" and (path := _beside(provider["module"], self.scenario.folder)):
             why = f"to import {path}, run 'chaos' with PYTHONPATH={self.scenario.folder}"
-            self.leave(f"module '{provider['module']}' of {what}", why)
+            self.omit(f"module '{provider['module']}' of {what}", why)
 
     def _literal(self, arguments: Any) -> Any:
         """Escape ``$`` if configuration or secrets exist, since they enable substitution."""

@@ -65,7 +65,7 @@ class Hypothesis:
             why = f"'${{{unknown.args[0]}}}' is resolved only at run time: replace it with a literal value"
             self.left_out.append(LeftOut(what, why))
 
-    def when(self, strategy: str, steps: Sequence[Any], pause_s: float) -> None:
+    def add_expectations(self, strategy: str, steps: Sequence[Any], pause_s: float) -> None:
         """Add expectations for the third-party probes, following the hypothesis strategy.
 
         The default is before and after the faults. ``pause_s``, the method's final pause, becomes the

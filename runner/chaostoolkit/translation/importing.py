@@ -82,7 +82,7 @@ class _Import:
     left_out: list[LeftOut] = field(default_factory=list)
     notes: list[str] = field(default_factory=list)
 
-    def leave(self, what: str, why: str) -> None:
+    def omit(self, what: str, why: str) -> None:
         """Record an item that is omitted from the scenario."""
         self.left_out.append(LeftOut(what, why))
 
@@ -90,7 +90,7 @@ class _Import:
         """Return the experiment's list under ``key``; record any other type as omitted."""
         given = self.experiment.get(key)
         if given is not None and not isinstance(given, list):
-            self.leave(f"'{key}'", "not a list")
+            self.omit(f"'{key}'", "not a list")
         return given if isinstance(given, list) else []
 
 
@@ -176,15 +176,15 @@ def _timeline(one: _Import, taken: set[str]) -> None:
     strategy = _strategy(one, "hypothesis")
     if strategy not in _STRATEGIES:
         why = f"treated as 'default'; the known strategies are {', '.join(_STRATEGIES)}"
-        one.leave(f"the strategy '{strategy}' of the hypothesis", why)
-    hypothesis.when(strategy, method.steps, method.pause_s)
+        one.omit(f"the strategy '{strategy}' of the hypothesis", why)
+    hypothesis.add_expectations(strategy, method.steps, method.pause_s)
     if any(p["probe"]["provider"]["type"] == "http" for p in hypothesis.predicates):
         one.notes.append(UNREACHED)
     if any(step.get("activity", {}).get("type") == "probe" for step in method.steps):
         one.notes.append(UNASKED)
     for key in around:
         if key not in ("title", "probes"):
-            one.leave(f"'{key}' of the hypothesis", "controls run only around activities and probes")
+            one.omit(f"'{key}' of the hypothesis", "controls run only around activities and probes")
     if hypothesis.predicates:
         one.data["define"] = {**one.data.get("define", {}), STEADY: hypothesis.predicates}
     one.data |= {k: v for k, v in (("timeline", method.steps), ("expect", hypothesis.expect)) if v}
@@ -203,14 +203,14 @@ def _toolkit(one: _Import) -> None:
     for key in ("configuration", "secrets"):
         given = one.experiment.get(key)
         if given and not isinstance(given, Mapping):
-            one.leave(f"'{key}'", "not a mapping")
+            one.omit(f"'{key}'", "not a mapping")
         elif given:
             out[key] = given
     controls = [c for i, c in enumerate(one.items("controls"), 1) if _control(one, c, i)]
     taken = (_rollback(one, r, i) for i, r in enumerate(one.items("rollbacks"), 1))
     rollbacks = [r for r in taken if r is not None]
     if _strategy(one, "rollbacks") not in ("default", "always"):
-        one.leave("the strategy of the rollbacks", "rollbacks always run at the end of a run")
+        one.omit("the strategy of the rollbacks", "rollbacks always run at the end of a run")
     out |= {k: v for k, v in (("controls", controls), ("rollbacks", rollbacks)) if v}
     one.data.pop("chaostoolkit", None)
     if out:
@@ -223,7 +223,7 @@ def _control(one: _Import, raw: Any, number: int) -> bool:
         return False
     called = raw.get("name") if isinstance(raw, Mapping) else None
     if why := foreign.problems(raw, ControlFields):
-        one.leave(f"control '{called}'" if called else f"control {number}", why)
+        one.omit(f"control '{called}'" if called else f"control {number}", why)
     return not why
 
 
@@ -234,7 +234,7 @@ def _rollback(one: _Import, raw: Any, number: int) -> dict[str, Any] | None:
     called = raw.get("name") if isinstance(raw, Mapping) else None
     what = f"rollback '{called}'" if called else f"rollback {number}"
     if isinstance(raw, Mapping) and raw.get("background") is True:
-        one.leave(f"'background' of {what}", "rollbacks are run one after another")
+        one.omit(f"'background' of {what}", "rollbacks are run one after another")
         raw = {k: v for k, v in raw.items() if k != "background"}
     kept = foreign.fits(raw, Activity, what, one.left_out)
     return kept and {k: v for k, v in kept.items() if (k, v) != ("type", "action")}
@@ -248,14 +248,14 @@ def _rest(one: _Import) -> None:
                 [str(tag) for tag in value if tag != "seatrial"] if isinstance(value, list) else [str(value)]
             )
             if tags:
-                one.leave(f"tags {', '.join(tags)}", "scenarios do not support tags")
+                one.omit(f"tags {', '.join(tags)}", "scenarios do not support tags")
         elif key == "extensions":
             for extension in one.items(key):
                 name = extension.get("name") if isinstance(extension, Mapping) else extension
                 if name != "seatrial":
-                    one.leave(f"extension '{name}'", "the extension belongs to another tool")
+                    one.omit(f"extension '{name}'", "the extension belongs to another tool")
         elif key not in _KNOWN:
-            one.leave(f"'{key}'", _ELSEWHERE.get(key, "unknown experiment key"))
+            one.omit(f"'{key}'", _ELSEWHERE.get(key, "unknown experiment key"))
 
 
 def _text(one: _Import) -> str:

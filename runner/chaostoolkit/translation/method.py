@@ -63,7 +63,7 @@ class Method:
             del kept["name"]
         if kept.get("type") == "action":
             del kept["type"]
-        self.steps.append({"at": self.moment(before), **self.until, "name": name, "activity": kept})
+        self.steps.append({"at": self.next_start(before), **self.until, "name": name, "activity": kept})
         self.until = {}
         if raw.get("background") is not True:
             self.anchor, self.pause_s = f"end of {name}", after
@@ -86,7 +86,7 @@ class Method:
         else:
             step = step_of(kind, arguments)
             name = str(step.get("name") or self.names.make(raw.get("name"), kind))
-            timing = {} if "at" in step or "when" in step else {"at": self.moment(before), **self.until}
+            timing = {} if "at" in step or "when" in step else {"at": self.next_start(before), **self.until}
             self.until = {} if timing else self.until
             self.steps.append({**timing, **step, "name": name})
             self.anchor, self.pause_s = name, after
@@ -113,7 +113,7 @@ class Method:
         self.until = {k: v for k, v in given.items() if k in ("when", "within")}
         self.pause_s += after
 
-    def moment(self, more_s: float = 0.0) -> str:
+    def next_start(self, more_s: float = 0.0) -> str:
         """Return the ``at`` value for the next activity, delayed by ``more_s``."""
         wait = self.pause_s + more_s
         if not self.anchor:

@@ -51,7 +51,7 @@ def follow(job: Errand, context: str, scenario: Scenario | None, options: Option
                 listener(event)
         done = _fetch(job, options.out)
         if options.exports and done.verdict:
-            options.exports.judged(done.verdict)
+            options.exports.emit_verdict(done.verdict)
     except KeyboardInterrupt:
         console.note(f"\nthe trial continues in the cluster as {_reattach_hint(job, context)}")
         raise typer.Exit(exit_codes.ABORTED) from None

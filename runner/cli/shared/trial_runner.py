@@ -62,7 +62,7 @@ def perform(label: str, scenario: Scenario, options: Options) -> Done:
         verdict["exit_code"] = outcome.exit_code  # includes problems found during teardown
         events = _leave_reports(outcome.directory, scenario, verdict)
     if verdict is not None and options.exports is not None:
-        options.exports.judged(verdict)
+        options.exports.emit_verdict(verdict)
     interrupted = any(e["event"] == "end" and e.get("why") == "interrupt" for e in events)
     return Done(label, outcome.exit_code, verdict, outcome.directory, outcome.message, interrupted)
 

@@ -104,7 +104,7 @@ def _agent() -> Capability:
         os.close(from_agent[1])
     link = AgentLink(from_agent[0], to_agent[1], lambda event: None)
     try:
-        hello = link.greet(within_s=10)
+        hello = link.handshake(within_s=10)
         made = link.request("create", nodes=[_node("a"), _node("b")], within_s=10)["addresses"]
         able = sorted(k for k, v in (hello.get("capabilities") or {}).items() if v is True)
         detail = f"responded and created {len(made)} nodes" + (
@@ -174,7 +174,7 @@ def _cgroups() -> Capability:
     """Check the CPU, memory and I/O cgroup controllers with a real process."""
     remedy = "resource limits need root or a delegated cgroup: systemd-run --user --scope -p Delegate=yes"
     what = {CPU: "CPU", MEMORY: "memory", IO: "disk I/O"}
-    Owner.is_this_process()
+    Owner.claim()
     errors = {one: works(one) for one in what}
     able = [what[one] for one, why in errors.items() if why is None]
     lacks = [f"{what[one]}: {why}" for one, why in errors.items() if why is not None]

@@ -55,7 +55,7 @@ def _breaks(plan: Plan, planned: Sequence[PlannedChange], begins_s: float, seed:
     observer = _Observer(simulation)
     before: Mapping[str, Mapping[str, Any]] = {}
     for change in planned:
-        observer.look(begins_s + change.at_s)
+        observer.sample_until(begins_s + change.at_s)
         state = change.model.describe()
         _cut(simulation, state.get("cuts"), names)
         observer.forget(_turn(simulation, before.get("status", {}), state.get("status", {}), names))
@@ -65,9 +65,9 @@ def _breaks(plan: Plan, planned: Sequence[PlannedChange], begins_s: float, seed:
             simulation.clock(name, partial(_error, clock, begins_s))
         before = state
     until = simulation.t + RECOVERS_S
-    while simulation.t + WELL_S <= until and not observer.has_lost():
-        if observer.finds_well():
-            return observer.has_lost()
+    while simulation.t + WELL_S <= until and not observer.has_safety_violation():
+        if observer.stays_healthy():
+            return observer.has_safety_violation()
     return True
 
 
@@ -145,13 +145,13 @@ class _Observer:
         """Nodes whose finalized height had regressed in the last sample."""
         self._has_lost = False
 
-    def look(self, until: float) -> list[Mapping[str, Any]]:
+    def sample_until(self, until: float) -> list[Mapping[str, Any]]:
         """Advance to ``until`` while sampling; return each node's last facts, empty if unresponsive."""
         simulation = self._simulation
         told: list[Mapping[str, Any]] = []
         while simulation.t < until:
             simulation.run(min(until, simulation.t + LOOKS_S))
-            told = [simulation.facts_or_nothing(name) for name in simulation.names]
+            told = [simulation.facts_or_empty(name) for name in simulation.names]
             heights = {n: int(t["finalized"][0]) for n, t in zip(simulation.names, told, strict=True) if t}
             below = {name for name, height in heights.items() if height < self._highest.get(name, 0)}
             self._has_lost = self._has_lost or bool(below & self._below)
@@ -164,16 +164,16 @@ class _Observer:
         for name in names:
             self._highest.pop(name, None)
 
-    def has_lost(self) -> bool:
+    def has_safety_violation(self) -> bool:
         """Return whether a finalized block was lost or contradicted."""
         return self._has_lost or bool(self._simulation.conflicts)
 
-    def finds_well(self) -> bool:
+    def stays_healthy(self) -> bool:
         """Run for ``WELL_S``; return whether all nodes respond, connect, agree and finalize blocks."""
         simulation = self._simulation
         final, end, agreed = min(self._highest.values(), default=0), simulation.t + WELL_S, False
         while simulation.t < end:
-            told = self.look(simulation.t + LOOKS_S)
+            told = self.sample_until(simulation.t + LOOKS_S)
             if not all(told):
                 return False
             agreed = agreed or len({(tuple(t["head"]), t["state"]) for t in told}) == 1

@@ -96,28 +96,28 @@ class Search:
 
         If the network can be simulated, up to ``rehearsals`` schedules are simulated first.
         """
-        hints = self._rehearsed(rehearsals) if can_rehearse(self.scenario.network) else iter(())
+        hints = self._simulated_failures(rehearsals) if can_rehearse(self.scenario.network) else iter(())
         seen_once = None
-        for schedules in (hints, self._drawn(most, within_s)):
-            while broken := self._first(schedules):
-                found = self._made_small(broken)
+        for schedules in (hints, self._random_schedules(most, within_s)):
+            while broken := self._first_failure(schedules):
+                found = self._shrink_and_confirm(broken)
                 if found.broke:
                     return found
                 seen_once = seen_once or found
                 self.note("the failure did not reproduce; continuing the search")
         return seen_once
 
-    def _made_small(self, broken: Schedule) -> Found:
+    def _shrink_and_confirm(self, broken: Schedule) -> Found:
         """Shrink a failing schedule and rerun it to confirm the failure.
 
         If only the original schedule reproduces the failure, return the original.
         """
         self.note(f"found a failure after {self.trials} trials; shrinking the fault schedule")
-        least = smallest(broken, lambda schedules: self._first(iter(schedules)))
-        again = self._all([least] * CONFIRMED)
+        least = smallest(broken, lambda schedules: self._first_failure(iter(schedules)))
+        again = self._run_all([least] * CONFIRMED)
         if least != broken and not any(map(_is_broken, again)):
             self.note("the shrunk schedule did not reproduce the failure; retrying the original schedule")
-            before = self._all([broken] * CONFIRMED)
+            before = self._run_all([broken] * CONFIRMED)
             if any(map(_is_broken, before)):
                 least, again = broken, before
         broke = sum(map(_is_broken, again))
@@ -125,12 +125,12 @@ class Search:
         file = self._write_found(least, text)
         return Found(file, self.space.timeline(least), self._reasons[least], broke, len(again))
 
-    def _drawn(self, most: int | None, within_s: float | None) -> Iterator[Schedule]:
+    def _random_schedules(self, most: int | None, within_s: float | None) -> Iterator[Schedule]:
         """Yield distinct, plannable random schedules until the budget is spent."""
         rng, seen = random.Random(self.seed), set[Schedule]()
         while (most is None or len(seen) < most) and (within_s is None or self._clock.now() < within_s):
             for _ in range(DRAWS):
-                schedule = self.space.draw(rng)
+                schedule = self.space.generate(rng)
                 if schedule not in seen and not (why := self._plan(schedule)[1]):
                     break
             else:
@@ -140,7 +140,7 @@ class Search:
             seen.add(schedule)
             yield schedule
 
-    def _rehearsed(self, most: int) -> Iterator[Schedule | None]:
+    def _simulated_failures(self, most: int) -> Iterator[Schedule | None]:
         """Yield shrunk schedules that break the simulation, as candidates for live trials.
 
         Yield None after every other simulation, so that the caller can attend to running trials.
@@ -150,7 +150,7 @@ class Search:
             if spent_s > REHEARSED_S:
                 return
             began_s = self._clock.now()
-            schedule: Schedule | None = self.space.draw(rng)
+            schedule: Schedule | None = self.space.generate(rng)
             if schedule and self._breaks_simulation(schedule):
                 schedule = smallest(schedule, lambda some: next(filter(self._breaks_simulation, some), None))
             else:
@@ -180,14 +180,14 @@ class Search:
 
     # -- trials
 
-    def _first(self, schedules: Iterator[Schedule | None]) -> Schedule | None:
+    def _first_failure(self, schedules: Iterator[Schedule | None]) -> Schedule | None:
         """Return the first schedule that breaks the network, and stop the other trials."""
-        return next((s for s, result in self._tried(schedules) if _is_broken(result)), None)
+        return next((s for s, result in self._run_schedules(schedules) if _is_broken(result)), None)
 
-    def _all(self, schedules: Sequence[Schedule]) -> list[Result]:
-        return [result for _, result in self._tried(iter(schedules))]
+    def _run_all(self, schedules: Sequence[Schedule]) -> list[Result]:
+        return [result for _, result in self._run_schedules(iter(schedules))]
 
-    def _tried(self, schedules: Iterator[Schedule | None]) -> Iterator[tuple[Schedule, Result]]:
+    def _run_schedules(self, schedules: Iterator[Schedule | None]) -> Iterator[tuple[Schedule, Result]]:
         """Run schedules and yield results as they finish. A None input means that none is ready yet."""
         busy: dict[int, Schedule] = {}
         left = True
@@ -205,7 +205,7 @@ class Search:
                         waits_s = 0.0
                         break
                     if self.reset is not None and self.trials:
-                        self._put_back(self.reset, processes)
+                        self._reset_network(self.reset, processes)
                         if processes.stopped:
                             break
                     busy[self._start(schedule, processes)] = schedule
@@ -221,7 +221,7 @@ class Search:
                 if processes.stopped and not busy:
                     raise Interrupted(processes.stopped)
 
-    def _put_back(self, reset: Reset, processes: Processes[int]) -> None:
+    def _reset_network(self, reset: Reset, processes: Processes[int]) -> None:
         """Run the reset command and wait for it. No trial is running, since they share the network."""
         self.note(f"resetting: {' '.join(reset.run)}")
         try:
@@ -232,7 +232,7 @@ class Search:
         while not ended:
             ended = processes.wait()
         if ended[0].code and not processes.stopped:
-            why = resetting.why(reset, ended[0].code, ended[0].last_words)
+            why = resetting.why(reset, ended[0].code, ended[0].last_error_line)
             raise SearchError(f"the network could not be reset: {why}", ABORTED)
 
     def _command(self, number: int, schedule: Schedule) -> list[str]:
@@ -258,7 +258,7 @@ class Search:
         found = read_result(attempt.trial, self.folder / TRIALS / attempt.run)
         code = ended.code if ended.code >= 0 else found.exit_code
         outcome = "violated" if ended.is_violated else found.outcome
-        ending = Ending(code, outcome, "" if found.counts else ended.complaint, cancelled)
+        ending = Ending(code, outcome, "" if found.counts else ended.error_message, cancelled)
         attempt = replace(attempt, ending=ending)
         attempts.write(self.folder / attempts.FOLDER, attempt)
         return read_entry(self.folder, attempt, ()).result

@@ -33,7 +33,7 @@ class Space:
     spread_s: int = 10
     """The latest start time of a step. Steps overlap at random."""
 
-    def draw(self, rng: random.Random) -> Schedule:
+    def generate(self, rng: random.Random) -> Schedule:
         """Generate a random schedule, sorted by start time."""
         steps = []
         for _ in range(rng.randint(1, self.most_steps)):

@@ -74,7 +74,7 @@ class LongCourse:
             processes.inherited = (lock,)
             self._recover()
             while not (processes.stopped or self.ended_by):
-                self._tidy()
+                self._apply_retention()
                 now, past = self._now(), self._history.past
                 self.spent = next(filter(None, (b.spent(past, now) for b in self._budgets)), "")
                 if self.spent:
@@ -84,11 +84,11 @@ class LongCourse:
                 if opening is None:
                     self.ended_by = f"{trial.series} takes too long to fit between quiet hours"
                 elif opening.begins > now:
-                    why = self._pace.why(past, opening.begins, now)
+                    why = self._pace.wait_reason(past, opening.begins, now)
                     self._waits(opening.begins, why, _why(past[-1].result) if why == UNWELL else "")
                     self._wait(opening.begins, processes)
                 else:
-                    self._try(trial, opening, processes)
+                    self._run_trial(trial, opening, processes)
             if processes.stopped:
                 self.ended_by = self.ended_by or f"interrupted ({processes.stopped})"
 
@@ -102,14 +102,14 @@ class LongCourse:
                 last = next(path for path in (run.verdict, run.journal, folder) if path.exists())
                 ended = min(self._now(), datetime.fromtimestamp(last.stat().st_mtime, UTC))
                 self._note(f"{folder.name} was missing from the history, and is counted now")
-                self._take(Past(ended - timedelta(seconds=result.took_s), ended, result))
+                self._record_trial(Past(ended - timedelta(seconds=result.took_s), ended, result))
 
     def _result(self, trial: GateTrial, ended: Ended[Key], earlier: Sequence[Path]) -> Result:
         """Read a trial's result, also if its process died before it named its folder."""
         result = result_of(trial, ended, self._history.trials)
         if not result.run and (new := [path for path in self._history.unlisted() if path not in earlier]):
             self._refuse_full_disk()
-            result = read_result(trial, new[-1], message=ended.complaint)
+            result = read_result(trial, new[-1], message=ended.error_message)
             result = replace(result, exit_code=ended.code) if ended.code >= 0 else result
         return replace(result, outcome="violated") if ended.is_violated else result
 
@@ -135,7 +135,7 @@ class LongCourse:
         while not processes.stopped and (left := (until - self._now()).total_seconds()) > 0:
             processes.wait(min(left, TURN_S))
 
-    def _try(self, trial: GateTrial, opening: Opening, processes: TrialProcesses) -> None:
+    def _run_trial(self, trial: GateTrial, opening: Opening, processes: TrialProcesses) -> None:
         """Run one trial, with a timeout that ends it before quiet hours. Raises HistoryError."""
         self._refuse_full_disk()
         began, words = self._now(), list(self._words)
@@ -164,9 +164,9 @@ class LongCourse:
             # details.
             said = found[0].err.strip().splitlines()[-2:]
             result = replace(result, unwell=True, reasons=("; ".join(said),) if said else result.reasons)
-        self._take(Past(began, ended, result))
+        self._record_trial(Past(began, ended, result))
 
-    def _take(self, one: Past) -> None:
+    def _record_trial(self, one: Past) -> None:
         was_unwell = bool(self._history.past) and self._history.past[-1].result.unwell
         one = replace(one, changes=self._changes(one.result))
         self._history.add(one)
@@ -183,7 +183,7 @@ class LongCourse:
         if is_full(self._history.trials, self._history.past):
             raise HistoryError(f"{self._history.trials}: not enough disk space for another trial")
 
-    def _tidy(self) -> None:
+    def _apply_retention(self) -> None:
         """Apply the retention policy to old trials."""
         try:
             make_room(self._history.trials, self._history.past, self._kept, self._now())

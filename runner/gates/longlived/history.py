@@ -60,7 +60,7 @@ class History:
         try:
             self.trials.mkdir(parents=True, exist_ok=True)
             self._lines: IO[bytes] = self.file.open("a+b")
-            self._hold()
+            self._acquire_lock()
             self.past = self._read()
         except OSError as error:
             raise HistoryError(f"{error.filename or path}: cannot be used: {error.strerror}") from None
@@ -85,7 +85,7 @@ class History:
         """Close the file and release its lock."""
         self._lines.close()
 
-    def _hold(self) -> None:
+    def _acquire_lock(self) -> None:
         try:
             fcntl.flock(self._lines, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:

@@ -32,9 +32,9 @@ class Pace:
 
     def next(self, past: Sequence[Past], series: str, now: datetime) -> Opening | None:
         """Return the next time window that fits a trial of this series, or None if none does."""
-        return self.quiet.opening(self._earliest(past, now), needed_s(past, series) + HEAL_S)
+        return self.quiet.next_window(self._earliest(past, now), needed_s(past, series) + HEAL_S)
 
-    def why(self, past: Sequence[Past], begins: datetime, now: datetime) -> str:
+    def wait_reason(self, past: Sequence[Past], begins: datetime, now: datetime) -> str:
         """Return the reason for waiting until ``begins``."""
         if begins > self._earliest(past, now):
             return "quiet hours"

@@ -44,13 +44,13 @@ class QuietHours:
             a <= minute < b if a < b else minute >= a or minute < b for a, b in self.hours
         )
 
-    def opening(self, moment: datetime, lasting_s: float) -> Opening | None:
+    def next_window(self, moment: datetime, lasting_s: float) -> Opening | None:
         """Return the first window of at least ``lasting_s`` from ``moment``, or None if no week has one."""
         if not self.hours and len(self.days) == len(DAYS):
             return Opening(moment)
-        return next((o for o in self._openings(moment) if o.left_s(o.begins) >= lasting_s), None)
+        return next((o for o in self._windows(moment) if o.left_s(o.begins) >= lasting_s), None)
 
-    def _openings(self, moment: datetime) -> Iterator[Opening]:
+    def _windows(self, moment: datetime) -> Iterator[Opening]:
         """Yield the allowed windows. Scanning minute by minute in UTC handles DST without special cases."""
         at = moment.astimezone(UTC)
         until, begins = at + LOOKED_AT, None

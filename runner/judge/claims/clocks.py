@@ -205,7 +205,7 @@ class ClockMeasurement(Measurement):
         if right:
             self._run.look(phase.now_s + SETTLE_S, partial(self._measure, sorted(right)))
         for trial in phase.present:
-            nodes = list(phase.alone(trial).get(ClockCondition.key, ()))
+            nodes = list(phase.state_of(trial).get(ClockCondition.key, ()))
             if not nodes:
                 continue
             measure = partial(self._measure, nodes)

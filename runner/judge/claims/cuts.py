@@ -201,7 +201,7 @@ class StreamMeasurement(Measurement):
     def begun(self, phase: Phase) -> None:
         """Schedule several samples if the phase is long enough."""
         for trial in phase.present:
-            cuts = phase.alone(trial).get(self.of)
+            cuts = phase.state_of(trial).get(self.of)
             if cuts and phase.length_s > 2 * SETTLE_S + BEFORE_END_S:
                 self._plan(trial.name, cuts, phase)
 
@@ -211,19 +211,19 @@ class StreamMeasurement(Measurement):
         self._looking[looks] = trial
         *early, last = moments(phase.now_s + SETTLE_S, end)
         for at_s in early:
-            self._run.look(at_s, partial(self._look, looks, cuts))
-        self._run.look(last, partial(self._look, looks, cuts, last=True))
+            self._run.look(at_s, partial(self._sample, looks, cuts))
+        self._run.look(last, partial(self._sample, looks, cuts, last=True))
 
-    def _look(self, looks: Crossing, cuts: Mapping[str, Any], *, last: bool = False) -> None:
+    def _sample(self, looks: Crossing, cuts: Mapping[str, Any], *, last: bool = False) -> None:
         """Sample the connections across a partition. Journal the traffic after the last sample."""
         if looks not in self._looking:
             return
         seen = self._run.fleet.request("streams", eye=True, of=cuts)
         at = self._run.journalled(seen["at"])
         streams = [*seen["streams"], *seen.get("relayed", ())]
-        looks.take(at, streams, seen.get("unix", ()), seen.get("together", ()))
+        looks.record(at, streams, seen.get("unix", ()), seen.get("together", ()))
         if last:
-            self._run.write("streams", trial=self._looking.pop(looks), **looks.told())
+            self._run.write("streams", trial=self._looking.pop(looks), **looks.journal_fields())
 
 
 CLAIMS = (Claim("cut", cut_claim, of=LinkCut.key, lapses=("cuts", "cut"), measure=StreamMeasurement),)

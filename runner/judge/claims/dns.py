@@ -175,7 +175,7 @@ class NameMeasurement(Measurement):
                 continue
             if is_on := phase.has(trial):
                 self._on[trial.name] = self._failing(trial, phase.change.at_s)
-            now, until, room, ended = phase.now_s, phase.until_s, phase.room_s, "" if is_on else trial.name
+            now, until, room, ended = phase.now_s, phase.until_s, phase.available_s, "" if is_on else trial.name
             last = now + OPEN_LOOK_S if until is None else until - BEFORE_END_S - ASKING_S
             for node, hosts in self._on.get(trial.name, {}).items() if room > SHORTEST_ASKING_S else ():
                 self._run.at(now + SETTLE_S, partial(self._resolve, node, hosts, room, ended))

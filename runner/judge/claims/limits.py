@@ -327,7 +327,7 @@ class UsageMeasurement(Measurement):
             for t in coming(trial, self._run.timeline()):
                 limits |= own_effect(trial, self._run.names, t).on_nodes(ResourceLimits)
         if limits:
-            self._look(limits)
+            self._sample(limits)
 
     def begun(self, phase: Phase) -> None:
         """Schedule samples at the start and end of the phase, or two samples after a fault ends."""
@@ -342,7 +342,7 @@ class UsageMeasurement(Measurement):
             elif trial.name in self._on:
                 limits = self._on[trial.name]
                 for at in (phase.now_s + SETTLE_S, phase.now_s + SETTLE_S + SECOND_LOOK_S):
-                    self._run.at(at, partial(self._look, limits, trial.name))
+                    self._run.at(at, partial(self._sample, limits, trial.name))
 
     def _during(self, trial: str, phase: Phase) -> None:
         limits, first = self._on[trial], phase.now_s + SETTLE_S
@@ -351,22 +351,22 @@ class UsageMeasurement(Measurement):
         timed = slow and last - first >= SPEED_S
         if slow and not timed:
             self._run.missed(f"the phase is too short to measure disk throughput for '{trial}'")
-        self._run.at(first, partial(self._look, limits, timed=timed))
+        self._run.at(first, partial(self._sample, limits, timed=timed))
         if timed and last - first >= 2 * SPEED_S:
-            self._run.at(last - SPEED_S, partial(self._look, limits))
+            self._run.at(last - SPEED_S, partial(self._sample, limits))
         if last >= first:
-            self._run.at(last, partial(self._look, limits, timed=False))
+            self._run.at(last, partial(self._sample, limits, timed=False))
 
-    def _look(self, limits: Mapping[str, ResourceLimits], ended: str = "", timed: bool = True) -> None:
+    def _sample(self, limits: Mapping[str, ResourceLimits], ended: str = "", timed: bool = True) -> None:
         """Sample the usage of the nodes in ``limits`` and, if ``timed``, their disk throughput.
 
         ``ended`` names the occurrence whose heal this verifies, if any.
         """
         self._on.pop(ended, None)
         speeds = {n: one.disk_bytes_s for n, one in limits.items() if timed and one.disk_bytes_s}
-        self._run.ask("usage", self._seen, nodes=list(limits), speeds=speeds, within_s=USAGE_WITHIN_S)
+        self._run.ask("usage", self._record, nodes=list(limits), speeds=speeds, within_s=USAGE_WITHIN_S)
 
-    def _seen(self, found: Mapping[str, Any]) -> None:
+    def _record(self, found: Mapping[str, Any]) -> None:
         moved = {n: {**u, "at": self._run.journalled(u["at"])} for n, u in found.items()}
         self._run.write("usage_check", nodes=moved)
 

@@ -283,15 +283,15 @@ class LinkMeasurement(Measurement):
                     p: _with_rate(phase.change.model.link(*p), was.rate_bit_s)
                     for p, was in self._known[trial.name].items()
                 }
-                measure = partial(self._measure_after, trial.name, after, phase.room_s)
+                measure = partial(self._measure_after, trial.name, after, phase.available_s)
                 self._run.at(phase.now_s + SETTLE_S, measure)
 
     def _pairs(self, trial: PlannedTrial, total: NetworkModel, t: float) -> list[Pair]:
         own = own_effect(trial, self._run.names, t)
-        return chosen_pairs(own, total, self._run.seed, self._together)
+        return chosen_pairs(own, total, self._run.seed, self._same_host)
 
     def _during(self, trial: PlannedTrial, phase: Phase) -> None:
-        model, at_s, room, until = phase.change.model, phase.change.at_s, phase.room_s, phase.until_s
+        model, at_s, room, until = phase.change.model, phase.change.at_s, phase.available_s, phase.until_s
         pairs = self._pairs(trial, model, at_s)
         wanted = {p: model.link(*p) for p in pairs}
         others = fold(phase.plan, at_s, among=[t for t in phase.plan.trials if t.name != trial.name])
@@ -334,7 +334,7 @@ class LinkMeasurement(Measurement):
         if self._measure(trial, after, room, {}):
             self._known.pop(trial, None)
 
-    def _together(self, a: str, b: str) -> bool:
+    def _same_host(self, a: str, b: str) -> bool:
         return self._run.fleet.host_of(a) == self._run.fleet.host_of(b)
 
     def _measure(

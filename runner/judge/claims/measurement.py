@@ -90,7 +90,7 @@ class Phase:
         return float("inf") if self.next_s is None else self.next_s - self.now_s
 
     @property
-    def room_s(self) -> float:
+    def available_s(self) -> float:
         """The time available for measurements in the phase."""
         return float("inf") if self.until_s is None else self.until_s - self.now_s - SETTLE_S - BEFORE_END_S
 
@@ -100,10 +100,10 @@ class Phase:
 
     @property
     def present(self) -> Sequence[PlannedTrial]:
-        """The occurrences that may be active at the start. For others, ``alone`` has no faults."""
+        """The occurrences that may be active at the start. For others, ``state_of`` has no faults."""
         return self.plan.index.within(self.change.at_s, self.change.at_s)
 
-    def alone(self, trial: PlannedTrial) -> dict[str, Any]:
+    def state_of(self, trial: PlannedTrial) -> dict[str, Any]:
         """Return the network state that this occurrence would produce by itself."""
         if trial.name not in self._alone:
             model = fold(self.plan, self.change.at_s, among=[trial])

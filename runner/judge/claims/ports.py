@@ -209,12 +209,12 @@ class PortMeasurement(StreamMeasurement):
         if not any("port_cut" in trial.fault.claims() for trial in plan.trials):
             return []
         for each in (PAIRS_A_LINK, 1):
-            found = self._drawn(plan, models, each)
+            found = self._choose_probes(plan, models, each)
             if len(found) <= MOST_PROBES:
                 return found
         return Random(self._run.seed).sample(found, MOST_PROBES)
 
-    def _drawn(self, plan: Plan, models: Sequence[NetworkModel], each: int) -> list[Probe]:
+    def _choose_probes(self, plan: Plan, models: Sequence[NetworkModel], each: int) -> list[Probe]:
         """Choose ``each`` pairs per link and port, preferring pairs that are not fully cut."""
         ports = ports_of(plan)
         found: dict[Probe, None] = {}

@@ -144,7 +144,7 @@ def _looks(
     good = {"down": ("none",), "paused": ("none", "stopped")}[claim]
     inside = [
         (look.t, look.state)
-        for look in account.looks_at(node)
+        for look in account.process_samples(node)
         if account.line.status(look.t - TOLERANCE_S, node)
         == account.line.status(look.t + TOLERANCE_S, node)
         == claim
@@ -329,11 +329,11 @@ class ProcessMeasurement(Measurement):
     def begun(self, phase: Phase) -> None:
         """Schedule a sample shortly after the phase starts."""
         for trial in phase.present:
-            nodes = list(phase.alone(trial).get(NodeStatus.key, ()))
+            nodes = list(phase.state_of(trial).get(NodeStatus.key, ()))
             if nodes:
-                self._run.look(phase.now_s + min(LOOK_S, phase.length_s / 2), partial(self._look, nodes))
+                self._run.look(phase.now_s + min(LOOK_S, phase.length_s / 2), partial(self._sample, nodes))
 
-    def _look(self, nodes: list[str]) -> None:
+    def _sample(self, nodes: list[str]) -> None:
         seen = self._run.fleet.request("processes", eye=True, nodes=nodes)
         self._run.write("processes", nodes=seen["nodes"], at=self._run.journalled(seen["at"]))
 

@@ -111,7 +111,7 @@ class DockerDriver(FoundDriver):
             raise NetworkError(_OUT_OF_REACH)
         self._client = DockerEngine(endpoint if endpoint.startswith("unix:") else "").command()
         self._helper = Helper(self._engine, image, run=self._run, key=hold.key_for(sought))
-        return {HOST: self._helper.way(self._complaints)}
+        return {HOST: self._helper.transport(self._complaints)}
 
     def _programs(self, found: Mapping[str, Any]) -> Iterator[fingerprints.NodeProgram]:
         for node in self.nodes:

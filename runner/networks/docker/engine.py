@@ -71,9 +71,9 @@ class DockerEngine:
         except OSError as error:
             raise NetworkError(f"the program 'docker' cannot be run: {error.strerror}") from None
         except subprocess.TimeoutExpired:
-            raise NetworkError(f"{self._where()} did not respond within {within_s:g} s") from None
+            raise NetworkError(f"{self._description()} did not respond within {within_s:g} s") from None
         if done.returncode:
-            raise self._refused(done.stderr.strip())
+            raise self._error_from(done.stderr.strip())
         return done.stdout
 
     def containers(self, labels: Iterable[str] = ()) -> list[Container]:
@@ -108,19 +108,19 @@ class DockerEngine:
             found |= {name: one for name in names.split(",") if "/" not in name}  # skip --link aliases
         return found
 
-    def _where(self) -> str:
+    def _description(self) -> str:
         return f"the Docker engine {self.host}" if self.host else "the Docker engine"
 
-    def _refused(self, said: str) -> NetworkError:
+    def _error_from(self, said: str) -> NetworkError:
         first = (said.splitlines() or ["no error output"])[0].rstrip(".")
         for lead in ("Error response from daemon: ", "error during connect: "):
             first = first.removeprefix(lead)
         if "permission denied" in said:
             way = "run as root, or as a member of the group docker"
-            return NetworkError(f"no permission to use {self._where()}: {way}")
+            return NetworkError(f"no permission to use {self._description()}: {way}")
         if _NOT_THERE.search(said):
             way = "check the endpoint with 'docker context ls', or set 'engine' in the network"
-            return NetworkError(f"{self._where()} does not respond ({first}); {way}")
+            return NetworkError(f"{self._description()} does not respond ({first}); {way}")
         return NetworkError(f"docker: {first}")
 
 

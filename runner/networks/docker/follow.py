@@ -60,9 +60,9 @@ class Follower:
                 return False
             if events in ready and not os.read(events, 1 << 16):
                 return not select.select([self._done], [], [], AGAIN_S)[0]
-            behind = not self._look()
+            behind = not self._report_changes()
 
-    def _look(self) -> bool:
+    def _report_changes(self) -> bool:
         """Report changed containers and return whether that succeeded."""
         try:
             there = self._engine.ids()

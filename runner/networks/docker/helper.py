@@ -44,17 +44,17 @@ class Helper:
         ]
         try:
             engine.ask("run", *words, *host, image, *main[1:], within_s=PULL_WITHIN_S)
-            self._deliver()
+            self._upload_agent()
         except NetworkError as error:
             self.remove()
             raise NetworkError(f"cannot start the agent from the image '{image}': {error}") from None
 
-    def way(self, complaints: Path) -> ByCommand:
+    def transport(self, complaints: Path) -> ByCommand:
         """Return the transport to the container's daemon."""
         attach = delivery.attach(self._state, self._run)
         return ByCommand(
-            self._inside(attach),
-            self._inside(delivery.heal(self._state)),
+            self._exec_command(attach),
+            self._exec_command(delivery.heal(self._state)),
             Path(self._state),
             self._run,
             complaints,
@@ -67,13 +67,13 @@ class Helper:
         except NetworkError:
             return
 
-    def _inside(self, argv: list[str]) -> list[str]:
+    def _exec_command(self, argv: list[str]) -> list[str]:
         return self._engine.command("exec", "--interactive", self._name, *argv)
 
-    def _deliver(self) -> None:
+    def _upload_agent(self) -> None:
         try:
             done = subprocess.run(
-                self._inside(delivery.unpack()),
+                self._exec_command(delivery.unpack()),
                 input=delivery.archive(),
                 capture_output=True,
                 timeout=DELIVER_WITHIN_S,

@@ -92,7 +92,7 @@ class Agents:
         self._over = False
         """Whether ``remove`` was called; it can race with following a pod to a new host."""
 
-    def rehearse(self) -> None:
+    def dry_run(self) -> None:
         """Check with a server-side dry run that agents can be created. Raises NetworkError."""
         try:
             self._cluster.create(JOBS, self._job("any"), self.namespace, dry=True)
@@ -109,7 +109,7 @@ class Agents:
         new = [host for host in hosts if host not in self._pods]  # includes agents that failed to start
         for host in new:
             if host not in self._jobs:
-                self._make(self._job(host))
+                self._create_job(self._job(host))
         self._await(new)
         if new:
             code = delivery.archive()
@@ -130,7 +130,7 @@ class Agents:
                 self._pods[spec["nodeName"]] = meta["name"]
                 self._jobs[spec["nodeName"]] = meta["ownerReferences"][0]["name"]
         for host in self._pods:
-            self._ask(host, delivery.unpack(), delivery.archive())
+            self._exec(host, delivery.unpack(), delivery.archive())
         return sorted(self._pods)
 
     def connect(self, host: str) -> Pipe:
@@ -138,7 +138,7 @@ class Agents:
         begun = self._begun.pop(host, None)
         if begun is not None:
             return begun
-        if why := self._looks.missed(host):
+        if why := self._looks.unreachable_reason(host):
             raise _lost(why)
         try:
             sock = self._cluster.execute(
@@ -154,7 +154,7 @@ class Agents:
 
     def heal(self, host: str) -> hold.Healed:
         """Apply a host's undo records unless its daemon is alive. Raises NetworkError."""
-        return hold.read_healed(self._ask(host, delivery.heal(self._state)))
+        return hold.read_healed(self._exec(host, delivery.heal(self._state)))
 
     def remove(self) -> None:
         """Delete the agent Jobs, including any being created concurrently. Raises NetworkError."""
@@ -168,19 +168,19 @@ class Agents:
 
     # -- pods
 
-    def _make(self, job: Json) -> None:
+    def _create_job(self, job: Json) -> None:
         made = self._cluster.create(JOBS, job, self.namespace)
         self._jobs[job["spec"]["template"]["spec"]["nodeName"]] = made["metadata"]["name"]
         if self._over:
             self.remove()
             raise NetworkError("the run ended while an agent was being deployed")
 
-    def _make_without_claim(self, host: str) -> None:
+    def _recreate_without_cpu_request(self, host: str) -> None:
         """Recreate the agent's Job without a CPU request, for a host with no allocatable CPU."""
         self._cluster.delete(JOBS, self._jobs[host], self.namespace, propagationPolicy="Background")
         job = self._job(host)
         del job["spec"]["template"]["spec"]["containers"][0]["resources"]
-        self._make(job)
+        self._create_job(job)
 
     def _job(self, host: str) -> Json:
         folders = {"state": delivery.STATE, "groups": "/sys/fs/cgroup"}
@@ -228,9 +228,9 @@ class Agents:
             there = {host: item for host, item in made.items() if host is not None}
             for host in waiting & there.keys():
                 if _is_refused_by_full(there[host]):
-                    self._make_without_claim(host)
+                    self._recreate_without_cpu_request(host)
                     continue
-                self._refuse_hopeless(host, there[host])
+                self._raise_if_failed(host, there[host])
                 if there[host]["status"].get("phase") == "Running":
                     self._pods[host] = there[host]["metadata"]["name"]
             waiting -= self._pods.keys()
@@ -248,7 +248,7 @@ class Agents:
             if waiting:
                 time.sleep(POLL_S)
 
-    def _refuse_hopeless(self, host: str, item: Json) -> None:
+    def _raise_if_failed(self, host: str, item: Json) -> None:
         status = item["status"]
         if status.get("phase") in ("Failed", "Succeeded"):
             why = status.get("message") or status.get("reason") or "its container exited"
@@ -264,11 +264,11 @@ class Agents:
 
     def _begin(self, host: str, code: bytes) -> None:
         """Upload and start the agent now, so that all hosts start in parallel."""
-        self._ask(host, delivery.unpack(), code)
+        self._exec(host, delivery.unpack(), code)
         with contextlib.suppress(OSError):  # the next connect retries and reports the error
             self._begun[host] = self.connect(host)
 
-    def _ask(self, host: str, argv: Sequence[str], data: bytes = b"") -> bytes:
+    def _exec(self, host: str, argv: Sequence[str], data: bytes = b"") -> bytes:
         """Run a command in the agent's container and return its stdout. Raises NetworkError."""
         try:
             return exchange(

@@ -150,7 +150,7 @@ class Cluster:
                     change = json.loads(line)
                     if change["type"] == "ERROR":
                         code = int(change["object"].get("code", 0))
-                        raise self._refused("watch", kind, namespace, "", code, line)
+                        raise self._api_error("watch", kind, namespace, "", code, line)
                     yield change
         except urllib3.exceptions.HTTPError as error:
             raise Unreachable(f"the API watch on {kind.plural} was interrupted: {error}") from None
@@ -185,10 +185,10 @@ class Cluster:
                 status, body = error.status_code, error.resp_body or b""
                 if not patience.wait(status, (error.resp_headers or {}).get("retry-after")):
                     kind = Kind("pods/exec")
-                    refused = self._refused("create", kind, namespace, pod, status, body, patience.said)
+                    refused = self._api_error("create", kind, namespace, pod, status, body, patience.error_suffix)
                     raise refused from None
             except (WebSocketException, OSError) as error:
-                raise self._silent(error) from None
+                raise self._unreachable_error(error) from None
 
     # -- requests
 
@@ -209,7 +209,7 @@ class Cluster:
             said: Json = json.loads(response.data)
             return said
         except (urllib3.exceptions.HTTPError, OSError) as error:
-            raise self._silent(error) from None
+            raise self._unreachable_error(error) from None
 
     def _send(
         self,
@@ -234,7 +234,7 @@ class Cluster:
                 return response
             said = response.data
             if not patience.wait(response.status, response.headers.get("Retry-After")):
-                raise self._refused(verb, kind, namespace, name, response.status, said, patience.said)
+                raise self._api_error(verb, kind, namespace, name, response.status, said, patience.error_suffix)
 
     def _request(self, method: str, url: str, body: Json | None, within_s: float) -> Any:
         import urllib3
@@ -255,7 +255,7 @@ class Cluster:
             if response.status >= 400:
                 response.read(cache_content=True)  # reading the error body can fail too
         except (urllib3.exceptions.HTTPError, OSError) as error:
-            raise self._silent(error) from None
+            raise self._unreachable_error(error) from None
         return response
 
     def _headers(self) -> dict[str, str]:
@@ -265,7 +265,7 @@ class Cluster:
 
     # -- error messages
 
-    def _refused(
+    def _api_error(
         self, verb: str, kind: Kind, namespace: str, name: str, status: int, body: bytes, more: str = ""
     ) -> ApiRefused:
         try:
@@ -285,7 +285,7 @@ class Cluster:
         what = f"{kind.plural}{f' {name}' if name else ''}{where}"
         return ApiRefused(f"the cluster refused to {verb} {what}: {said}{more}", status)
 
-    def _silent(self, error: Exception) -> Unreachable:
+    def _unreachable_error(self, error: Exception) -> Unreachable:
         reason: Any = error
         while getattr(reason, "reason", None) is not None and not isinstance(reason, OSError):
             reason = reason.reason

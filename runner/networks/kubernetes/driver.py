@@ -118,7 +118,7 @@ class KubernetesDriver(FoundDriver):
     def start(self, report: Report, meanwhile: Meanwhile = nothing) -> None:
         """Wait for pods that earlier kills left in CrashLoopBackOff, then for readiness."""
         until, told = time.monotonic() + LONGEST_PUT_OFF_S, ""
-        while late := [name for name in self._pods if self._pod_of(name).comes_late]:
+        while late := [name for name in self._pods if self._pod_of(name).awaits_restart]:
             text = f"waiting for {in_words(late)}: in CrashLoopBackOff after being killed in an earlier trial"
             if text != told:
                 report(text)
@@ -172,7 +172,7 @@ class KubernetesDriver(FoundDriver):
         self._pods = dict(self._found.pods)
         if others := sorted(self._pods.keys() ^ {n.name for n in self.nodes}):
             raise NetworkError(f"the pods have changed since the run was planned: {in_words(others)}")
-        alone = [name for name, pod in self._pods.items() if not pod.can_be_renewed]
+        alone = [name for name, pod in self._pods.items() if not pod.is_replaceable]
         if alone and self.network.place.get("restart") == "pod":
             raise NetworkError(
                 f"{in_words(alone)}: no controller would replace the pod; remove 'restart: pod'"
@@ -274,7 +274,7 @@ class KubernetesDriver(FoundDriver):
         until = time.monotonic() + PUT_OFF_WITHIN_S
         while (follower := self._follower) is not None and time.monotonic() < until:
             pod = follower.pod_of(name)
-            if pod.is_put_off and pod.can_be_renewed and not pod.keeps_data:
+            if pod.is_in_backoff and pod.is_replaceable and not pod.keeps_data:
                 with contextlib.suppress(NetworkError):  # the pod still restarts after its backoff
                     self._cluster.renew(pod.name, self._namespace)
                 return
@@ -320,5 +320,5 @@ def _agents(cluster: Cluster, network: Network, *, run: str, complaints: Path) -
     for lack in rights.missing(cluster, namespace, agents_in(place), mechanism=mechanism):
         raise NetworkError(f"{lack}: 'seatrial kube plan-rights{option}' prints the required RBAC rules")
     agents = Agents(cluster, place, run=run, state=state_of(namespace), complaints=complaints)
-    agents.rehearse()
+    agents.dry_run()
     return agents

@@ -57,9 +57,9 @@ class Follower:
                         self._take(read(change["object"]), gone=change["type"] == "DELETED")
             except NetworkError:
                 self._done.wait(PAUSE_S)
-                self._look_again()
+                self._relist()
 
-    def _look_again(self) -> None:
+    def _relist(self) -> None:
         try:
             items, self._version = self._cluster.list(PODS, self._namespace)
         except NetworkError:

@@ -71,8 +71,8 @@ def _lease(cluster: Cluster, namespace: str) -> Json | None:
 def _hastened(cluster: Cluster, namespace: str) -> Iterator[str]:
     """Report pods in CrashLoopBackOff after kills, replacing those that have no data to lose."""
     for pod in map(pods.read, cluster.list(PODS, namespace)[0]):
-        if pod.comes_late and pod.can_be_renewed and not pod.keeps_data:
+        if pod.awaits_restart and pod.is_replaceable and not pod.keeps_data:
             cluster.renew(pod.name, namespace)
             yield f"{pod.name} was kept down: deleted the pod, so that its {pod.workload[0]} replaces it"
-        elif pod.comes_late:
+        elif pod.awaits_restart:
             yield f"{pod.name} was kept down: the cluster will restart it within five minutes"

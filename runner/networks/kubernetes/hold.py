@@ -33,7 +33,7 @@ class NamespaceHold:
         self._holder = f"run {run} of {owner}"
         self._lease_s = max(1, round(lease_s))
         self._ours = _clock(cluster)
-        self._object: Json | None = self._take()
+        self._object: Json | None = self._acquire()
         self._done = threading.Event()
         self._thread = threading.Thread(target=self._renew, name="hold", daemon=True)
         self._thread.start()
@@ -52,12 +52,12 @@ class NamespaceHold:
             except ApiRefused as error:
                 if error.status != 409:
                     raise
-            self._object = self._still_ours()
+            self._object = self._lease_if_owned()
 
     def _now(self) -> datetime:
         return self._ours + timedelta(seconds=time.monotonic())
 
-    def _take(self) -> Json:
+    def _acquire(self) -> Json:
         while True:
             now = self._now().strftime(_FORM)
             spec = {
@@ -80,7 +80,7 @@ class NamespaceHold:
                 if error.status not in (404, 409):  # 404, 409: concurrently released or acquired
                     raise
 
-    def _still_ours(self) -> Json | None:
+    def _lease_if_owned(self) -> Json | None:
         """Fetch the Lease; return None if it is gone or has another holder. Raises NetworkError.
 
         A renewal whose response was lost leaves this run as the holder of an unknown resource version.
@@ -113,7 +113,7 @@ class NamespaceHold:
             except ApiRefused as error:
                 if error.status not in (404, 409):
                     raise
-            there = self._still_ours()
+            there = self._lease_if_owned()
         return None
 
 

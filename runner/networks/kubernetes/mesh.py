@@ -104,7 +104,7 @@ class Mesh:
     def _work(self) -> None:
         while (change := self._next()) is not None:
             at = time.monotonic()
-            done, problems = self._agree(change["state"])
+            done, problems = self._reconcile(change["state"])
             told = {"key": change["key"], "asked": change["at"], "at": at, "done": done, "problems": problems}
             self.on_begun({"event": "began", **told})
 
@@ -120,7 +120,7 @@ class Mesh:
     def _is_due(self) -> bool:
         return self._ended or (bool(self._coming) and self._coming[0]["at"] <= time.monotonic())
 
-    def _agree(self, state: Mapping[str, Any]) -> tuple[float, list[str]]:
+    def _reconcile(self, state: Mapping[str, Any]) -> tuple[float, list[str]]:
         """Reconcile the resources with ``state``; return the completion time and any problems."""
         wanted = {json.dumps(spec, sort_keys=True): spec for spec in chaosmesh.specs(state, self._selected)}
         problems = []
@@ -157,7 +157,7 @@ class Mesh:
         began, there = time.monotonic(), {}
         while names:
             with contextlib.suppress(Unreachable):
-                there = self._there(f"{RUN}={self._label}")
+                there = self._list_resources(f"{RUN}={self._label}")
             silent = sorted(n for n in names if not chaosmesh.is_injected(there.get(n, {})))
             took_s = time.monotonic() - began
             if not silent:
@@ -178,12 +178,12 @@ class Mesh:
 
     # -- resources
 
-    def _there(self, labels: str) -> dict[str, Json]:
+    def _list_resources(self, labels: str) -> dict[str, Json]:
         items, _ = self._cluster.list(NETWORK_CHAOS, self._namespace, labels)
         return {str(item["metadata"]["name"]): item for item in items}
 
     def _names(self, labels: str) -> set[str]:
-        return set(self._there(labels))
+        return set(self._list_resources(labels))
 
     def _remove(self, names: Collection[str], within_s: float) -> list[str]:
         """Delete resources and return those that remain after ``within_s``. Raises ApiRefused."""

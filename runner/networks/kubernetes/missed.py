@@ -36,7 +36,7 @@ class Looks:
         """Hosts with an earlier connection attempt; the first attempt needs no probe."""
         self._looks: dict[str, tuple[Stream, float]] = {}
 
-    def missed(self, host: str) -> str:
+    def unreachable_reason(self, host: str) -> str:
         """Return why the host is unreachable, once per failed probe, or else an empty string."""
         if host not in self._reached:
             self._reached.add(host)

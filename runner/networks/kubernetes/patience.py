@@ -39,6 +39,6 @@ class Patience:
         return True
 
     @property
-    def said(self) -> str:
+    def error_suffix(self) -> str:
         """A suffix for the error message if the retry time was exhausted."""
         return f"; gave up, because retries are limited to {LONGEST_S:g} s" if self._over else ""

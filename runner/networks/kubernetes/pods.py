@@ -52,17 +52,17 @@ class Pod:
     """Whether every waiting container was killed, as opposed to failing on its own."""
 
     @property
-    def is_put_off(self) -> bool:
+    def is_in_backoff(self) -> bool:
         """Whether a container is in CrashLoopBackOff."""
         return PUT_OFF in self.wrong
 
     @property
-    def comes_late(self) -> bool:
+    def awaits_restart(self) -> bool:
         """Whether the only problem is CrashLoopBackOff caused by kills, so the pod will recover."""
         return self.wrong == PUT_OFF and self.was_killed
 
     @property
-    def can_be_renewed(self) -> bool:
+    def is_replaceable(self) -> bool:
         """Whether deleting the pod creates a replacement; a static pod would only get a new mirror."""
         return self.workload[0] not in ("", "Node")
 

@@ -112,7 +112,7 @@ class Stream:
 
     def _run(self) -> None:
         with contextlib.suppress(OSError):
-            while self._turn():
+            while self._poll_once():
                 pass
         with contextlib.suppress(OSError):
             os.set_blocking(self._output, True)
@@ -124,7 +124,7 @@ class Stream:
         self.end()
         self._sock.close()
 
-    def _turn(self) -> bool:
+    def _poll_once(self) -> bool:
         """Run one poll iteration; return False when finished. Raises OSError on disconnect."""
         poll = select.poll()
         poll.register(self._woken, 0)

@@ -21,7 +21,7 @@ class Chains:
     def __init__(self) -> None:
         self._last: dict[str, int] = {}
 
-    def of(self, nodes: Mapping[str, NodeView], memory: Memory) -> Mapping[str, int | None]:
+    def assign(self, nodes: Mapping[str, NodeView], memory: Memory) -> Mapping[str, int | None]:
         """Return node → fork ID, or None if undetermined. Initially the largest fork has ID 0.
 
         Nodes that report no head are omitted.
@@ -35,20 +35,20 @@ class Chains:
         if not tips or ledger is None:
             return {}
         if not ledger.forked or len(set(tips.values())) == 1:
-            found = self._named([list(tips)])
+            found = self._assign_ids([list(tips)])
         else:
-            found = self._apart(tips, ledger, memory.looked[0])
+            found = self._split_forks(tips, ledger, memory.looked[0])
         self._last.update({name: chain for name, chain in found.items() if chain is not None})
         return found
 
-    def _apart(self, tips: Mapping[str, Point], ledger: Ledger, since: float) -> dict[str, int | None]:
+    def _split_forks(self, tips: Mapping[str, Point], ledger: Ledger, since: float) -> dict[str, int | None]:
         top = max(height for height, _ in tips.values())
-        near = {n: ledger.told(n, tip, LAG, since) for n, tip in tips.items() if top - tip[0] <= FAR}
+        near = {n: ledger.reported_chain(n, tip, LAG, since) for n, tip in tips.items() if top - tip[0] <= FAR}
         main, *others = branches(near)
         # A branch without an observed conflict may be part of the main chain.
         sides = [main, *(b for b in others if main.fork(b) is not None)]
-        found = self._named([b.nodes for b in sides])
-        tellers = [ledger.told(b.nodes[0], tips[b.nodes[0]], LAG, since) for b in sides]
+        found = self._assign_ids([b.nodes for b in sides])
+        tellers = [ledger.reported_chain(b.nodes[0], tips[b.nodes[0]], LAG, since) for b in sides]
         for node, (height, digest) in tips.items():
             if node not in near:
                 same = (
@@ -57,7 +57,7 @@ class Chains:
                 found[node] = found.get(next(same, ""))
         return {name: found.get(name) for name in tips}
 
-    def _named(self, sides: list[list[str]]) -> dict[str, int | None]:
+    def _assign_ids(self, sides: list[list[str]]) -> dict[str, int | None]:
         """Give each side the number that most of its nodes had, the largest side first."""
         taken: set[int] = set()
         found: dict[str, int | None] = {}

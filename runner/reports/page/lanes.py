@@ -32,7 +32,7 @@ def _lane(load: Requests, edges: Sequence[float]) -> dict[str, Any]:
         tally((s, max(a, s.first), min(b, s.due(s.sent))) for s in load.streams.values())
         for a, b in pairwise(edges)
     ]
-    half, most = ([one.within_ms(share) for one in seen] for share in (0.5, 0.95))
+    half, most = ([one.quantile_ms(share) for one in seen] for share in (0.5, 0.95))
     known = [ms for ms in (*half, *most) if ms is not None]
     low = min(known, default=1.0)
     high = max([*known, low * LEAST_RANGE])

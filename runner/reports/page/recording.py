@@ -51,29 +51,29 @@ class Recording:
         self._chains = Chains()
         self._at = -1
 
-    def take(self, at: int, snapshot: Snapshot, history: History) -> None:
+    def add_snapshot(self, at: int, snapshot: Snapshot, history: History) -> None:
         """Add a snapshot to the time bucket ``at``."""
         asked = {fact: track for fact, track in self._told.items() if fact in history.memory.known}
         self._nodes(at, snapshot.nodes, asked)
-        for node, chain in self._chains.of(snapshot.nodes, history.memory).items():
-            self.chain.note(at, node, chain)
-        self._joined(at, {"overlay": snapshot.overlay, "sockets": snapshot.sockets})
-        self._cut_off(at, snapshot)
+        for node, chain in self._chains.assign(snapshot.nodes, history.memory).items():
+            self.chain.record(at, node, chain)
+        self._record_edges(at, {"overlay": snapshot.overlay, "sockets": snapshot.sockets})
+        self._record_partitions(at, snapshot)
 
     def _nodes(self, at: int, nodes: Mapping[str, NodeView], asked: Mapping[str, Track]) -> None:
         fresh, self._at = at != self._at, at
         for name, node in nodes.items():
             state = _state(node)
-            if fresh or state > int(self.state.now(name) or 0):
-                self.state.note(at, name, state)
+            if fresh or state > int(self.state.latest(name) or 0):
+                self.state.record(at, name, state)
             facts = node.facts if node.answers else {}
-            self.height.note(at, name, _height(facts))
+            self.height.record(at, name, _height(facts))
             error = facts.get("clock_error")
-            self.clock.note(at, name, round(error, 2) if isinstance(error, int | float) else None)
+            self.clock.record(at, name, round(error, 2) if isinstance(error, int | float) else None)
             for fact, track in asked.items():
-                track.note(at, name, _plain(facts.get(fact), track))
+                track.record(at, name, _plain(facts.get(fact), track))
 
-    def _joined(self, at: int, graphs: Mapping[str, shape.Edges | None]) -> None:
+    def _record_edges(self, at: int, graphs: Mapping[str, shape.Edges | None]) -> None:
         for kind, edges in graphs.items():
             before = self._graphs.get(kind)
             if edges is None or edges is before:
@@ -88,7 +88,7 @@ class Recording:
         known = ((self._index.get(a), self._index.get(b)) for a, b in edges)
         return [i for pair in sorted(p for p in known if None not in p) for i in pair if i is not None]
 
-    def _cut_off(self, at: int, snapshot: Snapshot) -> None:
+    def _record_partitions(self, at: int, snapshot: Snapshot) -> None:
         """Record how many nodes each node is partitioned from, in at least one direction.
 
         Observed reachability takes precedence over the commanded partition.
@@ -105,12 +105,12 @@ class Recording:
             others = sum(len(blocks[j]) - (i == j) for j in range(len(blocks)) if frozenset((i, j)) in apart)
             lost.update(dict.fromkeys(members & lost.keys(), others))
         for name, number in lost.items():
-            self.cut.note(at, name, number)
+            self.cut.record(at, name, number)
 
     def tracks(self) -> list[Track]:
         """Return the tracks that have data, starting with the node states."""
-        told = [track for track in self._told.values() if track.is_told][:MOST_FACTS]
-        return [self.state, *(t for t in (self.chain, self.height, *told, self.clock, self.cut) if t.is_told)]
+        told = [track for track in self._told.values() if track.has_data][:MOST_FACTS]
+        return [self.state, *(t for t in (self.chain, self.height, *told, self.clock, self.cut) if t.has_data)]
 
 
 def record(scenario: Scenario, journal: Iterable[Event], account: Account) -> dict[str, Any]:
@@ -129,7 +129,7 @@ def record(scenario: Scenario, journal: Iterable[Event], account: Account) -> di
                 recording.times.append(0.0)
             seen += 1
             recording.times[-1] = round(snapshot.t - account.start, 2)
-            recording.take(len(recording.times) - 1, snapshot, history)
+            recording.add_snapshot(len(recording.times) - 1, snapshot, history)
     kind = "overlay" if "overlay" in recording.edges else "sockets"
     return {
         "names": names,

@@ -22,11 +22,11 @@ class Track:
     _changes: dict[str, list[Any]] = field(default_factory=dict)
 
     @property
-    def is_told(self) -> bool:
+    def has_data(self) -> bool:
         """Whether any value was recorded."""
         return bool(self._changes)
 
-    def note(self, at: int, node: str, value: Value) -> None:
+    def record(self, at: int, node: str, value: Value) -> None:
         """Record a node's value; the last value for a sample index wins."""
         if self._now.get(node) == value:
             return
@@ -37,7 +37,7 @@ class Track:
         else:
             changes += (at, value)
 
-    def now(self, node: str) -> Value:
+    def latest(self, node: str) -> Value:
         """Return the node's latest value."""
         return self._now.get(node)
 

@@ -62,7 +62,7 @@ def lookup_of(respond):
     def way(described, done, finding):
         return SimpleNamespace(ask=lambda key, text, until: done(key, 0.0, respond(described["node"], key)))
 
-    return Lookup("find", SimpleNamespace(way=way))
+    return Lookup("find", SimpleNamespace(open_transport=way))
 
 
 @pytest.mark.parametrize(
@@ -84,7 +84,7 @@ def test_controls_check_both_ways_and_learn_the_error_for_a_missing_key(written,
     for second in range(10):
         control.advance(float(second))
     assert (reports[-1]["finds_written"], reports[-1]["rejects_unsent"]) == results
-    lookup.way({"node": "n2"}, lambda key, at, said: outcomes.append(said[0])).ask((0, 5), b"", 0.0)
+    lookup.open_transport({"node": "n2"}, lambda key, at, said: outcomes.append(said[0])).ask((0, 5), b"", 0.0)
     assert outcomes == [afterwards]
 
 

@@ -111,7 +111,7 @@ def test_texts_that_are_no_ranges(text):
 def test_what_was_seen_is_known(numbers, first, length):
     finds = Finds("n0")
     for number in numbers:
-        finds.saw((1, number))
+        finds.record_found((1, number))
     asked = range(first, first + length)
     assert finds.has({1: [asked]}) == (set(asked) <= numbers)
     assert finds.has({2: [asked]}) == (not length)

@@ -59,7 +59,7 @@ def audited(monkeypatch):
         chain.at(0.0, reader.step)
         chain.at(END, lambda: reader.audit({0: [range(2)]}, 10.0))
         chain.run()
-        events = reader.tell(0.0)
+        events = reader.report(0.0)
         times = {keys["0"]: (a and -a, -b) for event in events for a, b, keys in event.get("blocks", ())}
         return reader.result(), next((event for event in events if event.get("audit")), None), times
 

@@ -14,7 +14,7 @@ import pytest
 
 from runner.engine.activity_process import ARGV
 
-BESIDE = Path(__file__).parent / "beside"
+BESIDE = Path(__file__).parent / "sample_extensions"
 
 
 class Asked:
@@ -77,8 +77,8 @@ class Asked:
 
 
 def deed(func: str, /, *, type: str = "action", **arguments: Any) -> dict[str, Any]:
-    """An activity that calls a function of ``beside/deeds.py``."""
-    provider = {"type": "python", "module": "deeds", "func": func, "arguments": arguments}
+    """An activity that calls a function of ``sample_extensions/misbehaving.py``."""
+    provider = {"type": "python", "module": "misbehaving", "func": func, "arguments": arguments}
     return {"name": func, "type": type, "provider": provider}
 
 

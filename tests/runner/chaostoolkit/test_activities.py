@@ -143,13 +143,13 @@ def test_what_is_printed_goes_to_the_log_alone(opened):
 
 
 def test_what_a_module_prints_when_it_is_imported_is_no_answer(opened):
-    chatty = {
+    prints_on_import = {
         "name": "c",
         "type": "action",
-        "provider": {"type": "python", "module": "chatty", "func": "answer"},
+        "provider": {"type": "python", "module": "prints_on_import", "func": "answer"},
     }
-    assert opened.check(chatty) == ""
-    assert opened.run(chatty)["output"] == 1
+    assert opened.check(prints_on_import) == ""
+    assert opened.run(prints_on_import)["output"] == 1
 
 
 def test_one_that_prints_without_end_fills_no_disk_and_holds_nobody_up(opened):
@@ -304,13 +304,13 @@ def test_without_the_library_one_sentence_says_how_to_get_it(program, tmp_path):
 
 def test_controls_are_called_around_activities_and_those_of_the_user_are_not(program, tmp_path):
     def control(label, **more):
-        provider = {"type": "python", "module": "around", "arguments": {"label": label}}
+        provider = {"type": "python", "module": "recording_control", "arguments": {"label": label}}
         return {"name": label, "provider": provider, **more}
 
     home = tmp_path / "home" / ".chaostoolkit"
     home.mkdir(parents=True)
     home.joinpath("settings.yaml").write_text(
-        "controls: {mine: {provider: {type: python, module: around, arguments: {label: home}}}}"
+        "controls: {mine: {provider: {type: python, module: recording_control, arguments: {label: home}}}}"
     )
     notes = tmp_path / "notes"
     asked = program(HOME=str(home.parent))
@@ -342,16 +342,16 @@ def test_pauses_are_kept(opened):
         (deed("fail"), "required argument 'text' is missing"),
         (deed("answer", wrong=1), "argument 'wrong' is not part of the function signature"),
         (
-            {"name": "x", "type": "action", "provider": {"type": "python", "module": "broken", "func": "f"}},
-            "the module 'broken' cannot be imported: RuntimeError: this module never imports",
+            {"name": "x", "type": "action", "provider": {"type": "python", "module": "fails_on_import", "func": "f"}},
+            "the module 'fails_on_import' cannot be imported: RuntimeError: this module never imports",
         ),
         (
             {"name": "x", "type": "action", "provider": {"type": "process", "path": "no-such"}},
             "'no-such' cannot be found",
         ),
         (program_at("./no-such.sh"), f"'./no-such.sh' cannot be found in {BESIDE}"),
-        (program_at("deeds.py"), f"on the PATH: write './deeds.py' for the file in {BESIDE}"),
-        (program_at("./deeds.py"), f"'./deeds.py' in {BESIDE} is not executable"),
+        (program_at("misbehaving.py"), f"on the PATH: write './misbehaving.py' for the file in {BESIDE}"),
+        (program_at("./misbehaving.py"), f"'./misbehaving.py' in {BESIDE} is not executable"),
         ({**deed("answer"), "tolerance": {"type": "range", "range": [1]}}, "range"),
         (
             {
@@ -418,12 +418,12 @@ def probe(module: str, func: str, **more: Any) -> dict[str, Any]:
 
 
 def test_a_module_finds_what_its_import_made_and_changes_nothing_for_others(opened):
-    works, wanders = probe("works", "ask"), probe("wanders", "where")
-    for one in (works, wanders, probe("os", "getcwd")):
+    thread_on_import, chdir_on_import = probe("thread_on_import", "ask"), probe("chdir_on_import", "where")
+    for one in (thread_on_import, chdir_on_import, probe("os", "getcwd")):
         assert opened.check(one) == ""
     for _ in range(3):
-        assert opened.run(works, within_s=5)["output"] == "done by a thread"
-        assert opened.run(wanders)["output"] == "/"
+        assert opened.run(thread_on_import, within_s=5)["output"] == "done by a thread"
+        assert opened.run(chdir_on_import)["output"] == "/"
         assert opened.run(probe("os", "getcwd"))["output"] == str(BESIDE)
         time.sleep(0.2)
 
@@ -432,25 +432,25 @@ def test_what_a_probe_needs_is_not_imported_each_time(program, tmp_path):
     note = tmp_path / "imports"
     asked = program(IMPORTS=str(note))
     assert asked.open() == ""
-    counted = probe("counted", "parent")
-    assert asked.check(counted) == ""
+    counts_imports = probe("counts_imports", "parent")
+    assert asked.check(counts_imports) == ""
     until = time.monotonic() + 10
     while len(note.read_text()) < 2 and time.monotonic() < until:
         time.sleep(0.02)
     time.sleep(0.2)
     before = note.read_text()
-    guards = {asked.run(counted)["output"] for _ in range(3)}
+    guards = {asked.run(counts_imports)["output"] for _ in range(3)}
     assert note.read_text() == before
     assert len(guards) == 3, "each is done in a process of its own all the same"
 
 
 def test_a_probe_can_be_asked_when_its_copy_was_killed(opened):
-    kills = probe("deeds", "kill_program")
+    kills = probe("misbehaving", "kill_program")
     assert opened.check(kills) == ""
-    assert opened.check(probe("deeds", "answer")) == ""
+    assert opened.check(probe("misbehaving", "answer")) == ""
     time.sleep(1)
     assert opened.run(kills)["why"] == "its supervisor process was killed"
-    assert opened.run(probe("deeds", "answer"))["status"] == "succeeded"
+    assert opened.run(probe("misbehaving", "answer"))["status"] == "succeeded"
 
 
 def test_one_that_prints_too_much_is_ended_and_says_so(opened):

@@ -109,7 +109,7 @@ def boot_gone(s: Simulation) -> None:
 
 
 def facts(s: Simulation) -> list[dict]:
-    return [s.facts_or_nothing(name) for name in s.names if s.machines[name].core is not None]
+    return [s.facts_or_empty(name) for name in s.names if s.machines[name].core is not None]
 
 
 def parted(s: Simulation) -> bool:
@@ -163,7 +163,7 @@ def lost(s: Simulation) -> bool:
 
 
 def doubled(s: Simulation) -> bool:
-    return bool(s.doubled())
+    return bool(s.duplicated())
 
 
 def conflict(s: Simulation) -> bool:

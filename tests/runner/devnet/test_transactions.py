@@ -29,7 +29,7 @@ def assert_each_once(simulation: Simulation, seconds: float = 8.0) -> None:
     simulation.run(simulation.t + seconds)
     assert simulation.accepted
     assert simulation.lost() == []
-    assert simulation.doubled() == []
+    assert simulation.duplicated() == []
     assert not any(machine.core.pool for machine in simulation.machines.values())
 
 

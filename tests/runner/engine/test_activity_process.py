@@ -32,9 +32,9 @@ class Asked:
         while len(answers) < count:
             assert self._clock.now() < until, f"{answers} after {within_s} s"
             try:
-                self.program.take(self._events.get(timeout=0.05))
+                self.program.handle_event(self._events.get(timeout=0.05))
             except queue.Empty:
-                self.program.look()
+                self.program.kill_if_overdue()
 
     def run(self, *words: str, within_s: float = 10) -> list[Any]:
         """Request a command, and return the container for its reply."""

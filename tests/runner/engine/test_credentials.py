@@ -84,7 +84,7 @@ def test_what_a_node_gives_back_of_a_secret_is_taken_out(outcome, body):
     register("from-outside")
     text = body if isinstance(body, str) else json.dumps(body)
     sample = {"at": 1.0, "answers": {"n1": outcome}, "bodies": {"n1": text}}
-    out = json.dumps(sampler.take(inbound.parse(json.dumps(sample).encode()), 1.0, lambda node, at: at, None))
+    out = json.dumps(sampler.convert(inbound.parse(json.dumps(sample).encode()), 1.0, lambda node, at: at, None))
     assert "from-outside" not in out
     assert "***" in out
 

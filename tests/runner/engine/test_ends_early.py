@@ -58,14 +58,14 @@ def test_it_is_held_afterwards(release, every, tmp_path):
                 trials = [
                     SimpleNamespace(
                         pending=False,
-                        awaited=False,
+                        pending_reason=False,
                         start_s=s["start"] - zero,
                         end_s=s["end"] and s["end"] - zero,
                     )
                     for s in steps.values()
                 ]
                 plan = SimpleNamespace(open_steps=(), trials=trials)
-                if early.look(plan, event["t"], event["t"] - zero, events) == "decided":
+                if early.check(plan, event["t"], event["t"] - zero, events) == "decided":
                     end = {"t": event["t"] + 0.1, "event": "end", "why": "decided", "over": event["t"] + 0.1}
                     found = judge(scenario, [*events, end])
                     assert {e.verdict for e in found.expectations if e.phase == "after"} <= {"held"}, (

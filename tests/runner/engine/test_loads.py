@@ -34,7 +34,7 @@ def live():
         driver=SimpleNamespace(network=network, nodes=describe_nodes(network), link=Link()),
         write=lambda event, t=None, **fields: written.append({"event": event, **fields}),
         written=written,
-        take_events=lambda within_s: None,
+        process_events=lambda within_s: None,
         ended_by="plan",
     )
     made.loads = Loads(made, scenario.scenario, "run", 1)
@@ -42,7 +42,7 @@ def live():
 
 
 def test_blocks_are_read_from_where_the_slowest_node_is(live):
-    live.loads.sampled(
+    live.loads.on_sample(
         {"n1": {"facts": {"finalized": [7, "x"], "height": 9}}, "n2": {"facts": {"height": 6}}}
     )
     live.loads.begin(0.0)
@@ -71,18 +71,18 @@ def test_a_dollar_that_stands_for_itself(live):
 
 def test_a_node_on_another_host_is_sent_to_from_there(live):
     """The new host reads all blocks, or duplicates that span the move would be missed."""
-    live.loads.sampled({"n1": {"facts": {"height": 3}}})
+    live.loads.on_sample({"n1": {"facts": {"height": 3}}})
     live.loads.begin(0.0)
-    live.loads.told(
+    live.loads.handle_event(
         {"event": "found", "at": 1.0, "load": "transactions", "node": "n2", "of": {}, "height": 4}
     )
-    live.loads.moved("n2")
+    live.loads.on_node_moved("n2")
     _, (do, handed), (_, order) = live.driver.link.asked
     assert (do, handed["load"]) == ("hand_over", "transactions")
     [stream], [walk] = order["streams"], order["walks"]
     assert (stream["node"], stream["number"], walk["from"]) == ("n2", handed["of"]["n2"], 3)
     assert stream["number"] > 10, "not at once: both hosts must know of it"
-    live.loads.told({"event": "load", "at": 1.0, "load": order["load"], "nodes": {"n2": {"acked": "17"}}})
+    live.loads.handle_event({"event": "load", "at": 1.0, "load": order["load"], "nodes": {"n2": {"acked": "17"}}})
     assert live.written[-1]["load"] == "transactions"
 
 
@@ -93,7 +93,7 @@ def test_a_node_with_new_credentials_is_sent_to_with_them(live, tmp_path):
     send = {"use": "bitcoind", "login": {"file": str(cookie)}}
     scenario = load({"seatrial": 1, "network": NETWORK, "workload": {"send": send, "to": ["n1", "n2"]}})
     live.loads, asked = Loads(live, scenario.scenario, "run", 1), live.driver.link.asked
-    live.while_there = lambda work: work()
+    live.if_reachable = lambda work: work()
     live.loads.begin(0.0)
     refused = {
         "event": "load",
@@ -101,12 +101,12 @@ def test_a_node_with_new_credentials_is_sent_to_with_them(live, tmp_path):
         "load": "bitcoind",
         "nodes": {"n2": {"refused": {"status 401": "7"}}},
     }
-    live.loads.told(refused)
-    live.loads.sampled({})
+    live.loads.handle_event(refused)
+    live.loads.on_sample({})
     assert len(asked) == 1, "they are as before"
     cookie.write_text("user:new")
-    live.loads.told(refused)
-    live.loads.sampled({})
+    live.loads.handle_event(refused)
+    live.loads.on_sample({})
     _, (do, handed), (_, order) = asked
     assert (do, list(handed["of"])) == ("hand_over", ["n2"])
     [stream], [walk] = order["streams"], order["walks"]
@@ -114,8 +114,8 @@ def test_a_node_with_new_credentials_is_sent_to_with_them(live, tmp_path):
     live.loads.finish()
     assert {node for do, fields in asked[3:] if do == "hand_over" for node in fields["of"]} == {"n1", "n3"}
     count = len(asked)
-    live.loads.told(refused)
-    live.loads.sampled({})
+    live.loads.handle_event(refused)
+    live.loads.on_sample({})
     assert len(asked) == count, "nothing is sent any more"
 
 
@@ -123,7 +123,7 @@ def test_what_was_acknowledged_is_looked_for_when_the_run_is_over(live):
     live.loads.begin(0.0)
     for numbers in ("0-4", "5"):
         event = {"event": "load", "at": 1.0, "load": "transactions", "nodes": {"n2": {"acked": numbers}}}
-        live.loads.told(event)
+        live.loads.handle_event(event)
     live.loads.finish()
     assert [do for do, _ in live.driver.link.asked] == ["load", "unload", "seek"]
     assert live.driver.link.asked[-1][1]["of"] == {"1": "0-4,5"}
@@ -145,21 +145,21 @@ def started(live, workload, **more):
 
 
 def report(loads, event, **fields):
-    loads.told({"event": event, "at": 1.0, "load": "etcd", **fields})
+    loads.handle_event({"event": event, "at": 1.0, "load": "etcd", **fields})
 
 
 def test_the_steady_state_waits_for_the_client_the_controls_and_a_hold_under_load(live):
     loads = started(live, {"send": "etcd", "to": "n1"}, expect=[{"before": "faults", "that": "up"}])
     report(loads, "load", nodes={"n1": {"unknown": {"timeout": "0-9"}}})
-    assert "the first response from n1" in loads.awaited(20.0, 3.0)
+    assert "the first response from n1" in loads.pending_reason(20.0, 3.0)
     report(loads, "load", nodes={"n1": {"acked": "10"}})
     for lookup in ("read", "find"):
-        assert f"'{lookup}' to find a written key" in loads.awaited(21.0, 3.0)
+        assert f"'{lookup}' to find a written key" in loads.pending_reason(21.0, 3.0)
         for node in ("n1", "n2", "n3"):
-            assert f"'{lookup}'" in loads.awaited(21.0, 3.0)
+            assert f"'{lookup}'" in loads.pending_reason(21.0, 3.0)
             report(loads, "load_control", request=lookup, node=node, finds_written=True, rejects_unsent=True)
-    assert "under the workload" in loads.awaited(23.0, 3.0)
-    assert not loads.awaited(24.0, 3.0)
+    assert "under the workload" in loads.pending_reason(23.0, 3.0)
+    assert not loads.pending_reason(24.0, 3.0)
     loads.begin(24.0)
     assert [do for do, _ in live.driver.link.asked] == ["load"]
 
@@ -167,8 +167,8 @@ def test_the_steady_state_waits_for_the_client_the_controls_and_a_hold_under_loa
 def test_the_wait_for_a_control_that_never_passes_is_bounded(live):
     loads = started(live, {"send": "etcd", "to": "n1"})
     report(loads, "load", nodes={"n1": {"acked": "0"}})
-    assert loads.awaited(1.0, 3.0)
-    assert not loads.awaited(31.0, 3.0)
+    assert loads.pending_reason(1.0, 3.0)
+    assert not loads.pending_reason(31.0, 3.0)
 
 
 @pytest.mark.parametrize(("more", "readers"), [({}, ["n1", "n2", "n3"]), ({"read": {"at": "n2"}}, ["n2"])])
@@ -178,8 +178,8 @@ def test_nodes_that_get_no_writes_are_read_too(live, more, readers):
 
 
 def test_acknowledged_keys_are_relayed_to_readers_on_other_hosts(live):
-    live.driver.link.several, live.while_there = True, lambda work: work()
+    live.driver.link.several, live.if_reachable = True, lambda work: work()
     loads = started(live, "etcd")
     report(loads, "load", nodes={"n2": {"acked": "0-3,5-7"}})
-    loads.sampled({})
+    loads.on_sample({})
     assert live.driver.link.asked[-1] == ("acknowledged", {"load": "etcd", "keys": {"n2": [1, 7]}})

@@ -29,7 +29,7 @@ def test_draining_is_done_once_the_agents_have_reached_the_end():
 @pytest.mark.parametrize(("attached", "covered"), [(False, {"n1": 7, "n2": 0}), (True, {"n1": 7})])
 def test_a_missing_file_is_coverage_only_for_a_local_node(attached, covered):
     journal = []
-    logs(journal, attached=attached).take(report(1))
+    logs(journal, attached=attached).handle_event(report(1))
     assert journal == [("log_read", {"t": 1, "nodes": covered, "behind": {}})]
 
 
@@ -40,6 +40,6 @@ def test_a_missing_file_is_coverage_only_for_a_local_node(attached, covered):
 def test_dropped_events_and_a_move_from_a_silent_host_are_gaps(event, gaps):
     journal = []
     followed = logs(journal, attached=True)
-    followed.take(report(1))
-    followed.take(event)
+    followed.handle_event(report(1))
+    followed.handle_event(event)
     assert [(fields["from"], fields["t"]) for kind, fields in journal if kind == "log_gap"] == gaps

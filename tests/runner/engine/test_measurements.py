@@ -65,7 +65,7 @@ class Run:
         self.measurements = Measurements(
             self.fleet, self.clock, self.names, 7, lambda event, **f: self.journal.append((event, f))
         )
-        self.measurements.foresee(self.plan)
+        self.measurements.schedule_baselines(self.plan)
         self.left = changes(self.plan)
 
     def play(self, until):
@@ -73,15 +73,15 @@ class Run:
         while self.clock.at < until:
             if self.left and self.left[0].at_s <= self.clock.at:
                 change = self.left.pop(0)
-                self.measurements.begun(change, self.plan, self.left[0].at_s if self.left else None)
+                self.measurements.on_change(change, self.plan, self.left[0].at_s if self.left else None)
             self.step()
             self.clock.at = round(self.clock.at + 0.05, 2)
 
     def step(self):
-        self.measurements.do_due()
+        self.measurements.run_due()
         end = time.monotonic() + 5
         while self.measurements._background.busy and time.monotonic() < end:
-            self.measurements._background.take()
+            self.measurements._background.deliver_results()
             time.sleep(0.001)
 
     def requests(self, do):
@@ -162,7 +162,7 @@ def test_what_a_run_ends_with_is_measured_after_the_last_healing():
     run.play(9.0)
     run.measurements.end()
     assert not run.measurements.busy
-    run.measurements.begun(PlannedChange(9.0, "heal-3", NetworkModel(run.names)), run.plan, None)
+    run.measurements.on_change(PlannedChange(9.0, "heal-3", NetworkModel(run.names)), run.plan, None)
     assert run.measurements.busy
     run.play(9.0 + SETTLE_S + 0.1)
     assert not run.measurements.busy

@@ -49,9 +49,9 @@ def observed(tmp_path):
 def sample(observation, driver, why=True, heights=(5, 7)):
     bodies = {f"n{i}": f'{{"h": {h}}}' for i, h in enumerate(heights, 1)}
     taken = {"at": 1.0, "answers": dict.fromkeys(bodies, why), "bodies": bodies}
-    observation.take(taken, 1.0, driver.link, None, {"n1": True, "n2": True})
+    observation.convert_sample(taken, 1.0, driver.link, None, {"n1": True, "n2": True})
     driver.link.asked.clear()
-    observation.ask_on(driver, swept=False)
+    observation.update_queries(driver, swept=False)
     return driver.link.asked
 
 

@@ -70,4 +70,4 @@ def test_how_often_may_be_a_time_of_the_protocol():
     for way in ("http: /, ports: {r: 1}, facts: {a: b}", "use: cometbft"):
         loaded = load(text.replace("ASK", f"{{{way}, every: 2 epochs}}"))
         assert not loaded.problems
-        assert {one.every_s for one in questions(loaded.scenario, ("n1",))["n1"] if one.is_asked} == {6.0}
+        assert {one.every_s for one in questions(loaded.scenario, ("n1",))["n1"] if one.is_polled} == {6.0}

@@ -37,7 +37,7 @@ def sampler():
 
 
 def take(sampler, event, t=1.0, beats=None):
-    return sampler.take(event, t, lambda name, at: at + 49.0, beats)
+    return sampler.convert(event, t, lambda name, at: at + 49.0, beats)
 
 
 def test_only_what_changed_is_written_until_the_next_key_frame(sampler):
@@ -142,7 +142,7 @@ def test_where_nothing_can_be_asked_a_running_process_is_the_answer():
     sampler = Sampler(NAMES, {})
     nothing = {**sample({}), "answers": {}}
     runs = {"n1": True, "n2": False}
-    out = sampler.take(nothing, 1.0, lambda name, at: at, None, runs)["nodes"]
+    out = sampler.convert(nothing, 1.0, lambda name, at: at, None, runs)["nodes"]
     assert out["n1"] == {"answers": True}
     assert out["n2"] == {"answers": False, "why": "no process is running"}
     assert "n3" not in out, "it was never started"
@@ -216,7 +216,7 @@ def test_a_question_that_is_asked_seldom_counts_for_two_of_its_intervals():
 def test_an_age_counts_from_the_moment_that_the_node_names():
     sampler = asked(http("/", 80, {"finality_age": "time", "clock_error": "now"}))
     body = {"time": "2026-01-02T03:04:05Z", "now": 1767323065}
-    out = sampler.take(said([True], n1=body), 1.0, lambda name, at: 1767323060.0, None)
+    out = sampler.convert(said([True], n1=body), 1.0, lambda name, at: 1767323060.0, None)
     assert out["nodes"]["n1"]["facts"] == {"finality_age": 15.0, "clock_error": 5.0}
 
 
@@ -265,12 +265,12 @@ def test_facts_of_a_log_count_as_long_as_the_process_that_logged_them():
 
     def look(at, runs, born=None):
         sample = {"at": at, "answers": {}, "born": born or {}}
-        return sampler.take(sample, at, lambda node, at: at, None, {"n1": runs})["nodes"].get("n1")
+        return sampler.convert(sample, at, lambda node, at: at, None, {"n1": runs})["nodes"].get("n1")
 
-    sampler.hear("n1", "h=(?P<height>[0-9]+)", "h=5", 1.0, lambda node, at: at)
+    sampler.add_log_line("n1", "h=(?P<height>[0-9]+)", "h=5", 1.0, lambda node, at: at)
     assert look(1.5, True) == {"answers": True, "facts": {"height": 5}}
     assert look(2.0, True, {"n1": 1.8}) == {"facts": {"height": None}}, "it is another process"
-    sampler.hear("n1", "h=(?P<height>[0-9]+)", "h=6", 2.1, lambda node, at: at)
+    sampler.add_log_line("n1", "h=(?P<height>[0-9]+)", "h=6", 2.1, lambda node, at: at)
     assert look(2.5, False)["answers"] is False
     assert look(3.0, True) == {"answers": True}
 

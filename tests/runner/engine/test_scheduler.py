@@ -68,7 +68,7 @@ def scheduler(agents, clock, written):
 def began(scheduler, clock, key):
     at = clock.to_monotonic(clock.now())
     one = {"at": at, "done": at, "raw": 7.0}
-    scheduler.began({"key": key, "at": at, "done": at, "asked": at, "hosts": {"here": one}})
+    scheduler.on_applied({"key": key, "at": at, "done": at, "asked": at, "hosts": {"here": one}})
 
 
 def test_changes_go_ahead_at_most_half_a_lease_on_our_monotonic_clock(scheduler, agents, clock):
@@ -83,7 +83,7 @@ def test_what_was_lost_on_its_way_is_sent_again_also_when_its_time_has_come(sche
     with pytest.raises(LinkError):
         scheduler.send_ahead()
     clock.t = 12.0
-    scheduler.back(-1)
+    scheduler.on_reconnect(-1)
     scheduler.send_ahead()
     assert [keys for _, keys, _ in agents.sent] == [["t1"]]
 
@@ -93,7 +93,7 @@ def test_what_arrived_though_nobody_said_so_is_not_sent_again(scheduler, agents,
     with pytest.raises(LinkError):
         scheduler.send_ahead()
     clock.t = 10.97  # about to begin
-    scheduler.back(agents.sent[-1][0])
+    scheduler.on_reconnect(agents.sent[-1][0])
     scheduler.send_ahead()
     assert len(agents.sent) == 1, "it would begin twice"
     clock.t = 11.0
@@ -136,13 +136,13 @@ def test_a_heal_wins_before_the_steady_state_too(scheduler, agents, clock):
 
 
 def test_a_rehearsal_asks_for_everything_and_takes_it_back(scheduler, agents, clock):
-    assert scheduler.rehearse() == ""
+    assert scheduler.dry_run() == ""
     first, last = agents.sent
     assert first[1] == ["t1", "t21"]
     assert min(first[2]) > clock.to_monotonic(clock.now()) + 600
     assert last[1] == []
     agents.refuses = "n1 and n2 cannot be told apart"
-    assert scheduler.rehearse() == agents.refuses
+    assert scheduler.dry_run() == agents.refuses
 
 
 def test_what_begins_though_it_was_just_taken_from_the_plan_is_taken_back(scheduler, agents, clock, written):

@@ -26,13 +26,13 @@ def search(tmp_path, *bugs):
 
 def test_a_space_draws_one_of_each_choice_and_the_same_again():
     space = Space([{"for": {"any": ["5s", "10s"]}, "kill": {"pick": {"any": [1, 2, 3]}}}], 4, 10)
-    drawn = [space.draw(random.Random(seed)) for seed in range(40)]
+    drawn = [space.generate(random.Random(seed)) for seed in range(40)]
     steps = [step for schedule in drawn for step in space.timeline(schedule)]
     assert {step["for"] for step in steps} == {"5s", "10s"}
     assert {step["kill"]["pick"] for step in steps} == {1, 2, 3}
     assert {len(schedule) for schedule in drawn} == {1, 2, 3, 4}
     assert all(schedule[0].at_s == 0 for schedule in drawn)
-    assert drawn == [space.draw(random.Random(seed)) for seed in range(40)]
+    assert drawn == [space.generate(random.Random(seed)) for seed in range(40)]
 
 
 @pytest.mark.parametrize("needed", [{0}, {2}, {0, 3}, {1, 2}])
@@ -127,7 +127,7 @@ def test_paused_nodes_that_are_upgraded_go_on(tmp_path):
 class Scripted(Search):
     """Its trials are over at once; ``breaks(kinds of steps, how often they were tried before)`` is told."""
 
-    def _tried(self, schedules):
+    def _run_schedules(self, schedules):
         for schedule in schedules:
             self.trials += 1
             broken = self.breaks(kinds(self.space.timeline(schedule)), self.tried[schedule])
@@ -161,14 +161,14 @@ def test_results_are_taken_while_the_next_schedule_is_still_sought(tmp_path, mon
     quick(one, monkeypatch, tmp_path / "log")
 
     def schedules():
-        yield one.space.draw(random.Random(1))
+        yield one.space.generate(random.Random(1))
         for _ in range(100_000):
             if over:
                 return
             yield None
         pytest.fail("its result was not taken")
 
-    for _, result in one._tried(schedules()):
+    for _, result in one._run_schedules(schedules()):
         over.append(result)
     assert len(over) == 1
 
@@ -177,16 +177,16 @@ def test_a_running_network_is_put_back_between_trials(tmp_path, monkeypatch):
     one, log = search(tmp_path), tmp_path / "log"
     quick(one, monkeypatch, log)
     one.reset = Reset(("sh", "-c", f"echo reset >> {log}"))
-    assert len(one._all([one.space.draw(random.Random(i)) for i in range(3)])) == 3
+    assert len(one._run_all([one.space.generate(random.Random(i)) for i in range(3)])) == 3
     assert log.read_text().split() == ["trial", "reset", "trial", "reset", "trial"]
     one.reset = Reset(("sh", "-c", "echo no disk >&2; exit 3"))
     with pytest.raises(SearchError, match=r"could not be reset.*ended with status 3"):
-        one._all([one.space.draw(random.Random(1))])
+        one._run_all([one.space.generate(random.Random(1))])
 
 
 def test_what_is_handed_over_is_a_scenario(tmp_path):
     one = search(tmp_path)
-    schedule = one.space.draw(random.Random(1))
+    schedule = one.space.generate(random.Random(1))
     text = one._text(schedule, "after faults: it's <b>not</b>\nwell")
     loaded = load(text, file="found.yaml")
     assert loaded.problems == []

@@ -133,7 +133,7 @@ def test_whatever_comes_out_it_ends_and_says_why(seed):
     assert found.reasons
     silent = sum(not r.counts for r in done)
     if found.answer == "launch":
-        assert silent <= asked.rules.unknowns(asked.trials())
+        assert silent <= asked.rules.allowed_inconclusive(asked.trials())
         for tally in found.tallies:
-            assert tally.violated <= asked.rules.failures(tally.wanted)
+            assert tally.violated <= asked.rules.allowed_failures(tally.wanted)
             assert not tally.undisturbed[1]

@@ -11,7 +11,7 @@ from runner.gates.processes import Processes
 TRIAL = """
 import os, signal, sys
 from runner.exporters.exports import Exports
-exports = Exports.to_leader(int(sys.argv[sys.argv.index("--events") + 1]))
+exports = Exports.to_parent(int(sys.argv[sys.argv.index("--events") + 1]))
 exports.feed({"event": "run", "run": sys.argv[1], "nodes": ["v" * 100] * 10_000})
 exports.feed({"event": "sample"})
 exports.feed({"event": "end"})
@@ -49,7 +49,7 @@ def test_a_leader_that_does_not_read_costs_a_trial_no_moment(monkeypatch):
 
     monkeypatch.setattr("runner.exporters.exports.LAST_S", 0.1)
     read, write = os.pipe()
-    exports = Exports.to_leader(write)
+    exports = Exports.to_parent(write)
     for _ in range(10_000):
         exports.feed({"event": "end", "text": "v" * 1000})
     assert "did not reach" in exports.finish()[0]

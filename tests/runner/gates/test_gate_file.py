@@ -62,8 +62,8 @@ limits: {time: 3h, parallel: 4}
     assert gate.baseline == str(tmp_path / "before/gate.json")
     rules = gate.rules
     assert (rules.held, rules.never, rules.slower) == (Fraction(19, 20), ("no_conflict",), 0.5)
-    assert [rules.failures(n) for n in (10, 20, 40)] == [0, 1, 2]
-    assert rules.unknowns(gate.trials()) == 2
+    assert [rules.allowed_failures(n) for n in (10, 20, 40)] == [0, 1, 2]
+    assert rules.allowed_inconclusive(gate.trials()) == 2
     assert [s.name for s in gate.series] == [
         "split",
         *(f"swept lasting={lasting} few={few}" for lasting in ("2s", "4s") for few in (1, 2)),

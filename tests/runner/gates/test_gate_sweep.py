@@ -26,25 +26,25 @@ def test_every_combination_is_tried():
 
 
 def test_a_budget_buys_a_sample():
-    chosen = sweep(trials=60, seed=3).chosen()
+    chosen = sweep(trials=60, seed=3).selected_combinations()
     assert len({tuple(c.items()) for c in chosen}) == 12
-    assert sweep(trials=60, seed=3).chosen() == chosen
-    assert sweep(trials=60, seed=4).chosen() != chosen
+    assert sweep(trials=60, seed=3).selected_combinations() == chosen
+    assert sweep(trials=60, seed=4).selected_combinations() != chosen
 
 
 def test_each_value_comes_equally_often_in_a_sample_of_a_grid_that_nobody_could_list():
     wide = replace(sweep(trials=100), values={f"p{i}": [str(v) for v in range(10)] for i in range(12)})
-    chosen = wide.chosen()
+    chosen = wide.selected_combinations()
     assert len(chosen) == 20
     assert all(set(Counter(c[name] for c in chosen).values()) == {2} for name in wide.values)
 
 
 def test_a_budget_that_does_for_all_takes_all():
-    assert sweep(trials=500).chosen() == sweep().chosen()
+    assert sweep(trials=500).selected_combinations() == sweep().selected_combinations()
 
 
 def test_with_a_budget_of_time_the_first_ones_are_a_sample():
-    chosen = sweep(time_s=60).chosen()
+    chosen = sweep(time_s=60).selected_combinations()
     assert len(chosen) == 24
     assert len({c["lasting"] for c in chosen[:8]}) == 3
 

@@ -38,22 +38,22 @@ def past(outcome="held", *, at=NOON, took_s=60.0, series="a", unwell=False, run=
     ],
 )
 def test_quiet_hours_are_those_of_the_clock_on_the_wall(moment, begins):
-    assert NIGHT.opening(berlin(moment), 3600).begins == berlin(begins)
+    assert NIGHT.next_window(berlin(moment), 3600).begins == berlin(begins)
 
 
 def test_summer_time_moves_quiet_hours_in_utc():
-    winter, summer = (NIGHT.opening(berlin(f"2026-{day} 23:00"), 60).begins for day in ("03-27", "03-29"))
+    winter, summer = (NIGHT.next_window(berlin(f"2026-{day} 23:00"), 60).begins for day in ("03-27", "03-29"))
     assert (winter.astimezone(UTC).hour, summer.astimezone(UTC).hour) == (5, 4)
 
 
 def test_trials_keep_to_their_days():
     week = QuietHours(BERLIN, ((22 * 60, 6 * 60),), reading.days("mon-fri"))
-    found = week.opening(berlin("2026-12-25 21:50"), 3600)  # a Friday
+    found = week.next_window(berlin("2026-12-25 21:50"), 3600)  # a Friday
     assert (found.begins, found.ends) == (berlin("2026-12-28 06:00"), berlin("2026-12-28 22:00"))
 
 
 def test_what_is_longer_than_the_day_has_no_place():
-    assert NIGHT.opening(NOON, 17 * 3600) is None
+    assert NIGHT.next_window(NOON, 17 * 3600) is None
 
 
 def test_a_pause_varies_and_is_the_same_after_a_restart():

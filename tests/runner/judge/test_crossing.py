@@ -11,17 +11,17 @@ def test_it_is_looked_more_than_twice_where_there_is_time():
 
 def test_bytes_that_move_are_told_also_on_a_connection_that_began_during_the_cut():
     seen = Crossing()
-    seen.take(1.0, [["a", "b", "1>2", 10], ["b", "a", "2>1", 5], ["a", "c", "1>2", 1]])
-    seen.take(2.0, [["a", "b", "1>2", 10], ["b", "a", "2>1", 5], ["c", "b", "3>2", 7]])
-    assert seen.told() == {"moved": [], "idle": 2, "from": 1.0, "to": 2.0}
-    seen.take(3.0, [["a", "b", "1>2", 10], ["c", "b", "3>2", 8], ["b", "c", "2>3", 900]])
-    assert seen.told() == {"moved": [("c", "b")], "idle": 2, "from": 1.0, "to": 3.0}
+    seen.record(1.0, [["a", "b", "1>2", 10], ["b", "a", "2>1", 5], ["a", "c", "1>2", 1]])
+    seen.record(2.0, [["a", "b", "1>2", 10], ["b", "a", "2>1", 5], ["c", "b", "3>2", 7]])
+    assert seen.journal_fields() == {"moved": [], "idle": 2, "from": 1.0, "to": 2.0}
+    seen.record(3.0, [["a", "b", "1>2", 10], ["c", "b", "3>2", 8], ["b", "c", "2>3", 900]])
+    assert seen.journal_fields() == {"moved": [("c", "b")], "idle": 2, "from": 1.0, "to": 3.0}
 
 
 def test_nodes_that_a_cut_may_not_reach_are_told():
     seen = Crossing()
     pairs = [["a", "b"], ["a", "c"], ["b", "c"]]
-    seen.take(1.0, [["b", "a", "1>2", 10]], together=pairs)
-    seen.take(2.0, [["a", "c", "3>2", 10]], [["b", "c"]], pairs)
-    told = {(a, b): why for a, b, why in seen.told()["beyond"]}
+    seen.record(1.0, [["b", "a", "1>2", 10]], together=pairs)
+    seen.record(2.0, [["a", "c", "3>2", 10]], [["b", "c"]], pairs)
+    told = {(a, b): why for a, b, why in seen.journal_fields()["beyond"]}
     assert told == {("b", "c"): UNIX, ("a", "c"): TOGETHER}  # a–c: connected by the end of the cut

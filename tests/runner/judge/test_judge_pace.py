@@ -80,11 +80,11 @@ def test_the_steady_state_waits_until_it_is_known_how_often_blocks_come():
 def test_a_jump_teaches_no_interval():
     pace = Pace()
     for t, height in ((0, 8), (10, 9), (130, 30), (142, 31), (154, 32)):
-        pace.take(t, height)
+        pace.record(t, height)
     assert pace.interval() == (12, 12)
     fast = Pace()
     for look in range(10):
-        fast.take(look / 2, look * 5)
+        fast.record(look / 2, look * 5)
     assert fast.interval() == (0.5, 0.1)
 
 

@@ -182,7 +182,7 @@ def test_a_rate_is_compared_with_the_speed_before_the_fault(speed, rate, verdict
 def test_a_burst_is_not_the_block_interval(times, interval_s):
     pace = Pace(top=0)
     for height, t in enumerate(times, 1):
-        pace.take(t, height)
+        pace.record(t, height)
     assert (pace.interval() and pace.interval().rise_s) == interval_s
 
 

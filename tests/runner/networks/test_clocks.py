@@ -24,8 +24,8 @@ def test_the_stated_error_bounds_the_true_one(ahead, ppm, trips, later):
         offset.exchange(t, t + trip, {"now": theirs(t + trip * share), "wall_ns": 0})
         t += trip + 1
     now = t + later
-    assert abs(offset.ours(theirs(now)) - now) <= offset.error_s(now) + 1e-6
-    assert offset.theirs(offset.ours(7.0)) == pytest.approx(7.0, abs=1e-6)
+    assert abs(offset.to_runner(theirs(now)) - now) <= offset.error_s(now) + 1e-6
+    assert offset.to_host(offset.to_runner(7.0)) == pytest.approx(7.0, abs=1e-6)
 
 
 def test_the_shortest_round_trip_counts_until_it_is_too_old():

@@ -155,7 +155,7 @@ def cluster(monkeypatch):
     monkeypatch.setattr("runner.networks.kubernetes.hold.LATE_S", 0.0)
     monkeypatch.setattr("runner.networks.kubernetes.hold.LOOK_S", 0.01)
     monkeypatch.setattr(
-        "runner.networks.kubernetes.agents.Agents._ask", lambda *_: json.dumps(made.said).encode()
+        "runner.networks.kubernetes.agents.Agents._exec", lambda *_: json.dumps(made.said).encode()
     )
     return made
 

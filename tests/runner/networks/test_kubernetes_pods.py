@@ -86,6 +86,6 @@ def test_a_static_pod_is_known_to_its_host_by_another_uid_and_no_other_takes_its
     """What the API server shows is a mirror that the kubelet made, and makes again when it is deleted."""
     static = pod("chain-h1", ("Node", "h1"), annotations={"kubernetes.io/config.hash": "0a1b"})
     assert (static.uid, static.host_uid, static.keeps_name) == ("uid-chain-h1", "0a1b", True)
-    assert not static.can_be_renewed
+    assert not static.is_replaceable
     usual = pod("v-0", ("StatefulSet", "v"))
-    assert (usual.host_uid, usual.can_be_renewed) == (usual.uid, True)
+    assert (usual.host_uid, usual.is_replaceable) == (usual.uid, True)

@@ -13,9 +13,9 @@ class Counted(Stream):
 
     turns = 0
 
-    def _turn(self) -> bool:
+    def _poll_once(self) -> bool:
         self.turns += 1
-        return super()._turn()
+        return super()._poll_once()
 
 
 def as_server(data: bytes) -> bytes:

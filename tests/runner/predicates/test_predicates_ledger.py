@@ -32,8 +32,8 @@ def looks(seed):
 
 def known(ledger):
     """All that it knows, without what is worked out when it is asked for."""
-    ledger.settle()
-    return {name: value for name, value in vars(ledger).items() if name[0] != "_"}, ledger.company(
+    ledger.flush()
+    return {name: value for name, value in vars(ledger).items() if name[0] != "_"}, ledger.shared_heights(
         set(ledger.latest)
     )
 
@@ -42,7 +42,7 @@ def known(ledger):
 def test_all_at_once_is_one_by_one(seed):
     together, single = Ledger(), Ledger()
     for t, nodes, points, tip in looks(seed):
-        replaced = list(together.take_all(t, nodes, points, tip))
-        each = [(n, found) for n in nodes if (found := single.take(t, n, points, tip)) is not None]
+        replaced = list(together.record_all(t, nodes, points, tip))
+        each = [(n, found) for n in nodes if (found := single.record(t, n, points, tip)) is not None]
         assert replaced == each, f"seed {seed} at {t}"
         assert known(together) == known(single), f"seed {seed} at {t}"

@@ -10,8 +10,8 @@ SAID = [("n1", {"height": 7, "mood": "good", "final": [3, "aa"]}, {})]
 @pytest.fixture
 def memory():
     made = Memory(frozenset({"height"}))
-    made.take(1.0, SAID)
-    made.take(2.0, [("n1", {"height": None, "mood": None, "final": None}, {})])
+    made.record(1.0, SAID)
+    made.record(2.0, [("n1", {"height": None, "mood": None, "final": None}, {})])
     return made
 
 
@@ -34,5 +34,5 @@ def test_the_past_of_anything_else_is_no_empty_one(memory, ask):
     with pytest.raises(NotKept):
         ask(memory)
     everything = Memory()
-    everything.take(1.0, SAID)
+    everything.record(1.0, SAID)
     ask(everything)

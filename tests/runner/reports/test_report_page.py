@@ -122,7 +122,7 @@ def test_a_track_keeps_what_was_told():
     told = {"a": [1, 1, None, 2.5, 2.5, 0], "b": [None, 7, 7, 7, None, None]}
     for at in range(6):
         for node, values in told.items():
-            track.note(at, node, values[at])
+            track.record(at, node, values[at])
     data = {"names": ["a", "b"], "tracks": [track.encoded(["a", "b"])]}
     assert {n: [value(data, "weight", n, at) for at in range(6)] for n in told} == told
 

@@ -58,7 +58,7 @@ def test_a_preset_is_printed_as_its_file(preset):
 def test_every_preset_can_be_read():
     for name, one in observing.all_presets().items():
         assert one.asks, name
-        assert all(ask.ports or ask.command or ask.log or ask.follows for ask in one.asks), name
+        assert all(ask.ports or ask.command or ask.log or ask.is_derived for ask in one.asks), name
 
 
 def test_what_is_sent_is_left_as_it_is_and_reads_as_itself_again():

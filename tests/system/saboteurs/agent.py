@@ -218,7 +218,7 @@ def main() -> None:
     lie = os.environ["SABOTAGE"]
     if lie in LIES:
         timeline.Timeline._begin = LIES[lie]
-        Lapses._say = Lapses.report = lambda *_, **__: None  # what disappears is not told
+        Lapses._emit_lapse = Lapses.report = lambda *_, **__: None  # what disappears is not told
     elif lie in ("stale", "partial"):
         observe.RoundObserver._close = altered({"stale": stale, "partial": partial}[lie])
     else:

@@ -36,11 +36,11 @@ class UserRegisters(Registers):
     )
 
     @property
-    def place(self) -> ThreadPosition:
+    def position(self) -> ThreadPosition:
         """The thread's program counter, stack pointer and link register."""
         return ThreadPosition(self.pc, self.stack, self.x[30])
 
-    def go(self, ip: int) -> None:
+    def set_ip(self, ip: int) -> None:
         """Set the program counter to ``ip``."""
         self.pc = ip
 

@@ -40,11 +40,11 @@ class UserRegisters(Registers):
     _fields_ = tuple((name, ctypes.c_uint64) for name in _REGISTERS.split())
 
     @property
-    def place(self) -> ThreadPosition:
+    def position(self) -> ThreadPosition:
         """The thread's instruction pointer and stack pointer."""
         return ThreadPosition(self.rip, self.rsp)
 
-    def go(self, ip: int) -> None:
+    def set_ip(self, ip: int) -> None:
         """Set the instruction pointer to ``ip``."""
         self.rip = ip
 

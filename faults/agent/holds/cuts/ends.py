@@ -39,13 +39,13 @@ class EndTable(LeasedTable):
 
         Raises OSError, or OthersTable if another run's table exists.
         """
-        if whose := self.others():
+        if whose := self.foreign_owner():
             raise OthersTable(
                 f"{self.where} already has an nftables table {TABLE!r} ({whose}); stop that run, or remove "
                 "the table"
             )
         if not self._number:
-            self._number = self._undo.note("table", inode=self.inode, run=self._run)
+            self._number = self._undo.record_undo("table", inode=self.inode, run=self._run)
         self.make(ruleset(self._spare), left_s)
         self.held = {}
 

@@ -76,9 +76,9 @@ class Silence(LeasedTable):
 
     def install(self, hosts: Iterable[str], left_s: float) -> None:
         """Create or replace the table for these host names, with ``left_s`` seconds of lease."""
-        if whose := self.others():
+        if whose := self.foreign_owner():
             raise OSError(f"{self.where} already has an nftables table {TABLE} ({whose})")
-        self._number = self._number or self._undo.note("names", inode=self.inode, agent=Owner.name)
+        self._number = self._number or self._undo.record_undo("names", inode=self.inode, agent=Owner.name)
         self.make(_ruleset(hosts), left_s)
 
     def remove(self) -> None:
@@ -124,14 +124,14 @@ class DnsHolder:
         problems: list[str] = []
         for name in {**before, **self._wanted}:
             if before.get(name) != self._wanted.get(name) or self._is_damaged(name):
-                problems += self._agree(name)
+                problems += self._reconcile(name)
         done(problems)
 
     def _is_damaged(self, name: str) -> bool:
         silence = self._silences.get(name)
         return silence is not None and silence.check(False) is not None
 
-    def _agree(self, name: str) -> list[str]:
+    def _reconcile(self, name: str) -> list[str]:
         """Reconcile a node's table with the desired state and return any problems."""
         node, hosts = self._nodes[name], self._wanted.get(name)
         silence = self._silences.get(name)
@@ -151,13 +151,13 @@ class DnsHolder:
         """Reinstall the table if the node has a new network namespace."""
         silence = self._silences.get(node.name)
         if node.name in self._wanted and (silence is None or silence.inode != node.place.inode):
-            for text in self._agree(node.name):
+            for text in self._reconcile(node.name):
                 self._emit("problem", text=text, node=node.name)
 
     def follow_peers(self) -> None:
         """Do nothing: DNS failures do not depend on peer addresses."""
 
-    def look(self, now: float) -> Mapping[str | None, str]:
+    def find_drift(self, now: float) -> Mapping[str | None, str]:
         """Report missing or modified tables, by node."""
         self._now = now
         found: dict[str | None, str] = {}
@@ -185,7 +185,7 @@ class DnsHolder:
                     node=name,
                 )
 
-    def can(self) -> Mapping[str, Any]:
+    def capabilities(self) -> Mapping[str, Any]:
         """Report whether this host supports DNS failures."""
         return {"dns": works() or True}
 
@@ -193,7 +193,7 @@ class DnsHolder:
         """Remove all tables."""
         self._wanted = {}
         for name in list(self._silences):
-            for text in self._agree(name):
+            for text in self._reconcile(name):
                 self._emit("problem", text=text, node=name)
 
 

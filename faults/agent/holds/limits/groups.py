@@ -45,7 +45,7 @@ class Owner:
     name = ""
 
     @classmethod
-    def is_this_process(cls) -> str:
+    def claim(cls) -> str:
         """Make this process the owner and return the tag, which children keep across PID namespaces."""
         cls.name = f"{os.getpid()}-{started(os.getpid())}"
         return cls.name
@@ -180,7 +180,7 @@ class ControlGroup:
         """Read a cgroup control file; empty if it does not exist."""
         return read(f"{self.folder}/{file}")
 
-    def formers(self) -> set[str]:
+    def original_cgroups(self) -> set[str]:
         """Return the processes' original cgroups and all their ancestors."""
         found: set[str] = set()
         for folder in {self.home, *(group for _, group in self.was.values())}:

@@ -59,10 +59,10 @@ class LimitsHolder:
         for name, limits in (wanted or {}).items():
             if name not in self._nodes.all:
                 raise LookupError(f"there is no node {name!r}")
-            read[name] = self._checked(self._nodes[name], limits)
+            read[name] = self._validate(self._nodes[name], limits)
         return read
 
-    def _checked(self, node: Node, limits: Mapping[str, Any]) -> dict[str, Any]:
+    def _validate(self, node: Node, limits: Mapping[str, Any]) -> dict[str, Any]:
         unknown = set(limits) - _KEYS
         if unknown:
             raise ValueError(f"{node.name}: unknown resource limit {sorted(unknown)[0]!r}")
@@ -71,13 +71,13 @@ class LimitsHolder:
         if min(int(limits.get(k, 1)) for k in ("memory", "disk_bytes_s")) < _LEAST_BYTES:
             raise ValueError(f"{node.name}: a limit in bytes must be at least {_LEAST_BYTES}")
         for what, controller in _CONTROLLER.items():
-            if what in limits and (why := self.cannot(controller)):
+            if what in limits and (why := self.controller_error(controller)):
                 raise ValueError(f"{node.name}: {what} cannot be limited: {why}; {_REMEDY}")
         if "disk_bytes_s" in limits or limits.get("disk_full"):
             self._check_disk(node, "disk_bytes_s" in limits)
         return {k: v for k, v in limits.items() if v}
 
-    def cannot(self, controller: str) -> str | None:
+    def controller_error(self, controller: str) -> str | None:
         """Return why a cgroup controller is unusable on this host, or None if it works."""
         if controller not in self._cannot:
             self._cannot[controller] = works(controller)
@@ -133,7 +133,7 @@ class LimitsHolder:
             self._fill(name, lambda why: one([why] if why else []))
         self._settle(now() + _SETTLED_WITHIN_S, one)
         if self._wanted and self._timer is None:
-            self._timer = self._loop.after(_LOOK_S, self._look_after)
+            self._timer = self._loop.after(_LOOK_S, self._maintain)
 
     def _settle(self, until: float, done: Done) -> None:
         left = [why for starved in self._starved.values() for why in starved.settle()]
@@ -147,25 +147,25 @@ class LimitsHolder:
         """Apply the node's active limits to its new processes."""
         starved = self._starved.get(node.name)
         if starved and self._wanted.get(node.name):
-            self._say(starved.look_after(partial(self._pids, node), self._pids(node)))
+            self._report_problems(starved.maintain(partial(self._pids, node), self._pids(node)))
 
     def follow_peers(self) -> None:
         """Do nothing: limits do not depend on nodes of other hosts."""
 
-    def _look_after(self) -> None:
-        self._timer = self._loop.after(_LOOK_S, self._look_after) if self._wanted else None
+    def _maintain(self) -> None:
+        self._timer = self._loop.after(_LOOK_S, self._maintain) if self._wanted else None
         nodes = [self._nodes[name] for name in self._wanted]
         found = self._nodes.members(nodes)
         for node in nodes:
             members = [m.pid for m in found[node.name]]
-            self._say(self._starved[node.name].look_after(partial(self._pids, node), members))
+            self._report_problems(self._starved[node.name].maintain(partial(self._pids, node), members))
             if self._wanted[node.name].get("disk_full"):
-                self._fill(node.name, lambda why: self._say([why] if why else []))
+                self._fill(node.name, lambda why: self._report_problems([why] if why else []))
 
     def _pids(self, node: Node) -> list[int]:
         return [m.pid for m in self._nodes.members([node])[node.name]]
 
-    def _say(self, problems: list[str]) -> None:
+    def _report_problems(self, problems: list[str]) -> None:
         """Emit each distinct problem from background maintenance once."""
         for text in problems:
             if text not in self._told:
@@ -194,7 +194,7 @@ class LimitsHolder:
         if node.name in self._nodes.volumes and self._nodes.volumes[node.name].on == "tmpfs":
             return Shrunk(self._nodes.volumes[node.name])
         ballast = Ballast(self._loop, data, Owner.name)
-        self._ballasts[node.name] = self._undo.note("ballast", node=node.name, path=ballast.path)
+        self._ballasts[node.name] = self._undo.record_undo("ballast", node=node.name, path=ballast.path)
         return ballast
 
     def _free(self, name: str) -> list[str]:
@@ -207,7 +207,7 @@ class LimitsHolder:
 
     # --- monitoring
 
-    def look(self, now: float) -> Mapping[str | None, str]:
+    def find_drift(self, now: float) -> Mapping[str | None, str]:
         """Report changed limits, processes moved out of their cgroup, and deleted ballast files."""
         found: dict[str | None, str] = {}
         for name in self._wanted:
@@ -222,10 +222,10 @@ class LimitsHolder:
     def renew(self, seconds: float, now: float) -> None:
         """Do nothing: limits have no kernel-side lease."""
 
-    def can(self) -> Mapping[str, Any]:
+    def capabilities(self) -> Mapping[str, Any]:
         """Report which cgroup controllers work and whether disks can be filled."""
         controllers = {"cgroup_cpu": CPU, "cgroup_memory": MEMORY, "cgroup_io": IO}
-        return {**{n: self.cannot(c) or True for n, c in controllers.items()}, "ballast": can_fill()}
+        return {**{n: self.controller_error(c) or True for n, c in controllers.items()}, "ballast": can_fill()}
 
     def close(self) -> None:
         """Lift all limits and copy the data out of lab volumes."""
@@ -245,6 +245,6 @@ class LimitsHolder:
         """Return a node's active limits, or None."""
         return self._wanted.get(name)
 
-    def starved(self, name: str) -> Starved | None:
+    def node_limits(self, name: str) -> Starved | None:
         """Return a node's cgroup state, or None if it is not limited."""
         return self._starved.get(name)

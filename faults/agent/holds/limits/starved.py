@@ -137,7 +137,7 @@ class Starved:
                 if controller != ACCOUNT:
                     self._groups[tree.mount].enable(controller)
         if what == "memory":
-            self._end_hoarders(pids())
+            self._kill_over_limit(pids())
         self._put(what)
 
     def _join(self, tree: Hierarchy, pids: Pids) -> None:
@@ -153,7 +153,7 @@ class Starved:
         def note(record: Mapping[str, Any]) -> None:
             former = self._records.get(tree.mount, 0)
             try:
-                self._records[tree.mount] = self._undo.note("group", node=self.name, **record)
+                self._records[tree.mount] = self._undo.record_undo("group", node=self.name, **record)
             except OSError as problem:
                 raise GroupError(
                     f"the undo record of a cgroup cannot be written: {problem.strerror}"
@@ -183,7 +183,7 @@ class Starved:
     def _put_cpu(self, share: float) -> None:
         group = self.group(CPU)
         assert group
-        share = min([share, *(s for f in group.formers() if (s := _share_of(f)) is not None)])
+        share = min([share, *(s for f in group.original_cgroups() if (s := _share_of(f)) is not None)])
         period = _PERIOD_US if share * _PERIOD_US >= _LEAST_QUOTA_US else _LONG_PERIOD_US
         quota = max(_LEAST_QUOTA_US, int(share * period))
         if group.tree.version == 2:
@@ -196,7 +196,7 @@ class Starved:
         self._ended = {one for one in self._ended if started(one[0]) == one[1] and held_by(one[0])}
         return [pid for pid, _ in self._ended]
 
-    def _end_hoarders(self, pids: list[int]) -> None:
+    def _kill_over_limit(self, pids: list[int]) -> None:
         """Emulate the OOM killer: SIGKILL the largest processes until the rest fit the limit."""
         for pid in over(pids, int(self.wanted["memory"])):
             one = (pid, started(pid))
@@ -213,7 +213,7 @@ class Starved:
             return  # cgroup v1 rejects a limit below the current usage
         new = group.tree.version == 2
         file, swap = _MEMORY_FILES[group.tree.version]
-        size = min([size, *(s for f in group.formers() if (s := _size_of(f)) is not None)])
+        size = min([size, *(s for f in group.original_cgroups() if (s := _size_of(f)) is not None)])
         self._before = {key: held for key, held in self._before.items() if started(key[0]) == key[1]}
         left = str(max(_LEAST_MEMORY, size - sum(self._before.values())) // _PAGE * _PAGE)
         if self._set.get("memory", {}).get(file) == left:
@@ -234,7 +234,7 @@ class Starved:
         self._device = throttle.device_of(self._data)
         if not self._through and not throttle.writes_through(self._data):
             throttle.needs_mount(self._data)
-            self._through = self._undo.note("through", node=self.name, path=self._data) or -1
+            self._through = self._undo.record_undo("through", node=self.name, path=self._data) or -1
             throttle.write_through(self._data, True)
         throttle.slow(group, self._device, bytes_s)
 
@@ -245,7 +245,7 @@ class Starved:
 
     # --- maintenance
 
-    def look_after(self, pids: Pids, members: list[int]) -> list[str]:
+    def maintain(self, pids: Pids, members: list[int]) -> list[str]:
         """Move new processes into the cgroups, enforce the memory limit, and return any errors.
 
         Processes that were moved out externally are not moved back; ``missing`` reports them. ``members`` is
@@ -265,7 +265,7 @@ class Starved:
                     self._enter(group, pids)
             self._known = {(pid, started(pid)) for pid in members}
             if "memory" in self.wanted and self.group(MEMORY):
-                self._end_hoarders(members)
+                self._kill_over_limit(members)
                 self._put_memory(int(self.wanted["memory"]))
         except (GroupError, OSError) as problem:
             return [f"{self.name}: {problem}"]

@@ -71,7 +71,7 @@ class Usage:
         return {name: [m.pid for m in found[name]] for name in names}
 
     def _read(self, name: str, pids: list[int]) -> dict[str, Any]:
-        starved = self._limits.starved(name)
+        starved = self._limits.node_limits(name)
         cpu, memory = (starved.group(c) if starved else None for c in (CPU, MEMORY))
         account = starved.group(ACCOUNT) if starved else None
         return {
@@ -87,7 +87,7 @@ class Usage:
         if folder is None:
             done(None)
             return
-        starved = self._limits.starved(node.name)
+        starved = self._limits.node_limits(node.name)
         Write(self._loop, folder, starved.group(IO) if starved else None, speed, done)
 
 

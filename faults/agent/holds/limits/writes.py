@@ -51,26 +51,26 @@ class Write:
             _write_and_tell(folder, self._first, self._rest, group, tell)
         os.close(tell)
         self._pidfd = syscalls.pidfd_open(self._child)
-        self._timer: Timer | None = loop.after(WITHIN_S, self._late)
+        self._timer: Timer | None = loop.after(WITHIN_S, self._on_timeout)
         loop.when_readable(self._pidfd, self._ended)
 
-    def _late(self) -> None:
+    def _on_timeout(self) -> None:
         """Handle a timeout: kill the child and report now, as it may stay blocked in the kernel."""
         self._timer = None
         with contextlib.suppress(ProcessLookupError):
             syscalls.pidfd_send_signal(self._pidfd, signal.SIGKILL)
-        self._answer(f"the test write took more than {WITHIN_S:g} s")
+        self._report(f"the test write took more than {WITHIN_S:g} s")
 
     def _ended(self) -> None:
         if self._timer:
             self._timer.cancel()
-            self._answer("the process of the test write was killed")
+            self._report("the process of the test write was killed")
         self._loop.forget(self._pidfd)
         os.close(self._pidfd)
         os.close(self._told)
         os.waitpid(self._child, 0)
 
-    def _answer(self, unfinished: str) -> None:
+    def _report(self, unfinished: str) -> None:
         """Report the child's timings. ``unfinished`` is the reason to give if they are incomplete."""
         told: list[dict[str, Any]] = []
         with contextlib.suppress(BlockingIOError):

@@ -36,29 +36,29 @@ class Delayer:
         self.ended = False
         self.lost = 0
         """Packets that the kernel dropped because the engine fell behind, since the last reset."""
-        loop.when_readable(self._socket.fileno(), self._hear)
+        loop.when_readable(self._socket.fileno(), self._receive)
         loop.when_readable(self._pidfd, self._died)
 
     def open(self, key: str, namespace: int, opened: Opened) -> None:
         """Serve the queues of a network namespace (an open descriptor)."""
         self._opening[key] = opened
-        self._say({"open": key}, [namespace])
+        self._send({"open": key}, [namespace])
 
     def shut(self, key: str) -> None:
         """Stop serving a namespace and release its queued packets immediately."""
-        self._say({"shut": key})
+        self._send({"shut": key})
 
     def classes(self, new: Mapping[int, Impairment]) -> None:
         """Register traffic classes before their packets arrive."""
         pairs = list(new.items())
         for at in range(0, len(pairs), _AT_ONCE):
-            self._say({"classes": pairs[at : at + _AT_ONCE]})
+            self._send({"classes": pairs[at : at + _AT_ONCE]})
 
     def forget(self, numbers: Collection[int]) -> None:
         """Unregister traffic classes that no longer receive packets."""
         gone = sorted(numbers)
         for at in range(0, len(gone), _AT_ONCE):
-            self._say({"forget": gone[at : at + _AT_ONCE]})
+            self._send({"forget": gone[at : at + _AT_ONCE]})
 
     def check(self, now: float) -> str | None:
         """Describe any failure of the engine, and send a ping whose reply a later call checks."""
@@ -68,7 +68,7 @@ class Delayer:
             return "the delay engine does not respond"
         if self._asked is None:
             self._asked = now
-            self._say({"ping": 1})
+            self._send({"ping": 1})
         if self.lost:
             lost, self.lost = self.lost, 0
             return f"{lost} packets were lost: the delay engine did not keep up"
@@ -85,7 +85,7 @@ class Delayer:
             os.close(self._pidfd)
             self.ended = True
 
-    def _say(self, what: dict[str, Any], fds: list[int] | None = None) -> None:
+    def _send(self, what: dict[str, Any], fds: list[int] | None = None) -> None:
         if self.ended:
             return
         data = json.dumps(what).encode()
@@ -96,7 +96,7 @@ class Delayer:
         except (BrokenPipeError, ConnectionResetError):
             return  # the pidfd reports the engine's exit
 
-    def _hear(self) -> None:
+    def _receive(self) -> None:
         while True:
             try:
                 data = self._socket.recv(engine.LARGEST)

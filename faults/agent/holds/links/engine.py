@@ -104,14 +104,14 @@ class PacketEngine:
                 wait = min(wait, waiting[0][0] - now())
             select.select([self._poll], (), (), max(0.0, wait))
             ready = [fd for fd, _ in self._poll.poll(0)]
-            if control.fileno() in ready and not self._hear():
+            if control.fileno() in ready and not self._read_commands():
                 break
             for fd in ready:
                 if queue := self._queues.get(fd):
                     self._take(queue)
             if now() >= self._next_look:
                 self._next_look = now() + _LOOK_EVERY_S
-                self._look()
+                self._report_drops()
         self._release(float("inf"))
 
     # --- packets
@@ -119,21 +119,21 @@ class PacketEngine:
     def _take(self, queue: Queue) -> None:
         space = self._owner[queue]
         for _ in range(_IN_A_ROW):
-            packet = queue.take()
+            packet = queue.receive()
             if packet is None:
                 break
             fate = self._classes.get(packet.mark)
             if fate is None:
-                self._hear()
+                self._read_commands()
                 fate = self._classes.get(packet.mark)
             if fate is None:  # its class has been removed
                 self._put(0.0, space, queue, queue.accept(packet))
             elif queue.number == BULK:
-                self._one(space, queue, packet, fate)
+                self._schedule_packet(space, queue, packet, fate)
             else:
-                self._each(space, queue, packet, fate)
+                self._impair_copies(space, queue, packet, fate)
 
-    def _one(self, space: Namespace, queue: Queue, packet: Packet, fate: Fate) -> None:
+    def _schedule_packet(self, space: Namespace, queue: Queue, packet: Packet, fate: Fate) -> None:
         """Schedule a packet whose class has only delay, jitter or a rate limit."""
         due = fate.due(now(), _link(packet.data) if fate.timed else b"", packet.size)
         if due is None:
@@ -141,7 +141,7 @@ class PacketEngine:
         else:
             self._put(due, space, queue, queue.accept(packet))
 
-    def _each(self, space: Namespace, queue: Queue, packet: Packet, fate: Fate) -> None:
+    def _impair_copies(self, space: Namespace, queue: Queue, packet: Packet, fate: Fate) -> None:
         """Impair each copy of a packet independently. The first survivor is the queued original."""
         passed = False
         for _ in range(fate.copies()):
@@ -176,7 +176,7 @@ class PacketEngine:
 
     # --- control messages
 
-    def _hear(self) -> bool:
+    def _read_commands(self) -> bool:
         """Handle all pending commands and return whether the agent is still connected."""
         while True:
             try:
@@ -187,9 +187,9 @@ class PacketEngine:
                 return False
             if not data:
                 return False
-            self._obey(json.loads(data), fds)
+            self._handle_command(json.loads(data), fds)
 
-    def _obey(self, told: dict[str, Any], fds: list[int]) -> None:
+    def _handle_command(self, told: dict[str, Any], fds: list[int]) -> None:
         if "classes" in told:
             for number, condition in told["classes"]:
                 self._classes[number] = Fate(Impairment(*condition), self._random.random)
@@ -198,11 +198,11 @@ class PacketEngine:
                 self._classes.pop(number, None)
         elif "open" in told:
             error = self._open(told["open"], fds[0])
-            self._say({"open": told["open"], "error": error})
+            self._send({"open": told["open"], "error": error})
         elif "shut" in told:
             self._shut(told["shut"])
         elif "ping" in told:
-            self._say({"pong": told["ping"]})
+            self._send({"pong": told["ping"]})
 
     def _open(self, key: str, namespace: int) -> str | None:
         try:
@@ -240,16 +240,16 @@ class PacketEngine:
             del self._owner[queue], self._queues[queue.fileno()]
         space.close()
 
-    def _look(self) -> None:
+    def _report_drops(self) -> None:
         """Report packets that the kernel dropped because the engine did not read them in time."""
         lost = 0
         for queue in self._owner:
             lost += queue.lost
             queue.lost = 0
         if lost:
-            self._say({"lost": lost})
+            self._send({"lost": lost})
 
-    def _say(self, what: dict[str, Any]) -> None:
+    def _send(self, what: dict[str, Any]) -> None:
         with contextlib.suppress(BlockingIOError, BrokenPipeError, ConnectionResetError):
             self._control.send(json.dumps(what).encode())
 

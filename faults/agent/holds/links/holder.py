@@ -101,7 +101,7 @@ class LinksHolder:
         return self._given_ground or LabGround()
 
     @cached_property
-    def _spot(self) -> Spot:
+    def _hook(self) -> Spot:
         queue = "" if self._netem else self._means.queue
         return spot_of(self._ground, netem=self._netem, queue=queue, note=self._note)
 
@@ -114,7 +114,7 @@ class LinksHolder:
             if name not in self._nodes and name not in self._peers:
                 raise LookupError(f"there is no node {name!r}")
         if not self._means.mechanism:
-            raise ValueError(self._means.why_not)
+            raise ValueError(self._means.unsupported_message)
         if not self._netem and self._delayer is None:
             self._delayer = Delayer(self._loop)
         own_rates = sum(len(links.blocks[i]) for i, _, c in links.shaped if c.rate_bit_s)
@@ -129,18 +129,18 @@ class LinksHolder:
         if self._netem and not self._means.mixes:
             refuse_mixed(links, by_source=self._ground.central)
         for name in self._shapers(links):
-            if place := self._place_of(name):
-                self._free(links.receivers if self._ground.central else [name], place)
+            if place := self._shaped_namespace(name):
+                self._require_unowned(links.receivers if self._ground.central else [name], place)
         return links
 
-    def _free(self, names: list[str], place: Shaped) -> None:
+    def _require_unowned(self, names: list[str], place: Shaped) -> None:
         """Raise ValueError if a table or root qdisc that this run did not create is in the way."""
-        why = place.rules.others()
+        why = place.rules.conflict()
         if place.trees is not None and not why:
             ends = {end.link for name in names for end in self._ground.ends(self._nodes[name])}
-            why = place.trees.others(ends)
+            why = place.trees.conflict(ends)
         if why:
-            raise ValueError(f"links{self._whose(place)}: {why}")
+            raise ValueError(f"links{self._node_suffix(place)}: {why}")
 
     def _shapers(self, links: Links) -> list[str]:
         """Return the local nodes in whose namespaces traffic must be shaped.
@@ -160,10 +160,10 @@ class LinksHolder:
         self._links = prepared
         self._trouble = []
         if self._delayer and self._delayer.ended and prepared.shaped:
-            self._begin_again()
+            self._restart_engine()
         self._apply(done, anew=True)
 
-    def _begin_again(self) -> None:
+    def _restart_engine(self) -> None:
         """Restart the delay engine after it has exited."""
         self._delayer = Delayer(self._loop)
         self._broken.clear()
@@ -175,13 +175,13 @@ class LinksHolder:
         for _ in self._work or ():  # finish any change in progress without yielding to the loop
             pass
         self._work = self._change(done, anew)
-        self._go_on(self._work)
+        self._continue(self._work)
 
-    def _go_on(self, work: Iterator[None]) -> None:
+    def _continue(self, work: Iterator[None]) -> None:
         until = now() + _STEP_S
         for _ in work:
             if now() > until:
-                self._loop.after(0, partial(self._go_on, work))
+                self._loop.after(0, partial(self._continue, work))
                 return
         if self._work is work:
             self._work = None
@@ -199,23 +199,23 @@ class LinksHolder:
             classes = {n: conditions[n] for n in set(layout.classes.values())}
             try:
                 if classes:
-                    if why := place.rules.others():
+                    if why := place.rules.conflict():
                         raise OSError(why)
                     links = self._on_links(place, classes) if place.trees is not None else {}
                     place.note(links)
-                    yield from place.grow(links)
+                    yield from place.add_classes(links)
                 place.commit(layout, classes, now())
             except OSError as problem:
-                problems.append(f"links{self._whose(place)}: {problem.strerror or problem}")
+                problems.append(f"links{self._node_suffix(place)}: {problem.strerror or problem}")
             yield
         for key, number in former.items():
             if key not in self._numbers:
                 self._leaving[number] = now() + key[0].longest_s + _SETTLE_S
-        self._let_go()
+        self._release_idle()
         self._finished.append((done, problems))
-        self._tell()
+        self._run_callbacks()
 
-    def _tell(self) -> None:
+    def _run_callbacks(self) -> None:
         """Run the callbacks of finished changes, once the engine has replied to every ``open``."""
         if self._opening:
             return
@@ -229,7 +229,7 @@ class LinksHolder:
         own: dict[int, list[str]] = {}
         for name in self._shapers(self._links):
             try:
-                place = self._place_of(name)
+                place = self._shaped_namespace(name)
             except OSError as problem:
                 problems.append(f"links of {name}: {problem}")
                 continue
@@ -277,7 +277,7 @@ class LinksHolder:
     def _fresh(self, former: Mapping[Key, int]) -> int:
         used = {*former.values(), *self._numbers.values(), *self._leaving}
         if len(used) >= LAST_CLASS:  # out of class numbers: delete the draining classes early
-            self._let_go(float("inf"))
+            self._release_idle(float("inf"))
             used -= used - {*former.values(), *self._numbers.values()}
         while self._next in used:
             self._next = self._next % LAST_CLASS + 1
@@ -285,7 +285,7 @@ class LinksHolder:
 
     # --- namespaces
 
-    def _place_of(self, name: str) -> Shaped | None:
+    def _shaped_namespace(self, name: str) -> Shaped | None:
         """Get or create the state of the namespace in which a node's links are shaped.
 
         Returns None while the node has no namespace. Raises OSError.
@@ -295,7 +295,7 @@ class LinksHolder:
             return None
         inode = os.fstat(namespace).st_ino
         if inode not in self._places:
-            made = Shaped(namespace, self._spot, netem=self._netem, undo=self._undo)
+            made = Shaped(namespace, self._hook, netem=self._netem, undo=self._undo)
             made.names = [name]
             left = self._alive_until - now()
             made.rules.renew(left if left > 0 else _FIRST_LEASE_S, now())
@@ -317,12 +317,12 @@ class LinksHolder:
         self._opening.discard(inode)
         if error is not None:
             self._broken[inode] = error
-        self._tell()
+        self._run_callbacks()
 
-    def _whose(self, place: Shaped) -> str:
+    def _node_suffix(self, place: Shaped) -> str:
         return "" if self._ground.central else f" of {', '.join(place.names)}"
 
-    def _let_go(self, before: float | None = None) -> None:
+    def _release_idle(self, before: float | None = None) -> None:
         """Delete drained classes, clean up idle namespaces, and set a timer for the remaining classes."""
         until = now() if before is None else before
         gone = {n for n, at in self._leaving.items() if at <= until}
@@ -334,12 +334,12 @@ class LinksHolder:
             place.drop(gone)
         for place in [p for p in self._places.values() if p.idle and not self._leaving]:
             if self._ground.central:
-                place.rest()
+                place.remove_if_idle()
             else:
                 self._leave(place)
         if self._timer:
             self._timer.cancel()
-        self._timer = self._loop.at(min(self._leaving.values()), self._let_go) if self._leaving else None
+        self._timer = self._loop.at(min(self._leaving.values()), self._release_idle) if self._leaving else None
 
     def _leave(self, place: Shaped) -> None:
         """Remove all shaping from a namespace and release it."""
@@ -365,13 +365,13 @@ class LinksHolder:
         for place in [p for p in self._places.values() if p.inode not in inhabited]:
             self._leave(place)
         if self._links.shaped:
-            self._apply(self._followed, anew=False)
+            self._apply(self._save_errors, anew=False)
 
-    def _followed(self, problems: list[str]) -> None:
-        """Save the errors of an automatic update for ``look`` to report."""
+    def _save_errors(self, problems: list[str]) -> None:
+        """Save the errors of an automatic update for ``find_drift`` to report."""
         self._trouble = problems
 
-    def look(self, now: float) -> Mapping[str | None, str]:
+    def find_drift(self, now: float) -> Mapping[str | None, str]:
         """Report engine failures and modified rules or qdiscs; see ``Holder.look``."""
         found: dict[str | None, str] = {None: "; ".join(self._trouble)} if self._trouble else {}
         if self._delayer and (wrong := self._delayer.check(now)):
@@ -389,10 +389,10 @@ class LinksHolder:
         """Extend the lease to ``seconds`` from ``now``."""
         self._alive_until = now + seconds
         for place in self._places.values():
-            with contextlib.suppress(OSError):  # ``look`` reports a missing table
+            with contextlib.suppress(OSError):  # ``find_drift`` reports a missing table
                 place.rules.renew(seconds, now)
 
-    def can(self) -> Mapping[str, Any]:
+    def capabilities(self) -> Mapping[str, Any]:
         """Report support for netem, HTB and NFQUEUE, and the chosen mechanism (empty if none)."""
         found = mechanism.means()
         parts = {"netem": found.netem, "htb": found.htb, "nfqueue": found.nfqueue}

@@ -29,7 +29,7 @@ class Impairment(NamedTuple):
     rate_bit_s: float = 0.0
 
     @property
-    def piecewise(self) -> bool:
+    def per_packet(self) -> bool:
         """Whether decisions are made per packet, so that GSO packets must be segmented first."""
         return bool(self.loss or self.duplicate or self.reorder or self.corrupt)
 

@@ -42,7 +42,7 @@ class Means(NamedTuple):
         return NOTHING if self.nfqueue else NFQUEUE
 
     @property
-    def why_not(self) -> str:
+    def unsupported_message(self) -> str:
         """The error message for a host on which no mechanism works."""
         return (
             f"this kernel does not support traffic shaping: netem: {self.netem or self.htb}; nfqueue: "

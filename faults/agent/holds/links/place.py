@@ -17,7 +17,7 @@ from faults.agent.holds.links.trees import Trees, class_of
 class Notes(Protocol):
     """Undo records (``undo.Undo``)."""
 
-    def note(self, what: str, **fields: Any) -> int:
+    def record_undo(self, what: str, **fields: Any) -> int:
         """Write an undo record before making a change. Raises OSError."""
 
     def done(self, number: int) -> None:
@@ -49,12 +49,12 @@ class Shaped:
             return
         new = set(links) - set().union(*self._noted.values())
         if new or not self._noted:
-            number = self._undo.note(
+            number = self._undo.record_undo(
                 "shape", netns=self.inode, note=self._spot.note, family=self._spot.family, links=sorted(new)
             )
             self._noted[number] = new
 
-    def grow(self, wanted: Mapping[int, Mapping[int, Impairment]]) -> Iterator[None]:
+    def add_classes(self, wanted: Mapping[int, Mapping[int, Impairment]]) -> Iterator[None]:
         """Create missing classes (by interface and number), yielding between batches. Raises OSError."""
         if self.trees is None:
             return
@@ -77,18 +77,18 @@ class Shaped:
         An empty layout keeps the table, because removing a namespace's last rule would make the kernel drop
         all packets waiting in NFQUEUE.
         """
-        if not layout.classes and not self.rules.there:
+        if not layout.classes and not self.rules.is_installed:
             self.layout = layout
             return
         if self.trees is not None:
             handles = {key: class_of(n) for key, n in layout.classes.items()}
             self.rules.commit(Layout(layout.groups, handles), frozenset(), now)
         else:
-            whole = frozenset(n for n, c in classes.items() if c.piecewise)
+            whole = frozenset(n for n, c in classes.items() if c.per_packet)
             self.rules.commit(layout, whole, now)
         self.layout = layout
         if self.trees is not None:
-            self.trees.remember()
+            self.trees.snapshot()
 
     def check(self, now: float) -> str | None:
         """Describe how the table or qdiscs differ from what was installed, or return None."""
@@ -104,7 +104,7 @@ class Shaped:
                 self.trees.drop(numbers)
                 self.trees.remove([link for link in self.trees.links if not self.trees.classes(link)])
 
-    def rest(self) -> None:
+    def remove_if_idle(self) -> None:
         """Remove the table once no link is shaped and all queues have drained."""
         with contextlib.suppress(OSError):
             self.rules.remove()

@@ -68,7 +68,7 @@ class Queue:
         """Return the socket's file descriptor."""
         return self._netlink.socket.fileno()
 
-    def take(self) -> Packet | None:
+    def receive(self) -> Packet | None:
         """Read the next queued packet, or return None if there is none."""
         buffer = self._buffer
         unpack = struct.unpack_from

@@ -79,11 +79,11 @@ class Rules:
         self._late_since: float | None = None
 
     @property
-    def there(self) -> bool:
+    def is_installed(self) -> bool:
         """Whether this object has installed the table."""
         return self._sets is not None
 
-    def others(self) -> str | None:
+    def conflict(self) -> str | None:
         """Return an error message if a foreign table of the same name exists, otherwise None."""
         if self._sets is None and self._nft.has_table(TABLE, family=self._spot.family):
             return f"the nftables table {TABLE} does not belong to this run; `seatrial heal` removes it"
@@ -137,10 +137,10 @@ class Rules:
         if self._sets is None:
             return
         flush = nft.flush(TABLE, _ALIVE[0], family=self._spot.family)
-        self._nft.commit([flush, *self._life(now)])
+        self._nft.commit([flush, *self._lease_commands(now)])
         self._generation += 1
 
-    def _life(self, now: float) -> list[bytes]:
+    def _lease_commands(self, now: float) -> list[bytes]:
         left_ms = int((self._alive_until - now) * 1000)
         if left_ms <= 0:
             return []
@@ -192,7 +192,7 @@ class Rules:
         if self._sets is None:
             return
         family = self._spot.family
-        if self._nft.note(TABLE, family=family) == self._spot.note:
+        if self._nft.table_comment(TABLE, family=family) == self._spot.note:
             self._nft.commit([nft.delete_table(TABLE, family=family)])
         self._sets = None
 
@@ -223,10 +223,10 @@ class Rules:
         if spot.queue:
             commands += self._queueing()
         for one in _FAMILIES:
-            commands += self._sorting(*one)
-        return commands + self._life(now)
+            commands += self._classification_rules(*one)
+        return commands + self._lease_commands(now)
 
-    def _sorting(
+    def _classification_rules(
         self, wire: int, kind: int, length: int, source: int, target: int, group: _Named, of: _Named
     ) -> list[bytes]:
         """Build the sets and rules for one IP version."""

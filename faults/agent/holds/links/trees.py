@@ -63,7 +63,7 @@ class Trees:
         """Return the classes on an interface."""
         return self._held.get(link, {})
 
-    def others(self, links: Collection[int]) -> str | None:
+    def conflict(self, links: Collection[int]) -> str | None:
         """Return an error message if an interface has a foreign, non-default root qdisc, else None."""
         for one in netlink.disciplines(self._netlink):
             foreign = one.parent == netlink.TC_ROOT and one.handle and one.link not in self._held
@@ -111,7 +111,7 @@ class Trees:
         gone = set(numbers)
         for link, held in self._held.items():
             for number in gone & held.keys():
-                self._gone(netlink.delete_class(link, class_of(number)))
+                self._delete(netlink.delete_class(link, class_of(number)))
                 del held[number]
                 self._seen.pop((link, class_of(number)), None)
 
@@ -119,18 +119,18 @@ class Trees:
         """Delete the root qdiscs of ``links`` (None: all); the kernel restores its default qdisc."""
         for link in list(self._held if links is None else links):
             if self._held.pop(link, None) is not None:
-                self._gone(netlink.delete_discipline(link, handle=ROOT))
+                self._delete(netlink.delete_discipline(link, handle=ROOT))
         self._seen = {key: one for key, one in self._seen.items() if key[0] in self._held}
 
-    def remember(self) -> None:
+    def snapshot(self) -> None:
         """Snapshot the current qdiscs as the reference for ``check``."""
-        self._seen = self._ours()
+        self._seen = self._owned()
 
     def check(self) -> dict[int, str]:
         """Describe missing or modified qdiscs, by interface index."""
         if not self._held:
             return {}
-        there = self._ours()
+        there = self._owned()
         wrong: dict[int, str] = {}
         for (link, parent), one in self._seen.items():
             now = there.get((link, parent))
@@ -144,7 +144,7 @@ class Trees:
         """Close the netlink socket, leaving the qdiscs installed."""
         self._netlink.close()
 
-    def _ours(self) -> dict[tuple[int, int], Discipline]:
+    def _owned(self) -> dict[tuple[int, int], Discipline]:
         found = {}
         for one in netlink.disciplines(self._netlink):
             if one.link in self._held:
@@ -156,7 +156,7 @@ class Trees:
     def _do(self, messages: list[bytes]) -> None:
         self._netlink.transact(messages)
 
-    def _gone(self, message: bytes) -> None:
+    def _delete(self, message: bytes) -> None:
         """Send a delete request, ignoring errors if the object or its interface is already gone."""
         try:
             self._netlink.transact([message])

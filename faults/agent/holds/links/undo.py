@@ -29,7 +29,7 @@ def undo_shape(record: Mapping[str, Any]) -> str | None:
         os.close(namespace)
     family = int(record["family"])
     try:
-        whose = rules.note(TABLE, family=family)
+        whose = rules.table_comment(TABLE, family=family)
         if whose not in (None, record["note"]):
             return None
         if whose is not None:
