@@ -84,7 +84,7 @@ def topics_page(title: str, about: str, *kinds: str) -> str:
 
 def observers() -> str:
     """Build the page of observer presets."""
-    from runner.scenario.observing import TRIED, all_presets
+    from runner.scenario.observe import TEST_LEVELS, all_presets
 
     about = (
         "`observe: NAME` polls every node with the queries of a preset. Presets use scenario syntax, so "
@@ -95,7 +95,7 @@ def observers() -> str:
     for name, preset in all_presets().items():
         parts += [
             f"## {name}",
-            f"{TRIED[preset.tried].capitalize()}.",
+            f"{TEST_LEVELS[preset.tried].capitalize()}.",
             f"```yaml\n{preset.text.strip()}\n```",
         ]
     return "\n\n".join(parts) + "\n"
@@ -103,7 +103,7 @@ def observers() -> str:
 
 def workloads() -> str:
     """Build the page of workload presets."""
-    from runner.scenario.observing import TRIED
+    from runner.scenario.observe import TEST_LEVELS
     from runner.scenario.workload import load_preset, presets
 
     about = (
@@ -115,7 +115,7 @@ def workloads() -> str:
     for preset in map(load_preset, presets()):
         parts += [
             f"## {preset.name}",
-            f"{TRIED[preset.tried].capitalize()}.",
+            f"{TEST_LEVELS[preset.tried].capitalize()}.",
             f"```yaml\n{preset.text.strip()}\n```",
         ]
     return "\n\n".join(parts) + "\n"

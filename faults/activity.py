@@ -6,15 +6,15 @@ from typing import Any, ClassVar, Literal
 
 from pydantic import PrivateAttr, model_validator
 
+from faults.chaostoolkit_fields import ActivityFields
 from faults.fault import Chosen, Fault, Pool
 from faults.fields import problem
-from faults.toolkit import Called
 
 IDLE = {"provider": {"type": "process", "path": "true"}}
 """A placeholder activity, for expressing a point in time as a step. It is never run."""
 
 
-class Activity(Fault, Called, kind="activity", momentary=True):
+class Activity(Fault, ActivityFields, kind="activity", momentary=True):
     """Runs a Chaos Toolkit action or probe once, written in Chaos Toolkit syntax. It takes no ``for``.
 
     The activity runs in the background and does not delay other steps; use ``at: end of STEP`` to wait for

@@ -26,7 +26,7 @@ class Incomparable(ValueError):
     """
 
 
-class Compared(NamedTuple):
+class Comparison(NamedTuple):
     """The result of a comparison.
 
     ``value`` is the part that was compared: a point's height or hash, or a clock error's magnitude.
@@ -38,17 +38,17 @@ class Compared(NamedTuple):
     missing: float = 0.0
 
 
-def compare(bound: Bound, value: Any, units: Mapping[str, float]) -> Compared:
+def compare(bound: Bound, value: Any, units: Mapping[str, float]) -> Comparison:
     """Compare a fact's value with a bound. Raises Incomparable.
 
     ``units`` maps protocol units to seconds. 1 and 0 equal true and false, because metrics have no booleans.
     Strings are compared case-insensitively.
     """
     if bound.op is None:
-        yes = _yes(value)
+        yes = _as_bool(value)
         if yes is None:
-            raise Incomparable(f"reports {bound.fact} {shown(value)}, which is not a boolean")
-        return Compared(yes != bound.negated, yes)
+            raise Incomparable(f"reports {bound.fact} {format_fact(value)}, which is not a boolean")
+        return Comparison(yes != bound.negated, yes)
     wanted: Any = bound.value
     if isinstance(wanted, Duration):
         try:
@@ -59,24 +59,24 @@ def compare(bound: Bound, value: Any, units: Mapping[str, float]) -> Compared:
         value = value[1] if isinstance(wanted, str) else value[0]
     if bound.fact == "clock_error" and isinstance(value, int | float):
         value = abs(value)  # ahead or behind
-    one, other = _alike(value, wanted)
+    one, other = _coerce(value, wanted)
     if one is None:
-        raise Incomparable(f"reports {bound.fact} {shown(value)}, which is not a number")
+        raise Incomparable(f"reports {bound.fact} {format_fact(value)}, which is not a number")
     ok = _OPERATORS[bound.op](one, other)
     countable = not (ok or bound.negated or isinstance(one, str))
-    return Compared(ok != bound.negated, value, abs(one - other) if countable else 0.0)
+    return Comparison(ok != bound.negated, value, abs(one - other) if countable else 0.0)
 
 
-def _alike(value: Any, wanted: int | float | str) -> tuple[Any, Any]:
+def _coerce(value: Any, wanted: int | float | str) -> tuple[Any, Any]:
     """Convert both operands to numbers or to strings. Return (None, None) if that is impossible."""
     if isinstance(wanted, str):
-        if wanted in ("true", "false") and (yes := _yes(value)) is not None:
+        if wanted in ("true", "false") and (yes := _as_bool(value)) is not None:
             return int(yes), int(wanted == "true")
         return (None, None) if isinstance(value, bool) else (str(value).lower(), wanted.lower())
     return (value, wanted) if isinstance(value, int | float) else (None, None)
 
 
-def _yes(value: Any) -> bool | None:
+def _as_bool(value: Any) -> bool | None:
     return bool(value) if isinstance(value, int | float) and value in (0, 1) else None
 
 
@@ -85,7 +85,7 @@ def is_point(value: Any) -> bool:
     return isinstance(value, _SEQUENCES) and len(value) == 2 and isinstance(value[0], int)
 
 
-def shown(value: Any) -> str:
+def format_fact(value: Any) -> str:
     """Format a fact's value for a message."""
     if isinstance(value, bool):
         return "true" if value else "false"

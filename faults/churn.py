@@ -12,9 +12,18 @@ from typing import Annotated, Any
 from pydantic import model_validator
 
 from faults.fault import ChoiceError, Chosen, Fault, Hit, Pool, Undecided, Unit, in_order
-from faults.fields import CLOCK_UNITS, NUMBER, Amount, Parsed, Targets, parse_amount, problem, shown
+from faults.fields import (
+    CLOCK_UNITS,
+    NUMBER,
+    Amount,
+    FieldParser,
+    Targets,
+    format_value,
+    parse_amount,
+    problem,
+)
 from faults.model import NetworkModel, NodeStatus, Status
-from faults.select import describe, how_many, select
+from faults.select import amount_to_count, describe, select
 
 MAX_EVENTS = 10_000
 """The maximum number of leaves and joins in one step."""
@@ -32,7 +41,7 @@ class Rate:
     def count(self, size: int, lasting_s: float, quorum: float) -> int:
         """Return the number of events for ``size`` nodes over ``lasting_s``, rounded half up."""
         if not self.per:
-            return how_many(self.amount, size, quorum)
+            return amount_to_count(self.amount, size, quorum)
         of = Fraction(size, 100) if self.amount.kind == "percent" else Fraction(1)
         exact = Fraction(str(self.amount.value)) * of * Fraction(str(lasting_s))
         return math.floor(exact / Fraction(str(CLOCK_UNITS[self.per])) + Fraction(1, 2))
@@ -57,16 +66,18 @@ def parse_rate(value: Any) -> Rate:
         raise problem(
             "rate",
             "{v} is not a rate: write 10%/m, 2/m or 1/s, or an amount for a single wave, such as 3 or 30%",
-            v=shown(value),
+            v=format_value(value),
         )
     if rate.amount.kind in ("count", "percent") and not rate.amount.value:
-        raise problem("rate", "the churn rate {v} selects no nodes: use a value above 0", v=shown(value))
+        raise problem(
+            "rate", "the churn rate {v} selects no nodes: use a value above 0", v=format_value(value)
+        )
     return rate
 
 
 RateField = Annotated[
     Rate,
-    Parsed(
+    FieldParser(
         parse_rate,
         {
             "anyOf": [
@@ -124,7 +135,7 @@ class Churn(Fault, Targets, kind="churn", short="leave", timed=True):
         leaves, joins = self._counts(size, pool)
         gone = [n for n in members if n in left]
         self._check_capacity(leaves, joins, len(present), len(gone) + len(waiting), pool)
-        drawing = _Drawing(pool, present, gone, waiting)
+        drawing = _ScheduleBuilder(pool, present, gone, waiting)
         drawing.run(self._waves(leaves, joins, pool), self._rates(leaves, joins, pool))
         return Chosen(in_order(drawing.touched(), pool), draws=drawing.draws)
 
@@ -206,7 +217,7 @@ class Churn(Fault, Targets, kind="churn", short="leave", timed=True):
 
 
 @dataclass
-class _Drawing:
+class _ScheduleBuilder:
     """A random generator of the leave and join schedule."""
 
     pool: Pool

@@ -6,10 +6,10 @@ from collections.abc import Iterable
 
 from pydantic import model_validator
 
-from faults.drawn import draw, drawn
 from faults.fault import Chosen, Fault, Hit, Pool
 from faults.fields import DriftField, DurationField, OffsetField, Range, StrobeField, Targets
 from faults.model import ClockCondition, NetworkModel
+from faults.random_ranges import sample_ranges, sampled_value
 from faults.select import select
 
 
@@ -50,15 +50,15 @@ class Clock(Fault, Targets, kind="clock"):
         targets = select(self, pool)
         ranges: dict[str, Range | None] = {"offset": self.offset, "drift": self.drift, "strobe": self.strobe}
         given = {name: r for name, r in ranges.items() if r is not None}
-        return Chosen(targets, draws=draw(given, targets, pool.rng))
+        return Chosen(targets, draws=sample_ranges(given, targets, pool.rng))
 
     def effect(self, model: NetworkModel, hit: Hit) -> NetworkModel:
         """Add each target's clock skew, measured from the time at which the target became active."""
         since = hit.since_s
         for node in hit.targets():
-            offset = _drawn(hit, "offset", self.offset, node)
-            drift = _drawn(hit, "drift", self.drift, node)
-            strobe = _drawn(hit, "strobe", self.strobe, node)
+            offset = _value_or_zero(hit, "offset", self.offset, node)
+            drift = _value_or_zero(hit, "drift", self.drift, node)
+            strobe = _value_or_zero(hit, "strobe", self.strobe, node)
             half = self.every.seconds() if self.every else 0.0
             clock = ClockCondition(
                 offset_s=offset,
@@ -81,5 +81,5 @@ class Clock(Fault, Targets, kind="clock"):
         return frozenset({"clock"})
 
 
-def _drawn(hit: Hit, name: str, asked: Range | None, node: str) -> float:
-    return 0.0 if asked is None else drawn(hit, name, asked, node)
+def _value_or_zero(hit: Hit, name: str, asked: Range | None, node: str) -> float:
+    return 0.0 if asked is None else sampled_value(hit, name, asked, node)

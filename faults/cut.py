@@ -9,9 +9,9 @@ from pydantic import BeforeValidator, Field, WithJsonSchema, model_validator
 
 from faults.conditions.ports import Port, PortCut
 from faults.fault import Hit
-from faults.fields import as_list, problem, shown
+from faults.fields import as_list, format_value, problem
+from faults.link_selection import LinkSetFault, check_sets
 from faults.model import NetworkModel
-from faults.sides import TwoSets, check_sets
 
 PORT_NAME = r"[a-z][a-z0-9_]*"
 
@@ -22,7 +22,7 @@ def _port(value: object) -> Port:
     if isinstance(value, int) and not isinstance(value, bool) and 1 <= value <= 65535:
         return value
     what = "{v} is not a valid port: write a number, or a name under 'ports' of the nodes, such as p2p"
-    raise problem("ports", what, v=shown(value))
+    raise problem("ports", what, v=format_value(value))
 
 
 _ITEM = {
@@ -39,7 +39,7 @@ PortsField = Annotated[
 ]
 
 
-class Cut(TwoSets, kind="cut"):
+class Cut(LinkSetFault, kind="cut"):
     """Drops packets between two sets of nodes, in one direction (``from``, ``to``) or both (``between``).
 
     The step's sides are named ``from`` and ``to``, or ``a`` and ``b``. ``onset`` and ``heal`` apply link by

@@ -9,35 +9,39 @@ from typing import Annotated, Any
 from pydantic import AfterValidator, BeforeValidator, Field, WithJsonSchema
 
 from faults.fault import Fault, Hit
-from faults.fields import Targets, as_list, problem, shown
+from faults.fields import Targets, as_list, format_value, problem
 from faults.model import NetworkModel
 
 _LABEL = r"[A-Za-z0-9_](?:[A-Za-z0-9_-]{0,61}[A-Za-z0-9_])?"
 HOST = rf"{_LABEL}(?:\.{_LABEL})*\.?"
-LONGEST_NAME = 253
+MAX_NAME_LENGTH = 253
 
 
 def _host(value: Any) -> str:
     if isinstance(value, str) and not _is_address(value):
-        if re.fullmatch(HOST, value) and len(value) <= LONGEST_NAME:
+        if re.fullmatch(HOST, value) and len(value) <= MAX_NAME_LENGTH:
             return value.lower().removesuffix(".")
         if "*" in value:
             raise problem(
-                "hosts", "{v}: wildcards are not supported: list each host name, without '*'", v=shown(value)
+                "hosts",
+                "{v}: wildcards are not supported: list each host name, without '*'",
+                v=format_value(value),
             )
         if "/" in value or ":" in value:
             raise problem(
                 "hosts",
                 "{v} is not a host name: omit the scheme, port and path, as in api.example.com",
-                v=shown(value),
+                v=format_value(value),
             )
     if isinstance(value, str) and _is_address(value):
         raise problem(
             "hosts",
             "{v} is an IP address, which needs no DNS lookup: give a host name, or use the 'cut' fault",
-            v=shown(value),
+            v=format_value(value),
         )
-    raise problem("hosts", "{v} is not a host name: write a name such as api.example.com", v=shown(value))
+    raise problem(
+        "hosts", "{v} is not a host name: write a name such as api.example.com", v=format_value(value)
+    )
 
 
 def _is_address(text: str) -> bool:
@@ -51,7 +55,7 @@ def _is_address(text: str) -> bool:
 _ITEM = {
     "type": "string",
     "pattern": f"^{HOST}$",
-    "maxLength": LONGEST_NAME + 1,
+    "maxLength": MAX_NAME_LENGTH + 1,
     "examples": ["api.example.com"],
 }
 HostsField = Annotated[

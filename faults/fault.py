@@ -14,10 +14,10 @@ from typing import Any, ClassVar
 
 from pydantic import model_validator
 
-from faults.declared import Declared
 from faults.fields import Targets, Values
 from faults.model import NetworkModel
-from faults.pool import ChoiceError, NodeInfo, Pool, Undecided, in_order
+from faults.node_pool import ChoiceError, NodeInfo, Pool, Undecided, in_order
+from faults.registry import LazyRegistry
 from faults.select import select
 
 __all__ = [
@@ -187,4 +187,4 @@ def catalogue() -> Mapping[str, type[Fault]]:
     return _catalogue
 
 
-_catalogue = Declared("faults", "kind", _kinds)
+_catalogue = LazyRegistry("faults", "kind", _kinds)

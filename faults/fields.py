@@ -25,7 +25,7 @@ from pydantic_core import CoreSchema, PydanticCustomError, core_schema
 NAME = r"[a-z][a-z0-9_-]*"
 NUMBER = r"\d+(?:\.\d+)?"
 CLOCK_UNITS: Mapping[str, float] = {"ms": 1e-3, "s": 1.0, "m": 60.0, "h": 3600.0}
-ENGLISH = r"secs?|seconds?|mins?|minutes?|hours?|hrs?|millis|milliseconds?|msecs?"
+SPELLED_OUT_UNITS = r"secs?|seconds?|mins?|minutes?|hours?|hrs?|millis|milliseconds?|msecs?"
 """Spelled-out time units, which are rejected with a hint."""
 
 DURATION = rf"{NUMBER}(?:ms|s|m|h| ?[a-z][a-z_]+)"
@@ -149,7 +149,7 @@ def parse_duration(value: Any) -> Duration:
         if m := re.fullmatch(rf"({NUMBER})(ms|s|m|h)", value):
             return Duration(float(m[1]), m[2])
         m = re.fullmatch(rf"({NUMBER}) ([a-z][a-z_]*)", value)
-        if m is not None and not re.fullmatch(ENGLISH, m[2]):
+        if m is not None and not re.fullmatch(SPELLED_OUT_UNITS, m[2]):
             if m[2] in {"block", "blocks", "height", "heights"}:
                 raise problem(
                     "counted",
@@ -162,12 +162,12 @@ def parse_duration(value: Any) -> Duration:
     hint = ""
     if isinstance(value, int | float) and not isinstance(value, bool):
         hint = f" (did you mean {value:g}s?)"
-    elif isinstance(value, str) and (m := re.fullmatch(rf"({NUMBER}) ?({ENGLISH})", value)):
+    elif isinstance(value, str) and (m := re.fullmatch(rf"({NUMBER}) ?({SPELLED_OUT_UNITS})", value)):
         hint = f" (did you mean {m[1]}{'ms' if m[2].startswith(('milli', 'ms')) else m[2][0]}?)"
     raise problem(
         "duration",
         "{v} is not a duration: write 500ms, 10s, 2m, 1h or protocol time such as '2 layers'{hint}",
-        v=shown(value),
+        v=format_value(value),
         hint=hint,
     )
 
@@ -199,7 +199,7 @@ def parse_moment(value: Any) -> Moment:
         "moment",
         "{v} is not a valid start time: write 10s (since the steady state), split + 5s, end of split + "
         "10s, next epoch or epoch 3",
-        v=shown(value),
+        v=format_value(value),
     )
 
 
@@ -217,7 +217,7 @@ def parse_amount(value: Any) -> Amount:
         if value in ("minority", "majority", "f", "f+1", "rest"):
             return Amount(value)  # type: ignore[arg-type]
     raise problem(
-        "amount", "{v} is not an amount: write 3, 30%, minority, majority, f or f+1", v=shown(value)
+        "amount", "{v} is not an amount: write 3, 30%, minority, majority, f or f+1", v=format_value(value)
     )
 
 
@@ -237,7 +237,7 @@ def parse_bound(value: Any) -> Bound:
         "bound",
         "{v} is not a valid comparison: write 'height >= 100', 'finality_age > 10m' or the name of a "
         "boolean fact",
-        v=shown(value),
+        v=format_value(value),
     )
 
 
@@ -251,7 +251,7 @@ def _bound_value(text: str) -> int | float | str | Duration:
     return text
 
 
-def _ranged(one: str, read: Callable[[str], float], code: str, how: str) -> Callable[[Any], Range]:
+def _range_parser(one: str, read: Callable[[str], float], code: str, how: str) -> Callable[[Any], Range]:
     def parse(value: Any) -> Range:
         if isinstance(value, Range):
             return value
@@ -264,7 +264,7 @@ def _ranged(one: str, read: Callable[[str], float], code: str, how: str) -> Call
                 if low > high:
                     raise problem(code, "the range {v} is empty: write the lower end first", v=repr(value))
                 return Range(low, high)
-        raise problem(code, "{v} is not " + how, v=shown(value))
+        raise problem(code, "{v} is not " + how, v=format_value(value))
 
     return parse
 
@@ -279,13 +279,13 @@ def _signed_seconds(text: str) -> float:
     return (1 if m[1] == "+" else -1) * float(m[2]) * CLOCK_UNITS[m[3]]
 
 
-parse_offset = _ranged(
+parse_offset = _range_parser(
     OFFSET,
     _signed_seconds,
     "offset",
     "a clock offset: write it with sign and unit, +30s, -200ms or a range -2s..+2s",
 )
-parse_drift = _ranged(
+parse_drift = _range_parser(
     DRIFT,
     lambda t: float(t.removesuffix("ppm")),
     "drift",
@@ -293,7 +293,7 @@ parse_drift = _ranged(
 )
 
 
-def shown(value: Any) -> str:
+def format_value(value: Any) -> str:
     """Format a scenario value for a message, truncating long values."""
     if value is None:
         return "nothing"
@@ -317,7 +317,7 @@ def shown(value: Any) -> str:
 
 
 @dataclass(frozen=True, eq=False)
-class Parsed:
+class FieldParser:
     """A field annotation that supplies a parser and a JSON Schema.
 
     It stops pydantic from inspecting the value's class, which would dominate the time to build the model.
@@ -339,14 +339,14 @@ def _pattern(expression: str, example: str) -> dict[str, Any]:
     return {"type": "string", "pattern": f"^{expression}$", "examples": [example]}
 
 
-DurationField = Annotated[Duration, Parsed(parse_duration, _pattern(DURATION, "10s"))]
-MomentField = Annotated[Moment, Parsed(parse_moment, _pattern(MOMENT, "end of split + 10s"))]
+DurationField = Annotated[Duration, FieldParser(parse_duration, _pattern(DURATION, "10s"))]
+MomentField = Annotated[Moment, FieldParser(parse_moment, _pattern(MOMENT, "end of split + 10s"))]
 AmountField = Annotated[
-    Amount, Parsed(parse_amount, {"anyOf": [{"type": "integer", "minimum": 0}, _pattern(AMOUNT, "30%")]})
+    Amount, FieldParser(parse_amount, {"anyOf": [{"type": "integer", "minimum": 0}, _pattern(AMOUNT, "30%")]})
 ]
 BoundField = Annotated[
     Bound,
-    Parsed(
+    FieldParser(
         parse_bound,
         {
             "anyOf": [
@@ -361,18 +361,18 @@ BoundField = Annotated[
         },
     ),
 ]
-OffsetField = Annotated[Range, Parsed(parse_offset, _pattern(rf"{OFFSET}(?:\.\.{OFFSET})?", "+30s"))]
-DriftField = Annotated[Range, Parsed(parse_drift, _pattern(rf"{DRIFT}(?:\.\.{DRIFT})?", "+500ppm"))]
+OffsetField = Annotated[Range, FieldParser(parse_offset, _pattern(rf"{OFFSET}(?:\.\.{OFFSET})?", "+30s"))]
+DriftField = Annotated[Range, FieldParser(parse_drift, _pattern(rf"{DRIFT}(?:\.\.{DRIFT})?", "+500ppm"))]
 
 
-parse_strobe = _ranged(
+parse_strobe = _range_parser(
     NUMBER + "(?:ms|s|m|h)",
     lambda t: _signed_seconds("+" + t),
     "strobe",
     "a strobe: write how far the clock jumps, 200ms or a range 100ms..300ms",
 )
 StrobeField = Annotated[
-    Range, Parsed(parse_strobe, _pattern(rf"{NUMBER}(?:ms|s|m|h)(?:\.\.{NUMBER}(?:ms|s|m|h))?", "200ms"))
+    Range, FieldParser(parse_strobe, _pattern(rf"{NUMBER}(?:ms|s|m|h)(?:\.\.{NUMBER}(?:ms|s|m|h))?", "200ms"))
 ]
 
 
@@ -427,7 +427,7 @@ class Targets(Values):
     """Measures percentages and keywords such as ``minority`` by stake instead of by node count."""
 
 
-def narrows(targets: Targets) -> bool:
+def has_selector(targets: Targets) -> bool:
     """Return whether any target field is set. The default is all nodes that should be running."""
     return any(getattr(targets, name) is not None for name in Targets.model_fields)
 
@@ -443,7 +443,7 @@ def as_targets(value: Any) -> Any:
     raise problem(
         "set",
         "{v} is not a set of nodes: write a name, a list of names, or {of: …, zone: …}",
-        v=shown(value),
+        v=format_value(value),
     )
 
 

@@ -8,13 +8,13 @@ from pydantic import model_validator
 
 from faults.fault import ChoiceError, Chosen, Hit, Pool, Unit
 from faults.fields import Targets
+from faults.link_selection import Links, LinkSetFault, check_sets
 from faults.model import NetworkModel
 from faults.select import describe, select
-from faults.shape import Shape, check_shape
-from faults.sides import Links, TwoSets, check_sets
+from faults.traffic_shaping import Shape, check_shape
 
 
-class Link(Shape, TwoSets, Targets, kind="link"):
+class Link(Shape, LinkSetFault, Targets, kind="link"):
     """Adds latency, jitter, packet loss, duplication, reordering, corruption or a bandwidth limit.
 
     Select links with ``from`` and ``to``, with ``between``, or with target fields, which select all links to

@@ -14,15 +14,15 @@ from functools import reduce
 from operator import or_
 from typing import TYPE_CHECKING, Any, TypeVar, cast
 
-from faults.blocks import alike, bits, closure, mask, twins
 from faults.conditions.clocks import ClockCondition
-from faults.conditions.condition import OnLinks, OnNodes, kinds, of_links, of_nodes
+from faults.conditions.condition import OnLinks, OnNodes, kinds, link_condition_kinds, node_condition_kinds
 from faults.conditions.cuts import LinkCut
-from faults.conditions.dns import Unresolved
+from faults.conditions.dns import DnsFailure
 from faults.conditions.limits import ResourceLimits
 from faults.conditions.links import SHAPES, LinkCondition
 from faults.conditions.status import NodeStatus, Status
 from faults.conditions.versions import Version
+from faults.node_blocks import bits, closure, group_by_cuts, group_by_links, mask
 
 if TYPE_CHECKING:
     import networkx as nx
@@ -41,7 +41,7 @@ __all__ = [
 
 AtNode = TypeVar("AtNode", bound=OnNodes)
 AtLink = TypeVar("AtLink", bound=OnLinks)
-Felt = TypeVar("Felt", bound=Hashable)
+LinkValue = TypeVar("LinkValue", bound=Hashable)
 
 Blocks = tuple[frozenset[str], ...]
 Pair = tuple[int, int]
@@ -92,7 +92,7 @@ class NetworkModel:
         """Return a link's combined condition of this kind, or None."""
         found = [r.condition for r in self.rules if source in r.sources and target in r.targets]
         mine = [c for c in found if isinstance(c, kind)]
-        return _together(mine) if mine and source != target else None
+        return _combine(mine) if mine and source != target else None
 
     def on_links(self, kind: type[AtLink]) -> tuple[Blocks, dict[Pair, AtLink]]:
         """Return the blocks for this kind of condition, and the condition of each pair of blocks.
@@ -101,7 +101,7 @@ class NetworkModel:
         depends on the links' conditions, not on the rules that produced them.
         """
         rules = tuple(r for r in self.rules if isinstance(r.condition, kind))
-        return replace(self, rules=rules)._link_blocks(lambda on: _together(cast(list[AtLink], on)))
+        return replace(self, rules=rules)._link_blocks(lambda on: _combine(cast(list[AtLink], on)))
 
     # -- shortcuts for specific conditions
 
@@ -128,7 +128,7 @@ class NetworkModel:
 
     def with_unresolved(self, nodes: Iterable[str], hosts: Iterable[str]) -> NetworkModel:
         """Return a copy in which the nodes cannot resolve these host names."""
-        return self.with_nodes(nodes, Unresolved(frozenset(hosts)))
+        return self.with_nodes(nodes, DnsFailure(frozenset(hosts)))
 
     def with_version(self, nodes: Iterable[str], version: str) -> NetworkModel:
         """Return a copy in which the nodes run ``version``."""
@@ -168,9 +168,11 @@ class NetworkModel:
 
         Models that treat packets identically give the same result.
         """
-        return self._link_blocks(_felt)
+        return self._link_blocks(_effective_conditions)
 
-    def _link_blocks(self, joined: Callable[[list[OnLinks]], Felt]) -> tuple[Blocks, dict[Pair, Felt]]:
+    def _link_blocks(
+        self, joined: Callable[[list[OnLinks]], LinkValue]
+    ) -> tuple[Blocks, dict[Pair, LinkValue]]:
         fine = self.blocks()
         at = {node: i for i, block in enumerate(fine) for node in block}
         asked: dict[Pair, list[OnLinks]] = {}
@@ -182,7 +184,7 @@ class NetworkModel:
                         asked.setdefault((i, j), []).append(rule.condition)
         felt = {pair: joined(on) for pair, on in asked.items()}
         table = [[felt.get((i, j)) for j in range(len(fine))] for i in range(len(fine))]
-        groups = alike([len(b) for b in fine], table)
+        groups = group_by_links([len(b) for b in fine], table)
         blocks = tuple(frozenset().union(*(fine[i] for i in group)) for group in groups)
         found = {}
         for i, one in enumerate(groups):
@@ -227,7 +229,7 @@ class NetworkModel:
                 cut_from = mask(at[n] for n in rule.targets if n in at)
                 for i in {at[n] for n in rule.sources if n in at}:
                     rows[i] |= cut_from
-        groups = twins([len(b) for b in fine], rows)
+        groups = group_by_cuts([len(b) for b in fine], rows)
         first = [group[0] for group in groups]
         blocks = tuple(frozenset().union(*(fine[i] for i in group)) for group in groups)
         coarse: list[int] = []
@@ -293,10 +295,10 @@ class NetworkModel:
         """
         out: dict[str, Any] = {}
         for key in kinds():
-            if key in of_nodes():
+            if key in node_condition_kinds():
                 told = {n: d for n, c in self.conditions.get(key, {}).items() if (d := c.describe())}
             else:
-                told = self._links_told(of_links()[key])
+                told = self._links_told(link_condition_kinds()[key])
             if told:
                 out[key] = told
         return out
@@ -318,10 +320,10 @@ class NetworkModel:
     def from_description(cls, nodes: Iterable[str], described: Mapping[str, Any]) -> NetworkModel:
         """Rebuild a model from ``describe()``, with one rule per source block and condition."""
         model = cls(tuple(nodes))
-        for key, of_node in of_nodes().items():
+        for key, of_node in node_condition_kinds().items():
             for node, told in (described.get(key) or {}).items():
                 model = model.with_nodes([node], of_node.read(told))
-        for key, of_link in of_links().items():
+        for key, of_link in link_condition_kinds().items():
             links = described.get(key) or {"blocks": [], of_link.pairs: []}
             blocks: list[list[str]] = links["blocks"]
             same: dict[tuple[int, str], tuple[list[Any], list[str]]] = {}
@@ -332,16 +334,16 @@ class NetworkModel:
         return model
 
 
-def _together(on: Sequence[AtLink]) -> AtLink:
+def _combine(on: Sequence[AtLink]) -> AtLink:
     """Combine conditions of one kind, sorting them to make the result independent of order."""
     return reduce(or_, sorted(on, key=repr)) if len(on) > 1 else on[0]
 
 
-def _felt(on: list[OnLinks]) -> tuple[OnLinks, ...]:
+def _effective_conditions(on: list[OnLinks]) -> tuple[OnLinks, ...]:
     """Combine a link's conditions by kind. A cut hides all other conditions."""
     by_kind: dict[str, list[OnLinks]] = {}
     for condition in on:
         by_kind.setdefault(condition.key, []).append(condition)
     return (
-        (LinkCut(),) if LinkCut.key in by_kind else tuple(_together(by_kind[key]) for key in sorted(by_kind))
+        (LinkCut(),) if LinkCut.key in by_kind else tuple(_combine(by_kind[key]) for key in sorted(by_kind))
     )

@@ -22,7 +22,7 @@ from pydantic_core import CoreSchema
 from faults.fault import ChoiceError, Chosen, Fault, Hit, Pool, in_order
 from faults.fields import AMOUNT, NAME, Amount, SetField, Targets, as_targets, parse_amount, problem
 from faults.model import NetworkModel
-from faults.select import by_stake, deal, describe, how_many, select
+from faults.select import amount_to_count, by_stake, describe, select, split_proportionally
 
 Shape = Literal["halves", "thirds", "minority", "bridge", "majorities_ring", "random", "zones"]
 LETTERS = "abcdefghijklmnopqrstuvwxyz"
@@ -134,7 +134,9 @@ class Partition(Fault, Targets, kind="partition", short="shape"):
         if self.shape == "bridge":
             bridge = self._bridge(base, pool)
             base = tuple(n for n in base if n not in bridge)
-        sides = self._explicit_sides(base, pool) if self.sides is not None else self._sides_from_shape(base, pool)
+        sides = (
+            self._explicit_sides(base, pool) if self.sides is not None else self._sides_from_shape(base, pool)
+        )
         for name, members in sides.items():
             if not members:
                 raise ChoiceError(f"side '{name}' would be empty ({len(base)} nodes to partition)")
@@ -164,7 +166,7 @@ class Partition(Fault, Targets, kind="partition", short="shape"):
             at = pool.rng.randint(1, len(order) - 1) if len(order) > 1 else 0
             return {"a": order[:at], "b": order[at:]}
         count = 3 if self.shape == "thirds" else 2
-        dealt = deal(base, [Fraction(1, count)] * count, pool.rng, weights)
+        dealt = split_proportionally(base, [Fraction(1, count)] * count, pool.rng, weights)
         return dict(zip(LETTERS, dealt, strict=False))
 
     def _explicit_sides(self, base: Sequence[str], pool: Pool) -> dict[str, list[str]]:
@@ -185,7 +187,11 @@ class Partition(Fault, Targets, kind="partition", short="shape"):
         shares = [Fraction(str(a.value)) / 100 for a in amounts.values() if a.kind == "percent"]
         left = [n for n in base if n not in taken]
         if not sets and len(shares) == len(self.sides) and sum(shares) == 1:
-            return dict(zip(self.sides, deal(base, shares, pool.rng, self._weights(pool)), strict=True))
+            return dict(
+                zip(
+                    self.sides, split_proportionally(base, shares, pool.rng, self._weights(pool)), strict=True
+                )
+            )
         drawn: dict[str, list[str]] = {}
         for name, amount in amounts.items():
             drawn[name] = self._amount(amount, base, left, pool)
@@ -203,14 +209,16 @@ class Partition(Fault, Targets, kind="partition", short="shape"):
         pool.rng.shuffle(order)
         if self.by == "stake" and amount.kind != "count":
             return by_stake(amount, [infos[n] for n in order], sum(infos[n].stake for n in base), pool.quorum)
-        count = how_many(amount, len(base), pool.quorum)
+        count = amount_to_count(amount, len(base), pool.quorum)
         if count > len(order):
             raise ChoiceError(
                 f"a side of {amount} needs {count} nodes, and only {len(order)} of {describe(self)} are left"
             )
         return order[:count]
 
-    def _assign_others(self, outside: Sequence[str], sides: dict[str, list[str]], pool: Pool) -> tuple[str, ...]:
+    def _assign_others(
+        self, outside: Sequence[str], sides: dict[str, list[str]], pool: Pool
+    ) -> tuple[str, ...]:
         """Assign the nodes outside ``of`` according to ``others``, and return the bridge nodes."""
         if self.others == "bridge" or not outside:
             return tuple(outside)
@@ -219,7 +227,7 @@ class Partition(Fault, Targets, kind="partition", short="shape"):
             return ()
         whole = sum(len(members) for members in sides.values())
         parts = [Fraction(len(members), whole) for members in sides.values()]
-        for name, more in zip(list(sides), deal(outside, parts, pool.rng), strict=True):
+        for name, more in zip(list(sides), split_proportionally(outside, parts, pool.rng), strict=True):
             sides[name] = [*sides[name], *more]
         return ()
 

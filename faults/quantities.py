@@ -11,7 +11,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from typing import Annotated, Any
 
-from faults.fields import NUMBER, Parsed, Range, problem, shown
+from faults.fields import NUMBER, FieldParser, Range, format_value, problem
 
 SIZES: Mapping[str, float] = {"KiB": 2.0**10, "MiB": 2.0**20, "GiB": 2.0**30}
 """Bytes."""
@@ -53,7 +53,7 @@ def read_quantity(text: str) -> Quantity:
     return Quantity(float(found[1]), found[2])
 
 
-def parse_chance(value: Any) -> Quantity:
+def parse_probability(value: Any) -> Quantity:
     """Parse a per-packet probability such as ``0.1%``, strictly between 0% and 100%."""
     read = _single(value, PERCENT, "a percentage of packets: write 5% or 0.1%")
     if not 0 < read.value < 100:
@@ -67,7 +67,7 @@ def parse_chance(value: Any) -> Quantity:
     return read
 
 
-def parse_share(value: Any) -> Quantity:
+def parse_duplication(value: Any) -> Quantity:
     """Parse a duplication probability such as ``5%``, above 0% and at most 100%."""
     read = _single(value, PERCENT, "a percentage of packets: write 5% or 0.1%")
     if not 0 < read.value <= 100:
@@ -96,7 +96,9 @@ def _single(value: Any, expression: str, how: str) -> Quantity:
         return read_quantity(value)
     if isinstance(value, str) and ".." in value:
         how = "a single value: link settings do not accept ranges"
-    raise problem("quantity", "{v} is not {how}{hint}", v=shown(value), how=how, hint=_meant(value))
+    raise problem(
+        "quantity", "{v} is not {how}{hint}", v=format_value(value), how=how, hint=_unit_hint(value)
+    )
 
 
 _SPELLINGS: Mapping[str, tuple[str, ...]] = {
@@ -110,7 +112,7 @@ _SPELLINGS: Mapping[str, tuple[str, ...]] = {
 }
 
 
-def _meant(value: Any) -> str:
+def _unit_hint(value: Any) -> str:
     """Return a "did you mean" hint if only the unit is misspelled."""
     if not isinstance(value, str):
         return ""
@@ -126,7 +128,7 @@ def _meant(value: Any) -> str:
     return ""
 
 
-def _drawn(expression: str, how: str, check: Callable[[float], str]) -> Callable[[Any], Range]:
+def _range_parser(expression: str, how: str, check: Callable[[float], str]) -> Callable[[Any], Range]:
     """Create a parser for a per-node quantity or range. It returns a Range in the base unit."""
 
     def parse(value: Any) -> Range:
@@ -143,37 +145,39 @@ def _drawn(expression: str, how: str, check: Callable[[float], str]) -> Callable
                 if why := check(low):
                     raise problem("range", "{v} is too low: {why}", v=f"'{value}'", why=why)
                 return Range(low, high)
-        raise problem("quantity", "{v} is not {how}{hint}", v=shown(value), how=how, hint=_meant(value))
+        raise problem(
+            "quantity", "{v} is not {how}{hint}", v=format_value(value), how=how, hint=_unit_hint(value)
+        )
 
     return parse
 
 
-LEAST_CPU = 0.01
-LEAST_MEMORY = 2**20
+MIN_CPU = 0.01
+MIN_MEMORY = 2**20
 
-parse_cpu = _drawn(
+parse_cpu = _range_parser(
     PERCENT,
     "a CPU limit: write 20% (of one core), 150% (1.5 cores) or a range 10%..30%",
-    lambda share: "" if share >= LEAST_CPU else "the minimum is 1% of a core",
+    lambda share: "" if share >= MIN_CPU else "the minimum is 1% of a core",
 )
-parse_memory = _drawn(
+parse_memory = _range_parser(
     SIZE,
     "a size: write 512MiB, 2GiB or a range 256MiB..512MiB",
-    lambda size: "" if size >= LEAST_MEMORY else "the minimum is 1MiB",
+    lambda size: "" if size >= MIN_MEMORY else "the minimum is 1MiB",
 )
-parse_byte_rate = _drawn(
+parse_byte_rate = _range_parser(
     BYTE_RATE,
     "a disk limit: write full, a rate such as 1MiB/s, or a range of rates",
     lambda rate: "" if rate >= SIZES["KiB"] else "the minimum is 1KiB/s; to make writes fail, use 'full'",
 )
 
 
-def in_percent(share: float) -> str:
+def format_percent(share: float) -> str:
     """Format a fraction as a percentage: ``20%``."""
     return f"{100 * share:.9g}%"
 
 
-def in_bytes(size: float) -> str:
+def format_bytes(size: float) -> str:
     """Format bytes in the largest unit that gives an integer, else in MiB to six significant digits."""
     for unit, factor in reversed(list(SIZES.items())):
         if size >= factor and size % factor == 0:
@@ -181,16 +185,16 @@ def in_bytes(size: float) -> str:
     return f"{size / SIZES['MiB']:.6g}MiB"
 
 
-def in_bits(rate: float) -> str:
+def format_bit_rate(rate: float) -> str:
     """Format bit/s in the largest unit that the rate reaches: ``10mbit``."""
     unit, factor = [(u, f) for u, f in BIT_RATES.items() if rate >= f or u == "kbit"][-1]
     return f"{rate / factor:.9g}{unit}"
 
 
-WRITTEN: Mapping[str, Callable[[float], str]] = {
-    "cpu": in_percent,
-    "memory": in_bytes,
-    "disk": lambda rate: f"{in_bytes(rate)}/s",
+FORMATTERS: Mapping[str, Callable[[float], str]] = {
+    "cpu": format_percent,
+    "memory": format_bytes,
+    "disk": lambda rate: f"{format_bytes(rate)}/s",
 }
 """Formatters for per-node random values (in base units), by field name."""
 
@@ -198,11 +202,11 @@ WRITTEN: Mapping[str, Callable[[float], str]] = {
 def _field(parse: Callable[[Any], Any], expression: str, example: str, ranged: bool) -> Any:
     pattern = rf"^{expression}(?:\.\.{expression})?$" if ranged else f"^{expression}$"
     schema = {"type": "string", "pattern": pattern, "examples": [example]}
-    return Parsed(parse, schema)
+    return FieldParser(parse, schema)
 
 
-ChanceField = Annotated[Quantity, _field(parse_chance, PERCENT, "0.1%", False)]
-ShareField = Annotated[Quantity, _field(parse_share, PERCENT, "5%", False)]
+ProbabilityField = Annotated[Quantity, _field(parse_probability, PERCENT, "0.1%", False)]
+DuplicationField = Annotated[Quantity, _field(parse_duplication, PERCENT, "5%", False)]
 BitRateField = Annotated[Quantity, _field(parse_bit_rate, BIT_RATE, "10mbit", False)]
 CpuField = Annotated[Range, _field(parse_cpu, PERCENT, "20%", True)]
 MemoryField = Annotated[Range, _field(parse_memory, SIZE, "512MiB", True)]

@@ -8,10 +8,10 @@ from typing import Any
 from pydantic import model_validator
 
 from faults.fault import Chosen, Unit
-from faults.sides import TwoSets, check_sets
+from faults.link_selection import LinkSetFault, check_sets
 
 
-class Reset(TwoSets, kind="reset", momentary=True):
+class Reset(LinkSetFault, kind="reset", momentary=True):
     """Resets every TCP connection between two sets of nodes, at both ends. It takes no ``for``.
 
     New connections are not blocked. Direction is ignored: ``from`` and ``to`` select the same connections as

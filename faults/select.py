@@ -15,8 +15,8 @@ from typing import Any
 
 from faults.bounds import Incomparable, compare, is_point
 from faults.fields import Amount, Bound, Targets
-from faults.naming import whom
-from faults.pool import ChoiceError, NodeInfo, Pool, Undecided
+from faults.node_pool import ChoiceError, NodeInfo, Pool, Undecided
+from faults.node_references import resolve_node_reference
 
 
 def select(wanted: Targets, pool: Pool, *, avoid_busy: bool = True) -> tuple[str, ...]:
@@ -25,14 +25,14 @@ def select(wanted: Targets, pool: Pool, *, avoid_busy: bool = True) -> tuple[str
     Pass ``avoid_busy=False`` for sets that may overlap other steps' targets (``peers``, a side). Raises
     ChoiceError (no match, too few nodes, an unknown name) and Undecided (``where`` without facts).
     """
-    named, of = _named(wanted.of or ("nodes",), pool)
-    nodes = [n for n in pool.nodes if n.name in of and _fits(n, wanted)]
+    named, of = _resolve_names(wanted.of or ("nodes",), pool)
+    nodes = [n for n in pool.nodes if n.name in of and _matches(n, wanted)]
     if wanted.where is not None:
         if not pool.facts:
             raise Undecided(str(wanted.where))
-        nodes = _meet(wanted.where, nodes, pool)
+        nodes = _filter_by_bound(wanted.where, nodes, pool)
     if wanted.but:
-        out = _named(wanted.but, pool)[1]
+        out = _resolve_names(wanted.but, pool)[1]
         nodes = [n for n in nodes if n.name not in out]
     if not nodes:
         raise ChoiceError(f"{describe(wanted)}: no node matches")
@@ -68,7 +68,7 @@ def _pick(
     if wanted.by == "stake" and wanted.pick.kind != "count":
         chosen = by_stake(wanted.pick, candidates, sum(n.stake for n in nodes), pool.quorum)
     else:
-        count = how_many(wanted.pick, len(nodes), pool.quorum)
+        count = amount_to_count(wanted.pick, len(nodes), pool.quorum)
         if count > len(nodes):
             raise ChoiceError(f"{describe(wanted)}: there are only {len(nodes)} nodes to pick from")
         if count > len(candidates):
@@ -87,12 +87,12 @@ def _pick(
     return tuple(n.name for n in nodes if n.name in kept)
 
 
-def how_many(amount: Amount, size: int, quorum: float = 2 / 3) -> int:
+def amount_to_count(amount: Amount, size: int, quorum: float = 2 / 3) -> int:
     """Convert an amount to a count out of ``size``.
 
     Percentages round half up. ``f`` is the largest number of failures that leaves a quorum.
     """
-    share = _share(quorum)
+    share = _quorum_fraction(quorum)
     if amount.kind == "count":
         return int(amount.value)
     if amount.kind == "percent":
@@ -115,7 +115,7 @@ def by_stake(amount: Amount, order: Sequence[NodeInfo], total: float, quorum: fl
     that is closer. The result is deterministic but not always optimal.
     """
     stakes = [(n.name, _exact(n.stake)) for n in order]
-    whole, share = _exact(total), _share(quorum)
+    whole, share = _exact(total), _quorum_fraction(quorum)
     if amount.kind == "percent":
         return _nearest(stakes, whole * Fraction(str(amount.value)) / 100)
     if amount.kind in ("minority", "f"):
@@ -131,7 +131,7 @@ def by_stake(amount: Amount, order: Sequence[NodeInfo], total: float, quorum: fl
     def enough(weight: Fraction) -> bool:
         return weight > bound if amount.kind == "majority" else weight >= bound
 
-    return _least(stakes, enough)
+    return _minimal_subset(stakes, enough)
 
 
 def _nearest(stakes: Sequence[tuple[str, Fraction]], target: Fraction) -> list[str]:
@@ -147,7 +147,7 @@ def _nearest(stakes: Sequence[tuple[str, Fraction]], target: Fraction) -> list[s
     return taken
 
 
-def _least(stakes: Sequence[tuple[str, Fraction]], enough: Any) -> list[str]:
+def _minimal_subset(stakes: Sequence[tuple[str, Fraction]], enough: Any) -> list[str]:
     taken: list[tuple[str, Fraction]] = []
     weight = Fraction(0)
     for name, stake in stakes:
@@ -162,7 +162,7 @@ def _least(stakes: Sequence[tuple[str, Fraction]], enough: Any) -> list[str]:
     return [name for name, _ in taken] if enough(weight) else []
 
 
-def deal(
+def split_proportionally(
     names: Sequence[str],
     parts: Sequence[Fraction],
     rng: random.Random,
@@ -198,7 +198,9 @@ def describe(wanted: Targets) -> str:
     said = wanted.model_dump(exclude_none=True, exclude_defaults=True, include=set(Targets.model_fields))
     if not said:
         return "nodes"
-    shown = {k: _plain(v) if isinstance(v, tuple) else str(getattr(wanted, k)) for k, v in said.items()}
+    shown = {
+        k: _format_names(v) if isinstance(v, tuple) else str(getattr(wanted, k)) for k, v in said.items()
+    }
     if wanted.label:
         shown["label"] = "{" + ", ".join(f"{k}: {v}" for k, v in wanted.label.items()) + "}"
     if list(shown) == ["of"]:
@@ -206,12 +208,12 @@ def describe(wanted: Targets) -> str:
     return "{" + ", ".join(f"{k}: {v}" for k, v in shown.items()) + "}"
 
 
-def _plain(names: Iterable[str]) -> str:
+def _format_names(names: Iterable[str]) -> str:
     names = list(names)
     return names[0] if len(names) == 1 else f"[{', '.join(names)}]"
 
 
-def _named(words: Sequence[str], pool: Pool) -> tuple[frozenset[str], frozenset[str]]:
+def _resolve_names(words: Sequence[str], pool: Pool) -> tuple[frozenset[str], frozenset[str]]:
     """Resolve selectors to (nodes given by node name or step name, all matching nodes)."""
     groups: dict[str, list[str]] = {}
     for n in pool.nodes:
@@ -240,7 +242,7 @@ def _named(words: Sequence[str], pool: Pool) -> tuple[frozenset[str], frozenset[
     return frozenset(named), frozenset(named | meant)
 
 
-def _fits(node: NodeInfo, wanted: Targets) -> bool:
+def _matches(node: NodeInfo, wanted: Targets) -> bool:
     return (
         (wanted.zone is None or node.zone in wanted.zone)
         and (wanted.host is None or node.host in wanted.host)
@@ -248,27 +250,27 @@ def _fits(node: NodeInfo, wanted: Targets) -> bool:
     )
 
 
-def _told(bound: Bound, pool: Pool) -> Mapping[str, Mapping[str, Any]]:
+def _resolved_facts(bound: Bound, pool: Pool) -> Mapping[str, Mapping[str, Any]]:
     """Return all facts. For a bare fact that refers to a node, substitute a boolean per node."""
     if bound.op is not None:
         return pool.facts
-    named = whom(bound.fact, pool.facts, {n.name: n.address for n in pool.nodes})
+    named = resolve_node_reference(bound.fact, pool.facts, {n.name: n.address for n in pool.nodes})
     return {n: {**said, bound.fact: named[n]} if n in named else said for n, said in pool.facts.items()}
 
 
-def _meet(bound: Bound, nodes: Sequence[NodeInfo], pool: Pool) -> list[NodeInfo]:
+def _filter_by_bound(bound: Bound, nodes: Sequence[NodeInfo], pool: Pool) -> list[NodeInfo]:
     """Return the nodes that satisfy a bound.
 
     A node without a comparable value satisfies neither the bound nor its negation. Raises ChoiceError, with
     the reason, if no node matches and some value was incomparable.
     """
-    told, fits, why = _told(bound, pool), [], ""
+    told, fits, why = _resolved_facts(bound, pool), [], ""
     for node in nodes:
         value = told.get(node.name, {}).get(bound.fact)
         if value is None:
             continue
         if bound.op is None:
-            value = _any(value)
+            value = _count_as_bool(value)
         try:
             if compare(bound, value, pool.units).holds:
                 fits.append(node)
@@ -279,7 +281,7 @@ def _meet(bound: Bound, nodes: Sequence[NodeInfo], pool: Pool) -> list[NodeInfo]
     return fits
 
 
-def _any(value: Any) -> Any:
+def _count_as_bool(value: Any) -> Any:
     """Convert a count to a boolean, so that ``where: peers`` selects the nodes that have peers."""
     count = value[0] if is_point(value) else value
     return count != 0 if isinstance(count, int | float) else value
@@ -289,6 +291,6 @@ def _exact(number: float) -> Fraction:
     return Fraction(str(number))
 
 
-def _share(quorum: float) -> Fraction:
+def _quorum_fraction(quorum: float) -> Fraction:
     """Recover the exact quorum fraction, such as 2/3, from its float approximation."""
     return Fraction(quorum).limit_denominator(1000)

@@ -6,11 +6,11 @@ from typing import Annotated, Any
 
 from pydantic import BeforeValidator, WithJsonSchema, model_validator
 
-from faults.drawn import draw, drawn
 from faults.fault import Chosen, Fault, Hit, Pool
 from faults.fields import Range, Targets
 from faults.model import NetworkModel, ResourceLimits
 from faults.quantities import BYTE_RATE, CpuField, MemoryField, parse_byte_rate
+from faults.random_ranges import sample_ranges, sampled_value
 from faults.select import select
 
 FULL = "full"
@@ -62,13 +62,13 @@ class Starve(Fault, Targets, kind="starve"):
     def choose(self, pool: Pool) -> Chosen:
         """Select the targets, and random CPU (cores), memory (bytes) and disk (bytes/s) limits."""
         targets = select(self, pool)
-        return Chosen(targets, draws=draw(self._ranges(), targets, pool.rng))
+        return Chosen(targets, draws=sample_ranges(self._ranges(), targets, pool.rng))
 
     def effect(self, model: NetworkModel, hit: Hit) -> NetworkModel:
         """Apply each target's resource limits."""
         ranges = self._ranges()
         for node in hit.targets():
-            parts = {name: drawn(hit, name, asked, node) for name, asked in ranges.items()}
+            parts = {name: sampled_value(hit, name, asked, node) for name, asked in ranges.items()}
             limits = ResourceLimits(
                 cpu=parts.get("cpu"),
                 memory=int(parts["memory"]) if "memory" in parts else None,

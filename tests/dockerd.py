@@ -25,7 +25,7 @@ from typing import IO
 
 import pytest
 
-from tests.conformance.packets import Spot
+from tests.conformance.packet_probes import Spot
 
 ROOT = Path(__file__).resolve().parents[1]
 IMAGE = "localhost/seatrial:1"

@@ -20,7 +20,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.handmade import Handmade
+from tests.external_network import ExternalNetwork
 
 FETCHED = Path(os.environ.get("SEATRIAL_SSHD", f"{tempfile.gettempdir()}/seatrial-sshd"))
 """Where Debian's package may have been unpacked, so that none need be installed."""
@@ -72,7 +72,7 @@ class Hosts:
     """
 
     def __init__(
-        self, network: Handmade, names: Sequence[str], *, shell: str = "/bin/sh", more: str = ""
+        self, network: ExternalNetwork, names: Sequence[str], *, shell: str = "/bin/sh", more: str = ""
     ) -> None:
         self._sshd, self._network, self.names = _sshd(), network, tuple(names)
         self.folder = Path(tempfile.mkdtemp(prefix="seatrial-hosts-"))

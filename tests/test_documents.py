@@ -102,7 +102,7 @@ def test_scenarios_of_the_documents_are_ones(text):
 
 
 def test_the_gate_of_the_documents_is_one(tmp_path):
-    from runner.gates.gate_file import read_gate
+    from runner.campaigns.gate.gate_file import read_gate
 
     (gate,) = re.findall(r"```yaml\n(seatrial: 1\ngate:.+?)```", (ROOT / "docs/ci.md").read_text(), re.S)
     (tmp_path / "devnet").symlink_to(ROOT / "scenarios" / "devnet")

@@ -10,10 +10,10 @@ from collections.abc import Mapping
 from dataclasses import replace
 
 from faults.fault import NodeInfo
-from runner.networks import hold
+from runner.networks.agents import state_directories
+from runner.networks.agents.transports import AgentWay, local_transport
 from runner.networks.base import group_of
-from runner.networks.found import FoundDriver
-from runner.networks.ways import AgentWay, here
+from runner.networks.existing_base import FoundDriver
 
 EAST, WEST = "east", "west"
 AHEAD = ("unshare", "--time", "--monotonic", "900", "--fork", "--kill-child")
@@ -24,8 +24,8 @@ class TwoHosts(FoundDriver):
 
     def _ways(self) -> Mapping[str, AgentWay]:
         sought = [item for n in self.nodes for item in self._find(n).items()]
-        states = {host: hold.folder_for([("host", host), *sought]) for host in (EAST, WEST)}
-        ways = {host: here(state, self._run, self._complaints) for host, state in states.items()}
+        states = {host: state_directories.folder_for([("host", host), *sought]) for host in (EAST, WEST)}
+        ways = {host: local_transport(state, self._run, self._complaints) for host, state in states.items()}
         if os.path.exists("/proc/self/ns/time"):
             ways[WEST] = replace(ways[WEST], attach=[*AHEAD, *ways[WEST].attach])
         return ways

@@ -23,7 +23,7 @@ _USAGE = "usage: [--state DIR] | attach --state DIR --run ID [--owner TEXT] | he
 _COMMANDS = {"lab": set[str](), "attach": {"--state", "--run"}, "heal": {"--state"}}
 
 
-def _own_place() -> None:
+def _set_import_path() -> None:
     """Make ``faults`` importable, and remove the script's directory from ``sys.path``."""
     here = os.path.dirname(os.path.abspath(__file__))
     if sys.path and os.path.abspath(sys.path[0]) == here:
@@ -34,12 +34,12 @@ def _own_place() -> None:
     sys.path.insert(min(installed, default=len(sys.path)), root)
 
 
-def _say(text: str) -> None:
+def _print_error(text: str) -> None:
     sys.stderr.write(f"seatrial: {text}\n")
     sys.stderr.flush()
 
 
-def _read(arguments: list[str]) -> tuple[str, dict[str, str]]:
+def _parse_arguments(arguments: list[str]) -> tuple[str, dict[str, str]]:
     """Parse the command and its options. Raises ValueError."""
     command = arguments.pop(0) if arguments and not arguments[0].startswith("-") else "lab"
     if len(arguments) % 2:
@@ -52,20 +52,20 @@ def _read(arguments: list[str]) -> tuple[str, dict[str, str]]:
 
 
 def _attach(folder: str, run: str, owner: str) -> int:
-    from faults.agent.host.folder import Folder, FolderError
-    from faults.agent.host.relay import Failed, relay
-    from faults.agent.host.rights import missing
+    from faults.agent.host.capabilities import missing
+    from faults.agent.host.relay import RelayError, relay
+    from faults.agent.host.state_folder import FolderError, StateFolder
 
     if text := missing():
-        _say(text)
+        _print_error(text)
         return FORBIDDEN
     try:
-        relay(Folder(folder), run, owner)
+        relay(StateFolder(folder), run, owner)
     except FolderError as problem:
-        _say(str(problem))
+        _print_error(str(problem))
         return FORBIDDEN
-    except (Failed, OSError) as problem:
-        _say(str(problem))
+    except (RelayError, OSError) as problem:
+        _print_error(str(problem))
         return BROKEN
     return 0
 
@@ -73,14 +73,14 @@ def _attach(folder: str, run: str, owner: str) -> int:
 def _lab(state: str | None) -> int:
     from functools import partial
 
-    from faults.agent.boot import boot
-    from faults.agent.host.folder import Folder, FolderError
-    from faults.agent.serve import serve
+    from faults.agent.host.state_folder import FolderError, StateFolder
+    from faults.agent.local_startup import boot
+    from faults.agent.main_process import serve
 
     try:
-        folder = Folder(state) if state is not None else None
+        folder = StateFolder(state) if state is not None else None
     except FolderError as problem:
-        _say(str(problem))
+        _print_error(str(problem))
         return FORBIDDEN
     boot(partial(serve, folder=folder.path if folder else None), folder)
 
@@ -88,27 +88,27 @@ def _lab(state: str | None) -> int:
 def _heal(folder: str) -> int:
     import json
 
-    from faults.agent.host.folder import FolderError
     from faults.agent.host.heal import heal
+    from faults.agent.host.state_folder import FolderError
 
     try:
         print(json.dumps(heal(folder)))
     except FolderError as problem:
-        _say(str(problem))
+        _print_error(str(problem))
         return FORBIDDEN
     except OSError as problem:
-        _say(str(problem))
+        _print_error(str(problem))
         return BROKEN
     return 0
 
 
 def main() -> None:
     """Run the command given on the command line."""
-    _own_place()
+    _set_import_path()
     try:
-        command, options = _read(sys.argv[1:])
+        command, options = _parse_arguments(sys.argv[1:])
     except ValueError:
-        _say(_USAGE)
+        _print_error(_USAGE)
         sys.exit(USAGE)
     state = options.get("--state")
     if command == "lab" or state is None:

@@ -22,7 +22,7 @@ def read_ports(node: str, raw: Any) -> Ports:
     return dict(ports)
 
 
-def read_asked(raw: Any) -> tuple[Port, ...]:
+def read_port_references(raw: Any) -> tuple[Port, ...]:
     """Parse a non-empty list of port references. Raises ValueError."""
     if not isinstance(raw, (list, tuple)) or not raw:
         raise ValueError(f"'ports' must be a list of names and numbers, not {raw!r:.60}")

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from faults.agent.host.channel import Channel
-from faults.agent.wire import encode
+from faults.agent.json_lines import encode
 
 
 class Refused(Exception):

@@ -11,36 +11,36 @@ from collections.abc import Callable, Iterable, Mapping
 from functools import partial
 from typing import Any
 
-from faults.agent.asked import command_of, read_line, text_of
-from faults.agent.changes import Stale
-from faults.agent.clocks import Clocks, Keeper
-from faults.agent.crashes import CrashWatch
-from faults.agent.executables import identify
-from faults.agent.facts import machine_facts
-from faults.agent.found.find import read_description
-from faults.agent.found.follow import Follow, describe
-from faults.agent.found.ground import Ground
-from faults.agent.found.peers import read_peers
-from faults.agent.holds.cuts.ends import EndCuts, own_path
-from faults.agent.holds.kind import Host
-from faults.agent.holds.limits.limits import LimitsHolder
-from faults.agent.holds.limits.usage import Usage
-from faults.agent.holds.table import make_holders
+from faults.agent.clock_skew import Clocks, ClockTracer
+from faults.agent.conditions.cuts.receiver_tables import ReceiverPartitions, ssh_connection
+from faults.agent.conditions.kind import Host
+from faults.agent.conditions.limits.reconciler import LimitsReconciler
+from faults.agent.conditions.limits.usage import Usage
+from faults.agent.conditions.registry import make_reconcilers
+from faults.agent.discovery.attachment import AttachedNodes
+from faults.agent.discovery.lookup import read_description
+from faults.agent.discovery.remote_nodes import read_peers
+from faults.agent.discovery.tracker import NodeTracker, describe
+from faults.agent.event_loop import Loop, now
 from faults.agent.host.channel import Channel
-from faults.agent.host.claims import Claims, Taken
-from faults.agent.lab import Lab
-from faults.agent.loop import Loop, now
-from faults.agent.members import Foreign
-from faults.agent.node import Node, read_env, read_spec
-from faults.agent.nodes import Nodes
-from faults.agent.programs import Command, execute
+from faults.agent.host.node_claims import ClaimConflict, Claims
+from faults.agent.host_features import machine_facts
+from faults.agent.json_lines import LineReader, LineWriter, encode
+from faults.agent.lab_network import Lab
+from faults.agent.node_state import Node, read_env, read_spec
+from faults.agent.processes.auxiliary_commands import Command, execute
+from faults.agent.processes.crash_watch import CrashWatch
+from faults.agent.processes.executables import identify
+from faults.agent.processes.members import ExcludedProcesses
+from faults.agent.processes.reconciler import Nodes
+from faults.agent.processes.spawn import Stdio
+from faults.agent.processes.spawner_client import Spawner
 from faults.agent.reply import Refused, Reply
-from faults.agent.spawn import Stdio
-from faults.agent.spawner import Spawner
+from faults.agent.request_fields import command_field, read_line, string_field
+from faults.agent.schedule import StaleGeneration
 from faults.agent.timeline import Timeline
-from faults.agent.undo import Undo
-from faults.agent.undoing import undo_all
-from faults.agent.wire import LineReader, LineWriter, encode
+from faults.agent.undo import UndoLog
+from faults.agent.undo_handlers import undo_all
 
 VERSION = 1
 _SWITCH = "@switch"
@@ -63,8 +63,8 @@ class Server:
         channel: Channel,
         *,
         rootless: bool,
-        undo: Undo,
-        keeper: Keeper | None,
+        undo: UndoLog,
+        keeper: ClockTracer | None,
         no_keeper: str,
         eye: int | None,
         no_eye: str,
@@ -77,20 +77,20 @@ class Server:
         self._loop = loop
         self._channel = channel
         self._undo = undo
-        self.foreign = Foreign()
+        self.foreign = ExcludedProcesses()
         """The processes that never belong to a node."""
         self._lab = Lab() if run is None else None
         self._clocks = Clocks(self._loop, keeper, no_keeper, self.emit, undo)
         self._spawners: dict[str, Spawner] = {}
         self._nodes = Nodes(self._loop, self.emit, self.foreign, self._clocks, self._spawners, undo)
-        self._holders = make_holders(Host(loop, self.emit, self._nodes, undo, run))
+        self._holders = make_reconcilers(Host(loop, self.emit, self._nodes, undo, run))
         self._facts: dict[str, Any] = {}
-        limits = next(h for h in self._holders if isinstance(h, LimitsHolder))
+        limits = next(h for h in self._holders if isinstance(h, LimitsReconciler))
         self._usage = Usage(self._loop, self._nodes, limits)
-        cuts = EndCuts(run, undo, own_path()) if run is not None else None
+        cuts = ReceiverPartitions(run, undo, ssh_connection()) if run is not None else None
         self._timeline = Timeline(self._loop, self.emit, self._nodes, self._clocks, self._holders, cuts)
-        self._ground = Ground(self._nodes, self.foreign, undo)
-        self._follow = Follow(loop, self.emit, self._nodes, self._ground, self._clocks, self._timeline)
+        self._ground = AttachedNodes(self._nodes, self.foreign, undo)
+        self._follow = NodeTracker(loop, self.emit, self._nodes, self._ground, self._clocks, self._timeline)
         self._follow.moved = self._moved
         self._crashes = CrashWatch(
             loop, self.emit, self._nodes.all, self.foreign, lambda: self._timeline.next_at
@@ -161,7 +161,7 @@ class Server:
             reply.error(f"{do}: {problem} is missing", "refused")
         except LookupError as problem:
             reply.error(str(problem), "missing")
-        except Stale as problem:
+        except StaleGeneration as problem:
             reply.error(str(problem), "refused")
         except (TypeError, ValueError, AttributeError, ArithmeticError) as problem:
             reply.error(f"{do}: {problem}", "refused")
@@ -207,7 +207,7 @@ class Server:
             raise Refused("a local agent does not support 'attach'; use 'create'")
         try:
             fresh = self._ground.attach(request["nodes"], self._claims.take if self._claims else None)
-        except Taken as problem:
+        except ClaimConflict as problem:
             raise Refused(str(problem), "held") from None
         for node in fresh:
             self._nodes.peers.pop(node.name, None)  # the node may have moved here from another host
@@ -261,7 +261,11 @@ class Server:
         lost = self._spawner_lost
         spawner = Spawner(self._loop, self.emit, name, exited=self._nodes.exited, lost=lost)
         try:
-            argv, cwd, log = command_of(request), text_of(request, "cwd"), text_of(request, "log")
+            argv, cwd, log = (
+                command_field(request),
+                string_field(request, "cwd"),
+                string_field(request, "log"),
+            )
             spawner.start(argv, read_env(request), cwd, log)
         except OSError as problem:
             raise Refused(str(problem), "failed") from None
@@ -275,11 +279,11 @@ class Server:
 
     def _do_command(self, request: Mapping[str, Any], reply: Reply) -> None:
         Command(self._loop, self.foreign, reply.either).run(
-            command_of(request),
+            command_field(request),
             env=read_env(request),
-            cwd=text_of(request, "cwd"),
+            cwd=string_field(request, "cwd"),
             namespace=self._namespace(request.get("node")),
-            log=text_of(request, "log"),
+            log=string_field(request, "log"),
             timeout=float(request.get("timeout") or 0),
         )
 
@@ -288,10 +292,10 @@ class Server:
             self._loop,
             self.foreign,
             self.emit,
-            command_of(request),
+            command_field(request),
             env=read_env(request),
-            cwd=text_of(request, "cwd"),
-            stdio=Stdio(*(text_of(request, name) for name in ("stdin", "stdout", "stderr"))),
+            cwd=string_field(request, "cwd"),
+            stdio=Stdio(*(string_field(request, name) for name in ("stdin", "stdout", "stderr"))),
             namespace=self._namespace(request.get("node")),
             answer=reply.either,
         )

@@ -1,7 +1,7 @@
 """The agent's timeline: it applies scheduled changes, enforces their lease and detects lapses.
 
 It receives desired states and makes no decisions about faults. It reconciles cuts first, then the state
-sections that have a ``Holder``, then processes, then clocks.
+sections that have a ``Reconciler``, then processes, then clocks.
 """
 
 from __future__ import annotations
@@ -12,19 +12,19 @@ from collections.abc import Callable, Container, Iterable, Mapping, Sequence
 from functools import partial
 from typing import Any
 
-from faults.agent.changes import OF_LINKS, Change, Lease, Schedule, without
-from faults.agent.clocks import Clocks
-from faults.agent.holds.cuts import ends, wanted_cuts
-from faults.agent.holds.cuts.ends import EndCuts
-from faults.agent.holds.cuts.switch import PreparedTransaction, SwitchCuts
-from faults.agent.holds.cuts.wanted_cuts import WantedCuts
-from faults.agent.holds.kind import Holder
-from faults.agent.lapses import Lapses
-from faults.agent.loop import Loop, Timer, now
-from faults.agent.members import Member
-from faults.agent.node import DOWN, PAUSED, RUNNING, Emit, Node, Want, signal_number
-from faults.agent.nodes import Nodes
-from faults.agent.resets import read_pairs, reset
+from faults.agent.clock_skew import Clocks
+from faults.agent.conditions.cuts import desired_partitions, receiver_tables
+from faults.agent.conditions.cuts.desired_partitions import DesiredPartitions
+from faults.agent.conditions.cuts.receiver_tables import ReceiverPartitions
+from faults.agent.conditions.cuts.switch_table import PreparedTransaction, SwitchPartitions
+from faults.agent.conditions.kind import Reconciler
+from faults.agent.event_loop import Loop, Timer, now
+from faults.agent.fault_lapses import Lapses
+from faults.agent.node_state import DOWN, PAUSED, RUNNING, DesiredState, Emit, Node, signal_number
+from faults.agent.processes.members import Member
+from faults.agent.processes.reconciler import Nodes
+from faults.agent.schedule import OF_LINKS, Change, Lease, Schedule, without_nodes
+from faults.agent.tcp_resets import read_pairs, reset
 
 _TICK_S = 0.1
 _LOOK_EVERY_S = 0.25
@@ -45,14 +45,14 @@ class Timeline:
         emit: Emit,
         nodes: Nodes,
         clocks: Clocks,
-        holders: Sequence[Holder] = (),
-        cuts: EndCuts | None = None,
+        holders: Sequence[Reconciler] = (),
+        cuts: ReceiverPartitions | None = None,
     ) -> None:
         self._loop = loop
         self._emit = emit
         self._nodes = nodes
         self._clocks = clocks
-        self._cuts: SwitchCuts | EndCuts | None
+        self._cuts: SwitchPartitions | ReceiverPartitions | None
         self._cuts, self._no_cuts = (cuts, "") if cuts else _make_cuts()
         self._holders = holders
         self._schedule = Schedule()
@@ -69,7 +69,7 @@ class Timeline:
     @property
     def can_cut(self) -> bool:
         """Whether nftables is usable for network partitions."""
-        return self._cuts is not None and (isinstance(self._cuts, SwitchCuts) or self._cuts.works())
+        return self._cuts is not None and (isinstance(self._cuts, SwitchPartitions) or self._cuts.works())
 
     @property
     def has_conditions(self) -> bool:
@@ -127,7 +127,7 @@ class Timeline:
         """Remove these nodes' active and scheduled process conditions. Keep cuts and link faults."""
         self._schedule.exclude_nodes(names)
         held = Change(self._schedule.generation, now(), "leave", self._state, ())
-        self._begin(without(held, names), done)
+        self._begin(without_nodes(held, names), done)
 
     def close(self) -> None:
         """Remove the nftables table and everything that the holders created."""
@@ -181,7 +181,7 @@ class Timeline:
 
     def _read(self, generation: int, raw: Mapping[str, Any]) -> Change:
         state = raw.get("state") or {}
-        status, cuts = state.get("status") or {}, wanted_cuts.read(state)
+        status, cuts = state.get("status") or {}, desired_partitions.read(state)
         events = raw.get("events") or ()
         self.require_nodes(name for part in (status, state.get("clocks") or {}) for name in part)
         self._known_anywhere(cuts.names())
@@ -204,7 +204,7 @@ class Timeline:
         prepared = {_CUTS: self._prepare(cuts) if self._cuts else None}
         unknown = (
             set(state)
-            - {"status", *wanted_cuts.PARTS, "clocks", "versions"}
+            - {"status", *desired_partitions.PARTS, "clocks", "versions"}
             - {h.part for h in self._holders}
         )
         if unknown:
@@ -220,7 +220,7 @@ class Timeline:
             if version != spec.version and version not in spec.versions:
                 raise ValueError(f"{name} has no version {version!r}")
 
-    def _prepare(self, cuts: WantedCuts) -> PreparedTransaction | ends.PreparedSets:
+    def _prepare(self, cuts: DesiredPartitions) -> PreparedTransaction | receiver_tables.PreparedSets:
         assert self._cuts
         return self._cuts.prepare(cuts, self._places(), now())
 
@@ -248,7 +248,7 @@ class Timeline:
 
     def _due(self) -> None:
         while change := self._schedule.due(now()):
-            self._begin(change, _nobody)
+            self._begin(change, _ignore_result)
         self._arm_timer()
 
     def _begin(self, change: Change, done: Callable[[list[str]], None]) -> None:
@@ -283,14 +283,14 @@ class Timeline:
                 for name in event["nodes"]:
                     self._nodes.start(name, "first")
 
-    def _wanted(self, state: Mapping[str, Any]) -> dict[str, Want]:
+    def _wanted(self, state: Mapping[str, Any]) -> dict[str, DesiredState]:
         """Extract the desired process states. A node's initial version is normalised to None."""
         status, versions = state.get("status") or {}, state.get("versions") or {}
         wanted = {}
         for name in {**status, **versions}:
             said, version = status.get(name, {}), versions.get(name)
             other = None if version == self._nodes[name].spec.version else version
-            wanted[name] = Want(
+            wanted[name] = DesiredState(
                 said.get("is", RUNNING), said.get("signal", "kill"), bool(said.get("wipe")), other
             )
         return wanted
@@ -308,7 +308,7 @@ class Timeline:
         problems: list[str] = []
         left = len(changed)
 
-        def one(holder: Holder, more: list[str]) -> None:
+        def one(holder: Reconciler, more: list[str]) -> None:
             nonlocal left
             problems.extend(more)
             left -= 1
@@ -332,7 +332,7 @@ class Timeline:
         done(problems)
 
     def _begin_cuts(self, change: Change) -> list[str]:
-        wanted, held = wanted_cuts.read(change.state), wanted_cuts.read(self._state)
+        wanted, held = desired_partitions.read(change.state), desired_partitions.read(self._state)
         if wanted == held:
             return []
         if self._cuts is None:
@@ -406,17 +406,17 @@ class Timeline:
             return not new
         return not (member.stopped or member.exiting or new)
 
-    def _end_lapses(self, wanted: Mapping[str, Want]) -> None:
+    def _end_lapses(self, wanted: Mapping[str, DesiredState]) -> None:
         """End the lapses of conditions that are no longer active."""
         instant = now()
         for what in (DOWN, PAUSED):
             still = [name for name, want in wanted.items() if want.status == what]
             self._lapsed[what].end_all(instant, but=still)
-        if not any(self._state.get(part) for part in wanted_cuts.PARTS):
+        if not any(self._state.get(part) for part in desired_partitions.PARTS):
             self._lapsed[_CUTS].end_all(instant)
 
 
-def _nobody(problems: list[str]) -> None:
+def _ignore_result(problems: list[str]) -> None:
     """Ignore the result of a change."""
 
 
@@ -424,8 +424,8 @@ def _boot_time() -> float:
     return time.clock_gettime(time.CLOCK_BOOTTIME)
 
 
-def _make_cuts() -> tuple[SwitchCuts | None, str]:
+def _make_cuts() -> tuple[SwitchPartitions | None, str]:
     try:
-        return SwitchCuts(), ""
+        return SwitchPartitions(), ""
     except OSError as problem:
         return None, f"this kernel does not support nf_tables ({problem})"

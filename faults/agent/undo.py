@@ -22,7 +22,7 @@ Record = dict[str, Any]
 """``n`` (number), ``what`` (kind) and the fields of the kind."""
 
 
-def started(pid: int) -> int:
+def start_ticks(pid: int) -> int:
     """Return a process's start time in clock ticks since boot, or 0 if it does not exist.
 
     PID and start time together identify a process even if the PID is reused.
@@ -37,7 +37,7 @@ def started(pid: int) -> int:
 
 def same_process(record: Mapping[str, Any]) -> bool:
     """Return whether a record's process (``pid``, ``started``) exists, possibly as a zombie."""
-    return bool(record["started"]) and started(int(record["pid"])) == record["started"]
+    return bool(record["started"]) and start_ticks(int(record["pid"])) == record["started"]
 
 
 def read_open(folder: str) -> list[Record]:
@@ -45,7 +45,7 @@ def read_open(folder: str) -> list[Record]:
     return list(_read(os.path.join(folder, FILE))[0].values())
 
 
-class Undo:
+class UndoLog:
     """One agent's undo log. Raises OSError if the file cannot be read or written.
 
     ``folder`` None disables the log, for an agent whose changes do not outlive it. ``kinds`` restricts the

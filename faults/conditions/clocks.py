@@ -8,7 +8,7 @@ from typing import Any, ClassVar
 
 from faults.conditions.condition import OnNodes
 
-LEAST_S = 1e-6
+EPSILON_S = 1e-6
 """The difference below which two clocks count as equal."""
 
 
@@ -53,9 +53,9 @@ class ClockCondition(OnNodes, key="clocks"):
         """Return whether this clock differs from ``other`` in the interval [``start``, ``end``)."""
         strobes = (*self.strobes, *other.strobes)
         jumps = [since + half for since, amplitude, half in strobes if amplitude]
-        last = min(end, max([start, *jumps]) + 3600) - LEAST_S
+        last = min(end, max([start, *jumps]) + 3600) - EPSILON_S
         moments = [t for t in (start, last, *jumps) if start <= t <= last]
-        return any(abs(self.error_at(t) - other.error_at(t)) >= LEAST_S for t in moments)
+        return any(abs(self.error_at(t) - other.error_at(t)) >= EPSILON_S for t in moments)
 
     def describe(self) -> dict[str, Any]:
         """Serialise the components. The result is empty if there is no skew."""

@@ -16,7 +16,7 @@ from typing import Any, ClassVar, Self
 
 _kinds: dict[str, type[Condition]] = {}
 
-FIRST = ("status", "cuts", "links", "clocks", "limits", "dns", "versions")
+KEY_ORDER = ("status", "cuts", "links", "clocks", "limits", "dns", "versions")
 """The key order in journals, which must stay byte-identical. Other kinds follow alphabetically."""
 
 
@@ -98,19 +98,19 @@ def kinds() -> Mapping[str, type[Condition]]:
 
     for module in pkgutil.iter_modules(faults.conditions.__path__):
         importlib.import_module(f"faults.conditions.{module.name}")
-    order = {key: place for place, key in enumerate(FIRST)}
+    order = {key: place for place, key in enumerate(KEY_ORDER)}
     return MappingProxyType(
-        dict(sorted(_kinds.items(), key=lambda kind: (order.get(kind[0], len(FIRST)), kind[0])))
+        dict(sorted(_kinds.items(), key=lambda kind: (order.get(kind[0], len(KEY_ORDER)), kind[0])))
     )
 
 
 @cache
-def of_nodes() -> Mapping[str, type[OnNodes]]:
+def node_condition_kinds() -> Mapping[str, type[OnNodes]]:
     """Return the kinds of node conditions."""
     return {key: kind for key, kind in kinds().items() if issubclass(kind, OnNodes)}
 
 
 @cache
-def of_links() -> Mapping[str, type[OnLinks]]:
+def link_condition_kinds() -> Mapping[str, type[OnLinks]]:
     """Return the kinds of link conditions."""
     return {key: kind for key, kind in kinds().items() if issubclass(kind, OnLinks)}

@@ -10,22 +10,22 @@ from faults.conditions.condition import OnNodes
 
 
 @dataclass(frozen=True)
-class Unresolved(OnNodes, key="dns"):
+class DnsFailure(OnNodes, key="dns"):
     """The host names that a node cannot resolve."""
 
     words: ClassVar[str] = "with DNS failures"
 
     hosts: frozenset[str] = frozenset()
 
-    def __or__(self, other: Unresolved) -> Unresolved:
+    def __or__(self, other: DnsFailure) -> DnsFailure:
         """Return the union of the host names."""
-        return Unresolved(self.hosts | other.hosts)
+        return DnsFailure(self.hosts | other.hosts)
 
     def describe(self) -> list[str]:
         """Return the sorted host names."""
         return sorted(self.hosts)
 
     @classmethod
-    def read(cls, told: Iterable[str]) -> Unresolved:
+    def read(cls, told: Iterable[str]) -> DnsFailure:
         """Parse the output of ``describe``."""
         return cls(frozenset(told))

@@ -27,10 +27,10 @@ class ResourceLimits(OnNodes, key="limits"):
     def __or__(self, other: ResourceLimits) -> ResourceLimits:
         """Take the stricter value of each limit."""
         return ResourceLimits(
-            _least(self.cpu, other.cpu),
-            _least(self.memory, other.memory),
+            _min_limit(self.cpu, other.cpu),
+            _min_limit(self.memory, other.memory),
             self.disk_full or other.disk_full,
-            _least(self.disk_bytes_s, other.disk_bytes_s),
+            _min_limit(self.disk_bytes_s, other.disk_bytes_s),
         )
 
     def describe(self) -> dict[str, Any]:
@@ -46,5 +46,5 @@ class ResourceLimits(OnNodes, key="limits"):
 Amount = TypeVar("Amount", int, float)
 
 
-def _least(a: Amount | None, b: Amount | None) -> Amount | None:
+def _min_limit(a: Amount | None, b: Amount | None) -> Amount | None:
     return b if a is None else a if b is None else min(a, b)

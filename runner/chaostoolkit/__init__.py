@@ -15,7 +15,7 @@ def discover(discover_system: bool = True, *, version: str = "unknown") -> dict[
     """List this extension's actions (one per fault) and probes for ``chaos discover``."""
     from chaoslib.discovery.discover import discover_actions, discover_probes, initialize_discovery_result
 
-    from runner.chaostoolkit.own import MODULES
+    from runner.chaostoolkit.seatrial_activities import MODULES
 
     found: dict[str, Any] = initialize_discovery_result("seatrial", version, "seatrial")
     found["activities"] += discover_actions(f"{MODULES}.actions")

@@ -12,13 +12,13 @@ from collections.abc import Callable
 from typing import Any
 
 from faults.fault import Fault
-from runner.chaostoolkit import network, steps
-from runner.chaostoolkit.signatures import function
-from runner.chaostoolkit.steps import written
+from runner.chaostoolkit import network_client, step_arguments
+from runner.chaostoolkit.function_signatures import function
+from runner.chaostoolkit.step_arguments import escape_dollars
 from runner.scenario.model import StepFields
 from runner.scenario.steps import STEP_KEYS
 
-__all__ = ["heal", "wait", *steps.offered()]
+__all__ = ["heal", "wait", *step_arguments.available_faults()]
 
 STEP = """
 Adds a step to Seatrial's timeline. Without 'at', the fault starts immediately. 'at: 10s' is relative to the
@@ -33,11 +33,11 @@ WAIT = """
 Pauses the method until a scheduled time ('at: end of split + 5s'), or until the condition 'when' holds, with
 'within' as its timeout.
 """
-LASTING = ("for", "until", "flap", "heal")
-BY_UNITS = ("roll", "onset", "heal", "flap")
+DURATION_FIELDS = ("for", "until", "flap", "heal")
+ROLLOUT_FIELDS = ("roll", "onset", "heal", "flap")
 
 
-def _noted(action: Callable[..., dict[str, Any]]) -> Callable[..., dict[str, Any]]:
+def _record_failures(action: Callable[..., dict[str, Any]]) -> Callable[..., dict[str, Any]]:
     """Wrap an action to record its failure, which makes later expectations unknown."""
 
     @functools.wraps(action)
@@ -46,39 +46,47 @@ def _noted(action: Callable[..., dict[str, Any]]) -> Callable[..., dict[str, Any
             return action(*args, **given)
         except Exception as error:
             called = given.get("name") or action.__name__
-            network.failed(given.get("configuration"), f"the action '{called}' failed: {error}")
+            network_client.record_failure(
+                given.get("configuration"), f"the action '{called}' failed: {error}"
+            )
             raise
 
     return noted
 
 
-def _made(kind: str, fault: type[Fault]) -> Callable[..., dict[str, Any]]:
+def _build_action(kind: str, fault: type[Fault]) -> Callable[..., dict[str, Any]]:
     """Build a fault's action, accepting only the step fields that are valid for that fault."""
-    without = (LASTING if fault.momentary else ()) + (BY_UNITS if fault.timed else ())
+    without = (DURATION_FIELDS if fault.momentary else ()) + (ROLLOUT_FIELDS if fault.timed else ())
     made = function(
         kind,
         __name__,
         f"{inspect.getdoc(fault)}\n\n{inspect.cleandoc(STEP)}",
-        lambda given, configuration: network.current(configuration).inject(steps.step_of(kind, given)),
+        lambda given, configuration: network_client.current(configuration).inject(
+            step_arguments.step_of(kind, given)
+        ),
         fault,
         StepFields,
         needed=() if fault.momentary or fault.stays else ("for",),
         without=without,
     )
-    return _noted(made)
+    return _record_failures(made)
 
 
-heal = _noted(
-    function("heal", __name__, HEAL, lambda given, configuration: network.current(configuration).heal())
+heal = _record_failures(
+    function(
+        "heal", __name__, HEAL, lambda given, configuration: network_client.current(configuration).heal()
+    )
 )
-wait = _noted(
+wait = _record_failures(
     function(
         "wait",
         __name__,
         WAIT,
-        lambda given, configuration: network.current(configuration).wait(written(given)),
+        lambda given, configuration: network_client.current(configuration).wait(escape_dollars(given)),
         StepFields,
         without=STEP_KEYS - {"at", "when", "within"},
     )
 )
-globals().update({kind: _made(kind, fault) for kind, fault in steps.offered().items()})
+globals().update(
+    {kind: _build_action(kind, fault) for kind, fault in step_arguments.available_faults().items()}
+)

@@ -14,11 +14,11 @@ import sys
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
-from runner.chaostoolkit import assembling, judging, network
-from runner.chaostoolkit.assembling import Activity
-from runner.chaostoolkit.live import Child
-from runner.chaostoolkit.network import LiveNetwork
-from runner.chaostoolkit.own import carried, func_of
+from runner.chaostoolkit import experiment_results, network_client, scenario_builder
+from runner.chaostoolkit.network_client import LiveNetwork
+from runner.chaostoolkit.network_process import NetworkProcess
+from runner.chaostoolkit.scenario_builder import Activity
+from runner.chaostoolkit.seatrial_activities import func_of, inline_scenario
 from runner.records.exit_codes import NOT_HEALED
 from runner.scenario import load
 
@@ -40,7 +40,7 @@ def configure_control(event_registry: Any = None, **_: Any) -> None:
             _journals[:] = [journal]
 
         def start_continuous_hypothesis(self, frequency: int) -> None:
-            if (here := network.used()) is not None:
+            if (here := network_client.current_or_none()) is not None:
                 here.continuous = True
 
     event_registry.register(Keeper())
@@ -69,17 +69,17 @@ def before_experiment_control(
     here = LiveNetwork()
     here.missing = "there is no network to experiment on"  # never fall back to another network
     here.method = "ahead"
-    network.use(here)
+    network_client.use(here)
     try:
         method = list(_method(context, configuration, secrets, here))
         probes = _probes(context, configuration, secrets)
         if scenario is None:
-            found = LiveNetwork(network.running(configuration))
+            found = LiveNetwork(network_client.running(configuration))
             here.missing = "the experiment cannot run"
-            _refuse(assembling.scenario_of(found.scenario(), method, probes)[1])
+            _refuse(scenario_builder.scenario_of(found.scenario(), method, probes)[1])
             here.found = found.found
         else:
-            _start(here, out, *_scenario(carried(context) or scenario, method, probes))
+            _start(here, out, *_scenario(inline_scenario(context) or scenario, method, probes))
     except ActivityFailed as error:
         here.missing += f": {error}"
         raise InterruptExecution(here.missing) from None
@@ -93,7 +93,7 @@ def _start(here: LiveNetwork, out: str, document: Mapping[str, Any], problems: l
     _refuse(problems)
     here.expected = document["expect"]
     here.announced = {step["name"]: step for step in document["timeline"]}
-    here.child = Child(document, out)
+    here.child = NetworkProcess(document, out)
     if why := here.child.await_steady():
         raise ActivityFailed(why)
     logger.info(f"The network is up and in its steady state: {here.child.run}")
@@ -113,23 +113,23 @@ def before_method_control(
     **_: Any,
 ) -> None:
     """Start the timeline."""
-    if (here := network.used()) is not None:
+    if (here := network_client.current_or_none()) is not None:
         try:
-            here.begin(assembling.planned(_method(context, configuration, secrets, here)))
+            here.begin(scenario_builder.schedulable_steps(_method(context, configuration, secrets, here)))
         finally:
             here.method = "on"
 
 
 def after_method_control(context: Experiment, **_: Any) -> None:
     """Record that the method has finished, so no further faults will be injected."""
-    if (here := network.used()) is not None:
+    if (here := network_client.current_or_none()) is not None:
         here.method = "over"
 
 
 def before_rollback_control(context: Experiment, **_: Any) -> None:
     """Enter the rollback phase, in which ``heal`` ends the run."""
-    if (here := network.used()) is not None:
-        here.over = _why()
+    if (here := network_client.current_or_none()) is not None:
+        here.over = _early_end_reason()
         here.evaluate_remaining()
 
 
@@ -145,24 +145,24 @@ def after_activity_control(
 
     is_taken = state and any("InterruptExecution" in line for line in state.get("exception") or ())
     is_ended = isinstance(sys.exc_info()[1], KeyboardInterrupt | SystemExit | InterruptExecution)
-    if (is_taken or is_ended) and (here := network.used()) is not None:
+    if (is_taken or is_ended) and (here := network_client.current_or_none()) is not None:
         here.stop("the experiment was interrupted")
     if is_taken:
         raise InterruptExecution(f"interrupted during '{context.get('name')}'")
     is_foreign = not func_of(context) and "tolerance" not in context  # excludes hypothesis probes
-    if is_foreign and state and "status" in state and (here := network.used()) is not None:
-        here.broken += filter(None, [judging.broken(context, state)])
+    if is_foreign and state and "status" in state and (here := network_client.current_or_none()) is not None:
+        here.broken += filter(None, [experiment_results.broken(context, state)])
 
 
 def after_experiment_control(context: Experiment, state: dict[str, Any] | None = None, **_: Any) -> None:
     """Tear down the network; add the run directory and verdict to the Chaos Toolkit journal."""
     from chaoslib.extension import merge_extension
 
-    here = network.used()
-    over = _end(_why())
+    here = network_client.current_or_none()
+    over = _end(_early_end_reason())
     if here is not None and over and state is not None:
         merge_extension(state["experiment"], {"name": "seatrial", **over})
-        judging.put_right(state, over, is_asked=bool(here.answered or here.broken))
+        experiment_results.downgrade_journal(state, over, is_asked=bool(here.answered or here.broken))
 
 
 def cleanup_control() -> None:
@@ -170,7 +170,7 @@ def cleanup_control() -> None:
     _end("the experiment ended prematurely")
 
 
-def _why() -> str:
+def _early_end_reason() -> str:
     """Return why the experiment ended early, or an empty string."""
     status = _journals[0]["status"] if _journals else None
     return f"the experiment was {status}" if status in ("interrupted", "aborted") else ""
@@ -178,11 +178,11 @@ def _why() -> str:
 
 def _end(why: str) -> dict[str, Any]:
     """Stop or detach from the experiment's network, and return the outcome for the journal."""
-    here = network.used()
+    here = network_client.current_or_none()
     if here is None or (here.child is None and here.missing):
-        network.use(None)
+        network_client.use(None)
         return {}
-    over: Mapping[str, Any] = judging.WELL
+    over: Mapping[str, Any] = experiment_results.INITIAL_OUTCOME
     if here.child is None:
         here.detach()
     else:
@@ -191,8 +191,8 @@ def _end(why: str) -> dict[str, Any]:
             here.evaluate_remaining()
         here.finish(why)
         over = here.child.close(why)
-    over = judging.summed(over, here.said, here.broken)
-    network.use(None)
+    over = experiment_results.merge_outcome(over, here.said, here.broken)
+    network_client.use(None)
     for reason in over.get("reasons", ()):
         logger.info(f"Seatrial: {over.get('verdict')}: {reason}")
     if over.get("exit_code") == NOT_HEALED:
@@ -211,14 +211,14 @@ def _scenario(
         if loaded.scenario is None:
             return {}, [str(problem) for problem in loaded.problems]
         given = loaded.scenario.resolved
-    return assembling.scenario_of(given, method, probes)
+    return scenario_builder.scenario_of(given, method, probes)
 
 
 def _method(
     experiment: Experiment, configuration: Any, secrets: Any, here: LiveNetwork
 ) -> Iterator[Activity]:
     """Yield the method's activities with variables expanded; dry-run steps are unscheduled."""
-    for activity in _put(experiment.get("method", ()), configuration, secrets):
+    for activity in _substitute(experiment.get("method", ()), configuration, secrets):
         arguments = activity["provider"]["arguments"] or {}
         if _is_dry(activity, experiment, "actions"):
             here.dry = here.dry or func_of(activity).startswith("actions.")
@@ -230,12 +230,12 @@ def _method(
 def _probes(experiment: Experiment, configuration: Any, secrets: Any) -> Iterator[Activity]:
     """Yield the hypothesis probes that will run, with variables expanded."""
     probes = (experiment.get("steady-state-hypothesis") or {}).get("probes", ())
-    for probe in _put(probes, configuration, secrets):
+    for probe in _substitute(probes, configuration, secrets):
         if not _is_dry(probe, experiment, "probes"):
             yield probe
 
 
-def _put(activities: Iterable[Activity], configuration: Any, secrets: Any) -> Iterator[Activity]:
+def _substitute(activities: Iterable[Activity], configuration: Any, secrets: Any) -> Iterator[Activity]:
     from chaoslib import substitute
 
     for activity in activities:

@@ -24,10 +24,10 @@ from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from typing import Any
 
-from runner.chaostoolkit.translation.exporting import MET, PROVED, export, own
+from runner.chaostoolkit.translation.exporter import PROVED, TOLERANCE, export, seatrial_activity
 from runner.records.exit_codes import ABORTED, NOT_HEALED
+from runner.scenario.chaostoolkit_settings import without_secrets
 from runner.scenario.model import Scenario
-from runner.scenario.toolkit import without_secrets
 
 FORMAT = "1.44.0"
 """The chaoslib version whose journal format is emitted."""
@@ -45,9 +45,14 @@ def journal(
     faults = verdict.get("faults", ())
     zero = next((e["zero"] for e in events if e["event"] == "steady"), None)
     end = events[-1]["t"] if events else 0.0
-    asked_before = [_asked(e, probes, clock.span(0.0, end if zero is None else zero)) for e in before]
+    asked_before = [
+        _expectation_entry(e, probes, clock.span(0.0, end if zero is None else zero)) for e in before
+    ]
     span = clock.span(end if zero is None else zero, end)
-    asked_after = [*(_asked(e, probes, span) for e in after), _proved(faults, probes[PROVED], span)]
+    asked_after = [
+        *(_expectation_entry(e, probes, span) for e in after),
+        _verification_entry(faults, probes[PROVED], span),
+    ]
     return {
         "chaoslib-version": FORMAT,
         "platform": platform.platform(),
@@ -61,7 +66,11 @@ def journal(
             "after": None if zero is None else _state(asked_after),
             "during": [],
         },
-        "run": [r for f in faults if (r := _trial(f, experiment["method"], events, clock, zero)) is not None],
+        "run": [
+            r
+            for f in faults
+            if (r := _occurrence_entry(f, experiment["method"], events, clock, zero)) is not None
+        ],
         "rollbacks": _rollbacks(events, experiment["rollbacks"], clock),
         "end": clock.at(end),
         "duration": float(end),
@@ -109,25 +118,29 @@ def _entry(
     return {"activity": dict(activity), "output": output, **span, **status}
 
 
-def _asked(row: Mapping[str, Any], probes: Mapping[str, Any], span: Mapping[str, Any]) -> dict[str, Any]:
+def _expectation_entry(
+    row: Mapping[str, Any], probes: Mapping[str, Any], span: Mapping[str, Any]
+) -> dict[str, Any]:
     """Build the probe entry for an expectation; each occurrence of a step gets its own."""
-    activity = probes.get(row["name"]) or own("probe", row["name"], "probes.expect", tolerance=MET)
+    activity = probes.get(row["name"]) or seatrial_activity(
+        "probe", row["name"], "probes.expect", tolerance=TOLERANCE
+    )
     output = {key: row.get(key) for key in ("verdict", "reason", "of", "recovery_s")}
     problem = str(row.get("reason") or "unknown") if row.get("verdict") == "unknown" else ""
     return {**_entry(activity, span, output, problem), "tolerance_met": row.get("verdict") == "held"}
 
 
-def _proved(
+def _verification_entry(
     faults: Iterable[Mapping[str, Any]], activity: Mapping[str, Any], span: Mapping[str, Any]
 ) -> dict[str, Any]:
     """Build the final probe's entry, which checks that all faults took effect and healed."""
-    lacking = [f"{f['name']}: {_lacks(f)}" for f in faults if _lacks(f)]
+    lacking = [f"{f['name']}: {_missing_evidence(f)}" for f in faults if _missing_evidence(f)]
     reason = "; ".join(lacking)
     output = {"verdict": "unknown" if lacking else "held", "reason": reason}
     return {**_entry(activity, span, output, reason), "tolerance_met": not lacking}
 
 
-def _lacks(fault: Mapping[str, Any]) -> str:
+def _missing_evidence(fault: Mapping[str, Any]) -> str:
     """Describe the missing evidence for a fault, or return an empty string."""
     if fault.get("effective") is not True:
         what = (
@@ -150,7 +163,7 @@ def _state(probes: list[dict[str, Any]]) -> dict[str, Any]:
     return {"steady_state_met": all(p["tolerance_met"] for p in probes), "probes": probes}
 
 
-def _trial(
+def _occurrence_entry(
     fault: Mapping[str, Any],
     method: Sequence[Mapping[str, Any]],
     events: Sequence[Mapping[str, Any]],
@@ -161,18 +174,19 @@ def _trial(
     name = str(fault["name"])
     step, _, number = name.partition(".")
     activity = next(
-        (a for a in method if _step_of(a) == step), own("action", step, f"actions.{fault['kind']}")
+        (a for a in method if _step_of(a) == step),
+        seatrial_activity("action", step, f"actions.{fault['kind']}"),
     )
     activity = {**activity, "name": name} if number else activity
     if (event := next((e for e in events if _is_activity(e, name)), None)) is not None:
-        return _ran(event, activity, clock)
+        return _activity_entry(event, activity, clock)
     starts = [i["started_s"] for i in fault.get("intervals", ()) if i.get("started_s") is not None]
     if not starts or zero is None:
         return None
     ends = [i.get("healed_s") or i.get("ended_s") for i in fault["intervals"]]
     over = max((e for e in ends if e is not None), default=events[-1]["t"] - zero)
     output = {key: fault.get(key) for key in ("targets", "effective", "healed", "evidence")}
-    return _entry(activity, clock.span(zero + min(starts), zero + over), output, _lacks(fault))
+    return _entry(activity, clock.span(zero + min(starts), zero + over), output, _missing_evidence(fault))
 
 
 def _step_of(activity: Mapping[str, Any]) -> str:
@@ -186,7 +200,7 @@ def _is_activity(event: Mapping[str, Any], trial: str) -> bool:
     return event["event"] == "activity" and event.get("trial") == trial
 
 
-def _ran(event: Mapping[str, Any], activity: Mapping[str, Any], clock: _Clock) -> dict[str, Any]:
+def _activity_entry(event: Mapping[str, Any], activity: Mapping[str, Any], clock: _Clock) -> dict[str, Any]:
     """Build the entry for a Chaos Toolkit activity from its ``activity`` event."""
     since = event["t"] if event.get("from") is None else event["from"]
     status = event.get("status")
@@ -212,5 +226,7 @@ def _rollbacks(
     named = {a["name"]: a for a in activities}
     for event in events:
         if event["event"] == "activity" and event.get("of") == "rollback":
-            out.append(_ran(event, named.get(event.get("name"), {"name": event.get("name")}), clock))
+            out.append(
+                _activity_entry(event, named.get(event.get("name"), {"name": event.get("name")}), clock)
+            )
     return out

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from runner.chaostoolkit import network
-from runner.chaostoolkit.signatures import function
-from runner.chaostoolkit.steps import written
+from runner.chaostoolkit import network_client
+from runner.chaostoolkit.function_signatures import function
+from runner.chaostoolkit.step_arguments import escape_dollars
 from runner.scenario.expectations import ExpectationFields
 
 __all__ = ["expect", "proved"]
@@ -27,10 +27,10 @@ expect = function(
     "expect",
     __name__,
     EXPECT,
-    lambda given, configuration: network.current(configuration).expect(written(given)),
+    lambda given, configuration: network_client.current(configuration).expect(escape_dollars(given)),
     ExpectationFields,
     last=("tolerate",),
 )
 proved = function(
-    "proved", __name__, PROVED, lambda given, configuration: network.current(configuration).proved()
+    "proved", __name__, PROVED, lambda given, configuration: network_client.current(configuration).proved()
 )

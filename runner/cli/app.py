@@ -13,12 +13,11 @@ import typer
 from typer.main import get_command_name
 
 from runner.cli import (
-    catalogue,
     check,
-    console,
     dashboard,
     doctor,
     down,
+    explain,
     explore,
     export,
     gate,
@@ -28,16 +27,16 @@ from runner.cli import (
     inject,
     judge,
     kube,
-    longlived,
     plan,
     replay,
     report,
+    run,
     schema,
     summary,
     sweep,
-    trial,
     up,
     verify,
+    watch,
 )
 from runner.cli import (
     exec as exec_,
@@ -45,6 +44,7 @@ from runner.cli import (
 from runner.cli import (
     list as list_,
 )
+from runner.cli.shared import console
 
 EXIT_CODES = (
     "\b\nExit codes: 0 held, 1 violated, 2 bad input (nothing was started), 3 inconclusive,\n"
@@ -89,9 +89,9 @@ def seatrial(
 
 
 for _command in (
-    trial,
+    run,
     gate,
-    longlived,
+    watch,
     verify,
     sweep,
     summary,
@@ -102,7 +102,7 @@ for _command in (
     schema,
     init,
     list_,
-    catalogue,
+    explain,
     judge,
     replay,
     up,
@@ -119,7 +119,7 @@ for _command in (
     _command.register(app)
 
 
-def only(names: Sequence[str]) -> typer.Typer:
+def app_with_commands(names: Sequence[str]) -> typer.Typer:
     """Return an app with only the named commands, or with all if none matches.
 
     Building every command takes longer than running most of them.

@@ -10,10 +10,10 @@ from typing import TYPE_CHECKING
 
 import typer
 
-from runner.cli import console, source
-from runner.cli.options import Files, JsonFlag, NetworkFile, Params, Sets
+from runner.cli.shared import console, inputs
+from runner.cli.shared.options import Files, JsonFlag, NetworkFile, Params, Sets
 from runner.records import exit_codes
-from runner.reports.wording import clean
+from runner.reports.formatting import clean
 
 if TYPE_CHECKING:
     from runner.scenario import Problem
@@ -44,10 +44,10 @@ def check(
 
     No cluster or container engine is contacted, so checks that need node discovery are skipped.
     """
-    gates = [file for file in files if source.is_gate(file)]
+    gates = [file for file in files if inputs.is_gate(file)]
     plain = [file for file in files if file not in gates]
-    scenarios, problems = source.read(plain, network=network, params=param, sets=sets)
-    planned = {str(file): source.plannable(file, scenario) for file, scenario in scenarios.items()}
+    scenarios, problems = inputs.read(plain, network=network, params=param, sets=sets)
+    planned = {str(file): inputs.plan_problems(file, scenario) for file, scenario in scenarios.items()}
     problems += [p for found, _ in planned.values() for p in found]
     warnings = [{"file": file, "text": text} for file, (_, told) in planned.items() for text in told]
     good = {str(file): _describe_size(scenario) for file, scenario in scenarios.items()}
@@ -73,20 +73,20 @@ def check(
 
 def _check_gate(file: Path) -> tuple[list[Problem], Sequence[str], str]:
     """Return a gate file's problems (including its scenarios'), warnings and size description."""
-    from runner.gates.baselines import foresee
-    from runner.gates.gate_file import read_gate
-    from runner.reports.wording import count
+    from runner.campaigns.gate.baselines import check_configured_baseline
+    from runner.campaigns.gate.gate_file import read_gate
+    from runner.reports.formatting import count
 
     read = read_gate(file)
-    source.tell(read.told)
+    inputs.print_notes(read.told)
     if read.gate is None:
         return list(read.problems), (), ""
-    warnings = [*read.warnings, *(p.message for p in read.missing), *foresee(read.gate)]
+    warnings = [*read.warnings, *(p.message for p in read.missing), *check_configured_baseline(read.gate)]
     return [], warnings, f"{len(read.gate.series)} scenarios, {count(read.gate.trials(), 'trial')}"
 
 
 def _describe_size(scenario: Scenario) -> str:
-    from runner.reports.wording import count
+    from runner.reports.formatting import count
 
     nodes = sum(len(g.members) for g in scenario.network.groups)
     activities = sum(step.kind == "activity" for step in scenario.timeline)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import typer
 
-from runner.cli import console
+from runner.cli.shared import console
 
 EPILOG = (
     "\b\nExamples:\n"

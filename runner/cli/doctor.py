@@ -14,18 +14,18 @@ from typing import Annotated
 
 import typer
 
-from runner.cli import console, source
-from runner.cli.options import JsonFlag, NoColor
+from runner.cli.shared import console, inputs
+from runner.cli.shared.options import JsonFlag, NoColor
 from runner.networks.capability import Capability
 from runner.records import exit_codes
-from runner.reports.wording import clean
+from runner.reports.formatting import clean
 
 EPILOG = (
     "\b\nExamples:\n  seatrial doctor\n  seatrial doctor --json\n"
     "  seatrial doctor --driver kubernetes --network testnet.yaml\n\n"
     "\b\nExit codes: 0 trials can run, 4 a required capability is missing."
 )
-HERE = "local"
+LOCAL_DRIVER = "local"
 """The driver that depends on this machine's capabilities."""
 
 
@@ -42,7 +42,7 @@ def doctor(
             metavar="NAME",
             help="Driver to check, such as 'local' (this machine), 'kubernetes' or 'ssh'.",
         ),
-    ] = HERE,
+    ] = LOCAL_DRIVER,
     network: Annotated[
         Path | None,
         typer.Option("--network", metavar="FILE", help="Also check this network's nodes and their hosts."),
@@ -53,7 +53,11 @@ def doctor(
     """Check the capabilities of this machine or a cluster, and show how to enable missing ones."""
     from runner.engine.diagnostics.machine import check_machine
 
-    findings = check_machine() if driver == HERE and network is None else list(_check_driver(driver, network))
+    findings = (
+        check_machine()
+        if driver == LOCAL_DRIVER and network is None
+        else list(_check_driver(driver, network))
+    )
     able = all(f.ok for f in findings if f.needed)
     if json:
         text = {driver: able, "findings": [asdict(f) for f in findings]}
@@ -71,9 +75,9 @@ def _check_driver(driver: str, file: Path | None) -> Iterator[Capability]:
 
     if driver not in DRIVERS:
         console.fail(f"unknown driver '{driver}': expected one of {', '.join(DRIVERS)}")
-    if driver == HERE:
+    if driver == LOCAL_DRIVER:
         console.fail("--network needs the driver of an existing network: add, for example, --driver ssh")
-    network = None if file is None else source.network_of(file)
+    network = None if file is None else inputs.load_network(file)
     if network is not None and network.driver != driver:
         console.fail(f"{file}: its driver is '{network.driver}': use --driver {network.driver}")
     able = True
@@ -84,7 +88,7 @@ def _check_driver(driver: str, file: Path | None) -> Iterator[Capability]:
         hint = "add --network FILE to discover a network's nodes and check their hosts"
         yield Capability(f"{node_term(driver)} and hosts", False, False, "not checked", hint)
     elif able and file is not None:
-        yield from check_hosts(source.network_of(file, survey=drivers.survey))
+        yield from check_hosts(inputs.load_network(file, survey=drivers.survey))
 
 
 def _print(findings: Iterable[Capability], able: bool, driver: str, *, color: bool) -> None:

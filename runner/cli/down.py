@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import typer
 
-from runner.cli import console, injecting
-from runner.cli.options import RunOption
+from runner.cli.shared import console, control_client
+from runner.cli.shared.options import RunOption
 
 EPILOG = "\b\nExamples:\n  seatrial down\n  seatrial down --run runs/20261124-101500-halves"
 
@@ -17,6 +17,6 @@ def register(app: typer.Typer) -> None:
 
 def down(run: RunOption = None) -> None:
     """Stop a network started with 'up' or 'run --keep', like Ctrl-C in its terminal."""
-    folder = injecting.live_run(run)
-    injecting.ask(folder, {"do": "down"})
+    folder = control_client.live_run(run)
+    control_client.send_request(folder, {"do": "down"})
     console.out(f"{folder} is shutting down")

@@ -7,8 +7,8 @@ from typing import Annotated
 
 import typer
 
-from runner.cli import injecting
-from runner.cli.options import RunOption
+from runner.cli.shared import control_client
+from runner.cli.shared.options import RunOption
 
 EPILOG = (
     "\b\nExamples:\n"
@@ -37,15 +37,17 @@ def exec_(
     """Run a command inside a node's network namespace, connected to this terminal."""
     from runner.engine.exec_fifos import FifoRelay, create_fifos
 
-    folder = injecting.live_run(run)
+    folder = control_client.live_run(run)
     with create_fifos(folder) as pipes:
         paths = {name: str(path) for name, path in pipes.items()}
         ends = FifoRelay(pipes)
-        reply = injecting.ask(
+        reply = control_client.send_request(
             folder,
             {"do": "exec", "node": node, "argv": command, "cwd": os.getcwd(), "env": {}, **paths},
         )
         ends.relay()
-        code = int(injecting.ask(folder, {"do": "wait", "pid": reply["pid"]}, within_s=None)["code"])
+        code = int(
+            control_client.send_request(folder, {"do": "wait", "pid": reply["pid"]}, within_s=None)["code"]
+        )
         ends.finish()
     raise typer.Exit(128 - code if code < 0 else code)

@@ -9,20 +9,19 @@ from typing import TYPE_CHECKING, Annotated, Any, NoReturn
 
 import typer
 
-from runner.cli import console, source
-from runner.cli.exporting import exporting, heard, refuse_targets
-from runner.cli.options import AllowExec, Export, JsonFlag, NetworkFile, Params, Quiet, Seed, Sets
-from runner.cli.shared import html_reports
+from runner.cli.shared import console, html_reports, inputs
+from runner.cli.shared.export_targets import event_callback, open_exports, validate_targets
+from runner.cli.shared.options import AllowExec, Export, JsonFlag, NetworkFile, Params, Quiet, Seed, Sets
 from runner.limits import MAX_JOBS
 from runner.records import exit_codes
-from runner.reports.page import FILE
-from runner.reports.wording import clean, count
+from runner.reports.formatting import clean, count
+from runner.reports.html import FILE
 
 if TYPE_CHECKING:
-    from runner.gates.explore.search import Found, Search
-    from runner.gates.explore.tally import SearchTally
+    from runner.campaigns.explore.search import Counterexample, Search
+    from runner.campaigns.explore.tally import SearchTally
 
-REHEARSALS = 80
+SIMULATIONS = 80
 """Number of schedules to simulate first, if the network is the devnet."""
 EPILOG = (
     "\b\nExamples:\n"
@@ -93,23 +92,23 @@ def explore(
 
     The scenario's 'before', 'after' and 'always' expectations are checked. Progress goes to standard error.
     """
-    from runner.gates.explore.inputs import load_space, parse_reset
-    from runner.gates.explore.search import Interrupted, Search, SearchError
-    from runner.gates.explore.tally import read_tally
-    from runner.gates.folder import GateFolder, GateFolderError
-    from runner.gates.gate_file import shared_network
-    from runner.gates.model import Gate
-    from runner.gates.processes import Processes
-    from runner.gates.records import find
-    from runner.gates.summary import summarize
-    from runner.records.directory import DirectoryError
+    from runner.campaigns.explore.inputs import load_space, parse_reset
+    from runner.campaigns.explore.search import Interrupted, Search, SearchError
+    from runner.campaigns.explore.tally import read_tally
+    from runner.campaigns.gate.folder import GateFolder, GateFolderError
+    from runner.campaigns.gate.gate_file import shared_network
+    from runner.campaigns.model import Gate
+    from runner.campaigns.run_discovery import find
+    from runner.campaigns.summary import summarize
+    from runner.campaigns.trial_processes import Processes
+    from runner.records.run_directory import DirectoryError
 
-    refuse_targets(export, json=json)
-    scenario = source.load([file], network=network, params=param, sets=sets, allow_exec=allow_exec)[0]
+    validate_targets(export, json=json)
+    scenario = inputs.load([file], network=network, params=param, sets=sets, allow_exec=allow_exec)[0]
     most = int(budget) if budget.isdecimal() else None
-    within_s = source.seconds("--budget", budget) if most is None else None
+    within_s = inputs.seconds("--budget", budget) if most is None else None
     shared = shared_network(scenario.network)
-    with source.exit_on_setup_error():
+    with inputs.exit_on_setup_error():
         space = load_space(faults, steps, scenario.network)
         reset_command = parse_reset(reset) if shared else None
     if reset and not shared:
@@ -129,9 +128,9 @@ def explore(
         (lambda text: None) if quiet else lambda text: console.note(clean(text)),
     )
     try:
-        with exporting(export) as exports:
-            search.processes = lambda: Processes(heard(exports), side_by_side=search.parallel > 1)
-            found = search.run(most=most, within_s=within_s, rehearsals=REHEARSALS)
+        with open_exports(export) as exports:
+            search.processes = lambda: Processes(event_callback(exports), side_by_side=search.parallel > 1)
+            found = search.run(most=most, within_s=within_s, rehearsals=SIMULATIONS)
     except Interrupted as ended:
         _abort(f"interrupted ({ended})", folder, exit_codes.ABORTED)
     except SearchError as error:
@@ -140,7 +139,7 @@ def explore(
         _abort(str(error), folder, exit_codes.ABORTED)
     html_reports.write_summary(folder, summarize(find([folder])))
     tally = read_tally(folder)
-    console.out(_as_json(found, search, tally) if json else _words(found, search, tally))
+    console.out(_as_json(found, search, tally) if json else _as_text(found, search, tally))
     raise typer.Exit(
         exit_codes.VIOLATED if found else exit_codes.INCONCLUSIVE if tally.doubt else exit_codes.HELD
     )
@@ -148,14 +147,14 @@ def explore(
 
 def _abort(reason: str, folder: Path, code: int) -> NoReturn:
     """End the command, and report what the search had seen by then."""
-    from runner.gates.explore.search import FOUND
-    from runner.gates.explore.tally import read_tally
+    from runner.campaigns.explore.search import FOUND
+    from runner.campaigns.explore.tally import read_tally
 
     finding = f"; {FOUND} in that folder has a failing schedule" if (folder / FOUND).exists() else ""
     console.fail(f"{reason}; the trials so far ({read_tally(folder)}) are in {folder}{finding}", code)
 
 
-def _as_json(found: Found | None, search: Search, tally: SearchTally) -> str:
+def _as_json(found: Counterexample | None, search: Search, tally: SearchTally) -> str:
     data: dict[str, Any] = {
         "schema": 0,
         "found": None,
@@ -175,8 +174,8 @@ def _as_json(found: Found | None, search: Search, tally: SearchTally) -> str:
     return jsonlib.dumps(data, indent=2, ensure_ascii=False)
 
 
-def _words(found: Found | None, search: Search, tally: SearchTally) -> str:
-    from runner.chaostoolkit.translation.writing import flow
+def _as_text(found: Counterexample | None, search: Search, tally: SearchTally) -> str:
+    from runner.chaostoolkit.translation.yaml_writer import flow
 
     trials, page = search.trials, search.folder / FILE
     if found is None and tally.doubt:

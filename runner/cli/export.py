@@ -7,11 +7,11 @@ from typing import TYPE_CHECKING
 
 import typer
 
-from runner.cli import console, source
-from runner.cli.options import File, JsonFlag, NetworkFile, Output, Params, Seed, Sets
+from runner.cli.shared import console, inputs
 from runner.cli.shared.conversion_output import print_conversion, write_output
+from runner.cli.shared.options import File, JsonFlag, NetworkFile, Output, Params, Seed, Sets
 from runner.records import exit_codes
-from runner.reports.wording import clean
+from runner.reports.formatting import clean
 
 if TYPE_CHECKING:
     pass
@@ -42,15 +42,15 @@ def export(
 
     Expectations become the steady-state hypothesis, the timeline becomes the method, and rollbacks heal.
     """
-    from runner.chaostoolkit.translation.exporting import export as exported
+    from runner.chaostoolkit.translation.exporter import export as exported
 
     sets = [*sets, *([] if seed is None else [f"seed={seed}"])]
-    scenarios, problems = source.read([file], network=network, params=param, sets=sets)
+    scenarios, problems = inputs.read([file], network=network, params=param, sets=sets)
     for problem in problems:
         console.note(clean(str(problem)))
     if problems:
         raise typer.Exit(exit_codes.BAD_INPUT)
-    source.refuse_unplannable(scenarios.items(), seed)
+    inputs.require_plannable(scenarios.items(), seed)
     made = exported(scenarios[file])
     if output is not None and output.suffix in (".yaml", ".yml"):
         import yaml

@@ -11,24 +11,23 @@ from typing import TYPE_CHECKING, Annotated, Any
 
 import typer
 
-from runner.cli import console, many, source
-from runner.cli.exporting import exporting, heard, refuse_targets
-from runner.cli.options import AllowExec, Export, Image, JsonFlag, NetworkFile, NoColor, Quiet, Sign
-from runner.cli.shared import html_reports, manifest
+from runner.cli.shared import campaign_output, console, html_reports, inputs, manifest
+from runner.cli.shared.export_targets import event_callback, open_exports, validate_targets
+from runner.cli.shared.options import AllowExec, Export, Image, JsonFlag, NetworkFile, NoColor, Quiet, Sign
 from runner.limits import MAX_JOBS
 from runner.records import exit_codes
-from runner.reports.wording import clean
+from runner.reports.formatting import clean
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
 
-    from runner.gates.course import Course, TrialProcesses
-    from runner.gates.folder import GateFolder
-    from runner.gates.gate_file import Read
-    from runner.gates.model import Gate
-    from runner.gates.processes import Heard
+    from runner.campaigns.gate.folder import GateFolder
+    from runner.campaigns.gate.gate_file import LoadedGate
+    from runner.campaigns.model import Gate
+    from runner.campaigns.scheduler import CampaignScheduler, TrialProcesses
+    from runner.campaigns.trial_processes import EventCallback
 
-    Where = Callable[[Heard | None], TrialProcesses]
+    PoolFactory = Callable[[EventCallback | None], TrialProcesses]
 
 EPILOG = (
     "\b\nExamples:\n"
@@ -114,41 +113,42 @@ def gate(
 
     Progress goes to standard error, and the decision (with --json, gate.json) to standard output.
     """
-    from runner.gates import resuming
-    from runner.gates.course import Course, TrialProcesses
-    from runner.gates.folder import GateFolder
-    from runner.gates.gate_setup import choose_baseline, load_resumed, resumed_network
+    from runner.campaigns import resume
+    from runner.campaigns.gate.folder import GateFolder
+    from runner.campaigns.gate.preparation import choose_baseline, load_resumed, resumed_network
+    from runner.campaigns.scheduler import CampaignScheduler, TrialProcesses
 
-    with _told(file, json=json), source.exit_on_setup_error():
+    with _errors_as_json(file, json=json), inputs.exit_on_setup_error():
         manifest.validate_key(sign)
-        refuse_targets(export, json=json)
+        validate_targets(export, json=json)
         own, stored = load_resumed(file)
         if stored:
             network = resumed_network(stored.gate, network)
-        read = source.load_gate(Path(stored.gate.file) if stored else file, network, allow_exec=allow_exec)
+        read = inputs.load_gate(Path(stored.gate.file) if stored else file, network, allow_exec=allow_exec)
         assert read.gate is not None
         if stored and stored.gate.sha256 != read.gate.sha256:
-            console.fail(
-                f"{stored.gate.file} has changed since the gate started; start a new gate"
-            )
+            console.fail(f"{stored.gate.file} has changed since the gate started; start a new gate")
         asked, before = choose_baseline(baseline or "", read.gate, out, own, stored, note=_warn)
         parallel, pods = jobs or asked.parallel, None
         if in_cluster:
-            pods, image = _pods(read, context=context, image=image, parallel=parallel)
+            pods, image = _pod_pool_factory(read, context=context, image=image, parallel=parallel)
             asked = replace(asked, image=image)
-        folder = GateFolder(own) if own else _folder(out, asked)
+        folder = GateFolder(own) if own else _create_folder(out, asked)
         listed = stored.cache.results if stored and stored.cache else ()
         if not quiet:
             console.note(f"{clean(asked.name)}: {asked.trials()} trials; {folder.path}")
-        with exporting(export) as exports:
-            feed = heard(exports)
-            course = Course(
+        with open_exports(export) as exports:
+            feed = event_callback(exports)
+            course = CampaignScheduler(
                 asked, folder, parallel=parallel, baseline=before, results=listed, whole=whole,
                 words=["--allow-exec"] if allow_exec else [],
-                told=many.teller(len(stored.history.results) if stored else 0, quiet=quiet),
+                told=campaign_output.trial_reporter(
+ len(stored.history.results) if stored else 0,
+ quiet=quiet,
+),
                 note=(lambda text: None) if quiet else lambda text: console.note(clean(text)),
                 trials=lambda: pods(feed) if pods else TrialProcesses(feed, side_by_side=parallel > 1),
-                prepare=lambda: resuming.prepare_gate(asked, folder.path, before, listed),
+                prepare=lambda: resume.prepare_gate(asked, folder.path, before, listed),
             )  # fmt: skip
             data = _run(asked, course, folder)
             if stored and data["answer"] == "launch" and len(data["trials"]) == len(stored.history.results):
@@ -159,25 +159,25 @@ def gate(
 
 
 @contextmanager
-def _told(file: Path, *, json: bool) -> Iterator[None]:
+def _errors_as_json(file: Path, *, json: bool) -> Iterator[None]:
     """With ``--json``, also report a fatal error as a document in the format of ``gate.json``."""
-    from runner.gates.folder import unanswered
+    from runner.campaigns.gate.folder import undecided_json
 
     try:
         yield
     except typer.Exit as ended:
-        if json and isinstance(ended.__cause__, console.Told):
-            data = unanswered(str(file.absolute()), str(ended.__cause__).splitlines())
+        if json and isinstance(ended.__cause__, console.ReportedError):
+            data = undecided_json(str(file.absolute()), str(ended.__cause__).splitlines())
             console.out(jsonlib.dumps(data, indent=2, ensure_ascii=False))
         raise
 
 
-def _run(gate: Gate, course: Course, folder: GateFolder) -> dict[str, Any]:
+def _run(gate: Gate, course: CampaignScheduler, folder: GateFolder) -> dict[str, Any]:
     """Run the trials, store the decision, and return the content of ``gate.json``."""
-    from runner.gates import state
-    from runner.gates.folder import GateFolderError, to_json
+    from runner.campaigns.gate import state
+    from runner.campaigns.gate.folder import GateFolderError, to_json
     from runner.networks.base import NetworkError
-    from runner.records.directory import DirectoryError, RunDirectory
+    from runner.records.run_directory import DirectoryError, RunDirectory
     from runner.reports.gate import markdown
 
     try:
@@ -196,21 +196,25 @@ def _run(gate: Gate, course: Course, folder: GateFolder) -> dict[str, Any]:
     return data
 
 
-def _pods(read: Read, *, context: str, image: str, parallel: int) -> tuple[Where, str]:
+def _pod_pool_factory(
+    read: LoadedGate, *, context: str, image: str, parallel: int
+) -> tuple[PoolFactory, str]:
     """Return what runs trials in a cluster, and its image. Raises SetupError if they cannot run there."""
-    from runner.cli import pods
+    from runner.campaigns.cluster import pod_pool
     from runner.networks.base import NetworkError
 
     assert read.gate is not None
     try:
-        place = pods.place_of(read.gate, read.scenarios, context=context, image=image, parallel=parallel)
+        place = pod_pool.pod_settings(
+            read.gate, read.scenarios, context=context, image=image, parallel=parallel
+        )
     except NetworkError as error:
         console.fail(clean(str(error)), exit_codes.ABORTED)
-    return lambda heard: pods.Pods(place, heard, warn=_warn), place.image
+    return lambda heard: pod_pool.PodPool(place, heard, warn=_warn), place.image
 
 
-def _folder(out: Path, gate: Gate) -> GateFolder:
-    from runner.gates.folder import GateFolder, GateFolderError
+def _create_folder(out: Path, gate: Gate) -> GateFolder:
+    from runner.campaigns.gate.folder import GateFolder, GateFolderError
 
     try:
         return GateFolder.create(out, gate)
@@ -230,20 +234,20 @@ def _finish(
 ) -> None:
     """Write the reports and the evidence, print the decision, and exit with its code."""
     from runner.reports import gate as report
-    from runner.reports.junit import of_gate
+    from runner.reports.junit import gate_junit
 
     html_reports.write_gate(folder.path, data)
     if markdown is not None:
-        many.append(markdown, report.markdown(data))
+        campaign_output.append(markdown, report.markdown(data))
     if junit is not None:
-        many.write(junit, of_gate(data))
+        campaign_output.write(junit, gate_junit(data))
     is_complete = data["over"] and manifest.write(folder.path, sign)
     if json:
         console.out(jsonlib.dumps(data, indent=2, ensure_ascii=False))
     else:
         width, _ = console.size()
         paint = console.paint(sys.stdout, wanted=color)
-        console.out(report.screen(data, directory=str(folder.path), width=width, paint=paint), end="")
+        console.out(report.render_text(data, directory=str(folder.path), width=width, paint=paint), end="")
     is_spent = any(r["rule"] == "inconclusive" and r["status"] != "passed" for r in data["rules"])
     if data["invalid"] or (is_spent and not is_complete):
         console.note(

@@ -15,13 +15,13 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from runner.cli import console, source
-from runner.cli.options import JsonFlag
+from runner.cli.shared import console, inputs
+from runner.cli.shared.options import JsonFlag
 from runner.records import exit_codes
-from runner.reports.wording import clean
+from runner.reports.formatting import clean
 
 if TYPE_CHECKING:
-    from runner.networks import hold
+    from runner.networks.agents import state_directories
     from runner.networks.orphans import LocalAgent
 
 EPILOG = (
@@ -56,7 +56,7 @@ def heal(
 
     Agents of running trials are not affected.
     """
-    from runner.networks import hold
+    from runner.networks.agents import state_directories
     from runner.networks.orphans import local_agents, remove_leftover_groups, stop_agent
     from runner.records.unfinished_runs import unfinished_runs
 
@@ -65,8 +65,8 @@ def heal(
     ended = [a for a in found if a.runner is None and a not in left]
     running = [a for a in found if a.runner is not None]
     groups = remove_leftover_groups()
-    folders = {str(folder): healed for folder, healed in hold.heal_all()}
-    folders |= _elsewhere(network) if network else {}
+    folders = {str(folder): healed for folder, healed in state_directories.heal_all()}
+    folders |= _heal_remote(network) if network else {}
     dead = unfinished_runs(out)
     if json:
         console.out(
@@ -83,8 +83,11 @@ def heal(
             )
         )
     else:
-        lines = [*_words(ended, left, running, dead), *map(_of_group, groups.items())]
-        lines += [line for item in folders.items() for line in _of_folder(*item)]
+        lines = [
+            *_describe_agents_and_runs(ended, left, running, dead),
+            *map(_describe_cgroup, groups.items()),
+        ]
+        lines += [line for item in folders.items() for line in _describe_state_folder(*item)]
         if not (ended or left or groups or any(h.undone or h.left for h in folders.values())):
             lines.append("nothing to heal: no orphaned agents or leftover faults found")
         for line in lines:
@@ -93,18 +96,18 @@ def heal(
     raise typer.Exit(exit_codes.NOT_HEALED if unhealed else exit_codes.HELD)
 
 
-def _elsewhere(file: Path) -> dict[str, hold.Healed]:
+def _heal_remote(file: Path) -> dict[str, state_directories.HealResult]:
     """Heal a network's remote hosts and return the results."""
     from runner.networks import drivers
     from runner.networks.base import NetworkError
 
     try:
-        return dict(drivers.heal(source.network_of(file)))
+        return dict(drivers.heal(inputs.load_network(file)))
     except NetworkError as error:
         console.fail(clean(str(error)), exit_codes.ABORTED)
 
 
-def _words(
+def _describe_agents_and_runs(
     ended: list[LocalAgent], left: list[LocalAgent], running: list[LocalAgent], dead: list[Path]
 ) -> list[str]:
     lines = [f"stopped orphaned agent {a.pid} and its network" for a in ended]
@@ -114,18 +117,18 @@ def _words(
     return lines
 
 
-def _of_group(item: tuple[str, str | None]) -> str:
+def _describe_cgroup(item: tuple[str, str | None]) -> str:
     group, why = item
     return why or f"removed cgroup {group}, left by an agent that has exited"
 
 
-def _of_folder(folder: str, healed: hold.Healed) -> list[str]:
+def _describe_state_folder(folder: str, healed: state_directories.HealResult) -> list[str]:
     """Describe an existing network's lock holder, or its reverted and remaining faults."""
-    from runner.networks import hold
+    from runner.networks.agents import state_directories
 
     if healed.holder is not None:
         agent = f" (agent {healed.holder['pid']})" if "pid" in healed.holder else ""
-        return [f"{folder} is held by {hold.whose(healed.holder)}{agent}: left alone"]
+        return [f"{folder} is held by {state_directories.describe_owner(healed.holder)}{agent}: left alone"]
     lines = [f"{who} is dead; its leftover changes:" for who in healed.former]
     return (
         lines

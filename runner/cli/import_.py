@@ -8,10 +8,10 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from runner.cli import console
-from runner.cli.options import JsonFlag, Output
+from runner.cli.shared import console
 from runner.cli.shared.conversion_output import print_conversion, write_output
-from runner.reports.wording import clean
+from runner.cli.shared.options import JsonFlag, Output
+from runner.reports.formatting import clean
 
 if TYPE_CHECKING:
     pass
@@ -44,8 +44,8 @@ def import_(
     json: JsonFlag = False,
 ) -> None:
     """Convert a Chaos Toolkit experiment to a scenario. Existing files are never overwritten."""
-    from runner.chaostoolkit.translation.importing import import_ as imported
-    from runner.chaostoolkit.translation.reading import ExperimentError, read
+    from runner.chaostoolkit.translation.experiment_parser import ExperimentError, read
+    from runner.chaostoolkit.translation.importer import import_ as imported
 
     folder = output.parent if output is not None else Path()
     name = os.path.relpath(network, folder) if network is not None else ""

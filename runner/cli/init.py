@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from runner.cli import console
-from runner.reports.wording import clean
+from runner.cli.shared import console
+from runner.reports.formatting import clean
 
 if TYPE_CHECKING:
     pass
@@ -49,15 +49,15 @@ def init(
 
 
 def _copy_example(name: str, destination: Path | None) -> None:
-    from runner.reports.wording import count
-    from runner.scenario import shipped
+    from runner.reports.formatting import count
+    from runner.scenario import bundled_examples
 
     if str(destination) == "-":
         console.fail("--from copies several files, so it cannot write to standard output; name a folder")
-    destination = destination or shipped.FOLDER
+    destination = destination or bundled_examples.FOLDER
     try:
-        copied = shipped.copy(name, destination)
-    except shipped.ExampleError as error:
+        copied = bundled_examples.copy(name, destination)
+    except bundled_examples.ExampleError as error:
         console.fail(clean(str(error)))
     except OSError as error:
         console.fail(clean(f"{error.filename or destination}: {error.strerror}"))
@@ -69,9 +69,9 @@ def _copy_example(name: str, destination: Path | None) -> None:
 
 
 def _write_first(file: Path) -> None:
-    from runner.scenario import first
+    from runner.scenario import starter_template
 
-    text = first.text()
+    text = starter_template.text()
     if str(file) == "-":
         console.out(text, end="")
         return

@@ -6,8 +6,8 @@ from typing import Annotated
 
 import typer
 
-from runner.cli import injecting, source
-from runner.cli.options import JsonFlag, RunOption, Seed
+from runner.cli.shared import control_client, inputs
+from runner.cli.shared.options import JsonFlag, RunOption, Seed
 
 EPILOG = (
     "\b\nExamples:\n"
@@ -36,5 +36,9 @@ def inject(
 
     The fault is healed after its 'for' duration, or when the network stops.
     """
-    step = words[0] if injecting.is_whole(words) else injecting.written(source.pairs("inject", words))
-    raise typer.Exit(injecting.inject(step, run, seed, json=json))
+    step = (
+        words[0]
+        if control_client.is_mapping(words)
+        else control_client.format_step(inputs.parse_pairs("inject", words))
+    )
+    raise typer.Exit(control_client.inject(step, run, seed, json=json))

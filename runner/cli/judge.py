@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from runner.cli import console, source
-from runner.cli.options import JsonFlag, NoColor, Quiet, RunFolder
+from runner.cli.shared import console, inputs
+from runner.cli.shared.options import JsonFlag, NoColor, Quiet, RunFolder
 
 if TYPE_CHECKING:
     pass
@@ -43,12 +43,12 @@ def judge(
     from runner.engine.replay import recorded_discovery
     from runner.judge.judge import judge as judged
     from runner.records.journal import JournalError, Reader
-    from runner.reports import summary
+    from runner.reports import run_summary
 
-    folder = source.run_folder(run)
+    folder = inputs.run_folder(run)
     journal = Reader(folder / "journal.jsonl")
-    stored = source.scenario_of(folder)
-    chosen = source.load([scenario], survey=recorded_discovery(stored))[0] if scenario else stored
+    stored = inputs.stored_scenario(folder)
+    chosen = inputs.load([scenario], survey=recorded_discovery(stored))[0] if scenario else stored
     try:
         verdict = judged(chosen, journal).to_json()
     except JournalError as error:
@@ -60,8 +60,10 @@ def judge(
         paint = console.paint(sys.stdout, wanted=not no_color)
         width, height = console.size()
         if quiet:
-            console.out(summary.one_line(verdict, str(folder), paint))
+            console.out(run_summary.one_line(verdict, str(folder), paint))
         else:
-            text = summary.summary(verdict, directory=str(folder), width=width, height=height, paint=paint)
+            text = run_summary.summary(
+                verdict, directory=str(folder), width=width, height=height, paint=paint
+            )
             console.out(text, end="")
     raise typer.Exit(int(verdict["exit_code"]))

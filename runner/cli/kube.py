@@ -7,13 +7,12 @@ from typing import TYPE_CHECKING, Annotated, Literal
 
 import typer
 
-from runner.cli import console
-from runner.cli.options import Evidence, JsonFlag, NoColor, Quiet, Sign
-from runner.cli.shared import manifest
+from runner.cli.shared import console, manifest
+from runner.cli.shared.options import Evidence, JsonFlag, NoColor, Quiet, Sign
 from runner.records import exit_codes
 
 if TYPE_CHECKING:
-    from runner.networks.kubernetes.errand import Errand
+    from runner.networks.kubernetes.job import RunnerJob
 
 Mechanism = Literal["chaos-mesh"]
 
@@ -66,9 +65,9 @@ def plan_rights(
     ] = None,
 ) -> None:
     """Print the RBAC manifests that trials need, to review and apply. The cluster is not contacted."""
-    from runner.networks.kubernetes import rights
+    from runner.networks.kubernetes import rbac
 
-    console.out(rights.as_yaml(namespace, agents, mechanism), end="")
+    console.out(rbac.as_yaml(namespace, agents, mechanism), end="")
 
 
 def follow(
@@ -89,10 +88,10 @@ def follow(
     The result is kept for an hour after the trial ends. The exit code is the verdict's.
     """
     from runner.cli.shared import cluster_trial
-    from runner.cli.trials_over import Options
+    from runner.cli.shared.trial_results import TrialOptions
 
     manifest.validate_key(sign)
-    options = Options(
+    options = TrialOptions(
         out=out,
         json=json,
         quiet=quiet,
@@ -100,27 +99,27 @@ def follow(
         evidence=evidence or sign is not None,
         sign=sign,
     )
-    cluster_trial.follow(_errand(name, context, agents), context, None, options)
+    cluster_trial.follow(_job(name, context, agents), context, None, options)
 
 
 def end(name: Name, context: Context, agents: Agents = "seatrial") -> None:
     """Stop an in-cluster trial and heal its faults. Download the partial result with 'kube follow'."""
-    from runner.cli.incluster import INSIDE
+    from runner.campaigns.cluster.trial_job import ENTRYPOINT
     from runner.networks.base import NetworkError
 
     try:
-        _errand(name, context, agents).ask([*INSIDE, "end"])
+        _job(name, context, agents).ask([*ENTRYPOINT, "end"])
     except NetworkError as error:
         console.fail(str(error), exit_codes.ABORTED)
     console.out(f"{name} is shutting down")
 
 
-def _errand(name: str, context: str, agents: str) -> Errand:
+def _job(name: str, context: str, agents: str) -> RunnerJob:
     from runner.networks.base import NetworkError
-    from runner.networks.kubernetes.cluster import Cluster
-    from runner.networks.kubernetes.errand import Errand
+    from runner.networks.kubernetes.api_client import Cluster
+    from runner.networks.kubernetes.job import RunnerJob
 
     try:
-        return Errand(Cluster(context), agents, name)
+        return RunnerJob(Cluster(context), agents, name)
     except NetworkError as error:
         console.fail(str(error), exit_codes.ABORTED)

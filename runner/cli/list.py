@@ -8,9 +8,9 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from runner.cli import console
-from runner.cli.options import JsonFlag
-from runner.reports.wording import clean
+from runner.cli.shared import console
+from runner.cli.shared.options import JsonFlag
+from runner.reports.formatting import clean
 
 if TYPE_CHECKING:
     pass
@@ -35,13 +35,13 @@ def list_(
     json: JsonFlag = False,
 ) -> None:
     """List scenarios with their descriptions, runs with their verdicts, and the built-in region sets."""
-    from runner.records.directory import runs_in
+    from runner.records.run_directory import runs_in
     from runner.reports.listing import region_rows, run_row, scenario_rows
-    from runner.scenario import shipped
+    from runner.scenario import bundled_examples
 
     try:
-        where = folder or shipped.root()
-    except shipped.ExampleError as error:
+        where = folder or bundled_examples.root()
+    except bundled_examples.ExampleError as error:
         console.fail(str(error))
     if not where.is_dir():
         console.fail(f"{folder}: no such folder")
@@ -61,6 +61,8 @@ def list_(
     for row in regions:
         console.out(f"regions '{row['name']}': {row['about']}\n    {row['source']}")
     if not folder:
-        console.out(f"copy an example with 'seatrial init --from NAME': {', '.join(shipped.names())}")
+        console.out(
+            f"copy an example with 'seatrial init --from NAME': {', '.join(bundled_examples.names())}"
+        )
     if not scenarios and not runs:
         console.out(f"{where}: no scenarios or runs found")

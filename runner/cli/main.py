@@ -10,16 +10,16 @@ import gc
 import os
 import sys
 
-from runner.cli import console, injecting
+from runner.cli.shared import console, control_client
 from runner.records import exit_codes
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-_SHORT = ("--help", "-h", "check", "explain", "init", "list", "plan", "schema")
+_SHORT_COMMANDS = ("--help", "-h", "check", "explain", "init", "list", "plan", "schema")
 """Short-lived commands that import many modules and produce little garbage."""
-_MANY = 200_000
+_GC_THRESHOLD = 200_000
 """GC threshold for those commands; with the default, collection takes a tenth of their time."""
 _NEED_LINUX = (
     "doctor",
@@ -40,14 +40,14 @@ _NEED_LINUX = (
 def main(arguments: Sequence[str] | None = None) -> None:
     """Run the command and exit with its code. User errors never show a traceback."""
     atexit.register(gc.freeze)  # skips a full garbage collection at shutdown
-    console.fill_streams()
-    code = _run(_at_home(sys.argv[1:] if arguments is None else arguments))
-    console.settle(sys.stderr)
-    written = console.settle(sys.stdout)
+    console.reopen_closed_streams()
+    code = _run(_expand_home(sys.argv[1:] if arguments is None else arguments))
+    console.flush(sys.stderr)
+    written = console.flush(sys.stdout)
     sys.exit(exit_codes.ABORTED if code == exit_codes.HELD and not written else code)
 
 
-def _at_home(arguments: Sequence[str]) -> list[str]:
+def _expand_home(arguments: Sequence[str]) -> list[str]:
     """Expand the tilde in ``--out=~/runs``, as the shell does for ``--out ~/runs``."""
     words = list(arguments)
     for at, word in enumerate(words):
@@ -65,7 +65,7 @@ def _run(arguments: list[str]) -> int:
     if live and not _on_linux():
         return _unsupported_system()
     try:
-        result: object = injecting.at_once(arguments)
+        result: object = control_client.try_fast_inject(arguments)
         if result is None:
             result = _command(arguments)
     except KeyboardInterrupt:
@@ -84,13 +84,13 @@ def _run(arguments: list[str]) -> int:
 
 
 def _command(arguments: list[str]) -> object:
-    if not arguments or arguments[0] in _SHORT:
-        gc.set_threshold(_MANY)
+    if not arguments or arguments[0] in _SHORT_COMMANDS:
+        gc.set_threshold(_GC_THRESHOLD)
     import typer.main
 
-    from runner.cli.app import only
+    from runner.cli.app import app_with_commands
 
-    return typer.main.get_command(only(arguments[:1])).main(
+    return typer.main.get_command(app_with_commands(arguments[:1])).main(
         arguments, prog_name="seatrial", standalone_mode=False
     )
 
@@ -116,7 +116,7 @@ def _unexpected(error: Exception) -> int:
     elif not _on_linux() and isinstance(error, ImportError | AttributeError):
         return _unsupported_system()  # a Linux-only part of the standard library
     else:
-        from runner.reports.wording import clean
+        from runner.reports.formatting import clean
 
         text = clean(str(error)) or "no message"
         console.note(

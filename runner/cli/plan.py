@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from runner.cli import console, source
-from runner.cli.options import File, JsonFlag, NetworkFile, Params, Seed, Sets
+from runner.cli.shared import console, inputs
+from runner.cli.shared.options import File, JsonFlag, NetworkFile, Params, Seed, Sets
 from runner.cli.shared.plan_preview import format_plan, make_plan
 from runner.records import exit_codes
 
@@ -36,16 +36,16 @@ def plan(
     json: JsonFlag = False,
 ) -> None:
     """Show each fault's time, targets and predicted effects, without running the scenario."""
-    scenario = source.load([file], network=network, params=param, sets=sets)[0]
+    scenario = inputs.load([file], network=network, params=param, sets=sets)[0]
     planned = make_plan(file, scenario, seed)
-    from runner.plan import picture
+    from runner.plan.render import formats
 
     if svg is not None:
         try:
-            svg.write_text(picture.svg(planned), encoding="utf-8")
+            svg.write_text(formats.svg(planned), encoding="utf-8")
         except OSError as error:
             console.fail(f"{svg}: {error.strerror}", exit_codes.ABORTED)
     if json:
-        console.out(jsonlib.dumps(picture.as_json(planned), indent=2, ensure_ascii=False))
+        console.out(jsonlib.dumps(formats.as_json(planned), indent=2, ensure_ascii=False))
     else:
         console.out(format_plan(planned, seed), end="")

@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from runner.cli import source
-from runner.cli.options import AllowExec, JsonFlag, NoColor, Quiet, RunFolder
+from runner.cli.shared import inputs
+from runner.cli.shared.options import AllowExec, JsonFlag, NoColor, Quiet, RunFolder
 
 if TYPE_CHECKING:
     pass
@@ -36,14 +36,14 @@ def replay(
     no_color: NoColor = False,
 ) -> None:
     """Rerun a trial with the same scenario, seed and target nodes."""
-    from runner.cli.shared.trial_runner import perform
-    from runner.cli.trials_over import Options, finish
+    from runner.cli.shared.trial_results import TrialOptions, finish
+    from runner.cli.shared.trial_runner import run_trial
     from runner.engine.replay import recorded_choices
 
-    folder = source.run_folder(run)
-    events = source.events_of(folder)
-    scenario = source.scenario_of(folder, allow_exec=allow_exec)
-    options = Options(
+    folder = inputs.run_folder(run)
+    events = inputs.read_events(folder)
+    scenario = inputs.stored_scenario(folder, allow_exec=allow_exec)
+    options = TrialOptions(
         out=out,
         seed=next((int(e["seed"]) for e in events if e["event"] == "run"), None),
         json=json,
@@ -52,4 +52,4 @@ def replay(
         choices=recorded_choices(events),
         allow_exec=allow_exec,
     )
-    finish([perform(str(run), scenario, options)], options)
+    finish([run_trial(str(run), scenario, options)], options)

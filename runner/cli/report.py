@@ -7,10 +7,10 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from runner.cli import console, source
+from runner.cli.shared import console, inputs
 from runner.cli.shared.html_reports import write_gate, write_run, write_summary
-from runner.reports.page import FILE
-from runner.reports.wording import clean
+from runner.reports.formatting import clean
+from runner.reports.html import FILE
 
 if TYPE_CHECKING:
     pass
@@ -47,10 +47,11 @@ def report(
     ] = None,
 ) -> None:
     """Write an HTML report with the fault timeline, the affected nodes and the reasons for the verdict."""
-    from runner.gates import evidence, state
-    from runner.gates.folder import TRIALS, GateFolderError
-    from runner.gates.records import LISTS, find
-    from runner.gates.summary import summarize
+    from runner.campaigns.attestation import manifest
+    from runner.campaigns.gate import state
+    from runner.campaigns.gate.folder import TRIALS, GateFolderError
+    from runner.campaigns.run_discovery import CAMPAIGN_FILES, find
+    from runner.campaigns.summary import summarize
 
     try:
         gate = state.load(folder) if state.is_gate(folder) else None
@@ -59,12 +60,12 @@ def report(
     is_stale = gate is not None and (gate.cache is None or gate.cache.answer != gate.decision.answer)
     if gate and is_stale:
         console.note(f"seatrial: gate.json is out of date: the trials give '{gate.decision.answer}'")
-    if out is None and not is_stale and evidence.is_intact(folder / FILE):
+    if out is None and not is_stale and manifest.is_intact(folder / FILE):
         console.note("seatrial: evidence.json covers this report, so it is kept; --out writes a new one")
     elif gate:
         write_gate(folder, gate.to_json(), out)
-    elif any((folder / name).is_file() for name in LISTS) or (folder / TRIALS).is_dir():
+    elif any((folder / name).is_file() for name in CAMPAIGN_FILES) or (folder / TRIALS).is_dir():
         write_summary(folder, summarize(find([folder])), out)
     else:
-        write_run(source.run_folder(folder), out or folder / FILE)
+        write_run(inputs.run_folder(folder), out or folder / FILE)
     console.out(clean(str(out or folder / FILE)))

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 import typer
 
-from runner.cli import console
+from runner.cli.shared import console
 
 if TYPE_CHECKING:
     pass

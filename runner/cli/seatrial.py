@@ -9,15 +9,15 @@ import os
 import sys
 from importlib.machinery import PathFinder
 
-_OURS = ("faults", "runner")
+_PACKAGES = ("faults", "runner")
 _ABORTED = 4  # exit_codes.ABORTED, for when the 'runner' package cannot be imported
 
 
 def main() -> None:
     """Run the command and exit with its code."""
     root = _root()
-    if not all(_found_in(root, name) for name in _OURS):
-        _take_ours(root)
+    if not all(_found_in(root, name) for name in _PACKAGES):
+        _load_own_packages(root)
     from runner.cli.main import main as command
 
     command()
@@ -39,11 +39,11 @@ def _root() -> str:
     sys.exit(_ABORTED)
 
 
-def _take_ours(root: str) -> None:
+def _load_own_packages(root: str) -> None:
     """Load the shadowed packages from ``root``, and prepend it to PYTHONPATH for subprocesses."""
     from importlib.util import module_from_spec
 
-    for name in _OURS:
+    for name in _PACKAGES:
         spec = PathFinder.find_spec(name, [root])
         if spec is None or spec.loader is None:
             print(f"seatrial: '{name}' is not in {root}: reinstall Seatrial", file=sys.stderr)

@@ -7,7 +7,7 @@ from typing import Annotated
 
 import typer
 
-from runner.cli.options import Csv, JsonFlag, Markdown, NoColor, Plot
+from runner.cli.shared.options import Csv, JsonFlag, Markdown, NoColor, Plot
 from runner.cli.shared.summary_output import print_summary, write_summary_files
 from runner.records import exit_codes
 
@@ -41,8 +41,8 @@ def summary(
     no_color: NoColor = False,
 ) -> None:
     """Summarize verdicts and recovery times, grouped by scenario, parameters, files and node programs."""
-    from runner.gates.records import find
-    from runner.gates.summary import summarize
+    from runner.campaigns.run_discovery import find
+    from runner.campaigns.summary import summarize
 
     found = summarize(find(runs))
     write_summary_files(found, csv=csv, plot=plot, markdown=markdown)

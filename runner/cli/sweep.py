@@ -8,9 +8,9 @@ from typing import TYPE_CHECKING, Annotated, NoReturn
 
 import typer
 
-from runner.cli import console, many, source
-from runner.cli.exporting import exporting, heard, refuse_targets
-from runner.cli.options import (
+from runner.cli.shared import campaign_output, console, html_reports, inputs
+from runner.cli.shared.export_targets import event_callback, open_exports, validate_targets
+from runner.cli.shared.options import (
     AllowExec,
     Csv,
     Export,
@@ -24,16 +24,15 @@ from runner.cli.options import (
     Seed,
     Sets,
 )
-from runner.cli.shared import html_reports
 from runner.cli.shared.summary_output import print_summary, write_summary_files
 from runner.limits import MAX_JOBS, MAX_TRIALS
 from runner.records import exit_codes
-from runner.reports.wording import clean, count
+from runner.reports.formatting import clean, count
 
 if TYPE_CHECKING:
-    from runner.gates.course import Course
-    from runner.gates.model import Gate, Result
-    from runner.gates.sweep import Sweep, SweepFolder
+    from runner.campaigns.model import Gate, Result
+    from runner.campaigns.scheduler import CampaignScheduler
+    from runner.campaigns.sweep import Sweep, SweepFolder
     from runner.scenario.model import Scenario
 
 EPILOG = (
@@ -114,41 +113,43 @@ def sweep(
     The sweep's folder also gets table.csv and plot.svg. Progress goes to standard error, the
     summary to standard output.
     """
-    from runner.gates.course import Course, TrialProcesses
-    from runner.gates.sweep import SweepFolder
-    from runner.gates.sweep_setup import load_resumed, require_same_inputs
-    from runner.records.directory import DirectoryError
+    from runner.campaigns.scheduler import CampaignScheduler, TrialProcesses
+    from runner.campaigns.sweep import SweepFolder
+    from runner.campaigns.sweep_setup import load_resumed, require_same_inputs
+    from runner.records.run_directory import DirectoryError
 
-    refuse_targets(export, json=json)
+    validate_targets(export, json=json)
     done: tuple[Result, ...] = ()
     if file.is_dir():
         if any((values, budget, seed is not None, network, param, sets, brief)):
             console.fail(f"{file}: a resumed sweep keeps its original settings: only --times can change")
-        with source.exit_on_setup_error():
+        with inputs.exit_on_setup_error():
             asked, done = load_resumed(file, times)
         path = file
     else:
-        scenario = source.load(
+        scenario = inputs.load(
             [file], network=network, params=param, sets=sets, allow_exec=allow_exec
         )[0]  # fmt: skip
-        with source.exit_on_setup_error():
-            asked = _Asked(file, scenario, network, param, sets).sweep(values, times or 5, budget, seed)
+        with inputs.exit_on_setup_error():
+            asked = _SweepRequest(file, scenario, network, param, sets).sweep(
+                values, times or 5, budget, seed
+            )
         asked = replace(asked, brief=brief)
-        path = _made(out, asked)
+        path = _create_folder(out, asked)
     gate, folder = asked.gate(), SweepFolder(path, asked)
     if not quiet:
-        console.note(clean(f"{_extent(asked, len(gate.series))}; {path}"))
+        console.note(clean(f"{_describe_size(asked, len(gate.series))}; {path}"))
     words = ["--allow-exec"] if allow_exec else []
-    with exporting(export) as exports, source.exit_on_setup_error():
-        course = Course(
+    with open_exports(export) as exports, inputs.exit_on_setup_error():
+        course = CampaignScheduler(
             gate,
             folder,
             parallel=jobs,
             results=done,
             words=[*words, *(["--seed", str(asked.seed)] if asked.seed is not None else [])],
             whole=True,
-            told=many.teller(len(done), quiet=quiet),
-            trials=lambda: TrialProcesses(heard(exports), side_by_side=jobs > 1),
+            told=campaign_output.trial_reporter(len(done), quiet=quiet),
+            trials=lambda: TrialProcesses(event_callback(exports), side_by_side=jobs > 1),
             note=lambda text: None if quiet else console.note(clean(text)),
             prepare=lambda: require_same_inputs(gate, path, done),
         )
@@ -160,7 +161,7 @@ def sweep(
 
 
 @dataclass(frozen=True)
-class _Asked:
+class _SweepRequest:
     """A scenario with its command-line overrides, before sweep values are applied."""
 
     file: Path
@@ -171,11 +172,11 @@ class _Asked:
 
     def sweep(self, values: list[str], times: int, budget: str | None, seed: int | None) -> Sweep:
         """Build the sweep; exit if a value is invalid for the scenario."""
-        from runner.gates.gate_file import shared_network
-        from runner.gates.sweep import Sweep
-        from runner.gates.sweep_setup import check_size, swept_values
+        from runner.campaigns.gate.gate_file import shared_network
+        from runner.campaigns.sweep import Sweep
+        from runner.campaigns.sweep_setup import check_size, swept_values
 
-        swept = swept_values(self.file, self.scenario, source.pairs("--sweep", values))
+        swept = swept_values(self.file, self.scenario, inputs.parse_pairs("--sweep", values))
         trials = int(budget) if budget and budget.isdecimal() else None
         asked = Sweep(
             self.scenario.name,
@@ -184,11 +185,11 @@ class _Asked:
             swept,
             times,
             trials,
-            source.seconds("--budget", budget) if budget and trials is None else None,
+            inputs.seconds("--budget", budget) if budget and trials is None else None,
             seed,
             str(self.network.absolute()) if self.network else "",
-            source.pairs("--param", self.params),
-            source.pairs("--set", self.sets),
+            inputs.parse_pairs("--param", self.params),
+            inputs.parse_pairs("--set", self.sets),
             shared_network(self.scenario.network),
         )
         check_size(asked, has_budget=budget is not None)
@@ -200,12 +201,12 @@ class _Asked:
     def _validate_value(self, name: str, value: str) -> None:
         others = [p for p in self.params if p.partition("=")[0].strip() != name]
         given = [*others, f"{name}={value}"]
-        scenario = source.load([self.file], network=self.network, params=given, sets=self.sets)[0]
-        source.refuse_unplannable([(self.file, scenario)], None)
+        scenario = inputs.load([self.file], network=self.network, params=given, sets=self.sets)[0]
+        inputs.require_plannable([(self.file, scenario)], None)
 
 
-def _made(out: Path, asked: Sweep) -> Path:
-    from runner.gates.folder import GateFolder, GateFolderError
+def _create_folder(out: Path, asked: Sweep) -> Path:
+    from runner.campaigns.gate.folder import GateFolder, GateFolderError
 
     try:
         return GateFolder.create(out, asked.gate()).path
@@ -213,7 +214,7 @@ def _made(out: Path, asked: Sweep) -> Path:
         console.fail(f"{error}; choose another folder with --out", exit_codes.ABORTED)
 
 
-def _extent(asked: Sweep, chosen: int) -> str:
+def _describe_size(asked: Sweep, chosen: int) -> str:
     """Describe the number of combinations and trials."""
     part = f"{chosen} of " if chosen < asked.combinations else ""
     each = f"{asked.times} trials each" if asked.times > 1 else "one trial each"
@@ -224,7 +225,7 @@ def _extent(asked: Sweep, chosen: int) -> str:
 
 def _finish(
     folder: SweepFolder,
-    course: Course,
+    course: CampaignScheduler,
     gate: Gate,
     *,
     csv: Path | None,
@@ -234,12 +235,12 @@ def _finish(
     color: bool,
 ) -> NoReturn:
     """Write the reports, print the summary and exit."""
-    from runner.gates.course import TIME_IS_OVER
-    from runner.gates.records import find
-    from runner.gates.summary import summarize
-    from runner.records.directory import DirectoryError
+    from runner.campaigns.run_discovery import find
+    from runner.campaigns.scheduler import TIME_LIMIT_REACHED
+    from runner.campaigns.summary import summarize
+    from runner.records.run_directory import DirectoryError
 
-    is_spent, invalid = course.ended_by.startswith(TIME_IS_OVER), course.decision().invalid
+    is_spent, invalid = course.ended_by.startswith(TIME_LIMIT_REACHED), course.decision().invalid
     ended, path = invalid or ("" if is_spent else course.ended_by), folder.path
     try:
         folder.write(gate, course.decision(), course.results, is_over=not ended)

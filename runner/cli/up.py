@@ -8,10 +8,10 @@ from typing import Annotated, Any
 
 import typer
 
-from runner.cli import console, source
-from runner.cli.options import AllowExec, File, NetworkFile, NoColor, Params, Seed, Sets
+from runner.cli.shared import console, inputs
+from runner.cli.shared.options import AllowExec, File, NetworkFile, NoColor, Params, Seed, Sets
 from runner.records import exit_codes
-from runner.reports.wording import clean
+from runner.reports.formatting import clean
 
 EPILOG = (
     "\b\nExamples:\n"
@@ -41,21 +41,21 @@ def up(
     no_color: NoColor = False,
 ) -> None:
     """Start a scenario's network, without its timeline, and keep it running until Ctrl-C."""
-    from runner.cli.shared.trial_runner import engine, no_directory
-    from runner.cli.showing import showing
-    from runner.cli.trials_over import Options
-    from runner.plan import growing
-    from runner.records.directory import DirectoryError
+    from runner.cli.shared.progress_display import show_progress
+    from runner.cli.shared.trial_results import TrialOptions
+    from runner.cli.shared.trial_runner import directory_error, engine
+    from runner.plan import edits
     from runner.records.journal import JournalError
+    from runner.records.run_directory import DirectoryError
 
-    scenario = source.load([file], network=network, params=param, sets=sets, allow_exec=allow_exec)[0]
-    bare = growing.bare(scenario)
-    options = Options(out=out, seed=seed, keep="always", color=not no_color, allow_exec=allow_exec)
+    scenario = inputs.load([file], network=network, params=param, sets=sets, allow_exec=allow_exec)[0]
+    bare = edits.without_timeline(scenario)
+    options = TrialOptions(out=out, seed=seed, keep="always", color=not no_color, allow_exec=allow_exec)
     try:
-        with showing(bare, color=not no_color, live=False) as listener:
+        with show_progress(bare, color=not no_color, live=False) as listener:
             outcome = engine(bare, options, _AddressPrinter(listener, out))
     except (DirectoryError, JournalError) as error:
-        console.fail(no_directory(error), exit_codes.ABORTED)
+        console.fail(directory_error(error), exit_codes.ABORTED)
     for problem in outcome.problems:
         console.note(clean(problem))
     if outcome.message:

@@ -10,15 +10,15 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
-from runner.cli import console
-from runner.cli.options import JsonFlag
+from runner.cli.shared import console
+from runner.cli.shared.options import JsonFlag
 from runner.records import exit_codes
-from runner.reports.wording import clean, count
+from runner.reports.formatting import clean, count
 
 if TYPE_CHECKING:
-    from runner.gates.evidence import Evidence
-    from runner.gates.signatures import Signer
-    from runner.gates.verifying import Finding
+    from runner.campaigns.attestation.manifest import Manifest
+    from runner.campaigns.attestation.signatures import Signer
+    from runner.campaigns.attestation.verification import Finding
 
 EPILOG = (
     "\b\nExamples:\n"
@@ -55,19 +55,19 @@ def verify(
 
     Verdicts and the gate's decision are recomputed from the journals, and must match the stored results.
     """
-    from runner.gates import evidence, signatures, verifying
+    from runner.campaigns.attestation import manifest, signatures, verification
 
-    folder = folder.parent if folder.name == evidence.FILE else folder
+    folder = folder.parent if folder.name == manifest.FILE else folder
     try:
-        known, raw = evidence.read(folder)
-        found = evidence.look(folder, known)
+        known, raw = manifest.read(folder)
+        found = manifest.scan_folder(folder, known)
         signer, findings = _signer(folder, raw, signers)
-    except (evidence.EvidenceError, signatures.SignatureError) as error:
+    except (manifest.ManifestError, signatures.SignatureError) as error:
         console.fail(str(error))
-    findings += verifying.compared(known, found)
+    findings += verification.compare_files(known, found)
     notes: list[str] = []
     if not no_judge:
-        findings += verifying.judged(found, {f.file for f in findings}, notes)
+        findings += verification.verify_results(found, {f.file for f in findings}, notes)
     if json:
         data = {
             "verified": not findings,
@@ -84,23 +84,23 @@ def verify(
             "verdicts not checked" if no_judge else "verdicts recomputed" if notes else "verdicts reproduced"
         )
         remarks = [*(f"note: {note}" for note in notes), *_uncovered(found.uncovered)]
-        for line in (*map(str, findings), *_words(known, signer, findings, how, remarks)):
+        for line in (*map(str, findings), *_format_result(known, signer, findings, how, remarks)):
             console.out(clean(line))
     raise typer.Exit(exit_codes.VIOLATED if findings else exit_codes.HELD)
 
 
 def _signer(folder: Path, raw: bytes, signers: Path | None) -> tuple[Signer | None, list[Finding]]:
     """Verify the manifest's signature; return the signer and any findings."""
-    from runner.gates import signatures
-    from runner.gates.evidence import SIGNATURE, small
-    from runner.gates.verifying import Finding
+    from runner.campaigns.attestation import signatures
+    from runner.campaigns.attestation.manifest import SIGNATURE, read_bounded
+    from runner.campaigns.attestation.verification import Finding
 
-    signature = small(folder / SIGNATURE)
+    signature = read_bounded(folder / SIGNATURE)
     if signature is None:
         return None, [Finding(SIGNATURE, "missing", "missing: the manifest is not signed")] if signers else []
     try:
         return signatures.check(raw, signature, signers), []
-    except signatures.NotSigned as error:
+    except signatures.InvalidSignature as error:
         return None, [Finding(SIGNATURE, "untrue", str(error))]
 
 
@@ -110,8 +110,8 @@ def _uncovered(names: list[str]) -> list[str]:
     return [f"not covered by the manifest: {', '.join(dict.fromkeys(patterns))}"] if names else []
 
 
-def _words(
-    known: Evidence, signer: Signer | None, findings: list[Finding], how: str, remarks: list[str]
+def _format_result(
+    known: Manifest, signer: Signer | None, findings: list[Finding], how: str, remarks: list[str]
 ) -> list[str]:
     """Format the verification result and the signer."""
     if findings:

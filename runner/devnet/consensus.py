@@ -34,8 +34,8 @@ from runner.devnet.config import Config
 from runner.devnet.events import Log, Now, Store
 from runner.devnet.frames import Ack, Block, Vote
 from runner.devnet.ledger import BlockRefused, Ledger, Orphan, proposers
+from runner.devnet.mempool import Transactions
 from runner.devnet.peering import PeerLink
-from runner.devnet.transactions import Transactions
 
 KEEP_LAYERS = 4
 SETS_A_LAYER = 32

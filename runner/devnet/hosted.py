@@ -15,16 +15,16 @@ import time
 from collections.abc import Iterable, Sequence
 
 from runner.devnet.config import BadConfig, Config, read
-from runner.devnet.node import end_when_told, run
+from runner.devnet.node import exit_on_signal, run
 
-TOGETHER_S = 5.0
+PEER_DNS_WAIT_S = 5.0
 """Time to wait for the host names of nodes that are starting at the same time."""
-OWN_S = 60.0
+OWN_DNS_TIMEOUT_S = 60.0
 PAUSE_S = 0.2
 _RANGE = re.compile(r"\{(\d+)\.\.(\d+)\}")
 
 
-def spread(words: Iterable[str]) -> list[str]:
+def expand_ranges(words: Iterable[str]) -> list[str]:
     """Expand a numeric range such as ``{1..3}`` in each host name."""
     out: list[str] = []
     for word in words:
@@ -45,7 +45,7 @@ def address_of(host: str) -> str | None:
         return None
 
 
-def is_own(address: str) -> bool:
+def is_local_address(address: str) -> bool:
     """Return whether an address is local, by binding to it."""
     with socket.socket(socket.AF_INET, socket.SOCK_STREAM) as probe:
         try:
@@ -55,17 +55,17 @@ def is_own(address: str) -> bool:
     return True
 
 
-def look_around(hosts: Sequence[str]) -> tuple[str, dict[str, str]]:
+def resolve_hosts(hosts: Sequence[str]) -> tuple[str, dict[str, str]]:
     """Return this node's host name and the addresses of all names that resolve. Raises BadConfig."""
     began = time.monotonic()
     while True:
         # Resolve all names on every attempt: DNS may still point to a previous container.
         found = {h: a for h in hosts if (a := address_of(h)) is not None}
-        own = next((h for h, a in found.items() if is_own(a)), None)
+        own = next((h for h, a in found.items() if is_local_address(a)), None)
         waited = time.monotonic() - began
-        if own is not None and (len(found) == len(hosts) or waited > TOGETHER_S):
+        if own is not None and (len(found) == len(hosts) or waited > PEER_DNS_WAIT_S):
             return own, found
-        if waited > OWN_S:
+        if waited > OWN_DNS_TIMEOUT_S:
             raise BadConfig(
                 f"none of {', '.join(hosts[:5])}{' …' if len(hosts) > 5 else ''} resolves to this host"
             )
@@ -74,7 +74,7 @@ def look_around(hosts: Sequence[str]) -> tuple[str, dict[str, str]]:
 
 def configure(hosts: Sequence[str], options: argparse.Namespace) -> Config:
     """Build this node's configuration. Raises BadConfig."""
-    own, found = look_around(hosts)
+    own, found = resolve_hosts(hosts)
     return read(
         {
             "name": _name(own),
@@ -95,7 +95,7 @@ def _name(host: str) -> str:
 
 def main(argv: Sequence[str] | None = None) -> int:
     """Determine this node's identity and run it."""
-    end_when_told()
+    exit_on_signal()
     parser = argparse.ArgumentParser(prog="python -m runner.devnet.hosted", description=__doc__)
     parser.add_argument("hosts", nargs="+", help="host names of all nodes, in the same order on every node")
     parser.add_argument(
@@ -105,7 +105,7 @@ def main(argv: Sequence[str] | None = None) -> int:
     parser.add_argument("--bug", action="append", default=[], help="enable a deliberate bug (repeatable)")
     options = parser.parse_args(argv)
     try:
-        config = configure(spread(options.hosts), options)
+        config = configure(expand_ranges(options.hosts), options)
     except BadConfig as why:
         print(why, file=sys.stderr)
         return 2

@@ -41,7 +41,7 @@ from runner.devnet.events import (
     Tick,
 )
 from runner.devnet.frames import Malformed, Splitter, encode, read_transaction
-from runner.devnet.status import StatusServer
+from runner.devnet.status_server import StatusServer
 
 MAX_UNSENT = 1 << 20
 IP_BIND_ADDRESS_NO_PORT = 24
@@ -307,7 +307,7 @@ class Node:
         return 200, {"accepted": True}
 
 
-def end_when_told() -> None:
+def exit_on_signal() -> None:
     """Make SIGINT and SIGTERM end this process. PID 1 of a container ignores them by default."""
     first = os.getpid() == 1
     for number in (signal.SIGINT, signal.SIGTERM):
@@ -316,7 +316,7 @@ def end_when_told() -> None:
 
 def run(config: Config) -> int:
     """Run a node, and return an exit code if it fails."""
-    end_when_told()
+    exit_on_signal()
     try:
         Node(config).run()
     except (OSError, BadConfig) as why:

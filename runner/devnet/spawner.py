@@ -36,7 +36,7 @@ def enter(namespace: int) -> None:
         raise OSError(code, f"cannot enter the network namespace: {os.strerror(code)}")
 
 
-def be_a_node(request: dict[str, Any], namespace: int, gate: int) -> NoReturn:
+def run_child(request: dict[str, Any], namespace: int, gate: int) -> NoReturn:
     """Run the forked child: setsid, redirect stdio, enter the namespace, await the gate, start."""
     code = 1
     try:
@@ -159,7 +159,7 @@ class Spawner:
                 end.close()
             for fd in self._fds:
                 os.close(fd)
-            be_a_node(request, namespace, gate)
+            run_child(request, namespace, gate)
         self._names[pid] = str(request["name"])
         return pid
 

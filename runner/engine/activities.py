@@ -14,17 +14,17 @@ from pathlib import Path
 from typing import Any, Protocol
 
 from faults.activity import Activity
-from faults.toolkit import told, within_s
+from faults.chaostoolkit_fields import activity_timeout_s, describe_activity
 from runner.engine.activity_process import ActivityProcess, Reply
 from runner.engine.interfaces import EventLoop, Timeline
-from runner.judge.that import probes
-from runner.networks.link import LinkError
-from runner.plan.make import finish
+from runner.judge.expressions import probes
+from runner.networks.agents.link import LinkError
 from runner.plan.model import PlanError, PlannedChange
+from runner.plan.planner import finish
 from runner.records.events.run import Result
+from runner.scenario.chaostoolkit_settings import redacted_secrets
 from runner.scenario.model import Scenario
 from runner.scenario.problems import Problem
-from runner.scenario.toolkit import lost
 
 EVERY_S = 1.0
 """Polling interval of each probe, unless the probe takes longer."""
@@ -93,7 +93,7 @@ class Activities:
         problems: list[str] = []
         if not wanted:
             return problems
-        if gone := ", ".join(lost(self._scenario.chaostoolkit.secrets)):
+        if gone := ", ".join(redacted_secrets(self._scenario.chaostoolkit.secrets)):
             text = (
                 f"inline secrets ({gone}) are not stored in a run directory: run the original scenario file,"
                 f" or read them from the environment: {{type: env, key: NAME}}"
@@ -138,7 +138,7 @@ class Activities:
         """Format a problem with the activity's position in the scenario file."""
         name = activity.get("about") or activity.get("name")
         named = [p for p in self._scenario.programs if p.kind in kinds and p.name == name]
-        for program in sorted(named, key=lambda p: p.runs != told(activity)):
+        for program in sorted(named, key=lambda p: p.runs != describe_activity(activity)):
             return str(Problem(program.at.file, program.at.line, program.at.column, text))
         return str(Problem(self._scenario.file, 0, 0, text))
 
@@ -177,7 +177,7 @@ class Activities:
 
     def _run(self, activity: Mapping[str, Any], then: Callable[[Reply], None], *, keep: bool = False) -> None:
         """Run an activity; with ``keep``, its child processes may outlive the run."""
-        limit_s = within_s(activity)
+        limit_s = activity_timeout_s(activity)
         self._process.ask("run", then, limit_s, activity=activity, within_s=limit_s, keep=keep)
 
     def _on_probe_result(self, probe: _Probe, answer: Reply) -> None:

@@ -29,17 +29,17 @@ ARGV = [sys.executable, "-P", "-c", _START]
 OPEN_WITHIN_S = 130.0
 RUN = "SEATRIAL_RUN"
 """Environment variable with the run directory; the default ``--run`` of live-network commands."""
-LATE_S = 5.0
+GRACE_S = 5.0
 """Grace period after an activity's deadline, after which the worker is killed."""
-GONE_WITHIN_S = 8.0
-STARTS = 4
+EXIT_TIMEOUT_S = 8.0
+MAX_STARTS = 4
 """Maximum number of worker starts, to bound a crash loop."""
 
 Reply = Mapping[str, Any]
 
 
 @dataclass(frozen=True)
-class _Asked:
+class _PendingRequest:
     then: Callable[[Reply], None]
     until: float
 
@@ -64,7 +64,7 @@ class ActivityProcess:
         self._settings, self._log, self._clock, self._put = settings, log, clock, put
         self._process: subprocess.Popen[bytes] | None = None
         self._requests: queue.SimpleQueue[bytes | None] = queue.SimpleQueue()
-        self._asked: dict[int, _Asked] = {}
+        self._asked: dict[int, _PendingRequest] = {}
         self._number = 0
         self._starts = 0
         self._why = ""
@@ -102,7 +102,7 @@ class ActivityProcess:
     def ask(self, do: str, then: Callable[[Reply], None], limit_s: float, **fields: Any) -> None:
         """Send a request without blocking; ``then`` gets the reply, or ``status: failed`` and a reason."""
         if self._process is None and not self._why:
-            if self._starts < STARTS:
+            if self._starts < MAX_STARTS:
                 self.open(self._reopened)
             else:
                 self._why = f"the activity worker process exited {self._starts} times"
@@ -116,7 +116,7 @@ class ActivityProcess:
         self, do: str, then: Callable[[Reply], None], limit_s: float, fields: Mapping[str, Any]
     ) -> None:
         self._number += 1
-        self._asked[self._number] = _Asked(then, self._clock.now() + limit_s + LATE_S)
+        self._asked[self._number] = _PendingRequest(then, self._clock.now() + limit_s + GRACE_S)
         if self._why:
             self._put({"event": "beside", "answer": {"id": self._number, **self._failure(self._why)}})
         else:
@@ -148,7 +148,7 @@ class ActivityProcess:
         if process is not None:
             self._requests.put(None)
             with suppress(subprocess.TimeoutExpired):
-                process.wait(GONE_WITHIN_S)
+                process.wait(EXIT_TIMEOUT_S)
             process.kill()
             process.wait()
         self._answer_all({"status": "unfinished", "why": "the run ended"})

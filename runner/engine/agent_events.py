@@ -8,34 +8,34 @@ from typing import Any, Protocol
 
 from runner.engine.activities import Activities
 from runner.engine.interfaces import EventLoop
-from runner.engine.loads import Loads
-from runner.engine.logs import Logs
-from runner.engine.observation import Observation
+from runner.engine.observe.logs import LogFollower
+from runner.engine.observe.polling import Observation
+from runner.engine.observe.reachability import ReachabilityMonitor, infer_reachability
 from runner.engine.readiness import Readiness
 from runner.engine.scheduler import Scheduler
-from runner.engine.witness import Witness, reach_of
+from runner.engine.workloads import WorkloadController
 from runner.records.events.writing import relay
 
 UNEXPECTED = "the agent ended unexpectedly; see logs/agent.log in the run directory"
-PASSED_ON = (
+JOURNALLED_EVENTS = (
     *("started", "exited", "crashed", "down", "paused", "resumed", "place", "reset", "wiped"),
     *("clock", "clocks", "lapsed", "blind", "lease", "problem", "port_beat", "programs"),
 )
 LONGEST_WAIT_S = 360.0
 """Covers the Kubernetes ``CrashLoopBackOff`` delay of up to five minutes."""
-INSTANTS = ("at", "from", "to", "since", "lost", "back")
+TIMESTAMP_FIELDS = ("at", "from", "to", "since", "lost", "back")
 
 
 class EventConsumers(EventLoop, Protocol):
     """The components to which agent events are dispatched."""
 
     activities: Activities
-    loads: Loads
-    logs: Logs
+    loads: WorkloadController
+    logs: LogFollower
     observation: Observation
     readiness: Readiness
     scheduler: Scheduler
-    witness: Witness
+    witness: ReachabilityMonitor
 
     def after_sample(self) -> None:
         """Evaluate triggers and abort conditions against the latest observations."""
@@ -74,7 +74,9 @@ class AgentEvents:
             "line": self._line,
             **dict.fromkeys(("log_read", "log_gap"), lambda event: live.logs.handle_event(event)),
             "lost": self._events_lost,
-            **dict.fromkeys(("load", "found", "read", "load_control"), lambda event: live.loads.handle_event(event)),
+            **dict.fromkeys(
+                ("load", "found", "read", "load_control"), lambda event: live.loads.handle_event(event)
+            ),
             "gone": self._on_agent_lost,
             "link": self._link_changed,
             "given_up": self._on_host_abandoned,
@@ -82,7 +84,7 @@ class AgentEvents:
             "exec-exit": self._command_ended,
             "moved": self._on_node_moved,
             "beside": lambda event: live.activities.handle_event(event),
-            **dict.fromkeys(PASSED_ON, self._on_node_event),
+            **dict.fromkeys(JOURNALLED_EVENTS, self._on_node_event),
         }
 
     def restart_delay_s(self, now: float) -> float:
@@ -165,7 +167,7 @@ class AgentEvents:
     def _journal(self, event: Mapping[str, Any]) -> None:
         """Journal an event with its timestamps converted to the run clock."""
         fields = {
-            k: self._time(v) if k in INSTANTS and v is not None else v
+            k: self._time(v) if k in TIMESTAMP_FIELDS and v is not None else v
             for k, v in event.items()
             if k not in ("event", "seq")
         }
@@ -187,14 +189,20 @@ class AgentEvents:
     def _sample(self, event: Mapping[str, Any]) -> None:
         live, witness = self._live, self._live.witness
         earlier = event["at"] < witness.changed_at  # the heartbeat state is newer than this sample
-        reach = None if witness.scans_every_sample or earlier else reach_of(live.scheduler.model, witness.beats)
+        reach = (
+            None
+            if witness.scans_every_sample or earlier
+            else infer_reachability(live.scheduler.model, witness.beats)
+        )
         self.seen = live.clock.now()
         self.sampled = at = self._time(event["at"])
         fields = live.observation.convert_sample(event, at, live.driver.link, reach, self.runs)
         fields["t"] = at
         live.write("sample", **fields)
         live.loads.on_sample(fields["nodes"])
-        live.if_reachable(lambda: live.observation.update_queries(live.driver, swept=witness.scans_every_sample))
+        live.if_reachable(
+            lambda: live.observation.update_queries(live.driver, swept=witness.scans_every_sample)
+        )
         live.after_sample()
 
     def _time(self, at: float) -> float:

@@ -11,18 +11,18 @@ from typing import Any
 from runner import input_files
 from runner.redaction import register
 from runner.scenario.model import Observe, Scenario
-from runner.scenario.observing import asks_of
-from runner.scenario.questions import HEADER_VALUE
+from runner.scenario.observe import queries_of
+from runner.scenario.observe_fields import HEADER_VALUE
 
-Put = Callable[[str], str]
+Substitute = Callable[[str], str]
 """Substitutes a node's variables, such as ``$data``, in a text."""
 
 
-class Unset(Exception):
+class CredentialUnavailable(Exception):
     """A credential file cannot be read (yet); the message names it."""
 
 
-def missing(asks: Iterable[Observe], what: str = "observe") -> list[str]:
+def missing_variables(asks: Iterable[Observe], what: str = "observe") -> list[str]:
     """Return a problem for each unset environment variable that the queries need.
 
     ``what`` names the scenario section that contains the queries.
@@ -43,7 +43,7 @@ def preload(scenario: Scenario) -> list[str]:
     A node can log a credential long before the first request. A missing file is no problem: set-up or the
     node may write it.
     """
-    asks = [ask for group in scenario.network.groups for ask in asks_of(scenario.network, group)]
+    asks = [ask for group in scenario.network.groups for ask in queries_of(scenario.network, group)]
     asks += [r.ask for load in scenario.workload for r in (load.send, load.find, load.read) if r]
     problems = []
     for ask in asks:
@@ -52,8 +52,8 @@ def preload(scenario: Scenario) -> list[str]:
             if not isinstance(source, Mapping) or "$" in source.get("file", ""):
                 continue
             try:
-                value = value_of(source, Path(scenario.folder), str)
-            except Unset as error:
+                value = resolve_credential(source, Path(scenario.folder), str)
+            except CredentialUnavailable as error:
                 problems += [] if isinstance(error.__cause__, FileNotFoundError) else [str(error)]
                 continue
             if source in in_headers and not HEADER_VALUE.fullmatch(value):
@@ -62,7 +62,7 @@ def preload(scenario: Scenario) -> list[str]:
     return list(dict.fromkeys(problems))
 
 
-def value_of(written: Any, folder: Path, put: Put) -> str:
+def resolve_credential(written: Any, folder: Path, put: Substitute) -> str:
     """Resolve a literal text, ``{"env": NAME}`` or ``{"file": PATH}``. Raises Unset."""
     if isinstance(written, str):
         return put(written)
@@ -72,15 +72,15 @@ def value_of(written: Any, folder: Path, put: Put) -> str:
     try:
         return register(input_files.read_credential(path))
     except OSError as error:
-        raise Unset(f"{path} cannot be read: {error.strerror}") from error
+        raise CredentialUnavailable(f"{path} cannot be read: {error.strerror}") from error
 
 
-def headers_of(ask: Observe, folder: Path, put: Put) -> dict[str, str]:
+def headers_of(ask: Observe, folder: Path, put: Substitute) -> dict[str, str]:
     """Return a query's HTTP headers, including authorization. Raises Unset."""
-    out = {name: value_of(value, folder, put) for name, value in ask.headers.items()}
+    out = {name: resolve_credential(value, folder, put) for name, value in ask.headers.items()}
     if ask.login is not None:
-        whole = base64.b64encode(value_of(ask.login, folder, put).encode()).decode()
+        whole = base64.b64encode(resolve_credential(ask.login, folder, put).encode()).decode()
         out["Authorization"] = f"Basic {whole}"
     if ask.token is not None:
-        out["Authorization"] = f"Bearer {value_of(ask.token, folder, put)}"
+        out["Authorization"] = f"Bearer {resolve_credential(ask.token, folder, put)}"
     return out

@@ -5,19 +5,19 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Literal
 
-from runner.engine.windows import closes_at
-from runner.judge.early import is_proved
+from runner.engine.end_time import closes_at
+from runner.judge.early_result import is_proved
 from runner.judge.judge import judge
-from runner.judge.live import Watch
-from runner.judge.trials import Event
+from runner.judge.live import LiveJudge
+from runner.judge.state.occurrences import Event
 from runner.plan.model import Plan
 from runner.predicates.predicate import Answer
 from runner.scenario.model import Scenario
 
-Early = Literal["", "violated", "decided"]
+EarlyEndMode = Literal["", "violated", "decided"]
 """``violated``: end at a definitive violation. ``decided``: also end once only ``always`` remains."""
 EVERY_S = 1.0
-MOST_S = 8.0
+MAX_INTERVAL_S = 8.0
 AFTER_S = 2.0
 """Time allowed after the last fault for verifying its heal."""
 
@@ -25,12 +25,12 @@ AFTER_S = 2.0
 class EarlyEnd:
     """Checks every second whether the verdict is certain, backing off after false alarms."""
 
-    def __init__(self, early: Early, scenario: Scenario, watch: Watch) -> None:
+    def __init__(self, early: EarlyEndMode, scenario: Scenario, watch: LiveJudge) -> None:
         self._early, self._scenario, self._watch = early, scenario, watch
         self._next = 0.0
         self._every_s = EVERY_S
 
-    def check(self, plan: Plan, now: float, at: float, events: Iterable[Event]) -> Early:
+    def check(self, plan: Plan, now: float, at: float, events: Iterable[Event]) -> EarlyEndMode:
         """Return the reason to end the run now, or "" to continue.
 
         ``now`` is on the run clock and ``at`` on the timeline; ``events`` is the journal so far.
@@ -56,5 +56,5 @@ class EarlyEnd:
         held = all(e.verdict == "held" for e in found.expectations if e.phase == "after")
         if not lost and is_held and is_over and held and all(map(is_proved, found.faults)):
             return "decided"
-        self._every_s = min(2 * self._every_s, MOST_S)  # judging a large network is slow
+        self._every_s = min(2 * self._every_s, MAX_INTERVAL_S)  # judging a large network is slow
         return ""

@@ -7,12 +7,12 @@ from typing import Protocol
 from runner.engine.activities import Activities
 from runner.engine.agent_events import AgentEvents
 from runner.engine.interfaces import EventLoop
+from runner.engine.observe.reachability import ReachabilityMonitor
 from runner.engine.scheduler import Scheduler
-from runner.engine.witness import Witness
-from runner.networks.link import LinkError
+from runner.networks.agents.link import LinkError
 
 HEAL_WITHIN_S = 5.0
-LAST_LOOK_S = 0.6
+MIN_OBSERVATION_S = 0.6
 SEEN_AFTER_S = 0.2
 """A sample taken this long after a node starts or resumes includes its processes."""
 MEASURED_WITHIN_S = 10.0
@@ -25,13 +25,13 @@ class HealContext(EventLoop, Protocol):
     activities: Activities
     agent_events: AgentEvents
     scheduler: Scheduler
-    witness: Witness
+    witness: ReachabilityMonitor
 
 
 def heal(live: HealContext) -> list[str]:
     """Heal the network as soon as its agents are reachable; describe anything left unhealed."""
     link, left = live.driver.link, list[str]()
-    while _goes_on(live):
+    while _can_continue(live):
         try:
             if link.reachable:
                 left = _heal_and_watch(live)
@@ -45,13 +45,13 @@ def heal(live: HealContext) -> list[str]:
     return left
 
 
-def _goes_on(live: HealContext) -> bool:
+def _can_continue(live: HealContext) -> bool:
     return not live.agent_events.gone and not live.stop.urgent
 
 
 def _await_hosts(live: HealContext, hosts: frozenset[str]) -> None:
     """Wait until one of the hosts reconnects, or heals itself because its lease expired."""
-    while live.driver.link.awaited >= hosts and hosts and _goes_on(live):
+    while live.driver.link.awaited >= hosts and hosts and _can_continue(live):
         live.process_events()
         live.if_reachable(live.lease.renew_if_due)
 
@@ -61,14 +61,14 @@ def _heal_and_watch(live: HealContext) -> list[str]:
     key = live.scheduler.heal()
     until = live.clock.now() + HEAL_WITHIN_S
     while not live.scheduler.has_begun(key):
-        if not _goes_on(live):
+        if not _can_continue(live):
             return []
         if live.clock.now() > until:
             return [f"the agent did not report a healthy network within {HEAL_WITHIN_S:g} s"]
         live.process_events()
         live.lease.renew_if_due()
     healed = live.clock.now()
-    while _goes_on(live) and _is_looked_at(live, live.clock.now() - healed):
+    while _can_continue(live) and _keep_observing(live, live.clock.now() - healed):
         live.process_events()
         live.activities.poll_probes()
         live.lease.renew_if_due()
@@ -76,9 +76,9 @@ def _heal_and_watch(live: HealContext) -> list[str]:
     return []
 
 
-def _is_looked_at(live: HealContext, since_s: float) -> bool:
+def _keep_observing(live: HealContext, since_s: float) -> bool:
     """Return whether to keep observing, ``since_s`` seconds after the heal."""
     unseen = (
         live.clock.zero is not None and live.agent_events.sampled < live.agent_events.risen + SEEN_AFTER_S
     )
-    return since_s < LAST_LOOK_S or ((live.witness.busy or unseen) and since_s < MEASURED_WITHIN_S)
+    return since_s < MIN_OBSERVATION_S or ((live.witness.busy or unseen) and since_s < MEASURED_WITHIN_S)

@@ -9,8 +9,8 @@ import os
 from contextlib import suppress
 from dataclasses import asdict, dataclass, replace
 
-from faults.agent.executables import is_program
-from runner.records.directory import DirectoryError, RunDirectory
+from faults.agent.processes.executables import is_program
+from runner.records.run_directory import DirectoryError, RunDirectory
 from runner.scenario.model import Scenario
 from runner.scenario.referenced_files import Kind, members, references
 

@@ -1,6 +1,6 @@
 """The parts of a running trial that the engine's components may use.
 
-``Live`` implements these protocols. A component that needs more extends one of them in its own module.
+``LiveRun`` implements these protocols. A component that needs more extends one of them in its own module.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ from typing import Protocol
 from runner.engine.clock import RunClock
 from runner.engine.lease import LeaseRenewal
 from runner.engine.scheduler import Scheduler
-from runner.engine.stop import Stop
+from runner.engine.stop_signals import Stop
 from runner.networks.base import Driver
 from runner.plan.model import Plan
 from runner.records.events.writing import Write

@@ -1,4 +1,4 @@
-"""Builds the journal's ``run`` and ``step`` events and the reply to ``begun``."""
+"""Builds the journal's ``run`` and ``step`` events and the reply to ``fault_started_reply``."""
 
 from __future__ import annotations
 
@@ -9,8 +9,8 @@ from typing import Any
 import runner
 from faults.fault import NodeInfo
 from runner.engine.clock import RunClock
-from runner.judge.commanded import InForce
-from runner.judge.trials import Trial as Hit
+from runner.judge.state.desired_state import AppliedState
+from runner.judge.state.occurrences import Occurrence as Hit
 from runner.plan.model import Plan, PlannedTrial
 from runner.records.events.run import Node, RunEvent, StepEvent
 
@@ -55,7 +55,7 @@ def step(trial: PlannedTrial, zero: float) -> StepEvent:
     }
 
 
-def begun(trial: Hit, change: InForce, clock: RunClock) -> dict[str, Any]:
+def fault_started_reply(trial: Hit, change: AppliedState, clock: RunClock) -> dict[str, Any]:
     """Describe a fault's targets and times: ``*_s`` in timeline seconds, ``began`` in wall time."""
     moments = {"starts_s": trial.start, "in_force_s": change.done, "ends_s": trial.end}
     return {
@@ -69,7 +69,7 @@ def begun(trial: Hit, change: InForce, clock: RunClock) -> dict[str, Any]:
     }
 
 
-def lease_lost(lease_s: float) -> str:
+def lease_expired_message(lease_s: float) -> str:
     """Return the message for an expired lease, with the load average and a remedy."""
     load, processors = os.getloadavg()[0], len(os.sched_getaffinity(0))
     return (

@@ -3,16 +3,18 @@
 from __future__ import annotations
 
 from runner.engine.interfaces import EventLoop
+from runner.engine.observe.reachability import ReachabilityMonitor
 from runner.engine.readiness import Readiness
 from runner.engine.scheduler import Scheduler
-from runner.engine.witness import Witness
-from runner.plan import growing
+from runner.plan import edits
 
 
-def stay(live: EventLoop, scheduler: Scheduler, readiness: Readiness, reachability: Witness) -> None:
+def keep_running(
+    live: EventLoop, scheduler: Scheduler, readiness: Readiness, reachability: ReachabilityMonitor
+) -> None:
     """Keep the network up until a signal, ``seatrial down`` or the agent's exit."""
     asked = live.stop.asked
-    scheduler.set_plan(growing.cleared(scheduler.plan, live.clock.timeline()))
+    scheduler.set_plan(edits.clear_faults(scheduler.plan, live.clock.timeline()))
 
     def go_on() -> None:
         live.lease.renew_if_due()

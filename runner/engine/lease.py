@@ -6,7 +6,7 @@ from collections.abc import Callable
 
 from runner.engine.clock import RunClock
 
-EARLY = 4
+RENEWALS_PER_LEASE = 4
 """Number of renewals per lease period."""
 
 
@@ -25,7 +25,10 @@ class LeaseRenewal:
 
     def renew_if_due(self) -> None:
         """Renew the lease if a renewal is due. Raises LinkError."""
-        if self._renewed is not None and self._clock.now() - self._renewed > self.lasts_s / EARLY:
+        if (
+            self._renewed is not None
+            and self._clock.now() - self._renewed > self.lasts_s / RENEWALS_PER_LEASE
+        ):
             self.renew()
 
     def renew(self) -> None:

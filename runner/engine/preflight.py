@@ -7,10 +7,14 @@ from typing import Any
 
 from runner.engine.scheduler import Scheduler
 from runner.plan.model import Plan
-from runner.plan.needs import disagree, lacks, needs
+from runner.plan.validate.host_requirements import (
+    missing_capabilities,
+    required_capabilities,
+    shaping_mismatch,
+)
 
 
-class Impossible(Exception):
+class PreflightError(Exception):
     """The plan cannot run on these hosts, for the reasons in ``problems``. Nothing was changed."""
 
     def __init__(self, problems: Sequence[str]) -> None:
@@ -18,14 +22,14 @@ class Impossible(Exception):
         self.problems = tuple(problems)
 
 
-def refuse_impossible(plan: Plan, scheduler: Scheduler, hosts: Mapping[str, Any]) -> None:
+def check_hosts(plan: Plan, scheduler: Scheduler, hosts: Mapping[str, Any]) -> None:
     """Check the plan against ``hosts`` (name → capabilities). Raises Impossible, LinkError."""
-    wanted = needs(plan)
+    wanted = required_capabilities(plan)
     named = hosts if len(hosts) > 1 else {"this machine": next(iter(hosts.values()))}
-    lacking = [p for name, can in named.items() for p in lacks(wanted, can, name)]
-    problems = [str(p) for p in lacking or disagree(wanted, named)]
+    lacking = [p for name, can in named.items() for p in missing_capabilities(wanted, can, name)]
+    problems = [str(p) for p in lacking or shaping_mismatch(wanted, named)]
     if not problems:
         refused = scheduler.dry_run()
         problems = [refused] if refused else []
     if problems:
-        raise Impossible(problems)
+        raise PreflightError(problems)

@@ -15,20 +15,20 @@ from functools import partial
 from typing import TypeVar
 
 from runner.engine.clock import RunClock
+from runner.networks.agents.link import LinkError
 from runner.networks.base import Driver, NetworkError
 from runner.networks.description import Ready
-from runner.networks.link import LinkError
-from runner.networks.ready import lacks, shows, unready
+from runner.networks.readiness import describe_failure, describe_success, unready
 
-AGAIN_S = 0.1
+RETRY_S = 0.1
 """Retry interval of a failed check."""
-AT_ONCE = 8
+MAX_WORKERS = 8
 
 T = TypeVar("T")
 
 
 @dataclass
-class _Life:
+class _Incarnation:
     """One incarnation of a node. Times are on the runner's monotonic clock."""
 
     since: float
@@ -51,12 +51,12 @@ class Readiness:
         self._checks = {name: g.ready for g in groups if g.ready is not None for name in g.members}
         self._bare = {name for g in groups if g.waits for name in g.members}
         """Nodes that need their post-start set-up."""
-        self._lives: dict[str, _Life] = {}
+        self._lives: dict[str, _Incarnation] = {}
         self._ends: dict[str, int] = {}
         self._pool: ThreadPoolExecutor | None = None
-        self._asked: dict[Ready, tuple[Future[tuple[float, Sequence[str]]], dict[str, _Life]]] = {}
+        self._asked: dict[Ready, tuple[Future[tuple[float, Sequence[str]]], dict[str, _Incarnation]]] = {}
         self._next: dict[Ready, float] = {}
-        self._set_up: list[tuple[str, _Life, Future[None]]] = []
+        self._set_up: list[tuple[str, _Incarnation, Future[None]]] = []
 
     # -- agent events
 
@@ -64,7 +64,7 @@ class Readiness:
         """Record a node's start at ``at``; ``logged`` is its log size in bytes at that time."""
         if node in self._checks or node in self._bare:
             before = self._ends.get(node, 0) if logged is None else logged
-            self._lives[node] = _Life(at, before, passed=node not in self._checks)
+            self._lives[node] = _Incarnation(at, before, passed=node not in self._checks)
 
     def ended(self, node: str, logged: int | None) -> None:
         """Discard an exited node's readiness; ``logged`` is its log size in bytes at the exit."""
@@ -82,9 +82,9 @@ class Readiness:
         for ready, (answer, asked) in list(self._asked.items()):
             if answer.done():
                 del self._asked[ready]
-                self._next[ready] = time.monotonic() + AGAIN_S
+                self._next[ready] = time.monotonic() + RETRY_S
                 self._on_check_result(ready, answer, asked)
-        waiting: dict[Ready, dict[str, _Life]] = {}
+        waiting: dict[Ready, dict[str, _Incarnation]] = {}
         for node, life in self._lives.items():
             if not life.passed:
                 waiting.setdefault(self._checks[node], {})[node] = life
@@ -103,10 +103,10 @@ class Readiness:
 
     def _submit(self, work: Callable[[], T]) -> Future[T]:
         if self._pool is None:
-            self._pool = ThreadPoolExecutor(AT_ONCE, thread_name_prefix="ready")
+            self._pool = ThreadPoolExecutor(MAX_WORKERS, thread_name_prefix="ready")
         return self._pool.submit(work)
 
-    def _run_check(self, ready: Ready, lives: dict[str, _Life]) -> tuple[float, Sequence[str]]:
+    def _run_check(self, ready: Ready, lives: dict[str, _Incarnation]) -> tuple[float, Sequence[str]]:
         """Run a check in a worker thread; return its completion time and the unready nodes."""
         read = {n: life.logged for n, life in lives.items()}
         left = unready(self._driver, ready, list(lives), read)
@@ -115,7 +115,7 @@ class Readiness:
         return time.monotonic(), left
 
     def _on_check_result(
-        self, ready: Ready, answer: Future[tuple[float, Sequence[str]]], asked: dict[str, _Life]
+        self, ready: Ready, answer: Future[tuple[float, Sequence[str]]], asked: dict[str, _Incarnation]
     ) -> None:
         try:
             at, left = answer.result()
@@ -129,9 +129,9 @@ class Readiness:
                 self._set_up_or_report(node, life, at)
             elif not life.told and at - life.since > ready.within.seconds():
                 life.told = True
-                self._report(node, at, False, f"not ready within {ready.within}: {lacks(ready)}")
+                self._report(node, at, False, f"not ready within {ready.within}: {describe_failure(ready)}")
 
-    def _set_up_or_report(self, node: str, life: _Life, at: float | None = None) -> None:
+    def _set_up_or_report(self, node: str, life: _Incarnation, at: float | None = None) -> None:
         """Set up a node whose check passed or is absent; if it needs no set-up, report it as ready."""
         life.done = True
         # Drivers written for the first release have no set_up_again.
@@ -139,7 +139,9 @@ class Readiness:
             self._bare.discard(node)
             self._set_up.append((node, life, self._submit(partial(self._driver.set_up_again, node))))
         elif node in self._checks:
-            self._report(node, time.monotonic() if at is None else at, True, shows(self._checks[node]))
+            self._report(
+                node, time.monotonic() if at is None else at, True, describe_success(self._checks[node])
+            )
 
     def _collect_setups(self) -> None:
         over = [entry for entry in self._set_up if entry[2].done()]
@@ -153,7 +155,7 @@ class Readiness:
             elif error is not None:
                 raise error
             elif node in self._checks:
-                self._report(node, time.monotonic(), True, shows(self._checks[node]))
+                self._report(node, time.monotonic(), True, describe_success(self._checks[node]))
 
     def _report(self, node: str, at: float, up: bool, why: str) -> None:
         self._write("ready", t=self._clock.from_monotonic(at), node=node, up=up, why=why)

@@ -7,11 +7,11 @@ from typing import Any
 
 from faults.fault import Chosen, NodeInfo
 from runner.networks.drivers import nodes_of
-from runner.scenario.loading import Survey
+from runner.scenario.loader import Discovery
 from runner.scenario.model import Network, Scenario
 
 
-def recorded_discovery(stored: Scenario) -> Survey:
+def recorded_discovery(stored: Scenario) -> Discovery:
     """Return a node discovery function that reports the stored run's nodes."""
 
     def survey(network: Network, /, *, folder: str) -> Mapping[str, Sequence[NodeInfo]]:

@@ -15,25 +15,25 @@ from pathlib import Path
 from typing import Any, Literal
 
 from faults.fault import Chosen
-from runner.engine.early_end import Early
+from runner.engine.early_end import EarlyEndMode
 from runner.engine.exec_policy import exec_problems
 from runner.engine.input_hashes import InputHashes
-from runner.engine.live import Live
-from runner.engine.preflight import Impossible
-from runner.engine.stop import Stop
+from runner.engine.live_run import LiveRun
+from runner.engine.preflight import PreflightError
+from runner.engine.stop_signals import Stop
 from runner.judge.judge import judge
+from runner.networks.agents.link import LinkError
 from runner.networks.base import Missing, NetworkError
 from runner.networks.drivers import nodes_of
-from runner.networks.link import LinkError
-from runner.plan.make import PlanError, make
+from runner.plan.control_trial import without_faults
 from runner.plan.model import Plan
-from runner.plan.picture import as_json
-from runner.plan.undisturbed import undisturbed
-from runner.records.directory import DirectoryError, RunDirectory, folder_name
+from runner.plan.planner import PlanError, make
+from runner.plan.render.formats import as_json
 from runner.records.exit_codes import BAD_INPUT, NOT_HEALED
+from runner.records.run_directory import DirectoryError, RunDirectory, folder_name
 from runner.records.verdict import Verdict
+from runner.scenario.chaostoolkit_settings import without_secrets
 from runner.scenario.model import Scenario
-from runner.scenario.toolkit import without_secrets
 
 Keep = Literal["never", "always", "on_violation"]
 Listener = Callable[[Mapping[str, Any]], None]
@@ -65,7 +65,7 @@ class RunOptions:
     keep: Keep = "never"
     timeout_s: float | None = None
     led: bool = False
-    early: Early = ""
+    early: EarlyEndMode = ""
     undisturbed: bool = False
     """Whether this is a control trial, which injects no faults."""
     name: str = ""
@@ -97,7 +97,7 @@ def run_scenario(
     if not options.allow_exec and (forbidden := exec_problems(scenario)):
         return Outcome(BAD_INPUT, "external programs are not allowed", problems=tuple(map(str, forbidden)))
     if options.undisturbed:
-        scenario = undisturbed(scenario)
+        scenario = without_faults(scenario)
     try:
         plan = plan_of(scenario, options)
     except PlanError as error:
@@ -111,7 +111,7 @@ def run_scenario(
     inputs.record_start(directory)
     with (
         stop or Stop() as stopping,
-        Live(
+        LiveRun(
             *(plan, directory, options.lease_s, listener, stopping),
             led=options.led,
             stays=options.keep == "always",
@@ -122,7 +122,7 @@ def run_scenario(
             live.bring_up()
             inputs.after_setup()
             live.follow_timeline(options.timeout_s)
-        except (Impossible, Missing) as error:
+        except (PreflightError, Missing) as error:
             return _refused(error, live.tear_down(), directory)
         except (NetworkError, LinkError) as error:
             live.end("error", str(error))
@@ -151,16 +151,16 @@ def run_scenario(
     return Outcome(code, live.why or "; ".join(left), directory.path, verdict)
 
 
-def _refused(error: Impossible | Missing, left: list[str], directory: RunDirectory) -> Outcome:
+def _refused(error: PreflightError | Missing, left: list[str], directory: RunDirectory) -> Outcome:
     """Report an unsupported plan as bad input, and remove its run directory."""
     shutil.rmtree(directory.path, ignore_errors=True)
-    problems = error.problems if isinstance(error, Impossible) else (str(error),)
+    problems = error.problems if isinstance(error, PreflightError) else (str(error),)
     if left:
         return Outcome(NOT_HEALED, "; ".join(left), problems=problems)
     return Outcome(BAD_INPUT, "the scenario cannot be run here; nothing was changed", problems=problems)
 
 
-def _write(live: Live, scenario: Scenario, directory: RunDirectory, verdict: Verdict) -> None:
+def _write(live: LiveRun, scenario: Scenario, directory: RunDirectory, verdict: Verdict) -> None:
     """Write the verdict and the judged scenario, unless the run directory has become unusable."""
     try:
         if live.judged is not scenario:
@@ -172,7 +172,7 @@ def _write(live: Live, scenario: Scenario, directory: RunDirectory, verdict: Ver
             raise
 
 
-def _is_kept(keep: Keep, scenario: Scenario, live: Live) -> bool:
+def _is_kept(keep: Keep, scenario: Scenario, live: LiveRun) -> bool:
     if keep == "on_violation":
         return judge(scenario, live.record).verdict == "violated"
     return keep == "always"

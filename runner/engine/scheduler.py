@@ -10,29 +10,29 @@ from bisect import bisect_right
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
-from faults.conditions.condition import of_links
+from faults.conditions.condition import link_condition_kinds
 from faults.model import NetworkModel
 from runner.engine.clock import RunClock
-from runner.networks.clocks import moved_state
-from runner.networks.fleet import Fleet
-from runner.networks.link import LinkError
-from runner.plan.changes import PLANNED, change_at, changes, fold, instants
+from runner.networks.agents.clock_offsets import moved_state
+from runner.networks.agents.fleet import Fleet
+from runner.networks.agents.link import LinkError
+from runner.plan.changes import PLANNED_KEY_PREFIX, change_at, change_times, changes, model_at
+from runner.plan.membership import healthy_model
 from runner.plan.model import Plan, PlannedChange
-from runner.plan.presence import healthy
-from runner.plan.spans import tick
+from runner.plan.spans import round_time
 from runner.records.events.writing import Write
 
 GUARD_S = 0.06
 """No new generation is sent this close to the start of a pending change."""
 LEAD_S = 0.05
 """Lead time of a triggered change; longer than the round trip to the agents."""
-SOON_S = 2 * LEAD_S
+INTERACTIVE_LEAD_S = 2 * LEAD_S
 """Lead time of an interactive change, so that several hosts apply it together."""
-ALONE_S = 0.02
+SINGLE_HOST_LEAD_S = 0.02
 """Lead time with one host, covering only planning. A late change is applied on arrival."""
-NEVER_S = 3600.0
+DRY_RUN_LEAD_S = 3600.0
 """Lead time of dry-run changes, which are cancelled immediately."""
-NORMAL = "normal"
+BASELINE_KEY = "normal"
 """Key of the change that applies the network's baseline conditions."""
 
 
@@ -64,7 +64,7 @@ class Scheduler:
     def set_plan(self, plan: Plan) -> None:
         """Switch to a new plan; changes already applied are unaffected."""
         self.plan = plan
-        self._instants = instants(plan)
+        self._instants = change_times(plan)
         self._made: dict[float, tuple[PlannedChange, tuple[Any, ...]]] = {}
         """Cache of time → change and its message content, which every loop iteration needs."""
 
@@ -73,7 +73,7 @@ class Scheduler:
 
         All known changes are scheduled far in the future and cancelled immediately. Raises LinkError.
         """
-        ahead = self._clock.now() + NEVER_S
+        ahead = self._clock.now() + DRY_RUN_LEAD_S
         asked = [{**self._message(c, 0.0), "at": self._clock.to_monotonic(ahead)} for c in changes(self.plan)]
         try:
             self._reconcile(asked)
@@ -86,9 +86,9 @@ class Scheduler:
 
     def apply_baseline(self) -> None:
         """Apply the network's baseline conditions, if any, before the nodes start."""
-        normal = healthy(self.plan, float("-inf"))
+        normal = healthy_model(self.plan, float("-inf"))
         if normal.describe():
-            self._send([PlannedChange(float("-inf"), NORMAL, normal)])
+            self._send([PlannedChange(float("-inf"), BASELINE_KEY, normal)])
 
     def send_ahead(self) -> None:
         """Send the changes due within half a lease, unless already sent or a change is imminent."""
@@ -129,7 +129,7 @@ class Scheduler:
     def affects(self, node: str) -> bool:
         """Return whether any active condition affects a node."""
         state = self.model.describe()
-        links = [state.pop(part, None) or {} for part in of_links()]
+        links = [state.pop(part, None) or {} for part in link_condition_kinds()]
         return any(node in part for part in state.values()) or any(
             node in block for part in links for block in part.get("blocks", ())
         )
@@ -149,8 +149,8 @@ class Scheduler:
         A single host allows a shorter lead, unless an imminent change could be reordered with this one.
         """
         now, follows = self._clock.timeline(), self.next_at()
-        alone = not self._fleet.several and (follows is None or follows > now + SOON_S)
-        return now + (ALONE_S if alone else SOON_S)
+        alone = not self._fleet.several and (follows is None or follows > now + INTERACTIVE_LEAD_S)
+        return now + (SINGLE_HOST_LEAD_S if alone else INTERACTIVE_LEAD_S)
 
     def heal(self) -> str:
         """Replace all pending changes with an immediate heal; return its key. Raises LinkError."""
@@ -181,8 +181,8 @@ class Scheduler:
         self._begun_until = max(self._begun_until, change.at_s)
         self._last_message = [m for m in self._last_message if m[0] != event["key"]]
         self.model = change.model
-        if change.key.startswith(PLANNED) and change.model != fold(self.plan, change.at_s):
-            self._right = (tick(self._clock.timeline() + SOON_S),)
+        if change.key.startswith(PLANNED_KEY_PREFIX) and change.model != model_at(self.plan, change.at_s):
+            self._right = (round_time(self._clock.timeline() + INTERACTIVE_LEAD_S),)
         asked, at, done = (self._clock.from_monotonic(event[k]) for k in ("asked", "at", "done"))
         zero = self._clock.zero or 0.0
         if change.at_s > float("-inf"):

@@ -7,9 +7,9 @@ from typing import Any, Protocol
 
 from runner.engine.agent_events import AgentEvents
 from runner.engine.clock import RunClock
-from runner.engine.loads import Loads
-from runner.engine.run_control import RunControl
-from runner.judge.live import Watch
+from runner.engine.control.state import RunControl
+from runner.engine.workloads import WorkloadController
+from runner.judge.live import LiveJudge
 from runner.networks.base import Driver, group_of
 from runner.records.events.writing import Write
 
@@ -23,9 +23,9 @@ class SteadyStateContext(Protocol):
     agent_events: AgentEvents
     clock: RunClock
     driver: Driver
-    loads: Loads
+    loads: WorkloadController
     run_control: RunControl
-    watch: Watch
+    watch: LiveJudge
     write: Write
 
     @property
@@ -54,7 +54,7 @@ class SteadyStateWait:
         """Begin the timeline if the steady state is reached, and end a run that cannot reach it."""
         live = self._live
         now = live.clock.now()
-        _refuse_dead(live)
+        _fail_on_exited_nodes(live)
         if self._warming_since is not None:
             self._warm_up_s += now - self._warming_since
         state = live.watch.steady(now - self._warm_up_s)
@@ -81,7 +81,7 @@ class SteadyStateWait:
             self._live.write("progress", text=f"waiting for the steady state: {reason}", awaited=reason)
 
 
-def _refuse_dead(live: SteadyStateContext) -> None:
+def _fail_on_exited_nodes(live: SteadyStateContext) -> None:
     """End the run if a node exited before the steady state, since results would be meaningless."""
     gone = [n for n, runs in live.agent_events.runs.items() if not runs]
     gone = [n for n in gone if group_of(live.driver.network, n).restarts != "always"]

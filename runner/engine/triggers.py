@@ -9,16 +9,16 @@ from __future__ import annotations
 from collections.abc import Callable, Collection
 from dataclasses import dataclass
 
-from faults.fields import Targets, narrows
+from faults.fields import Targets, has_selector
 from runner.engine.clock import RunClock
 from runner.engine.scheduler import LEAD_S
-from runner.judge.live import Watch
-from runner.plan import make as planning
+from runner.judge.live import LiveJudge
+from runner.plan import planner as planning
 from runner.plan.model import Plan, PlanError, PlannedTrial
 from runner.predicates.predicate import Answer
 from runner.records.events.writing import Write
 from runner.scenario.model import Abort, All, Is, Named, Not, Step, That
-from runner.scenario.windows import waited_until
+from runner.scenario.windows import wait_deadline
 
 REDRAW_S = 0.6
 """Targets are redrawn at the last sample before an occurrence, so that it starts on time."""
@@ -43,7 +43,7 @@ class Triggers:
     """Waits for conditions."""
 
     def __init__(
-        self, clock: RunClock, watch: Watch, write: Write, genesis: Callable[[], float | None]
+        self, clock: RunClock, watch: LiveJudge, write: Write, genesis: Callable[[], float | None]
     ) -> None:
         self._clock, self._watch, self._write = clock, watch, write
         self._genesis = genesis
@@ -100,7 +100,7 @@ class Triggers:
         if finding.answer is Answer.HELD:
             self._write("trigger", step=step.name, when=finding.reason, met=True)
             return self._activate(plan, step, now + LEAD_S)
-        if now > waited_until(step.within, plan.scenario.network.units, opens):
+        if now > wait_deadline(step.within, plan.scenario.network.units, opens):
             self._write("trigger", step=step.name, when=finding.reason, met=False)
             return (
                 plan,
@@ -137,11 +137,11 @@ class Triggers:
             began, names = _last_batch(trial)
             if now < began + SETTLE_S:
                 continue
-            finding = self._watch.evaluate(aimed(condition, names), since=began)
+            finding = self._watch.evaluate(restrict_to(condition, names), since=began)
             if finding.answer is Answer.HELD:
                 return planning.activate_batch(plan, trial.name, now + LEAD_S), ""
             within = step.roll.within if step.roll else None
-            if now > waited_until(within, plan.scenario.network.units, began):
+            if now > wait_deadline(within, plan.scenario.network.units, began):
                 self._write("trigger", step=step.name, when=finding.reason, met=False)
                 return (
                     plan,
@@ -177,14 +177,14 @@ def _last_batch(trial: PlannedTrial) -> tuple[float, tuple[str, ...]]:
     return began, tuple(sorted({n for u in units for n in ((u,) if isinstance(u, str) else u)}))
 
 
-def aimed(that: That, names: tuple[str, ...]) -> That:
+def restrict_to(that: That, names: tuple[str, ...]) -> That:
     """Restrict a condition to these nodes, unless it specifies its own targets."""
     if isinstance(that, All):
-        return All(tuple(aimed(part, names) for part in that.parts), that.name)
+        return All(tuple(restrict_to(part, names) for part in that.parts), that.name)
     if isinstance(that, Not):
-        return Not(aimed(that.inner, names))
+        return Not(restrict_to(that.inner, names))
     if isinstance(that, Is):
-        return that if narrows(that) else that.model_copy(update={"of": names})
+        return that if has_selector(that) else that.model_copy(update={"of": names})
     predicate = that.predicate
     if isinstance(predicate, Targets) and predicate.of is None:
         return Named(predicate.model_copy(update={"of": names}), that.text)

@@ -16,27 +16,27 @@ import time
 from collections.abc import Callable, Iterable, Sequence
 
 from runner.exporters.exporter import Exporter
-from runner.exporters.notices import Notice
+from runner.exporters.notifications import Notice
 from runner.exporters.webhooks import Body, Webhook, address
 
-MOST_LINES, MOST_CHARACTERS = 12, 3600
+MAX_LINES, MAX_CHARACTERS = 12, 3600
 """The limits per message. The strictest service accepts 4000 characters."""
-AT_ONCE, EVERY_S = 6, 60.0
+BURST_SIZE, EVERY_S = 6, 60.0
 """The rate limit: the burst size, then the interval between batched messages."""
-NO_WIDTH = "\u200b"
+ZERO_WIDTH_SPACE = "\u200b"
 
 
-class Few:
+class RateLimiter:
     """A token-bucket rate limiter. Notices that arrive while throttled go into the next message."""
 
     def __init__(self, clock: Callable[[], float] = time.monotonic) -> None:
         self._clock = clock
-        self._credit, self._as_of = float(AT_ONCE), clock()
+        self._credit, self._as_of = float(BURST_SIZE), clock()
 
     def rest_s(self) -> float:
         """Consume a token and return 0, or return the seconds until a token is available."""
         now = self._clock()
-        self._credit = min(self._credit + (now - self._as_of) / EVERY_S, AT_ONCE)
+        self._credit = min(self._credit + (now - self._as_of) / EVERY_S, BURST_SIZE)
         self._as_of = now
         if self._credit < 1:
             return (1 - self._credit) * EVERY_S
@@ -46,14 +46,14 @@ class Few:
 
 def message(notices: Sequence[Notice]) -> str:
     """Combine notices into one message; if too many, keep the most important and recent."""
-    ranked = sorted(range(len(notices)), key=lambda i: (_weight(notices[i]), i))
-    shown = [notices[i] for i in sorted(ranked[-MOST_LINES:])]
-    lines = [_cut(n.text, MOST_CHARACTERS // len(shown)) for n in shown]
+    ranked = sorted(range(len(notices)), key=lambda i: (_priority(notices[i]), i))
+    shown = [notices[i] for i in sorted(ranked[-MAX_LINES:])]
+    lines = [_truncate(n.text, MAX_CHARACTERS // len(shown)) for n in shown]
     more = len(notices) - len(shown)
     return "\n".join([f"({more} more)"] * bool(more) + lines)
 
 
-def _weight(notice: Notice) -> int:
+def _priority(notice: Notice) -> int:
     """Return a notice's priority: highest if it needs attention, lowest for routine progress."""
     if notice.event in ("left-behind", "gate", "stopped") or notice.about.get("verdict") == "violated":
         return 2
@@ -81,7 +81,7 @@ def _target(kind: str, where: str, body: Callable[[str], Body]) -> Callable[[], 
     def bodies(notices: Sequence[Notice]) -> Iterable[Body]:
         return [body(message(notices))] if notices else []
 
-    return lambda: Webhook(url, bodies, rest_s=Few().rest_s)
+    return lambda: Webhook(url, bodies, rest_s=RateLimiter().rest_s)
 
 
 def _for_slack(text: str) -> Body:
@@ -90,9 +90,9 @@ def _for_slack(text: str) -> Body:
 
 
 def _code(text: str) -> str:
-    plain = re.sub(r"[@#<`](?=\S)", lambda mark: mark[0] + NO_WIDTH, text)
+    plain = re.sub(r"[@#<`](?=\S)", lambda mark: mark[0] + ZERO_WIDTH_SPACE, text)
     return f"```text\n{plain}\n```"
 
 
-def _cut(line: str, most: int) -> str:
+def _truncate(line: str, most: int) -> str:
     return line if len(line) <= most else f"{line[: most - 1]}…"

@@ -10,9 +10,9 @@ import time
 from collections import deque
 from collections.abc import Callable, Sequence
 
-from runner.exporters.exporter import Event, Exporter, Later, Refused
+from runner.exporters.exporter import Event, Exporter, PermanentError, RetryableError
 
-ROOM = 5000
+QUEUE_CAPACITY = 5000
 """The queue capacity, in events."""
 BATCH = 500
 FIRST_PAUSE_S, LONGEST_PAUSE_S = 0.25, 15.0
@@ -21,7 +21,7 @@ FIRST_PAUSE_S, LONGEST_PAUSE_S = 0.25, 15.0
 class Delivery:
     """Delivers events to an exporter, which the worker thread creates by calling ``opened``."""
 
-    def __init__(self, name: str, opened: Callable[[], Exporter], *, room: int = ROOM) -> None:
+    def __init__(self, name: str, opened: Callable[[], Exporter], *, room: int = QUEUE_CAPACITY) -> None:
         self.name = name
         self._opened = opened
         self._room = room
@@ -73,14 +73,14 @@ class Delivery:
             try:
                 exporter = exporter or self._opened()
                 again_s = exporter.send(batch)
-            except (Later, OSError) as error:
-                self._count(0, _why(error))
-                self.away = _why(error)
-                asked_s = error.after_s if isinstance(error, Later) else None
+            except (RetryableError, OSError) as error:
+                self._count(0, _describe_error(error))
+                self.away = _describe_error(error)
+                asked_s = error.after_s if isinstance(error, RetryableError) else None
                 self._pause(pause_s if asked_s is None else min(asked_s, LONGEST_PAUSE_S))
                 pause_s, again_s = min(2 * pause_s, LONGEST_PAUSE_S), 0.0
                 continue
-            except Refused as error:
+            except PermanentError as error:
                 self._count(0 if error.count is None else len(batch) - error.count, str(error))
             except Exception as error:  # an exporter bug must not disturb the trial
                 self._count(0, f"{type(error).__name__}: {error}")
@@ -90,12 +90,12 @@ class Delivery:
         while exporter is not None:
             try:
                 exporter.close()
-            except Later as error:
+            except RetryableError as error:
                 self._count(0, str(error))
                 if not self._given_up.wait(FIRST_PAUSE_S):
                     continue
                 return
-            except Refused as error:
+            except PermanentError as error:
                 self._count(-(error.count or 0), str(error))
             except Exception as error:
                 self._count(0, str(error))
@@ -122,7 +122,7 @@ class Delivery:
             self._why = why or self._why
 
 
-def _why(error: Exception) -> str:
+def _describe_error(error: Exception) -> str:
     return (error.strerror if isinstance(error, OSError) else None) or str(error) or type(error).__name__
 
 

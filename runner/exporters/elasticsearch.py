@@ -9,14 +9,14 @@ import json
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
-from runner.exporters.ecs import Documents
-from runner.exporters.exporter import Event, Later, Refused
-from runner.exporters.http_client import BUSY, Declined, ask, authorization
+from runner.exporters.elastic_common_schema import Documents
+from runner.exporters.exporter import Event, PermanentError, RetryableError
+from runner.exporters.http_client import RETRYABLE_STATUSES, HttpStatusError, authorization, send_request
 from runner.exporters.json_lines import line
 
-MOST_BYTES = 5_000_000
+MAX_BULK_BYTES = 5_000_000
 """The size limit for one bulk request."""
-THERE = 409
+ALREADY_EXISTS = 409
 """The status for a document that an earlier attempt already created."""
 SECRETS = {"SEATRIAL_ELASTICSEARCH_API_KEY": "ApiKey", "SEATRIAL_ELASTICSEARCH_LOGIN": "Basic"}
 """Environment variable → authentication scheme. ``NAME_FILE`` reads the value from a file."""
@@ -68,13 +68,15 @@ class Elasticsearch:
         if not self._has_template:
             self._put_template()
         while self._left:
-            part = list(_first(self._left))
+            part = list(_next_batch(self._left))
             again, why = self._bulk(part)
             self._left = again + self._left[len(part) :]
             if again:
-                raise Later(why)
+                raise RetryableError(why)
         if self._refused:
-            raise Refused(self._refused[0] + self._no_template, count=min(len(self._refused), len(events)))
+            raise PermanentError(
+                self._refused[0] + self._no_template, count=min(len(self._refused), len(events))
+            )
 
     def close(self) -> None:
         """Do nothing, since no connection is kept open."""
@@ -90,7 +92,7 @@ class Elasticsearch:
         body = json.dumps(template).encode()
         try:
             self._request("PUT", f"/_index_template/{self._stream}", body, "application/json")
-        except Refused as error:
+        except PermanentError as error:
             self._no_template = f" (the server also rejected the index template: {error})"
         self._has_template = True
 
@@ -102,36 +104,36 @@ class Elasticsearch:
         for document, item in zip(part, answer["items"], strict=True):
             told = item["create"]
             status = int(told["status"])
-            if status in BUSY:
+            if status in RETRYABLE_STATUSES:
                 again.append(document)
                 why = _reason(told)
-            elif status >= 400 and status != THERE:
+            elif status >= 400 and status != ALREADY_EXISTS:
                 self._refused.append(_reason(told))
         return again, why
 
     def _request(self, method: str, path: str, body: bytes, kind: str) -> Any:
         headers = {"Content-Type": kind, "Accept": "application/json", **self._headers}
         try:
-            return json.loads(ask(method, self._url + path, body, headers))
-        except Declined as error:
-            raise Refused(_said(error)) from None
+            return json.loads(send_request(method, self._url + path, body, headers))
+        except HttpStatusError as error:
+            raise PermanentError(_describe_rejection(error)) from None
         except ValueError as error:
-            raise Later(
+            raise RetryableError(
                 f"the server's response is not a valid Elasticsearch response ({type(error).__name__})"
             ) from None
 
 
-def _first(documents: Sequence[tuple[str, bytes]]) -> Iterator[tuple[str, bytes]]:
+def _next_batch(documents: Sequence[tuple[str, bytes]]) -> Iterator[tuple[str, bytes]]:
     """Yield the leading documents that fit in one request, and always at least one."""
     size = 0
     for document in documents:
         size += len(document[1])
-        if size > MOST_BYTES and size > len(document[1]):
+        if size > MAX_BULK_BYTES and size > len(document[1]):
             return
         yield document
 
 
-def _said(error: Declined) -> str:
+def _describe_rejection(error: HttpStatusError) -> str:
     """Describe a rejected request, using the server's error message if there is one."""
     try:
         return _reason({"status": error.status, "error": json.loads(error.body)["error"]})

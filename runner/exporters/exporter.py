@@ -11,13 +11,13 @@ Event = Mapping[str, Any]
 Multi-trial commands also emit ``exit`` (a trial's process exited with ``code``), ``waiting`` (``why``,
 ``until``, ``detail``), ``gate`` (``answer``, ``reasons``) and ``stopped`` (``why``).
 """
-UNWELL = "unwell network"
+UNHEALTHY_NETWORK = "unwell network"
 """The ``waiting`` reason when ``watch`` pauses for an unhealthy network; ``detail`` has symptoms."""
-OF = "of"
+RUN_KEY = "of"
 """The event key that identifies the run when trials run concurrently."""
 
 
-class Later(Exception):
+class RetryableError(Exception):
     """A retryable failure: the target is down or busy. ``after_s`` is its requested delay."""
 
     def __init__(self, why: str, *, after_s: float | None = None) -> None:
@@ -25,7 +25,7 @@ class Later(Exception):
         self.after_s = after_s
 
 
-class Refused(Exception):
+class PermanentError(Exception):
     """A permanent rejection of ``count`` events; None means the whole batch."""
 
     def __init__(self, why: str, *, count: int | None = None) -> None:

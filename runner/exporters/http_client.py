@@ -1,7 +1,7 @@
 """The HTTP client and credential handling for exporters.
 
-A busy or unreachable server raises ``Later`` (retryable); a rejection raises ``Refused`` (permanent). Error
-messages never include a URL, header or body, because these may contain secrets.
+A busy or unreachable server raises ``RetryableError`` (retryable); a rejection raises ``PermanentError``
+(permanent). Error messages never include a URL, header or body, because these may contain secrets.
 """
 
 from __future__ import annotations
@@ -22,26 +22,26 @@ from typing import Any
 from urllib.parse import SplitResult, urlsplit
 
 from runner import input_files
-from runner.exporters.exporter import BadTarget, Later, Refused
+from runner.exporters.exporter import BadTarget, PermanentError, RetryableError
 from runner.redaction import REGISTRY, redact, register
 
 TIMEOUT_S = 10.0
-MOST_SAID = 4096
+MAX_ERROR_BYTES = 4096
 """The number of bytes kept from an error response."""
-BUSY = frozenset((408, 429, 500, 502, 503, 504))
+RETRYABLE_STATUSES = frozenset((408, 429, 500, 502, 503, 504))
 
 
-class _Stay(urllib.request.HTTPRedirectHandler):
+class _NoRedirects(urllib.request.HTTPRedirectHandler):
     """Refuses redirects, so credentials reach only the configured server."""
 
     def redirect_request(self, *args: Any, **kwargs: Any) -> None:
         """Return None, which turns the redirect into an HTTP error."""
 
 
-_OPENER = urllib.request.build_opener(_Stay)
+_OPENER = urllib.request.build_opener(_NoRedirects)
 
 
-class Declined(Refused):
+class HttpStatusError(PermanentError):
     """An error response: its status and the start of its body, redacted."""
 
     def __init__(self, why: str, status: int, body: bytes) -> None:
@@ -49,30 +49,30 @@ class Declined(Refused):
         self.status, self.body = status, body
 
 
-def ask(
+def send_request(
     method: str,
     url: str,
     body: bytes | None = None,
     headers: Mapping[str, str] | None = None,
     *,
-    busy: frozenset[int] = BUSY,
+    busy: frozenset[int] = RETRYABLE_STATUSES,
 ) -> bytes:
     """Send a request and return the redacted response body.
 
     Raises Later for a connection error or a status in ``busy``, and Declined for other error statuses.
     """
-    return answered(method, url, body, headers, busy=busy)[0]
+    return request_with_headers(method, url, body, headers, busy=busy)[0]
 
 
-def answered(
+def request_with_headers(
     method: str,
     url: str,
     body: bytes | None = None,
     headers: Mapping[str, str] | None = None,
     *,
-    busy: frozenset[int] = BUSY,
+    busy: frozenset[int] = RETRYABLE_STATUSES,
 ) -> tuple[bytes, Message]:
-    """Send a request like ``ask``, and return both the body and the headers."""
+    """Send a request like ``send_request``, and return both the body and the headers."""
     try:
         told = {"User-Agent": "seatrial", **(headers or {})}
         request = urllib.request.Request(url, body, told, method=method)
@@ -82,20 +82,22 @@ def answered(
         with error:
             why = f"{error.code} {redact(str(error.reason))}"
             if error.code not in busy:
-                raise Declined(why, error.code, _redacted(error.read(2 * MOST_SAID))[:MOST_SAID]) from None
-            raise Later(why, after_s=_after_s(error.headers)) from None
+                raise HttpStatusError(
+                    why, error.code, _redacted(error.read(2 * MAX_ERROR_BYTES))[:MAX_ERROR_BYTES]
+                ) from None
+            raise RetryableError(why, after_s=_retry_after_s(error.headers)) from None
     except OSError as error:
         cause = error.reason if isinstance(error, urllib.error.URLError) else error
-        raise Later(redact(str(getattr(cause, "strerror", None) or cause))) from None
+        raise RetryableError(redact(str(getattr(cause, "strerror", None) or cause))) from None
     except (HTTPException, ValueError) as error:
-        raise Later(f"the server's response is not valid HTTP ({type(error).__name__})") from None
+        raise RetryableError(f"the server's response is not valid HTTP ({type(error).__name__})") from None
 
 
 def _redacted(body: bytes) -> bytes:
     return REGISTRY.document(body.decode(errors="surrogateescape")).encode(errors="surrogateescape")
 
 
-def server(text: str, expected: str, secrets: Iterable[str], *, asks: bool = False) -> SplitResult:
+def parse_server_url(text: str, expected: str, secrets: Iterable[str], *, asks: bool = False) -> SplitResult:
     """Parse and validate a target's server URL. Raises BadTarget.
 
     ``expected`` is the message for a malformed URL. ``secrets`` names the variables to suggest if the URL
@@ -149,7 +151,7 @@ def authorization(schemes: Mapping[str, str]) -> dict[str, str]:
     return {}
 
 
-def _after_s(headers: Message) -> float | None:
+def _retry_after_s(headers: Message) -> float | None:
     """Return ``Retry-After`` in seconds; a date is measured against the server's ``Date``."""
     after = headers.get("Retry-After") or ""
     if after.isdecimal():

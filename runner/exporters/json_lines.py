@@ -9,7 +9,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from runner.exporters.ecs import Documents
+from runner.exporters.elastic_common_schema import Documents
 from runner.exporters.exporter import Event
 
 

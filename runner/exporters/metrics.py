@@ -11,15 +11,15 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime
 from typing import Any, Literal
 
-from runner.exporters.exporter import OF, Event
-from runner.exporters.faults import Faults
-from runner.predicates.numbers import spans
+from runner.exporters.active_faults import ActiveFaults
+from runner.exporters.exporter import RUN_KEY, Event
+from runner.workload.bitset import parse_ranges
 
 Sample = tuple[Mapping[str, str], float]
 PERCENTILES = {"p50_ms": "50", "p95_ms": "95", "p99_ms": "99"}
 VERDICTS = ("held", "violated", "inconclusive")
-ANSWERS = ("launch", "do not launch", "cannot tell")
-SHOWN_S = 300.0
+GATE_DECISIONS = ("launch", "do not launch", "cannot tell")
+RETENTION_S = 300.0
 """How long a finished concurrent trial's series are retained, for long scrape intervals."""
 
 
@@ -59,9 +59,9 @@ class Metrics:
                     self._waits = {}
                 elif kind == "verdict":
                     self._judged.setdefault(str(event["scenario"]["name"]), Counter())[event["verdict"]] += 1
-                self._runs.setdefault(str(event.get(OF, "")), RunMetrics()).feed(event)
+                self._runs.setdefault(str(event.get(RUN_KEY, "")), RunMetrics()).feed(event)
                 if kind in ("run", "exit"):
-                    self._forget(_seconds(event) - SHOWN_S)
+                    self._forget(_seconds(event) - RETENTION_S)
 
     def families(self) -> list[Family]:
         """Return every metric that has a sample, in a fixed order."""
@@ -94,7 +94,7 @@ class Metrics:
             "seatrial_gate_answer",
             "gauge",
             "Decision of the finished gate: 1 for the decision reached, 0 for the others.",
-            tuple(({"gate": gate["gate"], "answer": a}, gate["answer"] == a) for a in ANSWERS if gate),
+            tuple(({"gate": gate["gate"], "answer": a}, gate["answer"] == a) for a in GATE_DECISIONS if gate),
         )
         yield Family(
             "seatrial_waiting",
@@ -102,7 +102,7 @@ class Metrics:
             "1 while waiting between trials, labelled with the reason.",
             (({"why": waits["why"]}, 1),) if waits else (),
         )
-        yield _one(
+        yield _gauge(
             "seatrial_next_trial_timestamp_seconds",
             "Unix time at which the next trial starts; absent during a trial.",
             datetime.fromisoformat(waits["until"]).timestamp() if waits else None,
@@ -119,7 +119,7 @@ class RunMetrics:
     left_at: float | None = None
     """The exit time of the run's process, if it had its own process."""
     left: int | None = None
-    faults: Faults = field(default_factory=Faults)
+    faults: ActiveFaults = field(default_factory=ActiveFaults)
     begun: Counter[str] = field(default_factory=Counter)
     sent: dict[tuple[str, str], int] = field(default_factory=dict)
     answers: Counter[tuple[str, str]] = field(default_factory=Counter)
@@ -155,7 +155,9 @@ class RunMetrics:
 
     def families(self) -> list[Family]:
         """Return every metric that has a sample, in a fixed order."""
-        return [f for f in (*self._run_metrics(), *self._fault_metrics(), *self._verdict_metrics()) if f.samples]
+        return [
+            f for f in (*self._run_metrics(), *self._fault_metrics(), *self._verdict_metrics()) if f.samples
+        ]
 
     def _load(self, event: Event) -> None:
         for node, told in event["nodes"].items():
@@ -176,13 +178,15 @@ class RunMetrics:
             yield Family(
                 "seatrial_run_info", "gauge", "Always 1; the labels identify the run.", ((labels, 1),)
             )
-        yield _one("seatrial_run_start_timestamp_seconds", "Unix time at which the run started.", self.began)
-        yield _one(
+        yield _gauge(
+            "seatrial_run_start_timestamp_seconds", "Unix time at which the run started.", self.began
+        )
+        yield _gauge(
             "seatrial_run_end_timestamp_seconds",
             "Unix time at which the run ended; absent until then.",
             self.ended,
         )
-        yield _one(
+        yield _gauge(
             "seatrial_left_behind",
             "Number of fault changes that could not be undone at the end of the run.",
             self.left,
@@ -244,8 +248,8 @@ class RunMetrics:
             "Verdict of the last judged run: 1 for the verdict reached, 0 for the others.",
             tuple(({"scenario": scenario, "verdict": w}, verdict["verdict"] == w) for w in VERDICTS),
         )
-        yield _one("seatrial_exit_code", "The exit code of the last judged run.", verdict["exit_code"])
-        yield from _of_expectations(verdict["expectations"])
+        yield _gauge("seatrial_exit_code", "The exit code of the last judged run.", verdict["exit_code"])
+        yield from _expectation_metrics(verdict["expectations"])
         evidence: Counter[tuple[str, str]] = Counter()
         for fault in verdict["faults"]:
             # occurrences such as 'split' and 'split.2' count as one fault
@@ -278,7 +282,7 @@ class RunMetrics:
         )
 
 
-def _of_expectations(expectations: Iterable[Mapping[str, Any]]) -> Iterable[Family]:
+def _expectation_metrics(expectations: Iterable[Mapping[str, Any]]) -> Iterable[Family]:
     """Yield the result counts and the slowest recovery of each expectation."""
     answers: Counter[tuple[str, str]] = Counter()
     slowest: dict[str, float] = {}
@@ -302,12 +306,12 @@ def _of_expectations(expectations: Iterable[Mapping[str, Any]]) -> Iterable[Fami
     )
 
 
-def _one(name: str, about: str, value: float | None) -> Family:
+def _gauge(name: str, about: str, value: float | None) -> Family:
     return Family(name, "gauge", about, () if value is None else (({}, value),))
 
 
 def _count(ranges: Iterable[str]) -> int:
-    return sum(last - first + 1 for text in ranges for first, last in spans(text))
+    return sum(last - first + 1 for text in ranges for first, last in parse_ranges(text))
 
 
 def _seconds(event: Event) -> float:

@@ -15,18 +15,18 @@ from urllib.parse import unquote
 
 from runner import __version__
 from runner.exporters import otlp_json
-from runner.exporters.exporter import OF, BadTarget, Event, Exporter, Refused
-from runner.exporters.http_client import Declined, ask, secret, server
+from runner.exporters.exporter import RUN_KEY, BadTarget, Event, Exporter, PermanentError
+from runner.exporters.http_client import HttpStatusError, parse_server_url, secret, send_request
 from runner.exporters.json_lines import line
 from runner.exporters.metrics import Metrics
-from runner.exporters.run_trace import RunTrace
+from runner.exporters.otlp_trace import RunTrace
 from runner.redaction import register
 
 HEADERS = "OTEL_EXPORTER_OTLP_HEADERS"
-REPEATED_S = 60.0
+RESEND_INTERVAL_S = 60.0
 """The interval for resending unchanged metrics, since backends expire series after a few minutes."""
-NOT_THERE = 404
-BUSY = frozenset((429, 502, 503, 504))
+NOT_FOUND = 404
+RETRYABLE_STATUSES = frozenset((429, 502, 503, 504))
 """The only statuses for which OTLP allows a retry."""
 
 
@@ -37,7 +37,7 @@ class Otlp:
         self._url = url.rstrip("/")
         self._headers = {"Content-Type": "application/json", **headers}
         self._resource = resource()
-        self._unwanted = {s for s in ("metrics", "traces", "logs") if _is_none(s)}
+        self._unwanted = {s for s in ("metrics", "traces", "logs") if _is_disabled(s)}
         self._lacks: set[str] = set()
         self._takes = False
         self._metrics = Metrics()
@@ -57,7 +57,7 @@ class Otlp:
         if families := self._metrics.families():
             self._post("metrics", otlp_json.metrics(self._resource, families, datetime.now(UTC)))
         self._send_trace()
-        return REPEATED_S
+        return RESEND_INTERVAL_S
 
     def close(self) -> None:
         """Finish and send the traces of runs without a verdict. Raises Later, Refused."""
@@ -68,7 +68,7 @@ class Otlp:
 
     def _feed(self, event: Event) -> None:
         self._metrics.feed(event)
-        of = str(event.get(OF, ""))
+        of = str(event.get(RUN_KEY, ""))
         trace = self._traces.setdefault(of, RunTrace())
         trace.feed(event)
         if event["event"] == "exit":  # the run's process exited, so no more events follow
@@ -89,19 +89,23 @@ class Otlp:
             self._post("traces", otlp_json.traces(self._resource, self._spans))
             self._spans = []
         if self._lacks and not self._takes:
-            raise Refused(f"{NOT_THERE}: the server has no /v1/{' and no /v1/'.join(sorted(self._lacks))}")
+            raise PermanentError(
+                f"{NOT_FOUND}: the server has no /v1/{' and no /v1/'.join(sorted(self._lacks))}"
+            )
         if refused := self._refused:
             self._refused = []
-            raise Refused(refused[0])
+            raise PermanentError(refused[0])
 
     def _post(self, signal: str, message: otlp_json.Message) -> None:
         """Post a message unless its signal is disabled or unsupported. Raises Later."""
         if signal in self._unwanted or (signal in self._lacks and self._takes):
             return
         try:
-            answer = ask("POST", f"{self._url}/v1/{signal}", line(message), self._headers, busy=BUSY)
-        except Declined as error:
-            if error.status == NOT_THERE:
+            answer = send_request(
+                "POST", f"{self._url}/v1/{signal}", line(message), self._headers, busy=RETRYABLE_STATUSES
+            )
+        except HttpStatusError as error:
+            if error.status == NOT_FOUND:
                 self._lacks.add(signal)
             else:
                 self._refused.append(f"{signal}: {error}")
@@ -114,7 +118,7 @@ class Otlp:
 def otlp(where: str) -> Callable[[], Exporter]:
     """Return the exporter factory for an ``otlp`` target. Raises BadTarget."""
     expected = "expected an OTLP/HTTP endpoint, such as otlp:http://HOST:4318"
-    server(where, expected, [HEADERS])
+    parse_server_url(where, expected, [HEADERS])
     try:
         own = headers()
     except OSError as error:
@@ -150,7 +154,7 @@ def resource() -> otlp_json.Message:
     return {"attributes": otlp_json.attributes(about)}
 
 
-def _is_none(signal: str) -> bool:
+def _is_disabled(signal: str) -> bool:
     return os.environ.get(f"OTEL_{signal.upper()}_EXPORTER", "").strip().lower() == "none"
 
 

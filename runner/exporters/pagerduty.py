@@ -10,13 +10,13 @@ from hashlib import sha256
 from urllib.parse import urlsplit
 
 from runner.exporters.exporter import BadTarget, Exporter
-from runner.exporters.notices import Notice
-from runner.exporters.webhooks import Body, Webhook, kept
+from runner.exporters.notifications import Notice
+from runner.exporters.webhooks import Body, Webhook, required_secret
 from runner.redaction import register
 
 URL = "https://events.pagerduty.com"
 KEY = "SEATRIAL_PAGERDUTY_KEY"
-MOST_SUMMARY, MOST_DEDUP_KEY = 1024, 255
+MAX_SUMMARY, MAX_DEDUP_KEY = 1024, 255
 """PagerDuty's length limits, in characters."""
 
 
@@ -41,13 +41,13 @@ def pagerduty(where: str) -> Callable[[], Exporter]:
         raise BadTarget(
             "expected 'pagerduty' alone or with a URL, such as pagerduty:https://events.eu.pagerduty.com"
         )
-    key = register(kept(KEY))
+    key = register(required_secret(KEY))
     path = url.path.rstrip("/") or "/v2/enqueue"
     return lambda: Webhook(f"{url.scheme}://{url.netloc}{path}", lambda notices: pages(notices, key))
 
 
 def _event(notice: Notice, key: str, action: str, dedup_key: str, severity: str) -> Body:
-    if len(dedup_key) > MOST_DEDUP_KEY:
+    if len(dedup_key) > MAX_DEDUP_KEY:
         dedup_key = f"seatrial {sha256(dedup_key.encode()).hexdigest()}"
     return {
         "routing_key": key,
@@ -55,7 +55,7 @@ def _event(notice: Notice, key: str, action: str, dedup_key: str, severity: str)
         "dedup_key": dedup_key,
         "client": "Seatrial",
         "payload": {
-            "summary": notice.text[:MOST_SUMMARY],
+            "summary": notice.text[:MAX_SUMMARY],
             "source": notice.run,
             "severity": severity,
             "timestamp": notice.time,

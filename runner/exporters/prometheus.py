@@ -39,7 +39,7 @@ def _escaped(value: str) -> str:
     return plain.replace("\\", r"\\").replace('"', r"\"").replace("\n", r"\n")
 
 
-class Page:
+class MetricsEndpoint:
     """Serves ``GET /metrics`` until closed. Raises OSError if it cannot bind the address."""
 
     def __init__(self, host: str, port: int) -> None:

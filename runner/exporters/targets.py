@@ -7,23 +7,23 @@ import re
 from collections.abc import Callable
 from pathlib import Path
 
+from runner.exporters.alertmanager_silences import alertmanager
 from runner.exporters.chat import mattermost, rocketchat, slack
 from runner.exporters.elasticsearch import SECRETS, Elasticsearch
 from runner.exporters.exporter import BadTarget as BadTarget
 from runner.exporters.exporter import Exporter
-from runner.exporters.http_client import server
+from runner.exporters.http_client import parse_server_url
 from runner.exporters.json_lines import JsonLines
 from runner.exporters.otlp import otlp
 from runner.exporters.pagerduty import pagerduty
-from runner.exporters.prometheus import Page, Textfile
-from runner.exporters.silences import alertmanager
+from runner.exporters.prometheus import MetricsEndpoint, Textfile
 from runner.exporters.webhooks import webhook
 
-Opened = Callable[[], Exporter]
+ExporterFactory = Callable[[], Exporter]
 """An exporter factory, which raises OSError if the target cannot currently be opened."""
 
 
-def exporter_of(text: str) -> Opened:
+def exporter_of(text: str) -> ExporterFactory:
     """Return the exporter factory for a target, without opening it. Raises BadTarget."""
     kind, _, where = text.partition(":")
     if kind not in KINDS:
@@ -45,29 +45,29 @@ def label(text: str) -> str:
     return text if kind in ("prometheus", "textfile", "ecs") and "//" not in text else kind
 
 
-def _page(where: str) -> Opened:
+def _metrics_endpoint(where: str) -> ExporterFactory:
     found = re.fullmatch(r"(?:\[(?P<six>[0-9A-Fa-f:.]+)\]:|(?P<host>[^:\[\]/]+):)?(?P<port>\d{1,5})", where)
     if not found or not 0 < int(found["port"]) < 65536:
         raise BadTarget("expected a port or ADDRESS:PORT to listen on, such as prometheus:0.0.0.0:9469")
     host, port = found["six"] or found["host"] or "127.0.0.1", int(found["port"])
-    return lambda: Page(host, port)
+    return lambda: MetricsEndpoint(host, port)
 
 
-def _textfile(where: str) -> Opened:
+def _textfile(where: str) -> ExporterFactory:
     if not where.endswith(".prom"):
         raise BadTarget("expected a file FILE.prom: node_exporter ignores other extensions")
     return lambda: Textfile(Path(os.path.expanduser(where)))
 
 
-def _lines(where: str) -> Opened:
+def _lines(where: str) -> ExporterFactory:
     if not where:
         raise BadTarget("expected a file, or - for standard output")
     return lambda: JsonLines(None if where == "-" else Path(os.path.expanduser(where)))
 
 
-def _elasticsearch(where: str) -> Opened:
+def _elasticsearch(where: str) -> ExporterFactory:
     expected = "expected a URL: elasticsearch:https://HOST:9200, optionally followed by /DATA-STREAM"
-    url = server(where, expected, SECRETS)
+    url = parse_server_url(where, expected, SECRETS)
     before, _, stream = url.path.rstrip("/").rpartition("/")
     if not re.fullmatch(r"[a-z0-9][a-z0-9._-]*|", stream):
         raise BadTarget(
@@ -77,8 +77,8 @@ def _elasticsearch(where: str) -> Opened:
 
 
 STREAM = "logs-seatrial.trial-default"
-KINDS: dict[str, Callable[[str], Opened]] = {
-    "prometheus": _page,
+KINDS: dict[str, Callable[[str], ExporterFactory]] = {
+    "prometheus": _metrics_endpoint,
     "textfile": _textfile,
     "ecs": _lines,
     "elasticsearch": _elasticsearch,

@@ -13,14 +13,14 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any
 from urllib.parse import urlsplit
 
-from runner.exporters.exporter import BadTarget, Event, Exporter, Later, Refused
-from runner.exporters.http_client import Declined, ask, authorization, reason, secret
-from runner.exporters.notices import Notice, Notices
+from runner.exporters.exporter import BadTarget, Event, Exporter, PermanentError, RetryableError
+from runner.exporters.http_client import HttpStatusError, authorization, reason, secret, send_request
+from runner.exporters.notifications import Notice, Notices
 from runner.redaction import register
 
 Body = Mapping[str, Any]
 _PUBLIC = frozenset({"services", "webhooks", "workflows", "triggers", "seatrial"})
-LONG = 8
+MIN_SECRET_LENGTH = 8
 """The minimum length at which a URL component is treated as a secret."""
 
 
@@ -68,18 +68,18 @@ class Webhook:
             del self._left[0]
         if refused := self._refused:
             self._refused = []
-            raise Refused(refused[0], count=len(refused))
+            raise PermanentError(refused[0], count=len(refused))
 
     def _post(self, body: Body) -> None:
         """Post one payload, honouring any earlier ``Retry-After``."""
         if (rest_s := self._busy_until - time.monotonic()) > 0:
-            raise Later(self._why, after_s=rest_s)
+            raise RetryableError(self._why, after_s=rest_s)
         text = json.dumps(body, ensure_ascii=False, default=str).encode("utf-8", "replace")
         try:
-            ask("POST", self._url, text, self._headers)
-        except Declined as error:
+            send_request("POST", self._url, text, self._headers)
+        except HttpStatusError as error:
             self._refused.append(": ".join(t for t in (str(error), reason(error.body)) if t))
-        except Later as error:
+        except RetryableError as error:
             self._busy_until, self._why = time.monotonic() + (error.after_s or 0.0), str(error)
             raise
 
@@ -89,7 +89,7 @@ def _register_address(url: str) -> None:
     address = urlsplit(url)
     register(address.password or "")
     for part in re.split(r"[/?&=]", f"{address.path}?{address.query}"):
-        if len(part) >= LONG and part not in _PUBLIC:
+        if len(part) >= MIN_SECRET_LENGTH and part not in _PUBLIC:
             register(part)
 
 
@@ -100,10 +100,10 @@ def webhook(where: str) -> Callable[[], Exporter]:
         headers = authorization({"SEATRIAL_WEBHOOK_TOKEN": "Bearer"})
     except OSError as error:
         raise BadTarget(f"SEATRIAL_WEBHOOK_TOKEN_FILE cannot be read: {error.strerror}") from None
-    return lambda: Webhook(url, _Numbered().bodies, headers=headers)
+    return lambda: Webhook(url, _PayloadBuilder().bodies, headers=headers)
 
 
-class _Numbered:
+class _PayloadBuilder:
     """Builds generic webhook payloads. A retry has the same ``id``, which allows deduplication."""
 
     def __init__(self) -> None:
@@ -134,14 +134,14 @@ def address(kind: str, where: str, variable: str) -> str:
             f"the webhook URL is a secret: set it in {variable} and pass --export {kind}, "
             f"or name another variable: {kind}:VARIABLE"
         )
-    url = kept(where or variable)
+    url = required_secret(where or variable)
     parts = urlsplit(url)
     if parts.scheme not in ("http", "https") or not parts.hostname or re.search(r"[\s\x00-\x1f]", url):
         raise BadTarget(f"{where or variable} does not contain a valid URL: expected https://…")
     return url
 
 
-def kept(variable: str) -> str:
+def required_secret(variable: str) -> str:
     """Read a required secret from ``NAME`` or ``NAME_FILE``. Raises BadTarget if it is missing."""
     try:
         value = secret(variable)

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from itertools import takewhile
 
-from runner.judge import marks as rules
+from runner.judge import sample_results as rules
 from runner.judge.hold import first_hold
-from runner.judge.marks import EPSILON, Mark, Resolution, unknown
+from runner.judge.sample_results import EPSILON, Resolution, SampleResult, unknown
 from runner.judge.window import Frame, Track, Window
 from runner.predicates.predicate import Answer, Finding
 from runner.predicates.visibility import exceeds_resolution
@@ -43,7 +43,7 @@ def resolve_deadline(window: Window, track: Track) -> Resolution:
     return rules.nothing_examined(gaps)
 
 
-def relapse(window: Window, track: Track, marks: Sequence[Mark], start: float) -> Resolution | None:
+def relapse(window: Window, track: Track, marks: Sequence[SampleResult], start: float) -> Resolution | None:
     """Apply the rule that recovery lasts; return None if it does, or if another fault has begun."""
     frame = window.frame
     met = f"met {start - frame.opens:.1f} s after {_origin(frame)}"
@@ -62,12 +62,12 @@ def relapse(window: Window, track: Track, marks: Sequence[Mark], start: float) -
     return unknown(f"{met}, but not seen to last: {gap.reason}", gap.remedy)
 
 
-def _tail(marks: Sequence[Mark]) -> list[Mark]:
+def _tail(marks: Sequence[SampleResult]) -> list[SampleResult]:
     """Return the marks since the condition was last met."""
     return [*takewhile(lambda mark: mark.answer is not Answer.HELD, reversed(marks))][::-1]
 
 
-def _lost(window: Window, track: Track, marks: Sequence[Mark]) -> list[Mark]:
+def _lost(window: Window, track: Track, marks: Sequence[SampleResult]) -> list[SampleResult]:
     """Return the failure that lasts to the end of the window, if it is too long to be a transient."""
     frame, tail = window.frame, _tail(marks)
     bad = [mark for mark in tail if mark.answer is Answer.VIOLATED]
@@ -80,9 +80,9 @@ def _lost(window: Window, track: Track, marks: Sequence[Mark]) -> list[Mark]:
     return bad if exceeds_resolution(min(bad[-1].t, frame.disturbed) - bad[0].t, frame.sample_s) else []
 
 
-def _dated(marks: Sequence[Mark], frame: Frame) -> list[Mark]:
+def _dated(marks: Sequence[SampleResult], frame: Frame) -> list[SampleResult]:
     """Apply event time: a failure extends past its poll, or back over a wait, only up to another failure."""
-    dated: list[Mark] = []
+    dated: list[SampleResult] = []
     failure: Finding | None = None
     for t, found in reversed(marks):
         if found.early and failure is not None:
@@ -94,7 +94,7 @@ def _dated(marks: Sequence[Mark], frame: Frame) -> list[Mark]:
             found = Finding(Answer.UNKNOWN, reason, remedy=POLL_MORE)
         else:
             failure = found
-        dated.append(Mark(t, found))
+        dated.append(SampleResult(t, found))
     return dated[::-1]
 
 
@@ -103,10 +103,10 @@ def _is_outdated(t: float, found: Finding, frame: Frame) -> bool:
     return found.polled is not None and exceeds_resolution(min(t, frame.limit) - found.polled, frame.sample_s)
 
 
-def _optimistic(marks: Sequence[Mark], frame: Frame) -> list[Mark]:
+def _optimistic(marks: Sequence[SampleResult], frame: Frame) -> list[SampleResult]:
     """Assume that the condition was met whenever it was unobserved, except briefly between two failures."""
-    assumed: list[Mark] = []
-    previous = Mark(frame.opens, _ASSUMED)
+    assumed: list[SampleResult] = []
+    previous = SampleResult(frame.opens, _ASSUMED)
     waited = False
     for mark in marks:
         if mark.answer is Answer.UNKNOWN and (mark.is_gap or mark.finding.early):
@@ -116,24 +116,26 @@ def _optimistic(marks: Sequence[Mark], frame: Frame) -> list[Mark]:
         long = exceeds_resolution(mark.t - previous.t, frame.sample_s)
         polled = previous.finding.polled if previous.answer is Answer.VIOLATED else None
         if polled is not None and mark.answer is Answer.HELD:  # it may have recovered right after that poll
-            assumed.append(Mark(max(polled + frame.sample_s, _last_sampled_failure(assumed)), mark.finding))
+            assumed.append(
+                SampleResult(max(polled + frame.sample_s, _last_sampled_failure(assumed)), mark.finding)
+            )
         elif long or (waited and mark.answer is Answer.HELD):
             times = (previous.t + EPSILON * 2, mark.t) if long else (previous.t + frame.sample_s,)
             filler = _ASSUMED if long else mark.finding
-            assumed += [Mark(t, filler) for t in times]
+            assumed += [SampleResult(t, filler) for t in times]
         elif waited and previous.answer is Answer.HELD and previous.t > frame.opens:
-            assumed.append(Mark(mark.t - frame.sample_s, previous.finding))
+            assumed.append(SampleResult(mark.t - frame.sample_s, previous.finding))
         assumed.append(mark)
         previous, waited = mark, False
-    return [*assumed, Mark(previous.t + frame.sample_s, _ASSUMED)]
+    return [*assumed, SampleResult(previous.t + frame.sample_s, _ASSUMED)]
 
 
-def _last_sampled_failure(marks: Sequence[Mark]) -> float:
+def _last_sampled_failure(marks: Sequence[SampleResult]) -> float:
     failures = (m.t for m in marks if m.answer is Answer.VIOLATED and m.finding.polled is None)
     return max(failures, default=0.0)
 
 
-def _recovered(window: Window, marks: Sequence[Mark], start: float) -> Resolution:
+def _recovered(window: Window, marks: Sequence[SampleResult], start: float) -> Resolution:
     frame = window.frame
     found = next(mark.finding for mark in reversed(marks) if mark.answer is Answer.HELD)
     caveats = found.caveats
@@ -147,7 +149,7 @@ def _recovered(window: Window, marks: Sequence[Mark], start: float) -> Resolutio
     return Resolution(Answer.HELD, text, start, 0.0, coverage=found.coverage, caveats=caveats)
 
 
-def _missed(frame: Frame, last: Finding, marks: Sequence[Mark]) -> Resolution:
+def _missed(frame: Frame, last: Finding, marks: Sequence[SampleResult]) -> Resolution:
     """Describe a missed deadline by the last failure, which is more informative than the first."""
     met = rules.runs(marks, lambda mark: mark.answer is Answer.HELD)
     longest = max((run[-1].t - run[0].t for run in met if run[0].t <= frame.limit + EPSILON), default=0.0)

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from runner.judge.account import Account
-from runner.judge.that import leaves
+from runner.judge.expressions import leaves
+from runner.judge.state.index import JournalIndex
 from runner.judge.window import Window
 from runner.predicates.progress import Progress
 from runner.predicates.share import names
@@ -13,7 +13,7 @@ from runner.records.verdict import NodeVerdict
 from runner.scenario.model import Named
 
 
-def waits_by_the_clock(window: Window, account: Account, nodes: Mapping[str, NodeVerdict]) -> str:
+def wall_clock_hint(window: Window, account: JournalIndex, nodes: Mapping[str, NodeVerdict]) -> str:
     """Return a hint that nodes stalled after clock skew may be waiting on a wall-clock timer.
 
     Return an empty string if there are no such nodes.

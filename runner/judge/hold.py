@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass
 
-from runner.judge.marks import EPSILON, Mark
+from runner.judge.sample_results import EPSILON, SampleResult
 from runner.predicates.predicate import Answer, Finding
 
 
@@ -48,7 +48,7 @@ def is_confirmed(found: Finding, start: float) -> bool:
     return found.confirmed is None or found.confirmed >= start - EPSILON
 
 
-def first_hold(marks: Iterable[Mark], length_s: float, limit: float) -> Hold:
+def first_hold(marks: Iterable[SampleResult], length_s: float, limit: float) -> Hold:
     """Find the first complete hold."""
     hold = Hold(length_s, limit)
     for mark in marks:

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from runner.judge import marks as rules
-from runner.judge.marks import EPSILON, Mark, Resolution, unknown
-from runner.judge.that import leaves
+from runner.judge import sample_results as rules
+from runner.judge.expressions import leaves
+from runner.judge.sample_results import EPSILON, Resolution, SampleResult, unknown
 from runner.judge.window import Track, Window
+from runner.predicates.node_predicate import NodePredicate
 from runner.predicates.predicate import Answer
-from runner.predicates.scoped import Scoped
 from runner.predicates.share import parse_share
 from runner.scenario.model import Named
 
@@ -49,12 +49,12 @@ def resolve_invariant(window: Window, track: Track) -> Resolution:
     )
 
 
-def _untolerated(window: Window, marks: Sequence[Mark]) -> list[Mark]:
+def _untolerated(window: Window, marks: Sequence[SampleResult]) -> list[SampleResult]:
     """Return the failures and gaps that count, leaving out interruptions that ``tolerate`` allows."""
     frame = window.frame
     if not frame.tolerate_s:
         return [mark for mark in marks if _fails(mark)]
-    found: list[Mark] = []
+    found: list[SampleResult] = []
     for opens, closes in frame.spans:
         inside = [mark for mark in marks if opens - EPSILON <= mark.t <= closes + EPSILON]
         held = [mark.t for mark in inside if mark.answer is Answer.HELD]
@@ -72,19 +72,19 @@ def _untolerated(window: Window, marks: Sequence[Mark]) -> list[Mark]:
     return found
 
 
-def _fails(mark: Mark) -> bool:
+def _fails(mark: SampleResult) -> bool:
     return mark.answer is Answer.VIOLATED or mark.is_gap
 
 
-def _observed_s(failure: Sequence[Mark]) -> float:
+def _observed_s(failure: Sequence[SampleResult]) -> float:
     """Return the time from the first to the last observation of a failure."""
     first, last = (mark.finding.polled or mark.t for mark in (failure[0], failure[-1]))
     return last - first
 
 
-def _unbounded(first: Mark, remedy: str) -> Mark:
+def _unbounded(first: SampleResult, remedy: str) -> SampleResult:
     reason = f"{first.finding.reason}; the end of this failure was not observed"
-    return Mark(first.t, first.finding._replace(answer=Answer.UNKNOWN, reason=reason, remedy=remedy))
+    return SampleResult(first.t, first.finding._replace(answer=Answer.UNKNOWN, reason=reason, remedy=remedy))
 
 
 def _cumulative(window: Window, track: Track) -> Resolution:
@@ -99,7 +99,7 @@ def _cumulative(window: Window, track: Track) -> Resolution:
     if last.answer is Answer.VIOLATED and not (frame.cut_short and track.awaits_witness):
         if track.awaits_witness and (unobserved := window.unobserved_end()):
             return unobserved
-        text = _dated(window, Mark(track.first_violated or frame.closes, last))
+        text = _dated(window, SampleResult(track.first_violated or frame.closes, last))
         return Resolution(Answer.VIOLATED, text, None, last.distance, last.unit, caveats=last.caveats)
     if frame.cut_short:
         return window.incomplete()
@@ -113,9 +113,9 @@ def _cumulative(window: Window, track: Track) -> Resolution:
 def _has_capped_share(track: Track) -> bool:
     """Return whether ``exactly`` or ``at most`` lets a later event change the result in either direction."""
     predicates = (leaf.predicate for leaf in leaves(track.that) if isinstance(leaf, Named))
-    return any(isinstance(one, Scoped) and parse_share(one.share).is_capped for one in predicates)
+    return any(isinstance(one, NodePredicate) and parse_share(one.share).is_capped for one in predicates)
 
 
-def _dated(window: Window, mark: Mark) -> str:
+def _dated(window: Window, mark: SampleResult) -> str:
     when = "" if mark.finding.overall else f"at {mark.t - window.frame.zero:.1f} s: "
     return when + mark.finding.reason

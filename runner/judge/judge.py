@@ -9,24 +9,24 @@ from dataclasses import dataclass, field, replace
 from itertools import islice
 
 from runner.judge import recovery
-from runner.judge.account import Account
-from runner.judge.clients import clients
-from runner.judge.conditions import WatchedCondition, conditions
-from runner.judge.evidence import Proof, prove
-from runner.judge.frames import frames_of, overlaps
-from runner.judge.hints import waits_by_the_clock
-from runner.judge.history import History
-from runner.judge.marks import Resolution
+from runner.judge.expressions import facts_needing_interval, required_facts
+from runner.judge.fault_verification import Proof, prove
+from runner.judge.hints import wall_clock_hint
 from runner.judge.outcome import UNVERIFIED, conclude, remedies
-from runner.judge.resolution import resolve
-from runner.judge.that import facts_asked, paced
-from runner.judge.trials import Event
+from runner.judge.sample_results import Resolution
+from runner.judge.state.history import History
+from runner.judge.state.index import JournalIndex
+from runner.judge.state.occurrences import Event
+from runner.judge.stop_conditions import WatchedCondition, conditions
 from runner.judge.window import Window
+from runner.judge.window_bounds import frames_of, overlaps
+from runner.judge.window_result import resolve
+from runner.judge.workload_stats import workload_stats
 from runner.predicates.predicate import Answer
 from runner.predicates.snapshot import Snapshot
 from runner.predicates.view import View
 from runner.records.journal import JournalError, Reader
-from runner.records.verdict import BoundDistance, Covered, ExpectationVerdict, Verdict
+from runner.records.verdict import BoundDistance, CoverageCount, ExpectationVerdict, Verdict
 from runner.scenario.model import Expectation, Scenario
 
 
@@ -44,7 +44,7 @@ class Case:
 
 
 @contextmanager
-def _uncollected() -> Iterator[None]:
+def _gc_disabled() -> Iterator[None]:
     """Disable the cyclic garbage collector temporarily.
 
     Judging creates no reference cycles, and the collector would repeatedly traverse the whole history.
@@ -58,7 +58,7 @@ def _uncollected() -> Iterator[None]:
             gc.enable()
 
 
-@_uncollected()
+@_gc_disabled()
 def judge(scenario: Scenario, events: Iterable[Event]) -> Verdict:
     """Return the verdict on the run in ``events`` against the expectations of ``scenario``.
 
@@ -67,23 +67,23 @@ def judge(scenario: Scenario, events: Iterable[Event]) -> Verdict:
     Raise JournalError if an event lacks a required field or the journal does not begin with ``run``.
     """
     journal = list(events) if isinstance(events, Iterator) else events
-    account, count = account_of(journal)
+    account, count = index_of(journal)
     units = {**scenario.network.units, **(account.header.get("units") or {})}
     proofs = prove(account)
     if account.header.get("undisturbed"):  # No fault was injected, so 'during' does not apply.
         scenario = replace(scenario, expect=tuple(e for e in scenario.expect if e.phase != "during"))
-    history = History(account, facts_asked(scenario))
+    history = History(account, required_facts(scenario))
     for _ in range(2):
         cases = [
             case for expectation in scenario.expect for case in _cases(expectation, account, proofs, units)
         ]
         waited_for = list(conditions(scenario, account))
         # Events that arrived since the first reading belong to a run in progress, not to this verdict.
-        _play(islice(journal, count), history, cases, waited_for, units)
+        _replay(islice(journal, count), history, cases, waited_for, units)
         # If the steady state was too short to show a block interval, judge again with that of the whole run.
-        if not (late := history.learned_late(paced(scenario))):
+        if not (late := history.learned_late(facts_needing_interval(scenario))):
             break
-        history = History(account, facts_asked(scenario))
+        history = History(account, required_facts(scenario))
         history.memory.hindsight = late
     expectations = tuple(_verdict(case, account, proofs, units) for case in cases)
     done = [p for p in proofs.values() if not account.header.get("undisturbed")]
@@ -105,14 +105,14 @@ def judge(scenario: Scenario, events: Iterable[Event]) -> Verdict:
         header.get("versions") or {},
         account.every(),
         bool(account.header.get("undisturbed")),
-        workload=clients(account),
+        workload=workload_stats(account),
         remedies=remedies(account, expectations, faults, untold) if verdict == "inconclusive" else (),
     )
 
 
-def account_of(journal: Iterable[Event]) -> tuple[Account, int]:
+def index_of(journal: Iterable[Event]) -> tuple[JournalIndex, int]:
     """Return a journal's index and event count. Raise JournalError if it is damaged."""
-    account, number = Account(), 0
+    account, number = JournalIndex(), 0
     events = journal.events(brief=account.waits_for_no_node) if isinstance(journal, Reader) else journal
     for number, event in enumerate(events, 1):
         if number == 1 and event.get("event") != "run":
@@ -130,7 +130,7 @@ def account_of(journal: Iterable[Event]) -> tuple[Account, int]:
 
 def _cases(
     expectation: Expectation,
-    account: Account,
+    account: JournalIndex,
     proofs: Mapping[str, Proof],
     units: Mapping[str, float],
 ) -> list[Case]:
@@ -177,7 +177,7 @@ def view_of(
     )
 
 
-def _play(
+def _replay(
     journal: Iterable[Event],
     history: History,
     cases: Sequence[Case],
@@ -237,7 +237,7 @@ def _play(
 
 
 def _verdict(
-    case: Case, account: Account, proofs: Mapping[str, Proof], units: Mapping[str, float]
+    case: Case, account: JournalIndex, proofs: Mapping[str, Proof], units: Mapping[str, float]
 ) -> ExpectationVerdict:
     window, expectation, frame = case.window, case.window.expectation, case.window.frame
     found = resolve(window)
@@ -245,7 +245,7 @@ def _verdict(
         found = _only_with_evidence(found, window, account, proofs)
     nodes = recovery.node_verdicts(window, found)
     if found.answer is not Answer.HELD:
-        found = found._replace(reason=found.reason + waits_by_the_clock(window, account, nodes))
+        found = found._replace(reason=found.reason + wall_clock_hint(window, account, nodes))
     within = expectation.within.seconds(units) if expectation.within else None
     recovered = found.start - frame.opens if found.start is not None and window.phase == "after" else None
     distance = None if found.distance is None else BoundDistance(found.distance, found.unit)
@@ -266,14 +266,14 @@ def _verdict(
         frame.trial,
         stages,
         recovery.since_planned_s(found.start, frame, account) if recovered is not None else None,
-        tuple(Covered(item.unit, item.examined, item.required) for item in found.coverage),
+        tuple(CoverageCount(item.unit, item.examined, item.required) for item in found.coverage),
         found.caveats,
         found.remedy if found.answer is Answer.UNKNOWN else "",
     )
 
 
 def _only_with_evidence(
-    found: Resolution, window: Window, account: Account, proofs: Mapping[str, Proof]
+    found: Resolution, window: Window, account: JournalIndex, proofs: Mapping[str, Proof]
 ) -> Resolution:
     """Downgrade a violated ``during`` or ``after`` to unknown if a relevant fault is unproved.
 

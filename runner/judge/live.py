@@ -11,19 +11,19 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any, Literal
 
-from runner.judge.frames import EDGE_S
-from runner.judge.history import History
+from runner.judge.expressions import evaluate, facts_needing_interval, patterns
 from runner.judge.hold import Hold
 from runner.judge.judge import view_of
-from runner.judge.that import evaluate, paced, patterns
-from runner.judge.trials import Event, Trial
+from runner.judge.state.history import History
+from runner.judge.state.occurrences import Event, Occurrence
+from runner.judge.window_bounds import EDGE_S
 from runner.predicates.node_bounds import comparable
 from runner.predicates.observations import no_response
 from runner.predicates.predicate import Answer, Finding
 from runner.predicates.share import grouped
 from runner.predicates.snapshot import Snapshot
 from runner.scenario.model import Expectation, Scenario, That
-from runner.scenario.windows import BEFORE_WITHIN_S, WindowTimes, lengths, window_times
+from runner.scenario.windows import BEFORE_WITHIN_S, WindowTimes, window_times, within_and_hold
 
 NOTHING_SEEN = Finding(Answer.UNKNOWN, "nothing was observed yet")
 SLACK_S = 0.05
@@ -31,7 +31,7 @@ LATER_S = 1.0
 
 
 @dataclass(frozen=True)
-class Steady:
+class SteadyStatus:
     """The status of the steady state: reached, failed or pending, with the reason.
 
     ``learnt`` holds the learned values for the ``steady`` event.
@@ -44,7 +44,7 @@ class Steady:
 
 
 @dataclass(frozen=True)
-class Pending:
+class ExpectationStatus:
     """The provisional state of an expectation, with its latest result and reason."""
 
     name: str
@@ -59,7 +59,7 @@ class Pending:
 
 
 @dataclass
-class _Run:
+class _Streak:
     """Tracker of the time since which a condition has held continuously."""
 
     since: float | None = None
@@ -73,14 +73,14 @@ class _Run:
             self.since = t
 
 
-class Watch:
+class LiveJudge:
     """The evaluator of a live run. Feed it every journaled event."""
 
     def __init__(self, scenario: Scenario) -> None:
         self._scenario = scenario
         self._units = scenario.network.units
         self.history = History()
-        self._before = {e.name: _Run() for e in scenario.expect if e.phase == "before"}
+        self._before = {e.name: _Streak() for e in scenario.expect if e.phase == "before"}
         self._holds: dict[tuple[str, str], tuple[Hold, Finding]] = {}
         """Each open ``after`` window's hold and latest result."""
         self._cache: dict[tuple[int, float], tuple[That, Finding]] = {}
@@ -135,10 +135,10 @@ class Watch:
         """Whether every node that should be running responds."""
         return self.history.snapshot is not None and self._all_respond().reached
 
-    def steady(self, now: float) -> Steady:
+    def steady(self, now: float) -> SteadyStatus:
         """Check whether all ``before`` expectations have held long enough at ``now`` (run clock)."""
         if self.history.snapshot is None:
-            return Steady(False, reason="nothing was observed yet")
+            return SteadyStatus(False, reason="nothing was observed yet")
         expectations = [e for e in self._scenario.expect if e.phase == "before"]
         if not expectations:
             found = self._all_respond()
@@ -151,13 +151,13 @@ class Watch:
         missing = []
         for expectation in expectations:
             run = self._before[expectation.name]
-            within, hold = lengths(expectation, self._units, self.history.hold_s())
+            within, hold = within_and_hold(expectation, self._units, self.history.hold_s())
             seen = self.history.snapshot.t
             if run.since is not None and seen - run.since >= hold - SLACK_S:
                 continue
             limit = (self.history.first_sample or now) + within
             if now > limit and (run.since is None or run.since > limit):
-                return Steady(
+                return SteadyStatus(
                     False, True, f"{expectation.name}: not met within {within:g} s: {run.last.reason}"
                 )
             if run.since is None:
@@ -165,11 +165,11 @@ class Watch:
             else:
                 missing.append(f"{expectation.name} has held for {seen - run.since:.1f} s of {hold:g} s")
         if missing:
-            return Steady(False, reason="; ".join(dict.fromkeys(missing)))
-        patience = max(lengths(e, self._units)[0] for e in expectations)
-        return self._unpaced(now, patience) or Steady(True, learnt=self.learnt())
+            return SteadyStatus(False, reason="; ".join(dict.fromkeys(missing)))
+        patience = max(within_and_hold(e, self._units)[0] for e in expectations)
+        return self._unpaced(now, patience) or SteadyStatus(True, learnt=self.learnt())
 
-    def _unpaced(self, now: float, patience_s: float) -> Steady | None:
+    def _unpaced(self, now: float, patience_s: float) -> SteadyStatus | None:
         """Return a pending status while an interval needed to judge progress is still unknown.
 
         Return None once all intervals are known or ``patience_s`` has elapsed.
@@ -178,15 +178,17 @@ class Watch:
             return None
         paces = self.history.memory.paces
         slow = [
-            fact for fact in paced(self._scenario) if fact in paces and not paces[fact].is_established(now)
+            fact
+            for fact in facts_needing_interval(self._scenario)
+            if fact in paces and not paces[fact].is_established(now)
         ]
         return (
-            Steady(False, reason=f"learning how often {slow[0]} rises (declare 'interval' to skip)")
+            SteadyStatus(False, reason=f"learning how often {slow[0]} rises (declare 'interval' to skip)")
             if slow
             else None
         )
 
-    def pending(self, now: float) -> list[Pending]:
+    def pending(self, now: float) -> list[ExpectationStatus]:
         """Return the state of every expectation at ``now`` (run clock), for the live view."""
         return [p for e in self._scenario.expect for p in self._pending(e, now)]
 
@@ -210,15 +212,15 @@ class Watch:
         )
         return evaluate(that, view)
 
-    def _all_respond(self) -> Steady:
+    def _all_respond(self) -> SteadyStatus:
         now = self.history.snapshot
         assert now is not None
         silent = {
             v.name: no_response(v)[1] for v in now.unresponsive if v.answers is False and v.status != "down"
         }
         if silent:
-            return Steady(False, reason=grouped(silent))
-        return Steady(True, learnt=self.learnt())
+            return SteadyStatus(False, reason=grouped(silent))
+        return SteadyStatus(True, learnt=self.learnt())
 
     def _evaluate_before(self, snapshot: Snapshot) -> None:
         for expectation in self._scenario.expect:
@@ -253,13 +255,13 @@ class Watch:
     def _times(self, expectation: Expectation, begins: float, ends: float | None) -> WindowTimes:
         return window_times(expectation, self._units, begins, ends)
 
-    def _trials(self, expectation: Expectation) -> list[Trial]:
+    def _trials(self, expectation: Expectation) -> list[Occurrence]:
         trials = self.history.trials.values()
         if expectation.of == "faults":
             return [t for t in trials if not t.permanent]
         return [t for t in trials if expectation.of in (t.step, t.name)]
 
-    def _ended(self, trial: Trial) -> float | None:
+    def _ended(self, trial: Occurrence) -> float | None:
         """Return the time at which the occurrence actually ended, or None if it has not."""
         if trial.end is None:
             return None
@@ -287,35 +289,43 @@ class Watch:
             return [("faults", max(known), min(t.start for t in trials))]
         return [(t.name, e, t.start) for t, e in ends if e is not None]
 
-    def _pending(self, expectation: Expectation, now: float) -> list[Pending]:
+    def _pending(self, expectation: Expectation, now: float) -> list[ExpectationStatus]:
         name, phase = expectation.name, expectation.phase
         if phase == "before":
             run = self._before[name]
             held = 0.0 if run.since is None else now - run.since
             state: Literal["open", "held"] = "open" if self.history.zero is None else "held"
-            return [Pending(name, phase, "", state, run.last.answer, run.last.reason, held)]
+            return [ExpectationStatus(name, phase, "", state, run.last.answer, run.last.reason, held)]
         if phase == "always":
             if self.history.zero is None:
-                return [Pending(name, phase, "", "waits", Answer.UNKNOWN, "waits for the steady state")]
+                return [
+                    ExpectationStatus(name, phase, "", "waits", Answer.UNKNOWN, "waits for the steady state")
+                ]
             zero = self.history.zero
             found = self._evaluate(expectation.that, "always", zero, zero)
-            return [Pending(name, phase, "", "open", found.answer, found.reason)]
+            return [ExpectationStatus(name, phase, "", "open", found.answer, found.reason)]
         if phase == "during":
             return [self._during(expectation, trial, now) for trial in self._trials(expectation)]
         return [self._after(expectation, *window, now) for window in self._opened(expectation)]
 
-    def _during(self, expectation: Expectation, trial: Trial, now: float) -> Pending:
+    def _during(self, expectation: Expectation, trial: Occurrence, now: float) -> ExpectationStatus:
         opens = self._times(expectation, trial.start, trial.end).opens + EDGE_S
         name = expectation.name
         if now < opens:
-            return Pending(name, "during", trial.name, "waits", Answer.UNKNOWN, f"waits for '{trial.name}'")
+            return ExpectationStatus(
+                name, "during", trial.name, "waits", Answer.UNKNOWN, f"waits for '{trial.name}'"
+            )
         if trial.end is not None and now > trial.end:
-            return Pending(name, "during", trial.name, "closed", Answer.UNKNOWN, f"'{trial.name}' is over")
+            return ExpectationStatus(
+                name, "during", trial.name, "closed", Answer.UNKNOWN, f"'{trial.name}' is over"
+            )
         found = self._evaluate(expectation.that, "during", opens, trial.start, counted=trial.start)
         left = None if trial.end is None else trial.end - now
-        return Pending(name, "during", trial.name, "open", found.answer, found.reason, left_s=left)
+        return ExpectationStatus(name, "during", trial.name, "open", found.answer, found.reason, left_s=left)
 
-    def _after(self, expectation: Expectation, trial: str, opens: float, begun: float, now: float) -> Pending:
+    def _after(
+        self, expectation: Expectation, trial: str, opens: float, begun: float, now: float
+    ) -> ExpectationStatus:
         closes = self._times(expectation, begun, opens).closes or opens
         hold, last = self._holds.get((expectation.name, trial), (Hold(0.0, 0.0), NOTHING_SEEN))
         state: Literal["held", "closed", "open"] = (
@@ -324,4 +334,6 @@ class Watch:
         if hold.complete and last.answer is not Answer.VIOLATED:
             state = "held"
         held, left = 0.0 if hold.start is None else now - hold.start, max(0.0, closes - now)
-        return Pending(expectation.name, "after", trial, state, last.answer, last.reason, held, left)
+        return ExpectationStatus(
+            expectation.name, "after", trial, state, last.answer, last.reason, held, left
+        )

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from runner.judge.account import Account
+from runner.judge.state.index import JournalIndex
 from runner.records.exit_codes import ABORTED, HELD, INCONCLUSIVE, NOT_HEALED, VIOLATED
 from runner.records.verdict import ExpectationVerdict, FaultVerdict, Outcome
 
@@ -15,7 +15,7 @@ UNVERIFIED = "see the fault's evidence in report.html; lengthen the fault, or ru
 EARLY = ("violated", "decided")
 """The end reasons of a run that stopped early because its verdict could no longer change."""
 
-_WHY = {
+_END_REASONS = {
     "abort": "the run was aborted",
     "interrupt": "the run was interrupted",
     "error": "the run failed with an error",
@@ -25,24 +25,24 @@ _WHY = {
 }
 
 
-def broken_off(account: Account) -> str:
+def abnormal_end(account: JournalIndex) -> str:
     """Describe why the run ended abnormally, or return an empty string."""
     why = account.end_reason
     if why in ("plan", "end", *EARLY):
         return ""
     detail = str(account.end.get("detail") or "") if account.end else ""
-    text = _WHY.get(why, f"the run ended ({why})")
+    text = _END_REASONS.get(why, f"the run ended ({why})")
     return f"{text}: {detail}" if detail else text
 
 
-def undecided(account: Account) -> bool:
+def undecided(account: JournalIndex) -> bool:
     """Check whether the run aborted only because the steady state or a trigger was never met."""
     unmet = any(e.get("met") is False for e in account.triggers)
     return account.end_reason == "abort" and (account.zero is None or unmet)
 
 
 def conclude(
-    account: Account,
+    account: JournalIndex,
     expectations: Sequence[ExpectationVerdict],
     faults: Sequence[FaultVerdict],
     untold: Sequence[str] = (),
@@ -59,7 +59,7 @@ def conclude(
     violated = [e for e in expectations if e.verdict == "violated"]
     unknown = [e for e in expectations if e.verdict == "unknown"]
     unproved = [f for f in faults if _is_unverified(f)]
-    broken = broken_off(account)
+    broken = abnormal_end(account)
     lost = [o.text(account.start) for o in account.outages if o.since < account.closed]
     reasons = [f"could not be healed: {text}" for text in left]
     reasons += [f"'{f.name}' is not healed: {f.reason}" for f in stayed if f.reason not in left]
@@ -82,7 +82,7 @@ def conclude(
         code = NOT_HEALED
     if not reasons:
         left_out = ", without any fault" if account.header.get("undisturbed") else ""
-        reasons = [_good(expectations, faults, left_out) + _watched(account, expectations)]
+        reasons = [_held_summary(expectations, faults, left_out) + _watched(account, expectations)]
     return verdict, code, tuple(dict.fromkeys(reasons))
 
 
@@ -91,7 +91,7 @@ def _is_unverified(fault: FaultVerdict) -> bool:
 
 
 def remedies(
-    account: Account,
+    account: JournalIndex,
     expectations: Sequence[ExpectationVerdict],
     faults: Sequence[FaultVerdict],
     untold: Sequence[str],
@@ -100,9 +100,9 @@ def remedies(
     unhealed = account.left_behind or any(f.healed is False for f in faults)
     applies = {
         "run 'seatrial heal' on the run's folder": unhealed,
-        "remove the cause of the early end and repeat the run": broken_off(account) and account.zero,
+        "remove the cause of the early end and repeat the run": abnormal_end(account) and account.zero,
         "restore the lost host and repeat the run": any(o.since < account.closed for o in account.outages),
-        UNVERIFIED: not broken_off(account) and any(map(_is_unverified, faults)),
+        UNVERIFIED: not abnormal_end(account) and any(map(_is_unverified, faults)),
         **{e.remedy: e.remedy for e in expectations},
         "make the nodes report the facts that 'abort' and 'until' use": any(untold),
         "add an expectation under 'expect'": not expectations,
@@ -110,7 +110,7 @@ def remedies(
     return tuple(text for text, needed in applies.items() if needed)
 
 
-def _watched(account: Account, expectations: Sequence[ExpectationVerdict]) -> str:
+def _watched(account: JournalIndex, expectations: Sequence[ExpectationVerdict]) -> str:
     """Describe how long ``always`` was monitored, if the run ended early once it was decided."""
     if account.end_reason != "decided" or all(e.phase != "always" for e in expectations):
         return ""
@@ -127,7 +127,9 @@ def _unproved(fault: FaultVerdict) -> str:
     return f"there is no evidence that '{fault.name}' was healed: {fault.reason}"
 
 
-def _good(expectations: Sequence[ExpectationVerdict], faults: Sequence[FaultVerdict], left_out: str) -> str:
+def _held_summary(
+    expectations: Sequence[ExpectationVerdict], faults: Sequence[FaultVerdict], left_out: str
+) -> str:
     slowest = max(
         (e for e in expectations if e.recovery_s is not None), key=lambda e: e.recovery_s or 0.0, default=None
     )

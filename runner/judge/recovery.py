@@ -11,15 +11,15 @@ from dataclasses import replace
 from math import inf
 from typing import Any
 
-from runner.judge.account import Account
-from runner.judge.evidence import Proof
-from runner.judge.marks import EPSILON, Resolution
-from runner.judge.node_marks import NodeMarks
+from runner.judge.fault_verification import Proof
+from runner.judge.node_results import NodeResults
+from runner.judge.sample_results import EPSILON, Resolution
+from runner.judge.state.index import JournalIndex
 from runner.judge.window import Frame, Window
+from runner.predicates.chain_safety import Agree
 from runner.predicates.graph import DegreeRecovers
 from runner.predicates.predicate import Answer
 from runner.predicates.progress import Progress
-from runner.predicates.state import Agree
 from runner.predicates.visibility import exceeds_resolution
 from runner.records.verdict import ExpectationVerdict, NodeVerdict
 from runner.scenario.model import Expectation, Named
@@ -44,7 +44,7 @@ def stage_windows(window: Window) -> dict[str, Window]:
     }
 
 
-def since_planned_s(start: float | None, frame: Frame, account: Account) -> float | None:
+def since_planned_s(start: float | None, frame: Frame, account: JournalIndex) -> float | None:
     """Return the seconds from a fault's planned end to ``start`` (run clock).
 
     For ``after: faults``, count from the last planned end.
@@ -82,7 +82,7 @@ def node_verdicts(window: Window, result: Resolution) -> dict[str, NodeVerdict]:
     return {node: _invariant(marks, result) for node, marks in nodes}
 
 
-def _invariant(marks: NodeMarks, result: Resolution) -> NodeVerdict:
+def _invariant(marks: NodeResults, result: Resolution) -> NodeVerdict:
     if Answer.VIOLATED in marks.first:
         return NodeVerdict("violated", marks.first[Answer.VIOLATED])
     if Answer.UNKNOWN in marks.first and (result.answer is Answer.UNKNOWN or Answer.HELD not in marks.last):
@@ -90,7 +90,7 @@ def _invariant(marks: NodeMarks, result: Resolution) -> NodeVerdict:
     return NodeVerdict("held", marks.last[Answer.HELD])
 
 
-def _recovery(frame: Frame, marks: NodeMarks, result: Resolution) -> NodeVerdict:
+def _recovery(frame: Frame, marks: NodeResults, result: Resolution) -> NodeVerdict:
     """Find when a node recovered: the start of its period in the expectation's hold, else of its own hold."""
     periods = _known_periods(marks, frame.sample_s)
     met = [(start, end) for start, end, answer in periods if answer is Answer.HELD]
@@ -108,7 +108,7 @@ def _recovery(frame: Frame, marks: NodeMarks, result: Resolution) -> NodeVerdict
     return NodeVerdict("unknown", marks.last.get(Answer.UNKNOWN, marks.reason))
 
 
-def _known_periods(marks: NodeMarks, sample_s: float) -> list[tuple[float, float, Answer]]:
+def _known_periods(marks: NodeResults, sample_s: float) -> list[tuple[float, float, Answer]]:
     """Return the periods with a known result, joined across gaps that are shorter than the resolution."""
     periods: list[tuple[float, float, Answer]] = []
     for start, end, answer in marks.periods():

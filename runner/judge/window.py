@@ -10,11 +10,8 @@ from dataclasses import dataclass, field, replace
 from functools import cached_property
 from math import inf
 
-from runner.judge import marks as rules
-from runner.judge.hold import Hold
-from runner.judge.marks import EPSILON, Mark, Resolution, unknown
-from runner.judge.node_marks import NodeMarks
-from runner.judge.that import (
+from runner.judge import sample_results as rules
+from runner.judge.expressions import (
     awaits_witness,
     conjuncts,
     evaluate,
@@ -23,6 +20,9 @@ from runner.judge.that import (
     is_cumulative,
     is_irreversible,
 )
+from runner.judge.hold import Hold
+from runner.judge.node_results import NodeResults
+from runner.judge.sample_results import EPSILON, Resolution, SampleResult, unknown
 from runner.predicates.logic import applicable, conjunction
 from runner.predicates.predicate import Answer, Finding
 from runner.predicates.view import View
@@ -81,7 +81,7 @@ class Track:
     that: That
     cumulative: bool = False
     """Whether only the last result counts, because it covers the window's whole history."""
-    marks: list[Mark] = field(default_factory=list)
+    marks: list[SampleResult] = field(default_factory=list)
     last: Finding | None = None
     first_violated: float | None = None
     withdrawn: Finding | None = None
@@ -126,7 +126,7 @@ class Window:
         self._sampled = [track for track in self.members if not track.cumulative]
         self.joint = self._sampled[0] if len(self._sampled) == 1 else Track(expectation.that)
         """The conjunction of the members that are evaluated at every sample."""
-        self.nodes: dict[str, NodeMarks] = {}
+        self.nodes: dict[str, NodeResults] = {}
         self.finished = False
         self.end = max((end for _, end in frame.spans), default=frame.opens)
         """The time of the last sample that counts, unless a hold is extended."""
@@ -198,19 +198,19 @@ class Window:
             ):
                 found = evaluate(track.that, closing)
                 if found.answer is not Answer.UNKNOWN and track.marks[-1].t == view.now.t:
-                    track.marks[-1] = Mark(view.now.t, found)
+                    track.marks[-1] = SampleResult(view.now.t, found)
                     self._record_nodes(view.now.t, found)
                 elif found.early and track.last.answer is Answer.HELD:
                     track.withdrawn = found
         if len(self._sampled) > 1 and self.joint.marks and self.joint.marks[-1].finding.early:
             found = conjunction(applicable([track.marks[-1].finding for track in self._sampled]))
-            self.joint.marks[-1] = Mark(self.joint.marks[-1].t, found)
+            self.joint.marks[-1] = SampleResult(self.joint.marks[-1].t, found)
 
     def _record_nodes(self, t: float, found: Finding) -> None:
         for node, (answer, reason) in () if self._timing_only else found.nodes.items():
             marks = self.nodes.get(node)
             if marks is None:
-                marks = self.nodes[node] = NodeMarks()
+                marks = self.nodes[node] = NodeResults()
             marks.feed(t, answer, reason)
 
     def incomplete(self) -> Resolution:

@@ -7,12 +7,13 @@ from pathlib import Path
 from typing import Any
 
 from faults.fault import NodeInfo
-from runner.networks import fingerprints, hold
+from runner.networks import fingerprints
+from runner.networks.agents import state_directories
+from runner.networks.agents.transports import AgentWay, local_transport
 from runner.networks.base import group_of
 from runner.networks.capability import Capability
 from runner.networks.description import Network
-from runner.networks.found import FoundDriver
-from runner.networks.ways import AgentWay, here
+from runner.networks.existing_base import FoundDriver
 
 HOST = "this machine"
 
@@ -28,13 +29,13 @@ class AttachDriver(FoundDriver):
     @staticmethod
     def installed() -> Capability:
         """Check whether attaching works on this machine; see ``drivers.installed``."""
-        from runner.networks.attaching import try_attach
+        from runner.networks.attach_check import check_attach
 
-        return try_attach(AttachDriver)
+        return check_attach(AttachDriver)
 
     def _ways(self) -> Mapping[str, AgentWay]:
-        self.state = hold.folder_for(item for n in self.nodes for item in self._find(n).items())
-        return {HOST: here(self.state, self._run, self._complaints)}
+        self.state = state_directories.folder_for(item for n in self.nodes for item in self._find(n).items())
+        return {HOST: local_transport(self.state, self._run, self._complaints)}
 
     def _programs(self, found: Mapping[str, Any]) -> Iterator[fingerprints.NodeProgram]:
         for node in self.nodes:

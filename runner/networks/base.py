@@ -52,8 +52,8 @@ from faults.fault import NodeInfo
 from runner.networks.description import Group, Network
 
 if TYPE_CHECKING:
-    from runner.networks.fleet import Fleet
-    from runner.networks.link import OnEvent
+    from runner.networks.agents.fleet import Fleet
+    from runner.networks.agents.link import OnEvent
 
 Report = Callable[[str], None]
 """A callback that receives one human-readable progress line."""

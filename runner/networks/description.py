@@ -13,13 +13,13 @@ from typing import Annotated, Any, Literal
 from pydantic import Field, model_validator
 
 from faults.fields import Duration, DurationField, NamesField, SetField, Targets, Values, problem
-from faults.shape import SHAPE_KEYS, Shape, check_shape
+from faults.traffic_shaping import SHAPE_KEYS, Shape, check_shape
 
-FORBIDDEN = "kube-"
+SYSTEM_NAMESPACE_PREFIX = "kube-"
 """The prefix of Kubernetes system namespaces, which faults never target."""
 
 
-Word = Annotated[str, Field(json_schema_extra={"type": ["string", "number", "boolean"]})]
+Argument = Annotated[str, Field(json_schema_extra={"type": ["string", "number", "boolean"]})]
 """A command argument, exactly as written in the file."""
 PortField = Annotated[int, Field(ge=1, le=65535)]
 FactName = Annotated[str, Field(pattern=r"^[a-z][a-z0-9_]*$")]
@@ -30,9 +30,9 @@ class Ready(Values):
 
     port: PortField | None = None
     """TCP port on which a ready node listens."""
-    http: Word | None = None
+    http: Argument | None = None
     """URL that returns status 200 to 399 once the node is ready: ``http://$address:8080/health``."""
-    log: Annotated[Word, Field(min_length=1)] | None = None
+    log: Annotated[Argument, Field(min_length=1)] | None = None
     """Text that appears in the node's log once it is ready."""
     within: DurationField = Duration(60)
     """Start-up timeout. The run ends if a node of the group is not ready by then."""
@@ -44,9 +44,9 @@ class Version(Values):
     With ``use: devnet``, ``v2: {}`` is the built-in network under another version name.
     """
 
-    run: Annotated[tuple[Word, ...], Field(min_length=1, default_factory=tuple)]
+    run: Annotated[tuple[Argument, ...], Field(min_length=1, default_factory=tuple)]
     """Command of this version, with the same variables as the group's ``run``."""
-    env: dict[str, Word] = Field(default_factory=dict)
+    env: dict[str, Argument] = Field(default_factory=dict)
     """Environment variables to add to the group's ``env``."""
     bugs: NamesField | None = None
     """Bugs to enable in this version of the built-in network (``use: devnet``)."""
@@ -58,7 +58,7 @@ class NodeList(Targets):
     ``lists: {peers: {of: nodes, each: $address:7000}}`` defines the variable ``$peers``.
     """
 
-    each: Annotated[Word, Field(min_length=1)]
+    each: Annotated[Argument, Field(min_length=1)]
     """Template of one item. Its variables refer to the listed node."""
 
 
@@ -168,13 +168,13 @@ class Setup(Targets):
     once, in a namespace that can reach all nodes. A failed step ends the run.
     """
 
-    run: tuple[Word, ...] | None = None
+    run: tuple[Argument, ...] | None = None
     """Command to run, as a list of arguments."""
     save: FactName | None = None
     """Variable that stores the output: ``save: id`` defines ``$id``, and ``$n1.id`` for other nodes."""
-    copy_: Word | None = Field(default=None, alias="copy")
+    copy_: Argument | None = Field(default=None, alias="copy")
     """File or directory to copy, relative to the scenario file."""
-    to: Word | None = None
+    to: Argument | None = None
     """Destination of ``copy``, such as ``$data``."""
     after: Literal["start"] | None = None
     """``start`` runs the step once all nodes are ready, before the steady state is checked."""

@@ -18,7 +18,7 @@ from faults.fault import NodeInfo
 from runner.networks.base import Missing
 from runner.networks.description import Group
 
-BOOKKEEPING = (
+INTERNAL_LABEL_PREFIXES = (
     "com.docker.compose.",
     "apps.kubernetes.io/pod-index",
     "controller-revision-hash",
@@ -32,7 +32,7 @@ nodes.
 """
 
 
-def found_node(
+def discovered_node(
     group: Group,
     name: str,
     *,
@@ -48,8 +48,8 @@ def found_node(
     number.
     """
     marks = {"label": labels, "annotation": annotations or {}}
-    zone = _told(group, name, "zone", group.zone_from, marks)
-    stake = _told(group, name, "stake", group.stake_from, marks)
+    zone = _metadata_value(group, name, "zone", group.zone_from, marks)
+    stake = _metadata_value(group, name, "stake", group.stake_from, marks)
     if stake and (not re.fullmatch(r"\d{1,15}(?:\.\d+)?", stake) or float(stake) <= 0):
         where = " ".join(f"{kind} '{key}'" for kind, key in group.stake_from.items())
         text = (
@@ -63,18 +63,18 @@ def found_node(
         zone=zone,
         host=host,
         stake=float(stake or 1),
-        labels={key: value for key, value in labels.items() if not key.startswith(BOOKKEEPING)},
+        labels={key: value for key, value in labels.items() if not key.startswith(INTERNAL_LABEL_PREFIXES)},
         comes_back=comes_back,
     )
 
 
-def by_name(node: NodeInfo) -> tuple[tuple[str, int], ...]:
+def natural_sort_key(node: NodeInfo) -> tuple[tuple[str, int], ...]:
     """Return a natural sort key: v2 sorts before v10."""
     parts = re.findall(r"(\D*)(\d*)", node.name)
     return tuple((text, int(number or -1)) for text, number in parts)
 
 
-def _told(
+def _metadata_value(
     group: Group, name: str, what: str, source: Mapping[str, str], marks: Mapping[str, Mapping[str, str]]
 ) -> str:
     """Return the label or annotation named by ``source``; empty without one. Raises Missing."""

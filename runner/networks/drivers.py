@@ -9,11 +9,11 @@ from typing import Any, NamedTuple
 
 from faults.conditions.condition import OnLinks
 from faults.fault import NodeInfo
+from runner.networks.agents.state_directories import HealResult
 from runner.networks.base import Driver, describe_nodes
 from runner.networks.capability import Capability
+from runner.networks.config import DiscoveredGroup, DriverKeys
 from runner.networks.description import Network
-from runner.networks.hold import Healed
-from runner.networks.written import DriverKeys, Sought
 
 
 class DriverEntry(NamedTuple):
@@ -22,19 +22,19 @@ class DriverEntry(NamedTuple):
     made_by: str
     """The driver class, called with ``(network, folder=…)``; ``folder`` contains the scenario file."""
     keys: str
-    """The ``written.DriverKeys`` subclass; separate so that parsing avoids the slow driver import."""
+    """The ``config.DriverKeys`` subclass; separate so that parsing avoids the slow driver import."""
 
 
 DRIVERS: Mapping[str, DriverEntry] = {
-    "local": DriverEntry("runner.networks.local:LocalDriver", "runner.networks.written:Here"),
-    "attach": DriverEntry("runner.networks.attach:AttachDriver", "runner.networks.written:Attached"),
-    "ssh": DriverEntry("runner.networks.ssh:SshDriver", "runner.networks.inventory.written:Hosts"),
+    "local": DriverEntry("runner.networks.local:LocalDriver", "runner.networks.config:LocalSettings"),
+    "attach": DriverEntry("runner.networks.attach:AttachDriver", "runner.networks.config:AttachSettings"),
+    "ssh": DriverEntry("runner.networks.ssh:SshDriver", "runner.networks.inventory.config:SshSettings"),
     "docker": DriverEntry(
-        "runner.networks.docker.driver:DockerDriver", "runner.networks.docker.written:DockerPlace"
+        "runner.networks.docker.driver:DockerDriver", "runner.networks.docker.config:DockerSettings"
     ),
     "kubernetes": DriverEntry(
         "runner.networks.kubernetes.driver:KubernetesDriver",
-        "runner.networks.kubernetes.written:ClusterPlace",
+        "runner.networks.kubernetes.config:KubernetesSettings",
     ),
 }
 """The drivers, keyed by the value of ``network.driver``."""
@@ -42,11 +42,11 @@ DRIVERS: Mapping[str, DriverEntry] = {
 
 def driver_keys(name: str) -> type[DriverKeys]:
     """Return the class that defines a driver's ``network`` keys and static properties."""
-    found: type[DriverKeys] = _named(_entry(name).keys)
+    found: type[DriverKeys] = _import_object(_entry(name).keys)
     return found
 
 
-def group_of(name: str) -> type[Sought] | None:
+def group_of(name: str) -> type[DiscoveredGroup] | None:
     """Return the group model of a driver with discovery, or None for other drivers."""
     return driver_keys(name).groups if name in DRIVERS else None
 
@@ -76,10 +76,10 @@ def foretell(network: Network) -> Sequence[str]:
     return [] if asked is None else list(asked(network))
 
 
-def heal(network: Network) -> Iterator[tuple[str, Healed]]:
+def heal(network: Network) -> Iterator[tuple[str, HealResult]]:
     """Undo the faults that dead runs left on remote hosts; yield each location and its result.
 
-    ``hold.heal_all`` covers agents on this machine. Raises NetworkError.
+    ``state_directories.heal_all`` covers agents on this machine. Raises NetworkError.
     """
     asked = getattr(_class_of(network.driver), "heal", None)
     return iter(()) if asked is None else asked(network)
@@ -122,14 +122,14 @@ def lease_of(network: Network) -> float:
 def _entry(name: str) -> DriverEntry:
     """Return a driver's entry. The first release registered only ``module:class``, with no keys."""
     entry: DriverEntry | str = DRIVERS[name]
-    return DriverEntry(entry, "runner.networks.written:Attached") if isinstance(entry, str) else entry
+    return DriverEntry(entry, "runner.networks.config:AttachSettings") if isinstance(entry, str) else entry
 
 
 def _class_of(name: str) -> type[Any]:
-    found: type[Any] = _named(_entry(name).made_by)
+    found: type[Any] = _import_object(_entry(name).made_by)
     return found
 
 
-def _named(where: str) -> Any:
+def _import_object(where: str) -> Any:
     module, _, name = where.partition(":")
     return getattr(importlib.import_module(module), name)

@@ -16,8 +16,8 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any
 
-from faults.agent import executables
-from runner.networks.link import LinkError, OnEvent
+from faults.agent.processes import executables
+from runner.networks.agents.link import LinkError, OnEvent
 
 
 @dataclass(frozen=True)
@@ -66,20 +66,20 @@ def of_image(group: str, name: str, digest: str) -> NodeProgram:
     return NodeProgram(group, name, sha256=sha256 if known else None)
 
 
-def tell(programs: Iterable[NodeProgram], on_event: OnEvent) -> None:
+def emit_programs(programs: Iterable[NodeProgram], on_event: OnEvent) -> None:
     """Hash the programs in a background thread, then emit the ``programs`` event."""
     sought = list(dict.fromkeys(programs))
 
     def work() -> None:
         known: dict[tuple[int, int], str] = {}
-        found = {tuple(told.items()): told for told in (_told(program, known) for program in sought)}
+        found = {tuple(told.items()): told for told in (_fingerprint(program, known) for program in sought)}
         on_event({"event": "programs", "at": time.monotonic(), "programs": list(found.values())})
 
     if sought:
         threading.Thread(target=work, name="programs", daemon=True).start()
 
 
-def _told(program: NodeProgram, known: dict[tuple[int, int], str]) -> dict[str, Any]:
+def _fingerprint(program: NodeProgram, known: dict[tuple[int, int], str]) -> dict[str, Any]:
     sha256, why = program.sha256, ""
     if program.file:
         try:

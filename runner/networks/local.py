@@ -22,15 +22,16 @@ from faults.fault import NodeInfo, Pool
 from faults.fields import Targets
 from faults.select import select
 from runner import input_files
-from runner.networks import commands, fingerprints, hold, programs
+from runner.networks import command_variables, fingerprints, program_lookup
+from runner.networks.agents import state_directories
+from runner.networks.agents.fleet import Fleet
+from runner.networks.agents.link import AgentLink, LinkError, OnEvent
 from runner.networks.base import Meanwhile, Missing, NetworkError, Report, describe_nodes, group_of, nothing
 from runner.networks.description import DEVNET_PORTS, Group, Network
-from runner.networks.fleet import Fleet
-from runner.networks.link import AgentLink, LinkError, OnEvent
-from runner.networks.ready import wait_ready
-from runner.networks.setting_up import SettingUp
+from runner.networks.readiness import wait_ready
+from runner.networks.setup_steps import SetupRunner
 
-AGENT = hold.AGENT
+AGENT = state_directories.AGENT
 EXIT_WITHIN_S = 10.0
 HOST = "local"
 DISK_BYTES = 1 << 30
@@ -54,17 +55,17 @@ class LocalDriver:
         self._agent: subprocess.Popen[bytes] | None = None
         self._state: Path | None = None
         """The directory of undo records for changes that would outlive the agent."""
-        self._setting_up: SettingUp
+        self._setting_up: SetupRunner
 
     def open(self, folder: Path, *, run: str, lease_s: float, on_event: OnEvent) -> None:
         """Start the agent, the namespaces and the links; no process of the network runs yet."""
-        if lacking := programs.missing(self.network, self._base):
+        if lacking := program_lookup.missing(self.network, self._base):
             raise Missing("; ".join(lacking))
         self._run, self._on_event = folder.resolve(), on_event
         for part in ("data", "logs"):
             (self._run / part).mkdir(exist_ok=True)
         complaints = self._run / "logs" / "agent.log"
-        self._state = hold.lab_folder(run)
+        self._state = state_directories.lab_folder(run)
         records = [] if self._state is None else ["--state", str(self._state)]
         to_agent, from_agent = os.pipe(), os.pipe()
         with complaints.open("wb") as errors:
@@ -104,12 +105,12 @@ class LocalDriver:
         home = self._run / ".home"  # for set-up commands that belong to no node
         if self.network.setup:
             home.mkdir(exist_ok=True)
-        self._setting_up = SettingUp(
+        self._setting_up = SetupRunner(
             self.network,
             base=self._base,
             run=self._run,
             link=self.link,
-            env={**_inherited(), "HOME": str(home)},
+            env={**_base_environment(), "HOME": str(home)},
             values=lambda: self._variables(early=True),
             choose=self._select,
         )
@@ -133,9 +134,9 @@ class LocalDriver:
             for group in self.network.groups:
                 if not group.waits:
                     self._start_group(group, report)
-            fingerprints.tell(self._programs(), self._on_event)
+            fingerprints.emit_programs(self._programs(), self._on_event)
             self._setting_up.after_start(report, meanwhile)
-        except commands.UnknownName as error:
+        except command_variables.UnknownVariable as error:
             raise NetworkError(str(error)) from None
         except LinkError as error:
             raise NetworkError(f"agent request failed: {error}") from None
@@ -144,7 +145,7 @@ class LocalDriver:
         """Run the ``after: start`` steps that target this node."""
         try:
             self._setting_up.rerun_for(name)
-        except commands.UnknownName as error:
+        except command_variables.UnknownVariable as error:
             raise NetworkError(str(error)) from None
 
     def close(self) -> list[str]:
@@ -164,7 +165,10 @@ class LocalDriver:
             left.append("the agent did not exit in time and had to be killed")
         self._agent = None
         if self._state is not None:
-            left += [f"{text}: run 'seatrial heal' to retry the cleanup" for text in hold.leave(self._state)]
+            left += [
+                f"{text}: run 'seatrial heal' to retry the cleanup"
+                for text in state_directories.heal_and_remove(self._state)
+            ]
         return left
 
     @property
@@ -199,7 +203,7 @@ class LocalDriver:
         by_group = {name: g for g in self.network.groups for name in g.members}
         run = str(self._run)
         everyone = {
-            n.name: commands.values_of(
+            n.name: command_variables.node_variables(
                 n,
                 run=run,
                 data=str(self.data_of(n.name)),
@@ -210,8 +214,8 @@ class LocalDriver:
         }
         for group in self.network.groups:
             try:
-                lists = commands.lists_of(group, everyone, self._select)
-            except commands.UnknownName:
+                lists = command_variables.expand_lists(group, everyone, self._select)
+            except command_variables.UnknownVariable:
                 if not early:
                     raise
                 lists = {}
@@ -222,18 +226,21 @@ class LocalDriver:
     def _argv(self, node: NodeInfo) -> list[str]:
         group = group_of(self.network, node.name)
         everyone = self._variables()
-        return commands.substitute_all(group.run, everyone[node.name], everyone)
+        return command_variables.substitute_all(group.run, everyone[node.name], everyone)
 
     def _described(self, node: NodeInfo, words: Sequence[str]) -> dict[str, Any]:
         group = group_of(self.network, node.name)
         env: dict[str, str] = {}
         if node.address:
             everyone = self._variables()
-            env = {k: commands.substitute(v, everyone[node.name], everyone) for k, v in group.env.items()}
+            env = {
+                k: command_variables.substitute(v, everyone[node.name], everyone)
+                for k, v in group.env.items()
+            }
         return {
             "name": node.name,
             "run": list(words),
-            "env": {**_inherited(), "HOME": str(self.data_of(node.name)), **env},
+            "env": {**_base_environment(), "HOME": str(self.data_of(node.name)), **env},
             "cwd": str(self._base.resolve()),
             "log": str(self.log_of(node.name)),
             "data": str(self.data_of(node.name)),
@@ -259,9 +266,10 @@ class LocalDriver:
         out: dict[str, dict[str, Any]] = {}
         for name, version in group.versions.items():
             out[name] = {
-                "run": commands.substitute_all(version.run, everyone[node.name], everyone),
+                "run": command_variables.substitute_all(version.run, everyone[node.name], everyone),
                 "env": {
-                    k: commands.substitute(v, everyone[node.name], everyone) for k, v in version.env.items()
+                    k: command_variables.substitute(v, everyone[node.name], everyone)
+                    for k, v in version.env.items()
                 },
             }
             if group.use == "devnet":
@@ -289,14 +297,14 @@ class LocalDriver:
         everyone = self._variables() if group.files else {}
         out = {}
         for name, source in group.files.items():
-            path = self._base / commands.substitute(source, everyone[node.name], everyone)
+            path = self._base / command_variables.substitute(source, everyone[node.name], everyone)
             try:
                 text = input_files.read_text(path)
             except OSError as error:
                 raise NetworkError(
                     f"{node.name}: 'files' names {path}, which cannot be read: {error.strerror}"
                 ) from None
-            out[name] = commands.substitute(text, everyone[node.name], everyone)
+            out[name] = command_variables.substitute(text, everyone[node.name], everyone)
         return out
 
     def _devnet_config(self, node: NodeInfo, group: Group) -> dict[str, Any]:
@@ -334,7 +342,7 @@ class LocalDriver:
             "spawner",
             name="devnet",
             argv=[sys.executable, "-s", "-m", "runner.devnet.spawner"],
-            env={**_inherited(), "PYTHONPATH": str(AGENT.parents[2])},
+            env={**_base_environment(), "PYTHONPATH": str(AGENT.parents[2])},
             cwd="/",
             log=str(self._run / "logs" / "spawner.log"),
         )
@@ -349,9 +357,9 @@ class LocalDriver:
         wait_ready(self, group, self._meanwhile)
 
 
-def _inherited() -> dict[str, str]:
+def _base_environment() -> dict[str, str]:
     """Return the nodes' base environment: PATH, locale and time zone, but no user data."""
     return {k: os.environ[k] for k in ("LANG", "LC_ALL", "TZ") if k in os.environ} | {
-        "PATH": programs.path(),
+        "PATH": program_lookup.path(),
         "HOME": "/nonexistent",
     }

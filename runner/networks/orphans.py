@@ -10,8 +10,8 @@ from dataclasses import dataclass
 from itertools import pairwise
 from pathlib import Path
 
-from faults.agent import syscalls
-from faults.agent.holds.limits.groups import leftovers, remove_leftover
+from faults.agent.conditions.limits.cgroups import leftovers, remove_leftover
+from faults.agent.kernel import syscalls
 
 MARK = os.path.join("faults", "agent", "__main__.py").encode()
 DAEMONS = (b"attach", b"heal")
@@ -34,7 +34,7 @@ def local_agents() -> list[LocalAgent]:
     seen: dict[int, tuple[int, int]] = {}
     for entry in Path("/proc").iterdir():
         pid = int(entry.name) if entry.name.isdigit() else 0
-        if _is_local(_cmdline(pid)) and _is_ours(entry) and (stat := _stat(pid)) is not None:
+        if _is_local(_cmdline(pid)) and _may_signal(entry) and (stat := _stat(pid)) is not None:
             seen[pid] = stat
     outer = [(pid, stat) for pid, stat in seen.items() if stat[0] not in seen]
     return sorted(
@@ -86,7 +86,7 @@ def _is_local(cmdline: bytes) -> bool:
     return any(MARK in word and after not in DAEMONS for word, after in pairwise(words))
 
 
-def _is_ours(entry: Path) -> bool:
+def _may_signal(entry: Path) -> bool:
     with suppress(OSError):
         return os.geteuid() == 0 or entry.stat().st_uid == os.geteuid()
     return False

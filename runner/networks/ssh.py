@@ -17,15 +17,16 @@ from pathlib import Path, PurePosixPath
 from typing import Any
 
 from faults.fault import NodeInfo
-from runner.networks import delivery, fingerprints, hold
+from runner.networks import fingerprints
+from runner.networks.agents import deployment, state_directories
+from runner.networks.agents.fleet import MAX_CONCURRENT_REQUESTS
+from runner.networks.agents.link import LinkError
+from runner.networks.agents.transports import CommandTransport
 from runner.networks.attach import AttachDriver
 from runner.networks.base import NetworkError
 from runner.networks.capability import Capability
 from runner.networks.description import Network
-from runner.networks.fleet import MOST_AT_ONCE
 from runner.networks.inventory.host import Host
-from runner.networks.link import LinkError
-from runner.networks.ways import ByCommand
 
 CONNECT_WITHIN_S = 10
 OPTIONS = {
@@ -64,8 +65,14 @@ class SshDriver(AttachDriver):
         """Check that each host accepts the login and can run an agent; see ``drivers.examine``."""
         yield replace(SshDriver.installed(), needed=True)
         for one in place.get("inventory", ()):
-            argv = command(Host(**one), place, delivery.piped(["heal", "--state", f"{delivery.STATE}/none"]))
-            healed = hold.healed_by(argv, Path(one["name"]), delivery.sent())
+            argv = command(
+                Host(**one),
+                place,
+                deployment.bootstrap_command(["heal", "--state", f"{deployment.STATE}/none"]),
+            )
+            healed = state_directories.run_heal_command(
+                argv, Path(one["name"]), deployment.bootstrap_payload()
+            )
             detail = healed.left[0] if healed.left else "SSH login works and the agent can run as root"
             yield Capability(f"host {one['name']}", not healed.left, True, detail, "")
 
@@ -76,11 +83,13 @@ class SshDriver(AttachDriver):
         yield f"an agent over ssh, as root, on each of {', '.join(hosts)}"
 
     @staticmethod
-    def heal(network: Network) -> Iterator[tuple[str, hold.Healed]]:
+    def heal(network: Network) -> Iterator[tuple[str, state_directories.HealResult]]:
         """Undo the faults that a dead run left on the hosts; see ``drivers.heal``."""
         ways = SshDriver(network, folder="/")._ways().values()
-        with ThreadPoolExecutor(MOST_AT_ONCE) as pool:
-            healed = pool.map(lambda way: hold.healed_by(way.heal, way.state, way.sent), ways)
+        with ThreadPoolExecutor(MAX_CONCURRENT_REQUESTS) as pool:
+            healed = pool.map(
+                lambda way: state_directories.run_heal_command(way.heal, way.state, way.sent), ways
+            )
             yield from zip((str(way.state) for way in ways), healed, strict=True)
 
     @property
@@ -90,19 +99,21 @@ class SshDriver(AttachDriver):
 
     # -- FoundDriver hooks
 
-    def _ways(self) -> Mapping[str, ByCommand]:
+    def _ways(self) -> Mapping[str, CommandTransport]:
         sought: dict[str, list[tuple[str, str]]] = {}
         for node in self.nodes:
             sought.setdefault(node.host, [("host", node.host)]).extend(self._find(node).items())
-        return {host: self._way(host, hold.key_for(items)) for host, items in sought.items()}
+        return {host: self._way(host, state_directories.key_for(items)) for host, items in sought.items()}
 
-    def _way(self, host: str, key: str) -> ByCommand:
-        state = f"{delivery.STATE}/{key}"
+    def _way(self, host: str, key: str) -> CommandTransport:
+        state = f"{deployment.STATE}/{key}"
         attach, heal = (
-            command(self._hosts[host], self.network.place, delivery.piped(words))
+            command(self._hosts[host], self.network.place, deployment.bootstrap_command(words))
             for words in (["attach", "--state", state, "--run", self._run], ["heal", "--state", state])
         )
-        return ByCommand(attach, heal, Path(f"{host}:{state}"), self._run, self._complaints, delivery.sent())
+        return CommandTransport(
+            attach, heal, Path(f"{host}:{state}"), self._run, self._complaints, deployment.bootstrap_payload()
+        )
 
     def _host_of(self, node: NodeInfo) -> str:
         return node.host

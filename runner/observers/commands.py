@@ -8,9 +8,9 @@ from collections.abc import Mapping
 from typing import Any
 
 from runner.observers import facts as mapped
-from runner.observers.answers import read_document
-from runner.observers.observer import Observer, Reading, Senseless
-from runner.observers.places import Lines
+from runner.observers.http_json import read_document
+from runner.observers.json_path import KeyValueLines
+from runner.observers.observer import InvalidResponse, Observer, Reading
 
 _PAIR = re.compile(r"\s*([^:=]+?)\s*[:=]\s*(.*?)\s*\Z")
 
@@ -19,19 +19,19 @@ def command(name: str, facts: Mapping[str, Any], request: Mapping[str, Any]) -> 
     """Create an observer for ``request["command"]``, run in the node's network namespace."""
 
     def read(body: str, asked: int | None = None) -> Reading:
-        return read_document(printed(body), name, facts, asked)
+        return read_document(parse_output(body), name, facts, asked)
 
     points = mapped.points_of(facts)
     return Observer(name, 0, "", read, tuple(facts), points=points, request=request, read_at=read)
 
 
-def printed(text: str) -> Any:
+def parse_output(text: str) -> Any:
     """Parse a program's output as JSON or key-value lines. Raises Senseless if it is empty."""
     text = text.removeprefix("\ufeff").strip()
     if not text:
-        raise Senseless("the observer command printed nothing")
+        raise InvalidResponse("the observer command printed nothing")
     try:
         return json.loads(text)
     except (ValueError, RecursionError):
         pairs = (_PAIR.match(line) for line in text.splitlines())
-        return Lines({pair[1]: pair[2] for pair in pairs if pair is not None}, whole=text)
+        return KeyValueLines({pair[1]: pair[2] for pair in pairs if pair is not None}, whole=text)

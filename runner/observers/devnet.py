@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from pydantic_core import from_json
 
-from runner.observers.answers import http
+from runner.observers.http_json import http
 from runner.observers.observer import Observer, Reading, declare
 
 _PLAIN = ("height", "peers", "synced", "layer", "turn", "version")

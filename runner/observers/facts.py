@@ -18,9 +18,9 @@ import json
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
+from runner.observers.json_path import find, mentions
 from runner.observers.observer import Observer, Reading
-from runner.observers.places import find, mentions
-from runner.observers.values import Unreadable, height, moment, plain
+from runner.observers.values import InvalidValue, parse_height, parse_timestamp, to_scalar
 
 CLOCK = "clock_error"
 AGE = "_age"
@@ -35,7 +35,7 @@ def points_of(facts: Mapping[str, Any]) -> frozenset[str]:
     )
 
 
-def places_of(facts: Mapping[str, Any]) -> Iterator[str]:
+def json_paths(facts: Mapping[str, Any]) -> Iterator[str]:
     """Yield every JSON path in a mapping."""
     for written in facts.values():
         inner = written.values() if isinstance(written, Mapping) else (written,)
@@ -45,7 +45,7 @@ def places_of(facts: Mapping[str, Any]) -> Iterator[str]:
 
 def inputs_of(written: Any, fields: Iterable[str]) -> list[str]:
     """Return the ``fields`` that one fact's definition refers to."""
-    places = list(places_of({"": written}))
+    places = list(json_paths({"": written}))
     return [field for field in fields if any(mentions(place, field) for place in places)]
 
 
@@ -54,23 +54,23 @@ def read(document: Any, facts: Mapping[str, Any], asked: int | None = None) -> R
 
     ``asked`` is the queried height.
     """
-    out = _Found()
+    out = _ExtractedFacts()
     for name, written in facts.items():
         try:
-            _take(out, name, written, document, asked)
-        except Unreadable as why:
+            _extract(out, name, written, document, asked)
+        except InvalidValue as why:
             out.why = out.why or f"{name} {why}"
     if facts and not out.facts and not out.why and out.wall_s is None and not out.since:
-        out.why = _nothing(document, facts)
+        out.why = _no_facts_message(document, facts)
     return Reading(out.facts, out.points, out.wall_s, out.since, out.why)
 
 
-def following(facts: Mapping[str, Any]) -> Observer:
+def derived_observer(facts: Mapping[str, Any]) -> Observer:
     """Create an observer for derived facts, whose input document is the node's other facts."""
     return Observer("its facts", 0, "", lambda told: read(json.loads(told), facts), tuple(facts))
 
 
-class _Found:
+class _ExtractedFacts:
     def __init__(self) -> None:
         self.facts: dict[str, Any] = {}
         self.points: dict[str, list[list[Any]]] = {}
@@ -79,7 +79,7 @@ class _Found:
         self.why = ""
 
 
-def _take(out: _Found, name: str, written: Any, document: Any, asked: int | None) -> None:
+def _extract(out: _ExtractedFacts, name: str, written: Any, document: Any, asked: int | None) -> None:
     if isinstance(written, list | tuple):
         point = _point(document, written, asked)
         if point is not None:
@@ -93,7 +93,7 @@ def _take(out: _Found, name: str, written: Any, document: Any, asked: int | None
     elif isinstance(written, Mapping):
         value = find(document, written["not"], asked)
         if value is not None:
-            out.facts[name] = not plain(value)
+            out.facts[name] = not to_scalar(value)
     else:
         _value(out, name, find(document, written, asked))
 
@@ -104,26 +104,26 @@ def _point(document: Any, places: Any, asked: int | None) -> list[Any] | None:
     if at is None or digest is None or digest == "":
         return None
     if isinstance(digest, list | dict):
-        raise Unreadable("has an invalid hash: expected a string, got a list or a mapping")
-    return [height(at), str(digest)]
+        raise InvalidValue("has an invalid hash: expected a string, got a list or a mapping")
+    return [parse_height(at), str(digest)]
 
 
-def _value(out: _Found, name: str, value: Any) -> None:
+def _value(out: _ExtractedFacts, name: str, value: Any) -> None:
     if value is None:
         return
     if name == CLOCK or name.endswith(AGE):
-        at = moment(value)
+        at = parse_timestamp(value)
         if at is not None and name == CLOCK:
             out.wall_s = at
         elif at is not None:
             out.since[name] = at
-        elif name == CLOCK or plain(value):  # zero means that the event has not happened yet
-            out.facts[name] = plain(value)
+        elif name == CLOCK or to_scalar(value):  # zero means that the event has not happened yet
+            out.facts[name] = to_scalar(value)
     else:
-        out.facts[name] = plain(value, fractions=name != "version")
+        out.facts[name] = to_scalar(value, fractions=name != "version")
 
 
-def _nothing(document: Any, facts: Mapping[str, Any]) -> str:
+def _no_facts_message(document: Any, facts: Mapping[str, Any]) -> str:
     """Explain why no fact was found. List the response's keys, since the paths are likely wrong."""
     there = ", ".join(list(document)[:6]) if isinstance(document, dict) else ""
     has = f"; its keys are {there}" if there else "; it is empty" if document in ({}, [], None, "") else ""

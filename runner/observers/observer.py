@@ -16,18 +16,18 @@ from hashlib import blake2b
 from types import MappingProxyType
 from typing import Any
 
-from runner.observers.values import LARGEST
+from runner.observers.values import MAX_NUMBER
 
 Facts = Mapping[str, Any]
 
-LONGEST_TEXT = 500
+MAX_TEXT_LENGTH = 500
 """The maximum length of a string fact. A longer one is truncated and ends in a hash of it all."""
-MOST_POINTS = 2000
+MAX_POINTS = 2000
 """The maximum number of recent points kept per fact and response."""
 _NUMBERS = (int, float)
 
 
-class Senseless(ValueError):
+class InvalidResponse(ValueError):
     """A response cannot be parsed: it is malformed, incomplete, or has a value out of range."""
 
 
@@ -89,10 +89,10 @@ class Observer:
             ):
                 return _bounded_reading(read)
             return Reading(before.facts, before.points, _wall(read), read.since, before.why, read.error)
-        except Senseless:
+        except InvalidResponse:
             raise
         except (ValueError, LookupError, TypeError, AttributeError, ArithmeticError, RecursionError) as why:
-            raise Senseless(f"its response cannot be parsed: {str(why)[:LONGEST_TEXT]}") from None
+            raise InvalidResponse(f"its response cannot be parsed: {str(why)[:MAX_TEXT_LENGTH]}") from None
 
 
 def _bounded_reading(read: Reading) -> Reading:
@@ -102,12 +102,12 @@ def _bounded_reading(read: Reading) -> Reading:
             facts[name] = _bounded(value)
             if name in read.points:
                 points[name] = _points(read.points[name])
-        except Senseless as impossible:
+        except InvalidResponse as impossible:
             facts.pop(name, None)
             why = why or f"{name} is {impossible}"
     for name in read.points.keys() - read.facts.keys():
         points[name] = _points(read.points[name])
-    return Reading(facts, points, _wall(read), read.since, why[:LONGEST_TEXT], read.error)
+    return Reading(facts, points, _wall(read), read.since, why[:MAX_TEXT_LENGTH], read.error)
 
 
 def _wall(read: Reading) -> float | None:
@@ -120,16 +120,16 @@ _presets: dict[str, Observer] = {}
 def _bounded(value: Any) -> Any:
     """Limit a fact's size for the journal. Raises Senseless for an invalid type or number."""
     if isinstance(value, str):
-        return _cut(value)
+        return _truncate(value)
     if isinstance(value, _NUMBERS):  # includes bool
-        if not (math.isfinite(value) and abs(value) < LARGEST):
-            raise Senseless("a number outside the supported range")
+        if not (math.isfinite(value) and abs(value) < MAX_NUMBER):
+            raise InvalidResponse("a number outside the supported range")
         return value
     if isinstance(value, list):
-        return [_bounded(int(value[0])), _cut(str(value[1]))]
+        return [_bounded(int(value[0])), _truncate(str(value[1]))]
     if value is None:
         return value
-    raise Senseless(f"of the unsupported type {type(value).__name__}")
+    raise InvalidResponse(f"of the unsupported type {type(value).__name__}")
 
 
 def _points(told: list[list[Any]]) -> list[Any]:
@@ -140,18 +140,21 @@ def _points(told: list[list[Any]]) -> list[Any]:
     """
     return [
         [p[0], p[1]]
-        if type(p[0]) is int and -LARGEST < p[0] < LARGEST and type(p[1]) is str and len(p[1]) <= LONGEST_TEXT
+        if type(p[0]) is int
+        and -MAX_NUMBER < p[0] < MAX_NUMBER
+        and type(p[1]) is str
+        and len(p[1]) <= MAX_TEXT_LENGTH
         else _bounded(list(p))
-        for p in told[-MOST_POINTS:]
+        for p in told[-MAX_POINTS:]
     ]
 
 
-def _cut(text: str) -> str:
+def _truncate(text: str) -> str:
     """Truncate a long string, appending a hash so that different strings stay different."""
-    if len(text) <= LONGEST_TEXT:
+    if len(text) <= MAX_TEXT_LENGTH:
         return text
     digest = blake2b(text.encode("utf-8", "replace"), digest_size=8).hexdigest()
-    return f"{text[: LONGEST_TEXT - len(digest) - 1]}…{digest}"
+    return f"{text[: MAX_TEXT_LENGTH - len(digest) - 1]}…{digest}"
 
 
 def declare(observer: Observer) -> Observer:
@@ -162,12 +165,12 @@ def declare(observer: Observer) -> Observer:
 
 def catalogue() -> Mapping[str, Observer]:
     """Return the presets that are implemented in Python, by name."""
-    _find()
+    _import_observers()
     return MappingProxyType(dict(sorted(_presets.items())))
 
 
 @cache
-def _find() -> None:
+def _import_observers() -> None:
     """Import all modules of this package, so that they register their observers."""
     import runner.observers as package
 

@@ -10,7 +10,7 @@ import re
 from collections.abc import Iterator, Mapping
 
 from runner.observers.facts import read as read_facts
-from runner.observers.observer import Observer, Reading, Senseless
+from runner.observers.observer import InvalidResponse, Observer, Reading
 
 _SERIES = re.compile(r"([a-zA-Z_:][a-zA-Z0-9_:]*)\s*(?:\{(.*)\})?(?:\.([a-zA-Z_][a-zA-Z0-9_]*))?")
 _LINE = re.compile(r'([a-zA-Z_:][a-zA-Z0-9_:]*)(?:\{((?:[^"}]|"(?:[^"\\]|\\.)*")*)\})?\s+(\S+)')
@@ -20,16 +20,16 @@ _ESCAPED = {"\\n": "\n", '\\"': '"', "\\\\": "\\"}
 Labels = Mapping[str, str]
 
 
-class NoSeries(ValueError):
+class InvalidSelector(ValueError):
     """An invalid series selector."""
 
 
-def series(text: str) -> tuple[str, Labels, str | None]:
+def parse_selector(text: str) -> tuple[str, Labels, str | None]:
     """Parse a selector into metric name, labels and the label to read, if any. Raises NoSeries."""
     found = _SERIES.fullmatch(text.strip())
     labels = None if found is None else _labels(found[2] or "")
     if found is None or labels is None:
-        raise NoSeries(
+        raise InvalidSelector(
             f"'{text}' is not a valid series selector: write name, name{{label=\"value\"}} or name.label"
         )
     return found[1], labels, found[3]
@@ -56,7 +56,7 @@ def _lines(body: str) -> Iterator[tuple[str, Labels, str]]:
 
 def prometheus(path: str, port: int, facts: Mapping[str, str]) -> Observer:
     """Create an observer that scrapes ``path``. Only the selected metrics leave the node's host."""
-    wanted = {fact: series(place) for fact, place in facts.items()}
+    wanted = {fact: parse_selector(place) for fact, place in facts.items()}
     names = sorted({name for name, _, _ in wanted.values()})
 
     def read(body: str) -> Reading:
@@ -72,7 +72,7 @@ def prometheus(path: str, port: int, facts: Mapping[str, str]) -> Observer:
                 why = (
                     why
                     or f"{len(fits)} series match '{facts[fact]}': add labels to select one, "
-                    f"as in {_shown(fits)}"
+                    f"as in {_format_labels(fits)}"
                 )
             elif values:
                 document[fact] = values.pop() if label else _number(values.pop())
@@ -84,7 +84,7 @@ def prometheus(path: str, port: int, facts: Mapping[str, str]) -> Observer:
     return Observer(path, port, path, read, tuple(facts), request={"keep": names})
 
 
-def _shown(fits: list[tuple[Labels, str]]) -> str:
+def _format_labels(fits: list[tuple[Labels, str]]) -> str:
     return "{" + ", ".join(f'{k}="{v}"' for k, v in fits[0][0].items())[:80] + "}"
 
 
@@ -93,5 +93,7 @@ def _number(text: str) -> float | int:
     try:
         value = float(text)
     except ValueError:
-        raise Senseless(f"its response is not valid Prometheus text: {text[:40]} is not a number") from None
+        raise InvalidResponse(
+            f"its response is not valid Prometheus text: {text[:40]} is not a number"
+        ) from None
     return int(value) if value.is_integer() else value

@@ -10,9 +10,9 @@ import re
 from datetime import UTC, datetime
 from typing import Any
 
-LARGEST = 2**64
+MAX_NUMBER = 2**64
 """The limit for numeric facts. Larger values are hashes or amounts, and are kept as strings."""
-AGES_END = 1e8
+MIN_UNIX_TIME_S = 1e8
 """The threshold in seconds (about three years) from which a number is a Unix time, not an age."""
 
 _WHOLE = re.compile(r"-?(?:0|[1-9][0-9]*)\Z", re.ASCII)
@@ -22,11 +22,11 @@ _UNITS = ((1e11, 1.0), (1e14, 1e3), (1e17, 1e6), (math.inf, 1e9))
 """(upper bound, divisor) for detecting Unix times in seconds, milli-, micro- or nanoseconds."""
 
 
-class Unreadable(ValueError):
+class InvalidValue(ValueError):
     """A value cannot be used as a fact. The message is worded to follow the fact's name."""
 
 
-def plain(value: Any, *, fractions: bool = True) -> Any:
+def to_scalar(value: Any, *, fractions: bool = True) -> Any:
     """Convert a response value to a number, boolean or string. Lists and mappings give their length.
 
     ``fractions`` controls whether a string such as ``1.10`` is a number; disable it for versions. Raises
@@ -35,8 +35,8 @@ def plain(value: Any, *, fractions: bool = True) -> Any:
     if isinstance(value, str):
         return _of_text(value, fractions)
     if isinstance(value, float) and not math.isfinite(value):
-        raise Unreadable(f"is not a finite number ({value})")
-    if isinstance(value, int | float) and not isinstance(value, bool) and abs(value) >= LARGEST:
+        raise InvalidValue(f"is not a finite number ({value})")
+    if isinstance(value, int | float) and not isinstance(value, bool) and abs(value) >= MAX_NUMBER:
         # As a string, the value can still be compared between nodes.
         return repr(value)
     return len(value) if isinstance(value, list | dict) else value
@@ -47,38 +47,38 @@ def _of_text(text: str, fractions: bool) -> Any:
         return text == "true"
     if _WHOLE.match(text) and len(text) <= 20:
         number = int(text)
-        return number if abs(number) < LARGEST else text
+        return number if abs(number) < MAX_NUMBER else text
     if _HEX.match(text):
         return int(text, 16)
     return float(text) if fractions and len(text) <= 30 and _FRACTION.match(text) else text
 
 
-def height(value: Any) -> int:
+def parse_height(value: Any) -> int:
     """Parse a block height. Raises Unreadable."""
-    number = plain(value)
+    number = to_scalar(value)
     if isinstance(number, float) and number.is_integer():
         number = int(number)
     if isinstance(number, bool) or not isinstance(number, int) or isinstance(value, list | dict):
-        raise Unreadable(f"has an invalid height: {str(value)[:40]!r}")
+        raise InvalidValue(f"has an invalid height: {str(value)[:40]!r}")
     return number
 
 
-def moment(value: Any) -> float | None:
+def parse_timestamp(value: Any) -> float | None:
     """Convert an RFC 3339 timestamp or a Unix time (s, ms, µs or ns) to Unix seconds.
 
     Returns None for a number too small to be a timestamp. Raises Unreadable for other values, and for zero
     dates such as 0001-01-01, which programs use to mean "never".
     """
-    number = plain(value)
+    number = to_scalar(value)
     if isinstance(number, int | float) and not isinstance(number, bool):
-        if abs(number) < AGES_END:
+        if abs(number) < MIN_UNIX_TIME_S:
             return None
         return number / next(unit for below, unit in _UNITS if abs(number) < below)
     try:
         found = datetime.fromisoformat(str(value))
         seconds = (found if found.tzinfo else found.replace(tzinfo=UTC)).timestamp()
     except (ValueError, OverflowError):
-        raise Unreadable(f"is not a valid timestamp: {str(value)[:40]!r}") from None
-    if seconds < AGES_END:
-        raise Unreadable(f"is an unset (zero) timestamp: {str(value)[:40]!r}")
+        raise InvalidValue(f"is not a valid timestamp: {str(value)[:40]!r}") from None
+    if seconds < MIN_UNIX_TIME_S:
+        raise InvalidValue(f"is an unset (zero) timestamp: {str(value)[:40]!r}")
     return seconds

@@ -8,15 +8,15 @@ from functools import lru_cache
 
 from faults.fault import Hit, Unit
 from faults.model import NetworkModel
+from runner.plan.membership import event_of, healthy_model
 from runner.plan.model import Plan, PlannedChange, PlannedPhase, PlannedTrial, Span
-from runner.plan.presence import event_of, healthy
-from runner.plan.spans import tick
+from runner.plan.spans import round_time
 
-PLANNED = "t"
+PLANNED_KEY_PREFIX = "t"
 """The key prefix of planned changes."""
 
 
-def fold(
+def model_at(
     plan: Plan, t: float, *, only: str | None = None, among: Iterable[PlannedTrial] | None = None
 ) -> NetworkModel:
     """Return the model at ``t`` seconds: the healthy network with all active faults applied.
@@ -24,10 +24,10 @@ def fold(
     ``only`` restricts this to one trial, ``among`` to the given trials. A span includes its start and
     excludes its end.
     """
-    model = healthy(plan, t)
+    model = healthy_model(plan, t)
     for trial in plan.index.within(t, t) if among is None else among:
         if not trial.fault.momentary and only in (None, trial.name):
-            hit = on(_candidates(trial.spans, t), t)
+            hit = active_units(_candidates(trial.spans, t), t)
             if trial.fault.undated and None not in hit.values():
                 hit = {min(hit): frozenset().union(*(u for u in hit.values() if u))} if hit else {}
             for since, units in hit.items():
@@ -43,7 +43,7 @@ def _candidates(spans: tuple[Span, ...], t: float) -> tuple[Span, ...]:
     return spans[max(index - 1, 0) : index]
 
 
-def on(spans: Iterable[Span], t: float) -> dict[float, frozenset[Unit] | None]:
+def active_units(spans: Iterable[Span], t: float) -> dict[float, frozenset[Unit] | None]:
     """Return the units affected at ``t``, grouped by the start of their span. None means all."""
     found: dict[float, frozenset[Unit] | None] = {}
     for span in spans:
@@ -60,10 +60,10 @@ def changes(plan: Plan, after_s: float = float("-inf")) -> list[PlannedChange]:
     the schedule, so they do not drift, and simultaneous changes are merged. A key depends only on the time,
     so it is stable across replanning.
     """
-    return [change_at(plan, at) for at in instants(plan) if at > after_s]
+    return [change_at(plan, at) for at in change_times(plan) if at > after_s]
 
 
-def instants(plan: Plan) -> list[float]:
+def change_times(plan: Plan) -> list[float]:
     """Return the times of all changes, in ascending order."""
     found: set[float] = set()
     for trial in plan.trials:
@@ -85,8 +85,8 @@ def change_at(plan: Plan, at: float) -> PlannedChange:
     ]
     return PlannedChange(
         at_s=at,
-        key=f"{PLANNED}{tick(at):.6f}".rstrip("0").rstrip("."),
-        model=fold(plan, at),
+        key=f"{PLANNED_KEY_PREFIX}{round_time(at):.6f}".rstrip("0").rstrip("."),
+        model=model_at(plan, at),
         events=tuple(events),
         starts=tuple(t.name for t in there if t.start_s == at),
         ends=tuple(t.name for t in there if t.end_s == at and not (t.pending or t.awaited)),
@@ -99,20 +99,20 @@ def phases(plan: Plan) -> list[PlannedPhase]:
     Components contain only running nodes. A component is ``quorate`` if it holds more than the quorum
     fraction of the stake of all started nodes.
     """
-    starts = [0.0, *(at for at in instants(plan) if at > 0)]
+    starts = [0.0, *(at for at in change_times(plan) if at > 0)]
     stake = {n.name: n.stake for n in plan.nodes}
     found: list[PlannedPhase] = []
     parts: dict[object, tuple[frozenset[str], ...]] = {}
     """Components cached by running nodes and link rules, which many phases have in common."""
     for start, end in zip(starts, [*starts[1:], None], strict=True):
-        model = fold(plan, start)
+        model = model_at(plan, start)
         running = model.running()
         if (key := (running, model.rules)) not in parts:
             parts[key] = tuple(model.components(running))
         components = parts[key]
         total = sum(stake[n] for n in model.nodes)
         quorate = tuple(c for c in components if holds_quorum(sum(stake[n] for n in c), total, plan))
-        found.append(PlannedPhase(start, end, model, active(plan, start), components, quorate))
+        found.append(PlannedPhase(start, end, model, active_trials(plan, start), components, quorate))
     return found
 
 
@@ -121,17 +121,17 @@ def holds_quorum(stake: float, total: float, plan: Plan) -> bool:
 
     The comparison is exact, with the quorum rounded to a simple fraction such as 2/3.
     """
-    return _is_more(stake, total, plan.scenario.network.quorum)
+    return _exceeds_fraction(stake, total, plan.scenario.network.quorum)
 
 
 @lru_cache
-def _is_more(stake: float, total: float, share: float) -> bool:
+def _exceeds_fraction(stake: float, total: float, share: float) -> bool:
     from fractions import Fraction
 
     return Fraction(str(stake)) > Fraction(str(total)) * Fraction(share).limit_denominator(1000)
 
 
-def active(plan: Plan, t: float) -> tuple[str, ...]:
+def active_trials(plan: Plan, t: float) -> tuple[str, ...]:
     """Return the trials in progress at ``t``, including flapping faults that are currently off."""
     return tuple(
         trial.name

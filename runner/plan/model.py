@@ -1,6 +1,6 @@
 """Value types of a plan: which nodes are faulted, and when.
 
-``runner.plan.make`` builds a plan, the engine extends it when triggers fire, and ``runner.plan.changes``
+``runner.plan.planner`` builds a plan, the engine extends it when triggers fire, and ``runner.plan.changes``
 derives network models from it.
 """
 
@@ -14,7 +14,7 @@ from typing import Any
 
 from faults.fault import Chosen, Fault, NodeInfo, Unit
 from faults.model import LinkRule, NetworkModel
-from runner.plan.timetable import Timetable
+from runner.plan.interval_index import IntervalIndex
 from runner.scenario.model import Scenario, Step
 
 
@@ -71,12 +71,12 @@ class NextDraw:
     at_s: float
 
 
-class PlannedTrials:
+class TrialIndex:
     """An index of trials by step and by time, which keeps planning from taking quadratic time."""
 
     def __init__(self, trials: Iterable[PlannedTrial] = ()) -> None:
         self._by_step: dict[str, list[PlannedTrial]] = {}
-        self._times: Timetable[PlannedTrial] = Timetable()
+        self._times: IntervalIndex[PlannedTrial] = IntervalIndex()
         self.up_from: dict[str, float] = {}
         """Node → when a ``start`` step first brings it up."""
         self.next_draws: dict[str, NextDraw] = {}
@@ -164,9 +164,9 @@ class Plan:
         return {step.name: step for step in self.scenario.timeline}
 
     @cached_property
-    def index(self) -> PlannedTrials:
+    def index(self) -> TrialIndex:
         """The trials, indexed by step and time."""
-        return PlannedTrials(self.trials)
+        return TrialIndex(self.trials)
 
 
 @dataclass(frozen=True)

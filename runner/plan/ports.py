@@ -10,7 +10,7 @@ from faults.cut import Cut
 from faults.model import NetworkModel
 from runner.plan.model import Plan, PlannedTrial
 
-OURS = frozenset({9, 19})
+RESERVED_PORTS = frozenset({9, 19})
 """The ports that Seatrial uses for heartbeats and reachability scans."""
 
 
@@ -19,13 +19,13 @@ def ports_of(plan: Plan) -> dict[str, Mapping[str, int]]:
     return {member: group.known_ports for group in plan.scenario.network.groups for member in group.members}
 
 
-def refused(plan: Plan, trial: PlannedTrial) -> Iterator[str]:
+def port_errors(plan: Plan, trial: PlannedTrial) -> Iterator[str]:
     """Report ports that cannot be blocked: reserved ports, and names unknown to both link ends."""
     if not isinstance(trial.fault, Cut) or trial.fault.ports is None:
         return
     ports = ports_of(plan)
     for port in trial.fault.ports:
-        if port in OURS:
+        if port in RESERVED_PORTS:
             yield f"port {port} cannot be blocked individually: Seatrial uses it to monitor links"
         if not isinstance(port, str):
             continue
@@ -39,7 +39,7 @@ def refused(plan: Plan, trial: PlannedTrial) -> Iterator[str]:
             )
 
 
-def closed(model: NetworkModel) -> Counter[str]:
+def blocked_link_counts(model: NetworkModel) -> Counter[str]:
     """Count the directed links for each set of blocked ports: ``links without p2p`` → 8."""
     blocks, cuts = model.on_links(PortCut)
     found: Counter[str] = Counter()

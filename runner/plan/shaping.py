@@ -6,45 +6,45 @@ from collections.abc import Iterator, Sequence
 
 from faults.link import Link
 from faults.model import LinkCondition, NetworkModel
-from faults.quantities import in_bits, in_bytes, in_percent
+from faults.quantities import format_bit_rate, format_bytes, format_percent
 from faults.select import describe
-from runner.networks.normal import normal_rules
+from runner.networks.baseline_links import baseline_rules
 from runner.networks.regions import region_sets
-from runner.plan import wording
-from runner.plan.changes import fold
+from runner.plan import descriptions
+from runner.plan.changes import model_at
+from runner.plan.membership import healthy_model
 from runner.plan.model import Plan, PlannedPhase, PlannedTrial
-from runner.plan.presence import healthy
 
-LATE_S = 0.25
+LONG_DELAY_S = 0.25
 """The delay from which the heartbeat timeout has to be extended."""
 SMALL_MEMORY = 16 * 2**20
-RARE = 0.0115
+MIN_MEASURABLE_RATE = 0.0115
 """The probability below which a few hundred probe packets may all be unaffected."""
-CHANCES = {"loss": "loss", "duplicate": "duplication", "reorder": "reordering", "corrupt": "corruption"}
+IMPAIRMENTS = {"loss": "loss", "duplicate": "duplication", "reorder": "reordering", "corrupt": "corruption"}
 
 
-def condition(suffered: LinkCondition) -> str:
+def format_condition(suffered: LinkCondition) -> str:
     """Format a link condition: ``delay 40ms, jitter 4ms, loss 0.1%``."""
     parts = [
         f"{name} {1000 * seconds:.9g}ms"
         for name, seconds in (("delay", suffered.delay_s), ("jitter", suffered.jitter_s))
         if seconds
     ]
-    parts += [f"{name} {in_percent(value)}" for name in CHANCES if (value := getattr(suffered, name))]
+    parts += [f"{name} {format_percent(value)}" for name in IMPAIRMENTS if (value := getattr(suffered, name))]
     if suffered.rate_bit_s is not None:
-        parts.append(f"rate {in_bits(suffered.rate_bit_s)}")
+        parts.append(f"rate {format_bit_rate(suffered.rate_bit_s)}")
     return ", ".join(parts)
 
 
-def normal_links(plan: Plan) -> Iterator[str]:
+def describe_baseline_links(plan: Plan) -> Iterator[str]:
     """Describe each item of the network's ``links`` in one line."""
     for item in plan.scenario.network.links:
-        rules = normal_rules([item], plan.nodes)
+        rules = baseline_rules([item], plan.nodes)
         if item.use is None:
             assert item.between is not None
             whose = " and ".join(describe(side) for side in item.between)
             count = len({(a, b) for r in rules for a in r.sources for b in r.targets if a != b})
-            yield f"between {whose}: {condition(item.condition())} one way ({count} links)"
+            yield f"between {whose}: {format_condition(item.condition())} one way ({count} links)"
             continue
         known = region_sets()[item.use]
         zones = list(dict.fromkeys(n.zone for n in plan.nodes))
@@ -56,9 +56,9 @@ def normal_links(plan: Plan) -> Iterator[str]:
         yield f"regions of '{item.use}', one way: {', '.join(delays) or 'all nodes in ' + zones[0]}"
 
 
-def bent_links(phase: PlannedPhase, plan: Plan) -> int:
+def count_degraded_links(phase: PlannedPhase, plan: Plan) -> int:
     """Count the directed links that are degraded in a phase, relative to the baseline."""
-    normal = healthy(plan, phase.start_s)
+    normal = healthy_model(plan, phase.start_s)
     if not any(isinstance(rule.condition, LinkCondition) for rule in phase.model.rules[len(normal.rules) :]):
         return 0
     blocks, shaped = phase.model.on_links(LinkCondition)
@@ -75,44 +75,44 @@ def bent_links(phase: PlannedPhase, plan: Plan) -> int:
     )
 
 
-def doubts(plan: Plan, predicted: Sequence[PlannedPhase]) -> Iterator[str]:
+def shaping_warnings(plan: Plan, predicted: Sequence[PlannedPhase]) -> Iterator[str]:
     """Warn about long delays, impairments too rare to measure, and very low memory limits."""
-    yield from _late(plan, predicted)
+    yield from _long_delays(plan, predicted)
     for step in plan.scenario.timeline:
-        for name, what in CHANCES.items():
+        for name, what in IMPAIRMENTS.items():
             asked = getattr(step.fault, name, None) if "shaped" in step.fault.claims() else None
-            if asked is not None and asked.base < RARE:
+            if asked is not None and asked.base < MIN_MEASURABLE_RATE:
                 few = "a few hundred probe packets may not be enough to verify it"
                 yield f"{step.name}: a {what} rate of {asked} is very low: {few}"
     for trial in plan.trials:
         if "starved" in trial.fault.claims():
             least = min(trial.chosen.draws.get("memory", {}).values(), default=SMALL_MEMORY)
             if least < SMALL_MEMORY:
-                what = f"{in_bytes(least)} of memory is less than most programs need to start"
+                what = f"{format_bytes(least)} of memory is less than most programs need to start"
                 yield f"{trial.name}: {what}: expect an OOM kill"
 
 
-def _late(plan: Plan, predicted: Sequence[PlannedPhase]) -> Iterator[str]:
+def _long_delays(plan: Plan, predicted: Sequence[PlannedPhase]) -> Iterator[str]:
     """Warn about delays that extend the heartbeat timeout. Overlapping delays add up."""
-    if _longest(plan) < LATE_S:
+    if _max_delay_s(plan) < LONG_DELAY_S:
         return
     told: set[str] = set()
     for phase in predicted:
         delays = [c.delay_s + c.jitter_s for c in phase.model.on_links(LinkCondition)[1].values()]
-        if max(delays, default=0.0) < LATE_S:
+        if max(delays, default=0.0) < LONG_DELAY_S:
             continue
         by = [n for n in phase.active if "shaped" in plan.index.by_name(n)[0].fault.claims()]
         whose = ", ".join(by) or "links"
         if whose not in told:
             told.add(whose)
-            late = wording.time(max(delays))
+            late = descriptions.format_time(max(delays))
             yield (
                 f"{whose}: packets, including Seatrial's heartbeats, are delayed by up to {late} one way, so"
                 f" a partition on these links is detected up to {late} later"
             )
 
 
-def _longest(plan: Plan) -> float:
+def _max_delay_s(plan: Plan) -> float:
     """Return an upper bound on link delay in seconds, assuming that all faults overlap."""
     all_there = NetworkModel(tuple(n.name for n in plan.nodes), rules=plan.normal)
     normal = all_there.on_links(LinkCondition)[1].values()
@@ -124,8 +124,8 @@ def _longest(plan: Plan) -> float:
 
 def all_cut(plan: Plan, trial: PlannedTrial, at: float) -> bool:
     """Return whether other faults cut every link that this trial shapes at time ``at``."""
-    model, alone = fold(plan, at), fold(plan, at, among=[trial])
-    mine = NetworkModel(alone.nodes, rules=alone.rules[len(healthy(plan, at).rules) :])
+    model, alone = model_at(plan, at), model_at(plan, at, among=[trial])
+    mine = NetworkModel(alone.nodes, rules=alone.rules[len(healthy_model(plan, at).rules) :])
     blocks, shaped = mine.on_links(LinkCondition)
     return bool(shaped) and all(
         model.is_cut(a, b) for i, j in shaped for a in blocks[i] for b in blocks[j] if a != b

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from faults.fault import Unit
 from runner.plan.model import Span
 
-MOST_STEPS = 200
+MAX_INCREMENTS = 200
 """The maximum number of increments in a gradual onset or heal.
 
 Further units are batched, because a kernel update for each of 100,000 links would be too slow.
@@ -52,7 +52,7 @@ class Timing:
 
 
 @dataclass(frozen=True)
-class Timed:
+class SpanSchedule:
     """A trial's spans, end time, heal start time and pending batches."""
 
     spans: tuple[Span, ...]
@@ -61,12 +61,12 @@ class Timed:
     pending: tuple[tuple[Unit, ...], ...] = ()
 
 
-def tick(seconds: float) -> float:
+def round_time(seconds: float) -> float:
     """Round to the microsecond, so that float error does not separate equal times."""
     return round(seconds, 6)
 
 
-def shuffled(units: Sequence[Unit], order: str, rng: random.Random) -> tuple[Unit, ...]:
+def order_units(units: Sequence[Unit], order: str, rng: random.Random) -> tuple[Unit, ...]:
     """Order the units for an onset or heal: random, listed or reverse."""
     listed = list(units)
     if order == "random":
@@ -76,52 +76,54 @@ def shuffled(units: Sequence[Unit], order: str, rng: random.Random) -> tuple[Uni
     return tuple(listed)
 
 
-def lay(timing: Timing, units: Sequence[Unit]) -> Timed:
+def schedule_spans(timing: Timing, units: Sequence[Unit]) -> SpanSchedule:
     """Compute a trial's spans on the timeline."""
-    laid = _lay(timing, units)
+    laid = _schedule(timing, units)
     if not timing.stays:
         return laid
     last = max((s.start_s for s in laid.spans), default=timing.start_s)
-    return Timed(laid.spans, last, last, laid.pending)
+    return SpanSchedule(laid.spans, last, last, laid.pending)
 
 
-def lay_moments(timing: Timing, moments: Sequence[tuple[Unit, float, float | None]]) -> Timed:
+def schedule_own_spans(timing: Timing, moments: Sequence[tuple[Unit, float, float | None]]) -> SpanSchedule:
     """Compute the spans of a fault that has its own schedule, such as churn.
 
     ``moments`` holds (unit, start, end) in seconds since the trial's start. An end of None outlasts the
     trial. An early heal drops the later times, except those at the planned end, which move to the actual end.
     """
-    start, lasting = timing.start_s, _shortened(timing)
+    start, lasting = timing.start_s, _actual_duration(timing)
     hits: list[tuple[float, float | None, Unit]] = []
     for unit, first, last in moments:
-        since, until = (_sooner(x, lasting, timing.lasting_s) for x in (first, last))
+        since, until = (_clamp_offset(x, lasting, timing.lasting_s) for x in (first, last))
         if since is not None:
-            hits.append((tick(start + since), None if until is None else tick(start + until), unit))
-    end = None if lasting is None else tick(start + lasting)
-    return Timed(_merged(hits), end, end)
+            hits.append(
+                (round_time(start + since), None if until is None else round_time(start + until), unit)
+            )
+    end = None if lasting is None else round_time(start + lasting)
+    return SpanSchedule(_merge_spans(hits), end, end)
 
 
-def _sooner(at: float | None, lasting: float | None, planned: float | None) -> float | None:
+def _clamp_offset(at: float | None, lasting: float | None, planned: float | None) -> float | None:
     """Adjust an offset for a trial that may have ended early. Return None if it is dropped."""
     if at is None or lasting is None or at <= lasting:
         return at
     return lasting if planned is not None and at >= planned else None
 
 
-def _lay(timing: Timing, units: Sequence[Unit]) -> Timed:
+def _schedule(timing: Timing, units: Sequence[Unit]) -> SpanSchedule:
     if timing.roll_every_s is not None or timing.roll_next:
-        return _rolled(timing, units)
-    start, lasting = timing.start_s, _shortened(timing)
+        return _rolling_spans(timing, units)
+    start, lasting = timing.start_s, _actual_duration(timing)
     if timing.onset is not None or timing.heal is not None:
-        return _spread(timing, units, lasting)
-    end = None if lasting is None else tick(start + lasting)
+        return _gradual_spans(timing, units, lasting)
+    end = None if lasting is None else round_time(start + lasting)
     if timing.flap is not None and end is not None:
-        return Timed(_flapped(start, end, *timing.flap), end, end)
+        return SpanSchedule(_flapping_spans(start, end, *timing.flap), end, end)
     spans = () if lasting == 0 and not timing.momentary else (Span(start, end),)
-    return Timed(spans, end, end)
+    return SpanSchedule(spans, end, end)
 
 
-def _shortened(timing: Timing) -> float | None:
+def _actual_duration(timing: Timing) -> float | None:
     """Return the trial's duration, taking an early heal into account."""
     if timing.stop_s is None:
         return timing.lasting_s
@@ -129,34 +131,34 @@ def _shortened(timing: Timing) -> float | None:
     return stopped if timing.lasting_s is None else min(timing.lasting_s, stopped)
 
 
-def _spread(timing: Timing, units: Sequence[Unit], lasting: float | None) -> Timed:
+def _gradual_spans(timing: Timing, units: Sequence[Unit], lasting: float | None) -> SpanSchedule:
     start = timing.start_s
     into = _instants(timing.onset, units, start)
     if timing.momentary:
-        spans = _merged([(into[u], into[u], u) for u in units])
-        return Timed(spans, max(into.values()), max(into.values()))
+        spans = _merge_spans([(into[u], into[u], u) for u in units])
+        return SpanSchedule(spans, max(into.values()), max(into.values()))
     if lasting is None:
-        return Timed(_merged([(into[u], None, u) for u in units]), None, None)
-    heals = tick(start + lasting)
+        return SpanSchedule(_merge_spans([(into[u], None, u) for u in units]), None, None)
+    heals = round_time(start + lasting)
     out = _instants(timing.heal, units, heals)
-    spans = _merged([(into[u], out[u], u) for u in units if into[u] < heals])
-    return Timed(spans, max([heals, *(s.end_s for s in spans if s.end_s is not None)]), heals)
+    spans = _merge_spans([(into[u], out[u], u) for u in units if into[u] < heals])
+    return SpanSchedule(spans, max([heals, *(s.end_s for s in spans if s.end_s is not None)]), heals)
 
 
 def _instants(spread: UnitSpread | None, units: Sequence[Unit], start: float) -> dict[Unit, float]:
     if spread is None:
-        return dict.fromkeys(units, tick(start))
+        return dict.fromkeys(units, round_time(start))
     order = spread.order
-    steps = min(len(order), MOST_STEPS)
+    steps = min(len(order), MAX_INCREMENTS)
     if steps < 2:
-        return dict.fromkeys(order, tick(start))
+        return dict.fromkeys(order, round_time(start))
     at = {}
     for i, unit in enumerate(order):
-        at[unit] = tick(start + spread.over_s * (i * steps // len(order)) / (steps - 1))
+        at[unit] = round_time(start + spread.over_s * (i * steps // len(order)) / (steps - 1))
     return at
 
 
-def _merged(hits: Sequence[tuple[float, float | None, Unit]]) -> tuple[Span, ...]:
+def _merge_spans(hits: Sequence[tuple[float, float | None, Unit]]) -> tuple[Span, ...]:
     """Merge units with the same start and end into one span, and sort the spans by time."""
     together: dict[tuple[float, float | None], set[Unit]] = {}
     for start, end, unit in hits:
@@ -165,31 +167,31 @@ def _merged(hits: Sequence[tuple[float, float | None, Unit]]) -> tuple[Span, ...
     return tuple(sorted(spans, key=lambda s: (s.start_s, s.end_s is None, s.end_s or 0.0)))
 
 
-def _rolled(timing: Timing, units: Sequence[Unit]) -> Timed:
+def _rolling_spans(timing: Timing, units: Sequence[Unit]) -> SpanSchedule:
     size = timing.roll_batch
     batches = [tuple(units[i : i + size]) for i in range(0, len(units), size)]
     if timing.roll_every_s is not None:
-        starts = [tick(timing.start_s + i * timing.roll_every_s) for i in range(len(batches))]
+        starts = [round_time(timing.start_s + i * timing.roll_every_s) for i in range(len(batches))]
     else:
-        starts = [timing.start_s, *map(tick, timing.batches)][: len(batches)]
+        starts = [timing.start_s, *map(round_time, timing.batches)][: len(batches)]
     pending = tuple(batches[len(starts) :])
     if timing.stop_s is not None:
         starts, pending = [s for s in starts if s < timing.stop_s], ()
     spans = []
     for start, batch in zip(starts, batches, strict=False):
-        end = None if timing.lasting_s is None else tick(start + timing.lasting_s)
+        end = None if timing.lasting_s is None else round_time(start + timing.lasting_s)
         if timing.stop_s is not None and not timing.momentary:
             end = timing.stop_s if end is None else min(end, timing.stop_s)
         spans.append(Span(start, end, frozenset(batch)))
     ends = [s.end_s for s in spans if s.end_s is not None]
     last = (max(ends) if ends else timing.start_s) if len(ends) == len(spans) else None
-    return Timed(tuple(spans), last, last, pending)
+    return SpanSchedule(tuple(spans), last, last, pending)
 
 
-def _flapped(start: float, end: float, every: float, lasting: float) -> tuple[Span, ...]:
+def _flapping_spans(start: float, end: float, every: float, lasting: float) -> tuple[Span, ...]:
     spans = []
     count = 0
-    while (on := tick(start + count * every)) < end:
-        spans.append(Span(on, min(end, tick(on + lasting))))
+    while (on := round_time(start + count * every)) < end:
+        spans.append(Span(on, min(end, round_time(on + lasting))))
         count += 1
     return tuple(spans)

@@ -6,8 +6,8 @@ from collections.abc import Mapping
 
 from faults.fault import Undecided
 from faults.fields import Duration, Moment
-from runner.plan.model import PlannedTrials
-from runner.plan.spans import tick
+from runner.plan.model import TrialIndex
+from runner.plan.spans import round_time
 
 
 class TimeError(ValueError):
@@ -23,7 +23,7 @@ def seconds(duration: Duration, units: Mapping[str, float]) -> float:
         raise TimeError(f"the network has no unit '{duration.unit}'{known}") from None
 
 
-def instant(moment: Moment, trials: PlannedTrials, units: Mapping[str, float]) -> float:
+def resolve_time(moment: Moment, trials: TrialIndex, units: Mapping[str, float]) -> float:
     """Resolve a scheduled time to seconds on the timeline.
 
     Raises Undecided if it depends on run-time information (a protocol time boundary or an open step), and
@@ -31,7 +31,7 @@ def instant(moment: Moment, trials: PlannedTrials, units: Mapping[str, float]) -
     """
     plus = moment.sign * seconds(moment.plus, units)
     if moment.anchor == "steady":
-        return tick(plus)
+        return round_time(plus)
     if moment.anchor in ("next", "nth"):
         seconds(Duration(1, moment.name), units)
         raise Undecided(str(moment))
@@ -39,7 +39,7 @@ def instant(moment: Moment, trials: PlannedTrials, units: Mapping[str, float]) -
     if not hits:
         raise Undecided(moment.name)
     if moment.anchor == "start":
-        return tick(hits[0].start_s + plus)
+        return round_time(hits[0].start_s + plus)
     if moment.name in trials.next_draws or any(t.awaited for t in hits):
         raise Undecided(f"the end of '{moment.name}'")
     last = max(hits, key=lambda t: t.end_s or 0.0) if hits[-1].fault.beside else hits[-1]
@@ -47,10 +47,10 @@ def instant(moment: Moment, trials: PlannedTrials, units: Mapping[str, float]) -
         raise TimeError(f"'{moment}' never occurs: {last.name} lasts to the end of the run")
     if last.pending:
         raise Undecided(moment.name)
-    return tick(last.end_s + plus)
+    return round_time(last.end_s + plus)
 
 
-def boundary(moment: Moment, units: Mapping[str, float], genesis_s: float) -> float:
+def resolve_protocol_time(moment: Moment, units: Mapping[str, float], genesis_s: float) -> float:
     """Resolve a protocol time (``next epoch``, ``epoch 3``, ± a duration) to timeline seconds.
 
     ``genesis_s`` is the time at which unit 0 began, usually negative. ``next`` selects the first boundary for
@@ -59,9 +59,9 @@ def boundary(moment: Moment, units: Mapping[str, float], genesis_s: float) -> fl
     length = seconds(Duration(1, moment.name), units)
     plus = moment.sign * seconds(moment.plus, units)
     if moment.anchor == "nth":
-        return tick(genesis_s + moment.number * length + plus)
+        return round_time(genesis_s + moment.number * length + plus)
     number = max(0, -(genesis_s + plus) // length)
     at = genesis_s + number * length + plus
     while at < 0 or genesis_s + number * length < 0:
         at, number = at + length, number + 1
-    return tick(at)
+    return round_time(at)

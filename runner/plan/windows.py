@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from runner.plan.model import Plan
-from runner.plan.spans import tick
+from runner.plan.spans import round_time
 from runner.scenario.model import Expectation
 from runner.scenario.windows import window_times
 
@@ -36,8 +36,8 @@ def trial_windows(plan: Plan, expectation: Expectation) -> list[PlannedWindow]:
 
     def window(trial: str, begins_s: float, ends_s: float | None) -> PlannedWindow:
         found = window_times(expectation, plan.scenario.network.units, begins_s, ends_s)
-        closes = None if found.closes is None else tick(found.closes)
-        return PlannedWindow(expectation.name, trial, tick(found.opens), closes)
+        closes = None if found.closes is None else round_time(found.closes)
+        return PlannedWindow(expectation.name, trial, round_time(found.opens), closes)
 
     if expectation.phase == "always":
         return [window("", 0.0, None)]

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from faults.fields import Bound, Duration, Targets
-from runner.predicates import shape
+from runner.predicates import graph_algorithms
 from runner.predicates.evidence import Coverage, Evidence, Gap, Needs, Observed
-from runner.predicates.graph import UNSEEN, components, edges_of, joined, sizes
+from runner.predicates.graph import GRAPH_UNOBSERVED, adjacency, components, edges_of, sizes
 from runner.predicates.node_bounds import DEPTHS, examine_fact, examine_value
 from runner.predicates.view import View
 
@@ -27,10 +27,10 @@ def examine_bound(view: View, bound: Bound, targets: Targets, share: str) -> Evi
         return _whole(view, bound, targets, _usual(view, bound.fact))
     if bound.fact != "degree":
         found = {node: examine_fact(view, node, bound) for node in view.judged(targets)}
-    elif (near := joined(view, "overlay")) is not None:
+    elif (near := adjacency(view, "overlay")) is not None:
         found = {node: examine_value(view, bound, len(near[node])) for node in view.judged(targets)}
     else:
-        return UNSEEN
+        return GRAPH_UNOBSERVED
     return Evidence(
         summary=str(bound),
         nodes={node: seen for node, (seen, _) in found.items()},
@@ -54,20 +54,20 @@ def _whole(view: View, bound: Bound, targets: Targets, graph: str) -> Evidence:
         (None, components(view, graph)) if bound.fact == "components" else (edges_of(view, graph), ())
     )
     if parts is None or (bound.fact != "components" and edges is None):
-        return UNSEEN
+        return GRAPH_UNOBSERVED
     wanted = set(chosen)
     meant = sorted((p & wanted for p in parts if p & wanted), key=len, reverse=True)
     value: int | None = len(meant)
     detail = sizes(meant) if meant else ""
     if bound.fact == "diameter":
         assert edges is not None
-        value = shape.diameter(edges, chosen)
+        value = graph_algorithms.diameter(edges, chosen)
         if value is None:
             return Evidence(counterexample="the graph is disconnected and has no diameter")
         detail = f"the diameter is {value}"
     elif bound.fact == "edge_connectivity":
         assert edges is not None
-        value = shape.edge_connectivity(edges, chosen)
+        value = graph_algorithms.edge_connectivity(edges, chosen)
         detail = f"the loss of {value} connections can split the graph"
     (seen, text), missing = examine_value(view, bound, value)
     if seen is Observed.GAP:

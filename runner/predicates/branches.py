@@ -10,7 +10,7 @@ from collections.abc import Collection
 from math import inf
 from typing import NamedTuple
 
-from runner.predicates.ledger import Ledger
+from runner.predicates.block_ledger import Ledger
 from runner.predicates.reorgs import Depth
 from runner.predicates.snapshot import EMPTY
 

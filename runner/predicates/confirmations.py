@@ -5,7 +5,7 @@ from __future__ import annotations
 from itertools import takewhile
 from math import inf
 
-from runner.predicates.ledger import Ledger
+from runner.predicates.block_ledger import Ledger
 from runner.predicates.snapshot import Point
 
 

@@ -6,13 +6,13 @@ from math import inf
 from typing import ClassVar
 
 from runner.predicates.evidence import Coverage, Evidence, Gap, Needs, NodeEvidence, Observed
-from runner.predicates.scoped import Scoped
+from runner.predicates.node_predicate import NodePredicate
 from runner.predicates.view import View
 
 _OLD_JOURNAL = "this journal records only main processes, so a crash under a wrapper script would not show"
 
 
-class NoCrash(Scoped, name="no_crash"):
+class NoCrash(NodePredicate, name="no_crash"):
     """Checks that no target's program exited, unless a fault stopped it.
 
     This includes a program under a wrapper script, but not the script's short-lived helpers.

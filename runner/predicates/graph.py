@@ -10,15 +10,15 @@ from collections.abc import Mapping
 from typing import Literal
 
 from faults.fields import SetField
-from runner.predicates import shape
+from runner.predicates import graph_algorithms
 from runner.predicates.evidence import Evidence, Gap, NodeEvidence, Observed
-from runner.predicates.scoped import Scoped
+from runner.predicates.node_predicate import NodePredicate
 from runner.predicates.share import PercentField, names, parse_share
 from runner.predicates.view import View
 
 Graph = Literal["overlay", "reach", "sockets"]
 
-UNSEEN = Evidence(
+GRAPH_UNOBSERVED = Evidence(
     gaps=(Gap("the graph was not observed", "run 'seatrial doctor', or allow gaps with 'missing'"),)
 )
 NO_BASELINE = Gap(
@@ -26,7 +26,7 @@ NO_BASELINE = Gap(
 )
 
 
-def joined(view: View, graph: str) -> Mapping[str, frozenset[str]] | None:
+def adjacency(view: View, graph: str) -> Mapping[str, frozenset[str]] | None:
     """Return the neighbors of each running node, or None if the graph was not observed.
 
     In ``reach``, neighbors must be reachable in both directions.
@@ -34,10 +34,10 @@ def joined(view: View, graph: str) -> Mapping[str, frozenset[str]] | None:
     running = view.running()
     if graph != "reach":
         edges = view.now.sockets if graph == "sockets" else view.now.overlay
-        return None if edges is None else shape.neighbours(edges, running)
+        return None if edges is None else graph_algorithms.neighbours(edges, running)
     if view.now.reach is None:
         return None
-    block, cut = shape.block_of(view.now.reach), view.now.reach[1]
+    block, cut = graph_algorithms.block_of(view.now.reach), view.now.reach[1]
     return {
         a: frozenset(
             b for b in running if a != b and not _cut(block, cut, a, b) and not _cut(block, cut, b, a)
@@ -46,14 +46,14 @@ def joined(view: View, graph: str) -> Mapping[str, frozenset[str]] | None:
     }
 
 
-def components(view: View, graph: str) -> shape.Components | None:
+def components(view: View, graph: str) -> graph_algorithms.Components | None:
     """Return the components of the nodes that should be running; None if not observed."""
     if graph == "reach":
         if view.now.reach is None:
             return None
-        return shape.reach_components(view.now.reach, _settled(view, view.running()))
+        return graph_algorithms.reach_components(view.now.reach, _settled(view, view.running()))
     edges = view.now.sockets if graph == "sockets" else view.now.overlay
-    return None if edges is None else shape.components(edges, view.running())
+    return None if edges is None else graph_algorithms.components(edges, view.running())
 
 
 def _settled(view: View, nodes: tuple[str, ...]) -> tuple[str, ...]:
@@ -61,11 +61,13 @@ def _settled(view: View, nodes: tuple[str, ...]) -> tuple[str, ...]:
     return tuple(n for n in nodes if n not in view.now.escaped) if view.now.escaped else nodes
 
 
-def edges_of(view: View, graph: str) -> shape.Edges | None:
+def edges_of(view: View, graph: str) -> graph_algorithms.Edges | None:
     """Return the graph's edges, or None if it was not observed."""
     if graph == "reach":
-        near = joined(view, graph)
-        return None if near is None else shape.Edges((a, b) for a in near for b in near[a] if a < b)
+        near = adjacency(view, graph)
+        return (
+            None if near is None else graph_algorithms.Edges((a, b) for a in near for b in near[a] if a < b)
+        )
     return view.now.sockets if graph == "sockets" else view.now.overlay
 
 
@@ -73,7 +75,7 @@ def _cut(block: Mapping[str, int], cut: frozenset[tuple[int, int]], a: str, b: s
     return a not in block or b not in block or (block[a], block[b]) in cut
 
 
-def sizes(parts: shape.Components | list[frozenset[str]]) -> str:
+def sizes(parts: graph_algorithms.Components | list[frozenset[str]]) -> str:
     """Format component sizes, as in ``components of 7 and 2 nodes``."""
     counts = [str(len(p)) for p in parts]
     text = counts[0] if len(counts) == 1 else f"{', '.join(counts[:-1])} and {counts[-1]}"
@@ -82,7 +84,7 @@ def sizes(parts: shape.Components | list[frozenset[str]]) -> str:
     return f"{'components' if len(counts) > 1 else 'one component'} of {text} nodes"
 
 
-class Connected(Scoped, name="connected"):
+class Connected(NodePredicate, name="connected"):
     """Checks connectivity: the targets are in one connected component. Paths may lead through other nodes."""
 
     graph: Graph = "overlay"
@@ -95,7 +97,7 @@ class Connected(Scoped, name="connected"):
         targets, parts = self.judged(view), components(view, self.graph)
         targets = _settled(view, targets) if self.graph == "reach" else targets
         if parts is None:
-            return UNSEEN
+            return GRAPH_UNOBSERVED
         if not targets:
             return Evidence(nodes={})
         order, wanted = view.roster.names, set(targets)
@@ -121,7 +123,7 @@ class Connected(Scoped, name="connected"):
         )
 
 
-class Isolated(Scoped, name="isolated"):
+class Isolated(NodePredicate, name="isolated"):
     """Checks that each target has no connection to any running node."""
 
     graph: Graph = "overlay"
@@ -131,9 +133,9 @@ class Isolated(Scoped, name="isolated"):
 
     def examine(self, view: View) -> Evidence:
         """Check that each target has no neighbor."""
-        near = joined(view, self.graph)
+        near = adjacency(view, self.graph)
         if near is None:
-            return UNSEEN
+            return GRAPH_UNOBSERVED
 
         def one(node: str) -> NodeEvidence:
             found = sorted(near[node])
@@ -148,7 +150,7 @@ class Isolated(Scoped, name="isolated"):
         )
 
 
-class MatchesModel(Scoped, name="matches_model"):
+class MatchesModel(NodePredicate, name="matches_model"):
     """Checks that observed reachability matches the injected partitions: partitioned links are blocked, and
     all other links work.
 
@@ -164,10 +166,10 @@ class MatchesModel(Scoped, name="matches_model"):
     def examine(self, view: View) -> Evidence:
         """Check that each target's links match the model."""
         targets = _settled(view, self.judged(view))
-        model = shape.as_reach(view.now.model.get("cuts"), view.roster.names)
+        model = graph_algorithms.as_reach(view.now.model.get("cuts"), view.roster.names)
         wrong = self._by_reach(view, targets, model) if self.graph == "reach" else self._by_edges(view, model)
         if wrong is None:
-            return UNSEEN
+            return GRAPH_UNOBSERVED
         nodes: dict[str, NodeEvidence] = dict.fromkeys(
             targets, (Observed.MATCH, "connectivity matches the model")
         )
@@ -176,10 +178,12 @@ class MatchesModel(Scoped, name="matches_model"):
                 nodes[node] = (Observed.MISMATCH, text)
         return Evidence(nodes=nodes, share=self.share, summary="connectivity matches the model")
 
-    def _by_reach(self, view: View, targets: tuple[str, ...], model: shape.Reach) -> dict[str, str] | None:
+    def _by_reach(
+        self, view: View, targets: tuple[str, ...], model: graph_algorithms.Reach
+    ) -> dict[str, str] | None:
         if view.now.reach is None:
             return None
-        seen, said = shape.block_of(view.now.reach), shape.block_of(model)
+        seen, said = graph_algorithms.block_of(view.now.reach), graph_algorithms.block_of(model)
         # Nodes in the same block of both the model and the observation are compared once.
         classes: dict[tuple[int, int], list[str]] = {}
         for n in targets:
@@ -197,17 +201,17 @@ class MatchesModel(Scoped, name="matches_model"):
                         wrong.setdefault(n, text.format(names(others, 3)))
         return wrong
 
-    def _by_edges(self, view: View, model: shape.Reach) -> dict[str, str] | None:
+    def _by_edges(self, view: View, model: graph_algorithms.Reach) -> dict[str, str] | None:
         edges, parts = edges_of(view, self.graph), components(view, self.graph)
         if edges is None or parts is None:
             return None
-        running, block = set(view.running()), shape.block_of(model)
+        running, block = set(view.running()), graph_algorithms.block_of(model)
         wrong: dict[str, str] = {}
         for a, b in sorted(edges):
             if {a, b} <= running and (_cut(block, model[1], a, b) or _cut(block, model[1], b, a)):
                 wrong.setdefault(a, f"is connected to {b} despite the partition")
                 wrong.setdefault(b, f"is connected to {a} despite the partition")
-        for part in shape.reach_components(model, view.running()):
+        for part in graph_algorithms.reach_components(model, view.running()):
             main = max((p & part for p in parts), key=len)
             for node in part - main:
                 wrong.setdefault(
@@ -216,7 +220,7 @@ class MatchesModel(Scoped, name="matches_model"):
         return wrong
 
 
-class DegreeRecovers(Scoped, name="degree_recovers"):
+class DegreeRecovers(NodePredicate, name="degree_recovers"):
     """Checks that each target's peer count has recovered, compared with the steady state."""
 
     to: PercentField = 0.75
@@ -228,9 +232,9 @@ class DegreeRecovers(Scoped, name="degree_recovers"):
 
     def examine(self, view: View) -> Evidence:
         """Compare each target's degree with its baseline, skipping nodes that have none."""
-        near, before = joined(view, self.graph), view.memory.degrees.get(self.graph)
+        near, before = adjacency(view, self.graph), view.memory.degrees.get(self.graph)
         if near is None:
-            return UNSEEN
+            return GRAPH_UNOBSERVED
         if before is None or not any(before.values()):
             return Evidence(gaps=(NO_BASELINE,))
         nodes: dict[str, NodeEvidence] = {}
@@ -255,7 +259,7 @@ class DegreeRecovers(Scoped, name="degree_recovers"):
         )
 
 
-class NoCutVertex(Scoped, name="no_cut_vertex"):
+class NoCutVertex(NodePredicate, name="no_cut_vertex"):
     """Checks that no target is a single point of failure whose loss would disconnect the running nodes."""
 
     graph: Graph = "overlay"
@@ -267,8 +271,8 @@ class NoCutVertex(Scoped, name="no_cut_vertex"):
         """Check that no target is an articulation point."""
         edges = edges_of(view, self.graph)
         if edges is None:
-            return UNSEEN
-        found = shape.cut_vertices(edges, view.running())
+            return GRAPH_UNOBSERVED
+        found = graph_algorithms.cut_vertices(edges, view.running())
         nodes: dict[str, NodeEvidence] = {
             n: (Observed.MISMATCH, "is a cut vertex: its loss would split the network")
             if n in found
@@ -284,7 +288,7 @@ class NoCutVertex(Scoped, name="no_cut_vertex"):
         )
 
 
-class Eclipsed(Scoped, name="eclipsed"):
+class Eclipsed(NodePredicate, name="eclipsed"):
     """Checks that each target is eclipsed: it is connected only to the nodes in ``peers``.
 
     A target without any connection is not eclipsed.
@@ -303,9 +307,9 @@ class Eclipsed(Scoped, name="eclipsed"):
 
     def examine(self, view: View) -> Evidence:
         """Check the fraction of each target's connections that lead to ``peers``."""
-        near, peers = joined(view, self.graph), set(view.chosen(self.peers))
+        near, peers = adjacency(view, self.graph), set(view.chosen(self.peers))
         if near is None:
-            return UNSEEN
+            return GRAPH_UNOBSERVED
 
         def one(node: str) -> NodeEvidence:
             found = near[node]

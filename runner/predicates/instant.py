@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 
 from faults.fields import Bound
-from runner.predicates.memory import Memory
+from runner.predicates.fact_history import FactHistory
 from runner.predicates.snapshot import Snapshot
 from runner.predicates.targets import Roster
 
@@ -16,7 +16,7 @@ class Instant:
     """The network at one instant of a window. Times are seconds on the run's clock."""
 
     now: Snapshot
-    memory: Memory
+    memory: FactHistory
     roster: Roster
     phase: str = "always"
     since: float = 0.0

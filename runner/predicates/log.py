@@ -12,7 +12,7 @@ from pydantic import BeforeValidator, Field, model_validator
 from faults.fields import problem
 from runner.predicates.evidence import Coverage, Evidence, Gap, NodeEvidence, Observed
 from runner.predicates.log_index import Line, Loss
-from runner.predicates.scoped import Scoped
+from runner.predicates.node_predicate import NodePredicate
 from runner.predicates.share import ShareField, names
 from runner.predicates.view import View
 from runner.predicates.visibility import exceeds_resolution
@@ -44,7 +44,7 @@ def _expression(value: Any) -> Any:
     return value
 
 
-class Log(Scoped, name="log", short="text"):
+class Log(NodePredicate, name="log", short="text"):
     """Checks that a target logged a line that contains ``text`` or matches ``match``.
 
     The default is ``share: any``, so ``not`` means that no target logged such a line. Colour codes are

@@ -5,7 +5,7 @@ from __future__ import annotations
 from math import inf
 from typing import Any
 
-from faults.bounds import Incomparable, compare, shown
+from faults.bounds import Incomparable, compare, format_fact
 from faults.fields import Bound
 from runner.predicates.evidence import NodeEvidence, Observed
 from runner.predicates.reorgs import Depth, deepest
@@ -13,7 +13,7 @@ from runner.predicates.snapshot import NodeView
 from runner.predicates.view import View
 
 DEPTHS = ("fork_depth", "reorg_depth")
-COUNTED_FACTS = ("degree", "lag", "finality_age", *DEPTHS, "restarts")
+COMPUTED_FACTS = ("degree", "lag", "finality_age", *DEPTHS, "restarts")
 """The facts that Seatrial computes. A reported value takes precedence, except for ``degree``."""
 
 
@@ -38,7 +38,7 @@ def _examine_observed(view: View, node: str, bound: Bound) -> tuple[tuple[NodeEv
         and (depth := _depth(view, node, bound.fact))
     ):
         return _examine_depth(view, bound, depth), depth.least
-    value = asked(view, node, bound)
+    value = compared_value(view, node, bound)
     if value is None:
         return (view.lacks(node, bound.fact), 0.0), None
     return examine_value(view, bound, value), value
@@ -69,7 +69,7 @@ def _examine_depth(view: View, bound: Bound, depth: Depth) -> tuple[NodeEvidence
     return (Observed.PENDING if depth.searching and not view.last else Observed.GAP, text), 0.0
 
 
-def asked(view: View, node: str, bound: Bound) -> Any:
+def compared_value(view: View, node: str, bound: Bound) -> Any:
     """Return the value to compare with a bound.
 
     For a bare fact that names a node, such as ``leader``, return whether it names this node.
@@ -90,7 +90,7 @@ def _reports_anything(node: NodeView) -> bool:
 def value_of(view: View, node: str, fact: str) -> Any:
     """Return a node's reported value, otherwise the computed value, otherwise None."""
     reported = view.fact(node, fact)
-    if reported is not None or fact not in COUNTED_FACTS:
+    if reported is not None or fact not in COMPUTED_FACTS:
         return reported
     t, memory = view.now.t, view.memory
     if fact == "restarts":
@@ -110,7 +110,7 @@ def value_of(view: View, node: str, fact: str) -> Any:
 def comparable(view: View, node: str) -> dict[str, Any]:
     """Return all of a node's known facts, reported and computed."""
     told = {fact: view.fact(node, fact) for fact in (*view.node(node).facts, "height")}
-    counted = {fact: value_of(view, node, fact) for fact in COUNTED_FACTS if fact != "degree"}
+    counted = {fact: value_of(view, node, fact) for fact in COMPUTED_FACTS if fact != "degree"}
     return {fact: value for fact, value in (*counted.items(), *told.items()) if value is not None}
 
 
@@ -122,6 +122,6 @@ def examine_value(view: View, bound: Bound, value: Any) -> tuple[NodeEvidence, f
         found = compare(bound, value, view.units)
     except Incomparable as why:
         return (Observed.GAP, str(why)), 0.0
-    text = f"{bound.fact} is {shown(found.value)}"
+    text = f"{bound.fact} is {format_fact(found.value)}"
     text += "" if bound.op is None else f", {bound.op} {bound.value} wanted"
     return (Observed.MATCH if found.holds else Observed.MISMATCH, text), found.missing

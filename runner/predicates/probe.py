@@ -9,10 +9,10 @@ from typing import Any, Literal
 
 from pydantic import Field
 
-from faults.tolerance import ToleranceField
-from faults.toolkit import Called, key_of
+from faults.chaostoolkit_fields import ActivityFields, key_of
+from faults.probe_tolerance import ToleranceField
 from runner.predicates.evidence import Coverage, Evidence, Gap
-from runner.predicates.memory import Replies
+from runner.predicates.fact_history import Replies
 from runner.predicates.predicate import Predicate
 from runner.predicates.view import View
 
@@ -26,7 +26,7 @@ FIRST_S = 4.0
 """The time allowed for the first response."""
 
 
-class Probe(Predicate, Called, name="probe"):
+class Probe(Predicate, ActivityFields, name="probe"):
     """Checks that the result of a Chaos Toolkit probe meets its ``tolerance``. Both use Chaos Toolkit syntax.
 
     The probe runs once a second, one call at a time, outside the nodes. Chaos Toolkit substitutes ``${name}``

@@ -10,14 +10,14 @@ from typing import Annotated, NamedTuple, Self
 from pydantic import Field, model_validator
 
 from faults.fields import DurationField, problem
+from runner.predicates.block_interval import INTERVALS, KEPT
 from runner.predicates.evidence import Evidence, Needs, NodeEvidence, Observed, observed
-from runner.predicates.pace import INTERVALS, KEPT
-from runner.predicates.scoped import FactField, Scoped
-from runner.predicates.series import Series
+from runner.predicates.node_predicate import FactField, NodePredicate
 from runner.predicates.share import PercentField, parse_share
+from runner.predicates.time_series import Series
 from runner.predicates.view import View
 
-LEAST_STALL_S = 3.0
+MIN_STALL_S = 3.0
 DUE = 1.5
 """The next rise is overdue after this many intervals."""
 BASELINE_S = 10.0
@@ -62,7 +62,7 @@ class Timing(NamedTuple):
     stall_s: float
 
 
-class Paced(Scoped):
+class IntervalPredicate(NodePredicate):
     """A predicate that depends on how often ``fact`` usually rises."""
 
     fact: FactField
@@ -75,16 +75,16 @@ class Paced(Scoped):
         learned = view.memory.interval(self.fact)
         every = self.interval.seconds(view.units) if self.interval else learned.rise_s if learned else None
         if every is None:
-            return Timing(None, LEAST_STALL_S)
+            return Timing(None, MIN_STALL_S)
         every = max(every, view.sample_s, view.memory.visibility.poll_interval_s(self.fact))
-        return Timing(every, max(LEAST_STALL_S, INTERVALS * every))
+        return Timing(every, max(MIN_STALL_S, INTERVALS * every))
 
     def lacks(self, view: View, node: str) -> NodeEvidence:
         """Describe a node that reports no number."""
         return view.lacks(node, f"{self.fact} as a number or a point")
 
 
-class Progress(Paced, name="progress", short="fact"):
+class Progress(IntervalPredicate, name="progress", short="fact"):
     """Checks liveness: ``fact`` increased at each target in the last three block intervals (at least 3 s).
 
     In ``after``, the hold is extended until the fact has increased again inside it.
@@ -229,7 +229,7 @@ class Progress(Paced, name="progress", short="fact"):
         if view.phase != "after" or self.gain is not None or not 0 < needed <= len(rises):
             return None
         latest = sorted((r.last if r and r.by > 0 else -inf for r in rises.values()), reverse=True)
-        return latest[needed - 1] - DUE * (timing.interval_s or LEAST_STALL_S)
+        return latest[needed - 1] - DUE * (timing.interval_s or MIN_STALL_S)
 
     def _usual_speed(self, view: View, timing: Timing) -> float:
         """Return the median speed of the nodes before the first fault, per second; 0 if it is unknown."""
@@ -261,7 +261,7 @@ def _speed(series: Series[float], since: float, until: float) -> float:
     return (seen[-1][1] - seen[0][1]) / (seen[-1][0] - seen[0][0]) if len(seen) > 2 else 0.0
 
 
-class Stalled(Paced, name="stalled", short="fact"):
+class Stalled(IntervalPredicate, name="stalled", short="fact"):
     """Checks that ``fact`` has stopped increasing at each target for three block intervals (at least 3 s).
 
     In ``during`` and ``always`` the increase counts from the window's start, except under ``not``,

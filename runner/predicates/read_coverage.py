@@ -7,17 +7,17 @@ from itertools import pairwise
 from math import ceil
 
 from runner.predicates.evidence import Coverage, Evidence, Gap
-from runner.predicates.load_coverage import STOPPED_S, faults_within, per_fault, sending_remedy
-from runner.predicates.requests import Requests
 from runner.predicates.view import View
 from runner.predicates.visibility import RESOLUTION_S, Span, subtract
+from runner.predicates.workload_coverage import STOPPED_S, faults_within, per_fault, sending_remedy
+from runner.workload.history import WorkloadHistory
 
 _EDGE_S = 0.25
 """Writes acknowledged this close to the edge of an interval may have been read outside it."""
 _OLD_ENOUGH = 10
 
 
-def read_coverage(load: Requests, view: View) -> Evidence:
+def read_coverage(load: WorkloadHistory, view: View) -> Evidence:
     """Return the coverage and gaps of the reads since the window opened."""
     reads, window = load.reads, (view.since, view.now.t)
     pairs = {
@@ -44,12 +44,12 @@ def read_coverage(load: Requests, view: View) -> Evidence:
     return Evidence(coverage=(total, covered, *during), gaps=(gap,) if gap else (), caveats=tuple(caveats))
 
 
-def _readers_of(load: Requests, writer: str) -> int:
+def _readers_of(load: WorkloadHistory, writer: str) -> int:
     """Count the nodes that read a writer's keys: all others, or the writer if it is the only reader."""
     return max(1, len(load.reads.readers) - (writer in load.reads.readers))
 
 
-def _unread_pairs(load: Requests, view: View) -> Iterator[Gap]:
+def _unread_pairs(load: WorkloadHistory, view: View) -> Iterator[Gap]:
     """Yield each interval in which a pair had its turn twice, but the reader never responded."""
     reads = load.reads
     for writer, stream in load.streams.items():
@@ -70,7 +70,7 @@ def _unread_pairs(load: Requests, view: View) -> Iterator[Gap]:
                     )
 
 
-def _silences(load: Requests, view: View, writer: str, reader: str) -> Iterator[Span]:
+def _silences(load: WorkloadHistory, view: View, writer: str, reader: str) -> Iterator[Span]:
     """Yield the intervals, longer than the resolution, in which a pair was neither read nor excused."""
     times = load.reads.answered.get(reader, {}).get(writer)
     for start, end in subtract((view.since, view.now.t), view.memory.loads.excused.get(reader, ())):
@@ -79,7 +79,7 @@ def _silences(load: Requests, view: View, writer: str, reader: str) -> Iterator[
                 yield a, b
 
 
-def _ended_early(load: Requests, view: View) -> Iterator[Gap]:
+def _ended_early(load: WorkloadHistory, view: View) -> Iterator[Gap]:
     """Yield a gap if reads ended long before the writes did; old journals do not name their readers."""
     pairs = (times for writers in load.reads.answered.values() for times in writers.values())
     until = min(view.now.t, load.stopped)

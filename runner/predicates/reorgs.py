@@ -117,7 +117,9 @@ class Reorgs:
         self._queued: list[tuple[float, Sequence[str], Sequence[Point], Point | None]] = []
         self._nodes: dict[str, _NodeReorgs] = {}
 
-    def record(self, t: float, nodes: Sequence[str], points: Sequence[Point], tip: Point | None = None) -> None:
+    def record(
+        self, t: float, nodes: Sequence[str], points: Sequence[Point], tip: Point | None = None
+    ) -> None:
         """Take blocks that the nodes reported, whether new, changed or unchanged."""
         self._queued.append((t, nodes, points, tip))
 

@@ -9,22 +9,31 @@ from typing import Annotated, Any, Self
 
 from pydantic import Field, model_validator
 
-from faults.fields import DURATION, NUMBER, Duration, Parsed, Targets, parse_duration, problem, shown
+from faults.fields import (
+    DURATION,
+    NUMBER,
+    Duration,
+    FieldParser,
+    Targets,
+    format_value,
+    parse_duration,
+    problem,
+)
 from runner.predicates.evidence import Coverage, Evidence, Gap
-from runner.predicates.load import ENOUGH, OfLoad, in_percent, lately_s
-from runner.predicates.load_coverage import CHECK_AGENT, CHECK_SEND, sending_remedy
-from runner.predicates.requests import Calm, Requests, Tally, tally
 from runner.predicates.share import PercentField, names
 from runner.predicates.targets import refuse_pick
 from runner.predicates.view import View
+from runner.predicates.workload import MIN_REQUESTS, WorkloadPredicate, in_percent, recent_s
+from runner.predicates.workload_coverage import CHECK_AGENT, CHECK_SEND, sending_remedy
+from runner.workload.history import Baseline, Tally, WorkloadHistory, tally
 
 LATE_S = 0.25
 """If the load generator was later than this, failures are not blamed on the network."""
 BUSY = 0.8
 """Above this CPU pressure, slow responses are not blamed on the network."""
-CALM_LASTS_S = 60.0
+MAX_BASELINE_S = 60.0
 """The longest baseline before the first fault."""
-CALM_S = 0.05
+BASELINE_LATE_S = 0.05
 """The baseline leaves out the intervals in which the load generator was later than this."""
 FASTEST = 0.01
 """The fraction of responses that did not wait for a CPU, even on a busy host."""
@@ -56,20 +65,20 @@ def _latency(value: Any) -> Any:
             "{v} is not a valid latency: expected a percentage of the pre-fault median (300%) or a duration "
             "(2s)"
         ),
-        v=shown(value),
+        v=format_value(value),
     )
 
 
 LatencyField = Annotated[
     float | Duration,
-    Parsed(
+    FieldParser(
         _latency,
         {"type": "string", "pattern": f"^(?:{NUMBER}%|{DURATION})$", "examples": ["300%", "2s"]},
     ),
 ]
 
 
-class Serves(OfLoad, Targets, name="serves", short="load"):
+class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
     """Checks availability: the targets serve requests about as well as they did before the first fault.
 
     It evaluates the last second, or the last ten requests if those take longer.
@@ -86,7 +95,7 @@ class Serves(OfLoad, Targets, name="serves", short="load"):
         refuse_pick(self)
         return self
 
-    def examine_load(self, load: Requests, view: View) -> Evidence:
+    def examine_load(self, load: WorkloadHistory, view: View) -> Evidence:
         """Compare the latest requests with the baseline."""
         running = view.judged(self)
         if not running:
@@ -100,10 +109,10 @@ class Serves(OfLoad, Targets, name="serves", short="load"):
         if view.now.t - now > load.timeout + SILENT_S:
             return _gap(f"no responses were recorded since {view.at(now)}", CHECK_AGENT)
         since = max(load.at, view.since, view.onset or 0.0) if view.phase != "before" else load.at
-        start = max(since, now - lately_s(load, len(to)))
-        recent = tally((load.streams[n], max(start, _back(view, n)), now) for n in to)
-        if recent.due < ENOUGH:
-            text = f"only {recent.due} requests were due yet, {ENOUGH} are needed"
+        start = max(since, now - recent_s(load, len(to)))
+        recent = tally((load.streams[n], max(start, _resumed_at(view, n)), now) for n in to)
+        if recent.due < MIN_REQUESTS:
+            text = f"only {recent.due} requests were due yet, {MIN_REQUESTS} are needed"
             return Evidence(pending=Gap(text, sending_remedy(load)))
         before = self._baseline(load, to, view)
         if isinstance(before, Gap):
@@ -119,26 +128,28 @@ class Serves(OfLoad, Targets, name="serves", short="load"):
         requests = Coverage("requests per sample", recent.due - recent.missed)
         return replace(found, coverage=(requests,))
 
-    def _baseline(self, load: Requests, to: list[str], view: View) -> Calm | Gap:
+    def _baseline(self, load: WorkloadHistory, to: list[str], view: View) -> Baseline | Gap:
         """Return the requests to the same nodes in the steady state, without the warm-up."""
         if view.phase == "before":
-            return Calm()
+            return Baseline()
         begun, disturbed = view.memory.loads.calm
         end = min(disturbed, load.stopped if load.whole else view.now.t)
         key = (*to, end)
         if key not in load.calm:
             if load.ready is not None and begun <= view.zero:
                 begun = max(load.ready, begun - view.lately_s)
-            load.calm[key] = _calm(load, to, max(load.at, begun, end - CALM_LASTS_S), end)
+            load.calm[key] = _measure_baseline(load, to, max(load.at, begun, end - MAX_BASELINE_S), end)
         found = load.calm[key].seen
-        if found.due >= ENOUGH and found.acknowledged:
+        if found.due >= MIN_REQUESTS and found.acknowledged:
             return load.calm[key]
-        if found.due >= ENOUGH:
+        if found.due >= MIN_REQUESTS:
             return Gap(f"nothing was acknowledged by {names(to)} before the first fault", CHECK_SEND)
-        text = f"only {found.due} requests were due before the first fault, {ENOUGH} are needed"
+        text = f"only {found.due} requests were due before the first fault, {MIN_REQUESTS} are needed"
         return Gap(text, "start the first fault later, or increase the workload's 'rate'")
 
-    def _compared(self, load: Requests, recent: Tally, before: Tally, late_s: float, view: View) -> Evidence:
+    def _compared(
+        self, load: WorkloadHistory, recent: Tally, before: Tally, late_s: float, view: View
+    ) -> Evidence:
         """Compare the success rate and the median latency; ``before`` is empty before the faults."""
         usual = _success_rate(before)
         wanted = self.share * usual * recent.due - 1e-9
@@ -169,7 +180,7 @@ class Serves(OfLoad, Targets, name="serves", short="load"):
         """Return whether time-outs alone explain the failure. A busy host causes no error responses."""
         return recent.due - recent.rejected >= self.share * _success_rate(before) * recent.due - 1e-9
 
-    def _passes_best_baseline(self, recent: Tally, baseline: Calm, view: View) -> bool:
+    def _passes_best_baseline(self, recent: Tally, baseline: Baseline, view: View) -> bool:
         """Return whether the requests also pass against the best baseline that an idle host might show."""
         before = baseline.seen
         unloaded_ms = (before.quantile_ms(0.5) or 0.0) - CPU_WAIT_MS - 1000 * baseline.late_s
@@ -193,19 +204,19 @@ def _success_rate(before: Tally) -> float:
     return before.acknowledged / sent if sent else 1.0
 
 
-def _calm(load: Requests, to: list[str], start: float, end: float) -> Calm:
+def _measure_baseline(load: WorkloadHistory, to: list[str], start: float, end: float) -> Baseline:
     """Return the requests of an interval, without those of late or busy periods if enough others remain."""
     # The last requests were still in flight when the first fault began.
     median_ms = tally((load.streams[n], start, end) for n in to).quantile_ms(0.5) or 0.0
-    end = min(end, max(end - 2 * median_ms / 1000, start + lately_s(load, len(to))))
-    quiet = tally(part for n in to for part in load.streams[n].on_time(start, end, CALM_S))
-    if quiet.due >= ENOUGH and quiet.acknowledged:
-        return Calm(quiet)
+    end = min(end, max(end - 2 * median_ms / 1000, start + recent_s(load, len(to))))
+    quiet = tally(part for n in to for part in load.streams[n].on_time(start, end, BASELINE_LATE_S))
+    if quiet.due >= MIN_REQUESTS and quiet.acknowledged:
+        return Baseline(quiet)
     every = tally((load.streams[n], start, end) for n in to)
-    return Calm(every, busy=every.due > quiet.due, late_s=load.late_s(to, start, end))
+    return Baseline(every, busy=every.due > quiet.due, late_s=load.late_s(to, start, end))
 
 
-def _back(view: View, node: str) -> float:
+def _resumed_at(view: View, node: str) -> float:
     """Return the time at which a node came back from its last downtime, or -inf."""
     spans = view.memory.down.get(node)
     return (spans[-1][1] if spans else None) or -inf

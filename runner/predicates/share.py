@@ -11,7 +11,7 @@ from typing import Annotated, Any, Literal
 
 from pydantic import BeforeValidator, WithJsonSchema
 
-from faults.fields import NUMBER, problem, shown
+from faults.fields import NUMBER, format_value, problem
 
 SHARE = rf"(?:all|any|most|{NUMBER}%|\d+|exactly \d+)"
 
@@ -79,7 +79,7 @@ def share_text(value: Any) -> str:
     raise problem(
         "share",
         "{v} is not a valid 'share': expected all, any, most, 80%, 3, 'exactly 1' or 'at most 1'",
-        v=shown(value),
+        v=format_value(value),
     )
 
 
@@ -89,7 +89,9 @@ def percent(value: Any) -> float:
         return value
     if isinstance(value, str) and (m := re.fullmatch(rf"({NUMBER})%", value)):
         return float(m[1]) / 100
-    raise problem("percent", "{v} is not a valid percentage: expected a value such as 50%", v=shown(value))
+    raise problem(
+        "percent", "{v} is not a valid percentage: expected a value such as 50%", v=format_value(value)
+    )
 
 
 ShareField = Annotated[

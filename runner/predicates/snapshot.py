@@ -8,7 +8,7 @@ from functools import cached_property
 from types import MappingProxyType
 from typing import Any, NamedTuple
 
-from runner.predicates.shape import Edges, Reach
+from runner.predicates.graph_algorithms import Edges, Reach
 
 EMPTY = "empty"
 """The hash of an empty slot. Two chains that both lack a block may still differ."""

@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
-from runner.predicates import alignment, observations
+from runner.predicates import observations, time_alignment
 from runner.predicates.evidence import Coverage, Evidence, Gap, Needs, NodeEvidence, Observed
 from runner.predicates.predicate import Answer, Finding
 from runner.predicates.share import Share, grouped, parse_share
@@ -112,7 +112,7 @@ def _over_nodes(evidence: Evidence, nodes: Mapping[str, NodeEvidence], view: Vie
     if share.is_capped and needs.kind == "current" and needs.facts:
         matching = sum(seen is Observed.MATCH for seen, _ in nodes.values())
         if not share.accepts(matching, total):
-            nodes = {**nodes, **alignment.superseded(view, needs.facts[0], nodes.keys() - silent.keys())}
+            nodes = {**nodes, **time_alignment.superseded(view, needs.facts[0], nodes.keys() - silent.keys())}
     counts = Counter(seen for seen, _ in nodes.values())
     matching, examined = counts[Observed.MATCH], counts[Observed.MATCH] + counts[Observed.MISMATCH]
     results = possible_results(share, matching, total - examined, total)

@@ -5,11 +5,11 @@ from __future__ import annotations
 from typing import ClassVar
 
 from runner.predicates.evidence import Evidence, NodeEvidence, Observed
-from runner.predicates.scoped import FactField, Scoped
+from runner.predicates.node_predicate import FactField, NodePredicate
 from runner.predicates.view import View
 
 
-class Unchanged(Scoped, name="unchanged", short="fact"):
+class Unchanged(NodePredicate, name="unchanged", short="fact"):
     """Checks that ``fact`` keeps its value at each target throughout the window, including across restarts.
 
     Use it for a Raft term, a leader or a node id. Facts are compared as ``observe`` reads them: a list by its

@@ -8,9 +8,9 @@ from functools import cached_property
 from typing import Any
 
 from faults.bounds import is_point
-from faults.fields import Targets, narrows
-from faults.naming import whom
-from runner.predicates import alignment, branches, observations
+from faults.fields import Targets, has_selector
+from faults.node_references import resolve_node_reference
+from runner.predicates import branches, observations, time_alignment
 from runner.predicates.evidence import NodeEvidence, Observed
 from runner.predicates.instant import Instant
 from runner.predicates.reorgs import Depth
@@ -47,7 +47,7 @@ class View(Instant):
     @cached_property
     def earlier_top_heights(self) -> Mapping[str, float]:
         """For each node whose response is older than the others, the greatest height at that time."""
-        return alignment.earlier_tops(self, "height", self._running)
+        return time_alignment.earlier_tops(self, "height", self._running)
 
     @cached_property
     def possible_fork_depths(self) -> Mapping[str, Depth]:
@@ -58,17 +58,17 @@ class View(Instant):
 
     def targets(self, targets: Targets) -> tuple[str, ...]:
         """Return the nodes that the target fields select, running or not; all nodes by default."""
-        if not narrows(targets):
+        if not has_selector(targets):
             return self.roster.names
         return self.roster.select(targets, lambda node, where: (where, node) in self.selected)
 
     def chosen(self, targets: Targets) -> tuple[str, ...]:
         """Return the nodes that the target fields select; the running nodes by default."""
-        return self.targets(targets) if narrows(targets) else self.running()
+        return self.targets(targets) if has_selector(targets) else self.running()
 
     def judged(self, targets: Targets) -> tuple[str, ...]:
         """Return the targets that should be running now."""
-        if not narrows(targets):
+        if not has_selector(targets):
             return self.running()
         return tuple(n for n in self.targets(targets) if self.is_running(n))
 
@@ -100,7 +100,9 @@ class View(Instant):
         """Return whether a fact such as ``leader`` names each node; empty if the fact names no node."""
         if fact not in self._named:
             told = {n: seen.facts for n, seen in self.now.nodes.items() if seen.answers}
-            self._named[fact] = whom(fact, told, {n.name: n.address for n in self.roster.nodes})
+            self._named[fact] = resolve_node_reference(
+                fact, told, {n.name: n.address for n in self.roster.nodes}
+            )
         return self._named[fact]
 
     @cached_property

@@ -16,12 +16,12 @@ from typing import Any
 
 from pydantic_core import from_json
 
-from runner.records.packing import opened
-from runner.records.samples import sample
+from runner.records.compression import open_content
+from runner.records.sample_decoding import sample
 
 SCHEMA = 0
 Event = Mapping[str, Any]
-_AS_THEY_ARE, _MAPPINGS, _LISTS = (str, int), (dict, Mapping), (list, tuple)
+_SCALARS, _MAPPINGS, _LISTS = (str, int), (dict, Mapping), (list, tuple)
 _in_json = json.JSONEncoder(ensure_ascii=False, separators=(",", ":"), allow_nan=False).encode
 
 
@@ -41,7 +41,7 @@ def encode(event: Event) -> str:
 
 
 def _plain(value: Any) -> Any:
-    if value is None or isinstance(value, _AS_THEY_ARE):
+    if value is None or isinstance(value, _SCALARS):
         return value
     if isinstance(value, float):
         return value if math.isfinite(value) else None
@@ -125,7 +125,7 @@ class Reader:
         """
         self.torn = False
         try:
-            with opened(self.path) as file:
+            with open_content(self.path) as file:
                 yield from self._lines(file, brief)
         except OSError as e:
             raise JournalError(f"{self.path}: the journal cannot be read: {e.strerror}") from None

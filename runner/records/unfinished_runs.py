@@ -6,8 +6,8 @@ import os
 from contextlib import suppress
 from pathlib import Path
 
-from runner.records.directory import runs_in
 from runner.records.journal import JournalError, Reader
+from runner.records.run_directory import runs_in
 
 
 def unfinished_runs(folder: Path) -> list[Path]:

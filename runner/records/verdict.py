@@ -11,7 +11,7 @@ from typing import Any, Literal
 SCHEMA = 0
 
 Outcome = Literal["held", "violated", "inconclusive"]
-Answered = Literal["held", "violated", "unknown"]
+ExpectationResult = Literal["held", "violated", "unknown"]
 _WORKLOAD_KEYS = {"failure_reasons": "whys", "duplicated": "doubled", "anomalies": "astray"}
 """Documented key of a workload's results → its older name. Both are written."""
 
@@ -32,13 +32,13 @@ class BoundDistance:
 class NodeVerdict:
     """An expectation's result for one node. ``recovery_s`` counts from the end of the fault."""
 
-    verdict: Answered
+    verdict: ExpectationResult
     reason: str
     recovery_s: float | None = None
 
 
 @dataclass(frozen=True)
-class Covered:
+class CoverageCount:
     """How many items of a kind (``unit``) were examined, out of ``required`` if there is a fixed total."""
 
     unit: str
@@ -55,7 +55,7 @@ class ExpectationVerdict:
 
     name: str
     phase: Literal["before", "during", "after", "always"]
-    verdict: Answered
+    verdict: ExpectationResult
     reason: str
     within_s: float | None = None
     recovery_s: float | None = None
@@ -68,7 +68,7 @@ class ExpectationVerdict:
     """The recovery time by stage: flow_s, peers_s, heads_s, progress_s."""
     since_planned_s: float | None = None
     """The recovery time measured from the fault's planned end instead of its verified end."""
-    coverage: tuple[Covered, ...] = ()
+    coverage: tuple[CoverageCount, ...] = ()
     caveats: tuple[str, ...] = ()
     """Limits of the evidence that did not prevent the result."""
     remedy: str = ""
@@ -139,7 +139,7 @@ class Latency:
 
 
 @dataclass(frozen=True)
-class Astray:
+class Anomaly:
     """An acknowledged write that is lost or duplicated on the nodes in ``at``."""
 
     key: str
@@ -149,7 +149,7 @@ class Astray:
 
 
 @dataclass(frozen=True)
-class LoadVerdict:
+class WorkloadVerdict:
     """The outcome of a workload's requests, as seen by its clients."""
 
     about: str
@@ -168,7 +168,7 @@ class LoadVerdict:
     lost: int | None = None
     """The number of lost writes, or None if unknown."""
     doubled: int | None = None
-    astray: tuple[Astray, ...] = ()
+    astray: tuple[Anomaly, ...] = ()
     """The first lost writes or, if none were lost, the first duplicated writes."""
     late_s: float = 0.0
     """The load generator's maximum lag behind its schedule."""
@@ -194,7 +194,7 @@ class Verdict:
     undisturbed: bool = False
     """Whether this was a control run without faults; only written if true."""
     schema: int = SCHEMA
-    workload: Mapping[str, LoadVerdict] = field(default_factory=dict)
+    workload: Mapping[str, WorkloadVerdict] = field(default_factory=dict)
     """The outcome of each workload; only written if the run had a workload."""
     remedies: tuple[str, ...] = ()
     """How to close the gaps of an inconclusive run; only written for such a run."""
@@ -239,7 +239,9 @@ def _known(cls: type, data: Mapping[str, Any]) -> dict[str, Any]:
 def _expectation(data: Mapping[str, Any]) -> ExpectationVerdict:
     known = _known(ExpectationVerdict, data)
     known["nodes"] = {n: NodeVerdict(**_known(NodeVerdict, v)) for n, v in known.get("nodes", {}).items()}
-    known["coverage"] = tuple(Covered(**_known(Covered, item)) for item in known.get("coverage", ()))
+    known["coverage"] = tuple(
+        CoverageCount(**_known(CoverageCount, item)) for item in known.get("coverage", ())
+    )
     known["caveats"] = tuple(known.get("caveats", ()))
     if known.get("bound_distance"):
         known["bound_distance"] = BoundDistance(**_known(BoundDistance, known["bound_distance"]))
@@ -254,16 +256,16 @@ def _fault(data: Mapping[str, Any]) -> FaultVerdict:
     return FaultVerdict(**known)
 
 
-def _load(data: Mapping[str, Any]) -> LoadVerdict:
-    known = _known(LoadVerdict, data)
+def _load(data: Mapping[str, Any]) -> WorkloadVerdict:
+    known = _known(WorkloadVerdict, data)
     known |= {older: data[key] for key, older in _WORKLOAD_KEYS.items() if key in data and older not in data}
     for key in ("outage", "node_outage"):
         if known.get(key):
             known[key] = ClientOutage(**_known(ClientOutage, known[key]))
     known["latency"] = {k: Latency(**_known(Latency, v)) for k, v in known.get("latency", {}).items()}
-    astray = [_known(Astray, one) for one in known.get("astray", ())]
-    known["astray"] = tuple(Astray(**{**one, "at": tuple(one["at"])}) for one in astray)
-    return LoadVerdict(**known)
+    astray = [_known(Anomaly, one) for one in known.get("astray", ())]
+    known["astray"] = tuple(Anomaly(**{**one, "at": tuple(one["at"])}) for one in astray)
+    return WorkloadVerdict(**known)
 
 
 def _rounded(value: Any) -> Any:

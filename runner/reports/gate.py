@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from runner.reports.wording import Paint, clean, count, fit, length, wrap
+from runner.reports.formatting import Paint, clean, count, format_duration, truncate, wrap
 
 TONES = {"launch": "green", "do not launch": "red", "cannot tell": "yellow"}
 HEADING = ("scenario", "held", "pass rate", "recovered after", "baseline")
@@ -13,7 +13,9 @@ RULE_HEADING = ("rule", "status", "evidence")
 _STATUS_TONES = {"passed": "green", "failed": "red"}
 
 
-def screen(gate: Mapping[str, Any], *, directory: str, width: int = 80, paint: Paint | None = None) -> str:
+def render_text(
+    gate: Mapping[str, Any], *, directory: str, width: int = 80, paint: Paint | None = None
+) -> str:
     """Format the decision, one line per rule, one per series, and the path of the folder."""
     paint = paint or Paint()
     answer = str(gate["answer"])
@@ -37,14 +39,16 @@ def screen(gate: Mapping[str, Any], *, directory: str, width: int = 80, paint: P
 
 def markdown(gate: Mapping[str, Any]) -> str:
     """Format the decision, rules and series as Markdown for a CI job summary."""
-    lines = [f"## {cell(gate['gate'])}: {gate['answer']}", ""]
-    lines += [f"- {cell(reason)}" for reason in gate["reasons"]]
+    lines = [f"## {escape_markdown(gate['gate'])}: {gate['answer']}", ""]
+    lines += [f"- {escape_markdown(reason)}" for reason in gate["reasons"]]
     lines += ["", f"| {' | '.join(RULE_HEADING)} |", "|---" * len(RULE_HEADING) + "|"]
-    lines += [f"| {' | '.join(map(cell, rule))} |" for rule in rules(gate)]
+    lines += [f"| {' | '.join(map(escape_markdown, rule))} |" for rule in rules(gate)]
     lines += ["", f"| {' | '.join(HEADING)} |", "|---" * len(HEADING) + "|"]
-    lines += [f"| {' | '.join(map(cell, row(s)))} |" for s in gate["series"]]
+    lines += [f"| {' | '.join(map(escape_markdown, row(s)))} |" for s in gate["series"]]
     said = notes(gate)
-    return "\n".join([*lines, *([""] if said else []), *(f"{cell(text)}  " for text in said)]) + "\n"
+    return (
+        "\n".join([*lines, *([""] if said else []), *(f"{escape_markdown(text)}  " for text in said)]) + "\n"
+    )
 
 
 def rules(gate: Mapping[str, Any], *, most: int | None = None) -> list[tuple[str, str, str]]:
@@ -93,12 +97,12 @@ def _slowness(recovery: Mapping[str, Any]) -> float:
 def _time(recovery: Mapping[str, Any] | None, key: str) -> str:
     if recovery is None:
         return "–"
-    return "never" if recovery[key] is None else length(recovery[key])
+    return "never" if recovery[key] is None else format_duration(recovery[key])
 
 
 def _line(row: Sequence[str], name: int) -> str:
     first, held, holds, recovered, before = row
-    return f"  {fit(first, name):<{name}}  {held:>9}  {holds:>9}  {recovered:>15}  {before:>8}".rstrip()
+    return f"  {truncate(first, name):<{name}}  {held:>9}  {holds:>9}  {recovered:>15}  {before:>8}".rstrip()
 
 
 def notes(gate: Mapping[str, Any]) -> list[str]:
@@ -121,7 +125,7 @@ def notes(gate: Mapping[str, Any]) -> list[str]:
     return out
 
 
-def cell(text: object) -> str:
+def escape_markdown(text: object) -> str:
     """Escape text for Markdown, including table cells."""
     safe = clean(text).replace("\\", "\\\\").replace("|", "\\|").replace("<", "&lt;")
     for mark in "`*_[]#":

@@ -23,7 +23,7 @@ def junit(verdicts: Iterable[Mapping[str, Any]], *, took_s: Sequence[float] = ()
     root = ET.Element("testsuites", name="seatrial")
     times: Counter[str] = Counter()
     for i, verdict in enumerate(verdicts):
-        name = _legal(verdict.get("scenario", {}).get("name") or "scenario")
+        name = _xml_text(verdict.get("scenario", {}).get("name") or "scenario")
         times[name] += 1
         if times[name] > 1:  # CI systems drop cases with duplicate names
             name = f"{name} ({times[name]})"
@@ -34,15 +34,15 @@ def junit(verdicts: Iterable[Mapping[str, Any]], *, took_s: Sequence[float] = ()
     return '<?xml version="1.0" encoding="UTF-8"?>\n' + ET.tostring(root, encoding="unicode") + "\n"
 
 
-def of_gate(gate: Mapping[str, Any]) -> str:
+def gate_junit(gate: Mapping[str, Any]) -> str:
     """Return JUnit XML for ``gate.json``: one suite per series and one named case per trial.
 
     CI fails any report that contains a failure, so a passing gate reports none, even for trials that its
     rules tolerated.
     """
-    root = ET.Element("testsuites", name=_legal(gate["gate"]))
+    root = ET.Element("testsuites", name=_xml_text(gate["gate"]))
     for series in gate["series"]:
-        name = _legal(series["name"])
+        name = _xml_text(series["name"])
         suite = ET.SubElement(root, "testsuite", name=name)
         for trial in (t for t in gate["trials"] if t["series"] == series["name"]):
             fault = {"held": "", "violated": "failure"}.get(str(trial["verdict"]), "error")
@@ -53,7 +53,9 @@ def of_gate(gate: Mapping[str, Any]) -> str:
             case = _case(name, label, fault, reasons[0] if reasons else "", reasons[1:])
             case.set("time", f"{trial['took_s']:.3f}")
             if not fault and trial["verdict"] != "held":
-                ET.SubElement(case, "system-out").text = _legal("\n".join([str(trial["verdict"]), *reasons]))
+                ET.SubElement(case, "system-out").text = _xml_text(
+                    "\n".join([str(trial["verdict"]), *reasons])
+                )
             suite.append(case)
         suite.set("tests", str(len(suite)))
         suite.set("failures", str(sum(c.find("failure") is not None for c in suite)))
@@ -61,7 +63,7 @@ def of_gate(gate: Mapping[str, Any]) -> str:
     answer = ET.SubElement(root, "testsuite", name="answer", tests="1", failures="0", errors="0")
     kind = {"launch": "", "do not launch": "failure"}.get(str(gate["answer"]), "error")
     answer.append(_case("answer", str(gate["answer"]), kind, "; ".join(map(str, gate["reasons"]))))
-    ET.SubElement(answer[0], "system-out").text = _legal("\n".join(map(": ".join, rules(gate))))
+    ET.SubElement(answer[0], "system-out").text = _xml_text("\n".join(map(": ".join, rules(gate))))
     if kind:
         answer.set("failures" if kind == "failure" else "errors", "1")
     ET.indent(root)
@@ -85,10 +87,10 @@ def _suite(name: str, verdict: Mapping[str, Any], took_s: float | None) -> ET.El
     properties = ET.SubElement(suite, "properties")
     for key in ("run", "seed", "verdict", "exit_code", "seatrial"):
         if verdict.get(key) is not None:
-            ET.SubElement(properties, "property", name=key, value=_legal(verdict[key]))
+            ET.SubElement(properties, "property", name=key, value=_xml_text(verdict[key]))
     suite.extend(cases)
     if verdict.get("reasons"):
-        ET.SubElement(suite, "system-out").text = _legal("\n".join(map(str, verdict["reasons"])))
+        ET.SubElement(suite, "system-out").text = _xml_text("\n".join(map(str, verdict["reasons"])))
     return suite
 
 
@@ -129,14 +131,14 @@ def _fault(suite: str, row: Mapping[str, Any]) -> ET.Element:
 
 
 def _case(of: str, name: str, fault: str, message: str, details: Sequence[str] = ()) -> ET.Element:
-    case = ET.Element("testcase", classname=_legal(of), name=_legal(name), time="0.000")
+    case = ET.Element("testcase", classname=_xml_text(of), name=_xml_text(name), time="0.000")
     if fault:
         kind = "violated" if fault == "failure" else "unknown"
-        inner = ET.SubElement(case, fault, message=_legal(message), type=kind)
-        inner.text = _legal("\n".join([str(message), *details]))
+        inner = ET.SubElement(case, fault, message=_xml_text(message), type=kind)
+        inner.text = _xml_text("\n".join([str(message), *details]))
     return case
 
 
-def _legal(value: object) -> str:
+def _xml_text(value: object) -> str:
     """Convert a value to text, removing the characters that XML 1.0 forbids even when escaped."""
     return _FORBIDDEN.sub("", str(value))

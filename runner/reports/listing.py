@@ -8,11 +8,11 @@ from pathlib import Path
 from typing import Any
 
 from runner import input_files
-from runner.engine.control import listens
+from runner.engine.control.client import is_listening
 from runner.networks.regions import region_sets
-from runner.records.directory import RunDirectory
+from runner.records.run_directory import RunDirectory
 from runner.records.verdict_file import read_verdict
-from runner.scenario.source import MAX_BYTES, read
+from runner.scenario.yaml_parser import MAX_BYTES, read
 
 
 def scenario_rows(folder: Path) -> list[dict[str, Any]]:
@@ -31,7 +31,7 @@ def run_row(run: Path) -> dict[str, Any]:
         "verdict": verdict.get("verdict"),
         "seed": verdict.get("seed"),
         "exit_code": verdict.get("exit_code"),
-        "live": listens(run),
+        "live": is_listening(run),
     }
 
 

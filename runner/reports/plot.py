@@ -13,12 +13,12 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from runner.reports.canvas import escaped
-from runner.reports.plot_axes import Across, across
-from runner.reports.plot_panel import LEFT, LETTER, MOST_SERIES, RIGHT, Cell, Drawing, Panel, Row, draw
-from runner.reports.trials import label
-from runner.reports.values import Factor, factor, varied
-from runner.reports.wording import length
+from runner.reports.formatting import format_duration
+from runner.reports.parameter_values import Factor, factor, varied_factors
+from runner.reports.plot_axes import XAxis, x_axis
+from runner.reports.plot_panel import CHAR_WIDTH, LEFT, MAX_SERIES, RIGHT, Cell, Drawing, Panel, Row, draw
+from runner.reports.svg_canvas import escape_svg
+from runner.reports.trials_table import label
 
 WIDTH, HEIGHT, COLUMNS = 336.0, 190.0, 3
 """Panel size and panels per line. One panel fills a journal column (89 mm)."""
@@ -45,9 +45,9 @@ def plot(summary: Mapping[str, Any]) -> str:
 
 def _side_by_side(groups: Sequence[Group]) -> _Figure:
     """Lay out one category per scenario and expectation."""
-    shown = [f.name for f in varied(g["values"] for g in groups)]
+    shown = [f.name for f in varied_factors(g["values"] for g in groups)]
     cells = [
-        _recovered(r, f"{label(g, shown, alone=False)}: {name}")
+        _recovery_cell(r, f"{label(g, shown, alone=False)}: {name}")
         for g in groups
         for name, r in g["recoveries"].items()
     ]
@@ -58,14 +58,14 @@ def _side_by_side(groups: Sequence[Group]) -> _Figure:
 
 
 def _over_parameter(groups: Sequence[Group]) -> _Figure:
-    factors = varied(g["values"] for g in groups)
+    factors = varied_factors(g["values"] for g in groups)
     name = groups[0]["scenario"] if groups else ""
     over = max(factors, key=lambda f: (f.is_number, len(f.texts)), default=factor("", [name]))
     others = [f for f in factors if f is not over]
-    series = next((f for f in others if len(f.texts) <= MOST_SERIES), None)
+    series = next((f for f in others if len(f.texts) <= MAX_SERIES), None)
     apart = [f for f in others if f is not series]
     rows = []
-    for measured in _measured(groups):
+    for measured in _metrics(groups):
         panels = []
         for chosen in itertools.product(*(f.texts for f in apart)):
             here = [
@@ -80,7 +80,7 @@ def _over_parameter(groups: Sequence[Group]) -> _Figure:
     return _Figure(over, rows, names)
 
 
-def _measured(groups: Sequence[Group]) -> list[str]:
+def _metrics(groups: Sequence[Group]) -> list[str]:
     """Return the row names: each ``after`` expectation, plus "" for the pass rate if informative."""
     names = list(dict.fromkeys(name for g in groups for name in g["recoveries"]))
     return [*names, *([""] if not names or any(g["violated"] for g in groups) else [])]
@@ -111,14 +111,14 @@ def _at(group: Group, over: Factor) -> str:
 def _cell(group: Group, measured: str, at: str) -> Cell | None:
     if measured:
         found = group["recoveries"].get(measured)
-        return _recovered(found, at) if found else None
+        return _recovery_cell(found, at) if found else None
     told, holds = group["held"] + group["violated"], group["holds"]
     if not told:
         return None
     return Cell(at, 100 * group["held"] / told, 100 * holds["low"], 100 * holds["high"])
 
 
-def _recovered(found: Mapping[str, Any], at: str) -> Cell:
+def _recovery_cell(found: Mapping[str, Any], at: str) -> Cell:
     return Cell(at, found["median_s"], found["low_s"], found["high_s"], found["each_s"], found["trials"] > 1)
 
 
@@ -146,47 +146,48 @@ def _notes(groups: Sequence[Group]) -> list[str]:
     if silent := sum(g["inconclusive"] for g in groups):
         out.append(f"Inconclusive trials: {silent}")
     if sampled := max((g["sampled_s"] for g in groups), default=0.0):
-        out.append(f"Sampling interval: {length(sampled)}")
+        out.append(f"Sampling interval: {format_duration(sampled)}")
     return out if groups else ["There are no trials to show"]
 
 
 def _document(figure: _Figure, notes: Sequence[str], name: str) -> str:
     columns = min(max([1, *(len(row.panels) for row in figure.rows)]), COLUMNS)
     wide = max(WIDTH, LEFT + RIGHT + CATEGORY * len(figure.over.texts) if not figure.over.is_number else 0)
-    turn, foot = _feet(figure.over, wide)
+    turn, foot = _x_label_layout(figure.over, wide)
     on = Drawing()
     y = _legend(on, figure.series, wide * columns)
     for row in figure.rows:
         for line in _lines(row.panels, columns):
             for column, panel in enumerate(line):
                 left, right = wide * column, wide * (column + 1) - RIGHT
-                axis: Across = across(figure.over, left + LEFT, right)
+                axis: XAxis = x_axis(figure.over, left + LEFT, right)
                 draw(row, panel, on, axis, x=left, y=y, right=right, bottom=y + HEIGHT, turn=turn)
             y += HEIGHT + foot
-    for text in textwrap.wrap(". ".join(notes) + ".", int(wide * columns / LETTER)):
+    for text in textwrap.wrap(". ".join(notes) + ".", int(wide * columns / CHAR_WIDTH)):
         y += 12
         on.text(4, y, text, "start", "#595959")
     body, width = "\n".join(on.parts), wide * columns
     return (
         f'<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {width:.0f} {y + 8:.0f}" width="{width:.0f}" '
         f'height="{y + 8:.0f}" role="img" font-family="Helvetica, Arial, sans-serif" font-size="10">\n'
-        f'<title>{escaped(name)}</title>\n<rect width="100%" height="100%" fill="#ffffff"/>\n{body}\n</svg>\n'
+        f'<title>{escape_svg(name)}</title>\n<rect width="100%" '
+        f'height="100%" fill="#ffffff"/>\n{body}\n</svg>\n'
     )
 
 
-def _feet(over: Factor, wide: float) -> tuple[bool, float]:
+def _x_label_layout(over: Factor, wide: float) -> tuple[bool, float]:
     """Return whether the x-axis labels need rotating, and the height that they take."""
     longest = max(map(len, over.texts), default=0)
-    if over.is_number or longest * LETTER < (wide - LEFT - RIGHT) / max(len(over.texts), 1):
+    if over.is_number or longest * CHAR_WIDTH < (wide - LEFT - RIGHT) / max(len(over.texts), 1):
         return False, 40.0
-    return True, 16 + min(longest, 34) * LETTER * math.sin(math.radians(60))
+    return True, 16 + min(longest, 34) * CHAR_WIDTH * math.sin(math.radians(60))
 
 
 def _legend(on: Drawing, names: Sequence[str], width: float) -> float:
     """Draw the legend; return the y coordinate at which the panels start."""
     x, y = LEFT, 12.0 if names else 0.0
     for style, name in enumerate(names):
-        wide = 20 + len(name) * LETTER
+        wide = 20 + len(name) * CHAR_WIDTH
         if x + wide > width and x > LEFT:
             x, y = LEFT, y + 14
         on.mark(x + 4, y - 3.5, style)

@@ -7,9 +7,9 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from itertools import pairwise
 
-from runner.reports.values import Factor
+from runner.reports.parameter_values import Factor
 
-SPREAD_X, SPREAD_Y = 8.0, 50.0
+LOG_RATIO_X, LOG_RATIO_Y = 8.0, 50.0
 """An axis is logarithmic if the ratio of its maximum to its minimum reaches this value."""
 _LENGTHS = (("h", 3600.0), ("min", 60.0))
 
@@ -45,16 +45,16 @@ class Scale:
         return [t for t in found if self.low * 0.999 <= t <= self.high * 1.001]
 
 
-def upwards(values: Sequence[float], bottom: float, top: float) -> Scale:
+def y_axis(values: Sequence[float], bottom: float, top: float) -> Scale:
     """Return the y axis: linear from 0, or logarithmic if the values span a wide range."""
     high, low = max(values, default=1.0), min(values, default=0.0)
-    if low > 0 and high / low >= SPREAD_Y:
+    if low > 0 and high / low >= LOG_RATIO_Y:
         return Scale(low / 1.2, high * 1.2, bottom, top, is_log=True)
     return Scale(0.0, high * 1.08 or 1.0, bottom, top)
 
 
 @dataclass(frozen=True)
-class Across:
+class XAxis:
     """The x axis: a coordinate and a label for each parameter value."""
 
     places: dict[str, float]
@@ -69,20 +69,20 @@ class Across:
         return min((b - a for a, b in pairwise(ordered)), default=math.inf)
 
 
-def across(of: Factor, left: float, right: float) -> Across:
+def x_axis(of: Factor, left: float, right: float) -> XAxis:
     """Return the x axis: to scale for numbers, evenly spaced for categories."""
     margin = (right - left) / (2 * len(of.texts))
     if not of.is_number or "" in of.texts:
         places = {t: left + margin * (2 * i + 1) for i, t in enumerate(of.texts)}
-        return Across(places, {t: t or "–" for t in of.texts}, of.name)
+        return XAxis(places, {t: t or "–" for t in of.texts}, of.name)
     numbers, unit = of.numbers, of.unit
     least, most = min(numbers.values()), max(numbers.values())
     margin = min(margin, (right - left) * 0.12)
-    scale = Scale(least, most, left + margin, right - margin, least > 0 and most / least >= SPREAD_X)
+    scale = Scale(least, most, left + margin, right - margin, least > 0 and most / least >= LOG_RATIO_X)
     size = 1.0
     if unit == "s":
         unit, size = next(((u, s) for u, s in _LENGTHS if least >= s), (unit, size))
     words = ", ".join(filter(None, [unit, "log scale" if scale.is_log else ""]))
     name = f"{of.name} ({words})" if words else of.name
     places = {t: scale.at(n) for t, n in numbers.items()}
-    return Across(places, {t: f"{n / size:.4g}" for t, n in numbers.items()}, name, True)
+    return XAxis(places, {t: f"{n / size:.4g}" for t, n in numbers.items()}, name, True)

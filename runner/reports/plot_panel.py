@@ -11,13 +11,13 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from itertools import pairwise
 
-from runner.reports.canvas import escaped
-from runner.reports.plot_axes import Across, Scale, upwards
-from runner.reports.wording import fit
+from runner.reports.formatting import truncate
+from runner.reports.plot_axes import Scale, XAxis, y_axis
+from runner.reports.svg_canvas import escape_svg
 
 LEFT, RIGHT, TOP, STRIP = 46.0, 8.0, 18.0, 18.0
 """Margins around the axes, and the height of the strip for censored trials."""
-LETTER = 5.4
+CHAR_WIDTH = 5.4
 """Approximate width of a character."""
 INK, SOFT, FAINT = "#000000", "#595959", "#d0d0d0"
 # The colour-blind-safe palette of Okabe and Ito (2008), darkest first.
@@ -31,7 +31,7 @@ _SHAPES = (
     '<path d="M{x:.1f} {y:.1f}m-1.2 -3.8h2.4v2.6h2.6v2.4h-2.6v2.6h-2.4v-2.6h-2.6v-2.4h2.6z"',
     '<path d="M{x:.1f} {y:.1f}m-3.8 -1.3h7.6v2.6h-7.6z"',
 )
-MOST_SERIES = len(_SHAPES)
+MAX_SERIES = len(_SHAPES)
 
 
 @dataclass(frozen=True)
@@ -107,7 +107,7 @@ class Drawing:
         turned = f' transform="rotate({turn} {x:.1f} {y:.1f})"' if turn else ""
         self.parts.append(
             f'<text x="{x:.1f}" y="{y:.1f}" text-anchor="{anchor}" fill="{colour}"{turned}>'
-            f"{escaped(words)}</text>"
+            f"{escape_svg(words)}</text>"
         )
 
     def mark(self, x: float, y: float, style: int) -> None:
@@ -116,14 +116,14 @@ class Drawing:
 
 
 def draw(
-    row: Row, panel: Panel, on: Drawing, axis: Across, *, x: float, y: float, right: float, bottom: float,
+    row: Row, panel: Panel, on: Drawing, axis: XAxis, *, x: float, y: float, right: float, bottom: float,
     turn: bool,
 ) -> None:  # fmt: skip
     """Draw a panel with its upper left corner at (``x``, ``y``) and its x axis at ``bottom``."""
     left, roof = x + LEFT, y + TOP if panel.title else y + 6
     top = roof + (STRIP if row.has_censored else 0)
-    scale = Scale(0.0, row.top, bottom, top) if row.top else upwards(row.uncensored(), bottom, top)
-    on.text((left + right) / 2, y + 11, fit(panel.title, int((right - left) / LETTER)))
+    scale = Scale(0.0, row.top, bottom, top) if row.top else y_axis(row.uncensored(), bottom, top)
+    on.text((left + right) / 2, y + 11, truncate(panel.title, int((right - left) / CHAR_WIDTH)))
     for tick in scale.ticks():
         on.line(left, scale.at(tick), right, scale.at(tick), FAINT, 'stroke-width=".6"')
         on.text(left - 5, scale.at(tick) + 3.5, f"{tick:.4g}", "end")
@@ -132,23 +132,23 @@ def draw(
         on.text(left - 5, top - STRIP / 2 + 3.5, row.censored_label(), "end")
     on.line(left, bottom, right, bottom)
     on.line(left, roof, left, bottom)
-    on.text(x + 10, (roof + bottom) / 2, fit(row.measured, int((bottom - roof) / LETTER)), turn=-90)
-    _foot(on, axis, bottom, (left + right) / 2, turn=turn)
+    on.text(x + 10, (roof + bottom) / 2, truncate(row.measured, int((bottom - roof) / CHAR_WIDTH)), turn=-90)
+    _draw_x_axis(on, axis, bottom, (left + right) / 2, turn=turn)
     apart = min(16.0, axis.gap / (len(panel.series) + 0.5))
     for place, (style, cells) in enumerate(panel.series):
         moved = apart * (place - (len(panel.series) - 1) / 2)
         _series(on, axis, scale, style, cells, moved, top - STRIP / 2)
 
 
-def _foot(on: Drawing, axis: Across, bottom: float, middle: float, *, turn: bool) -> None:
+def _draw_x_axis(on: Drawing, axis: XAxis, bottom: float, middle: float, *, turn: bool) -> None:
     """Draw the x-axis ticks and title, skipping labels that would overlap."""
     free = -math.inf
     for text, place in sorted(axis.places.items(), key=lambda pair: pair[1]):
         on.line(place, bottom, place, bottom + 4)
         if turn:
-            on.text(place + 3, bottom + 10, fit(axis.labels[text], 34), "end", turn=-60)
+            on.text(place + 3, bottom + 10, truncate(axis.labels[text], 34), "end", turn=-60)
             continue
-        half = len(axis.labels[text]) * LETTER / 2
+        half = len(axis.labels[text]) * CHAR_WIDTH / 2
         if place - half > free:
             on.text(place, bottom + 14, axis.labels[text])
             free = place + half + 3
@@ -157,7 +157,7 @@ def _foot(on: Drawing, axis: Across, bottom: float, middle: float, *, turn: bool
 
 
 def _series(
-    on: Drawing, axis: Across, scale: Scale, style: int, cells: Sequence[Cell], moved: float, over: float
+    on: Drawing, axis: XAxis, scale: Scale, style: int, cells: Sequence[Cell], moved: float, over: float
 ) -> None:
     """Draw one series; ``over`` is the y coordinate for censored values."""
 
@@ -179,7 +179,7 @@ def _series(
             on.mark(x, height(cell.middle), style)
 
 
-def _join(on: Drawing, axis: Across, scale: Scale, style: int, cells: Sequence[Cell], moved: float) -> None:
+def _join(on: Drawing, axis: XAxis, scale: Scale, style: int, cells: Sequence[Cell], moved: float) -> None:
     """Connect adjacent medians, except censored ones."""
     dash = f'stroke-dasharray="{_DASHES[style]}"' if _DASHES[style] else ""
     for one, next_ in pairwise(cells):

@@ -1,7 +1,7 @@
 """Turns notable journal events into timestamped progress lines.
 
-``Narrator`` keeps state but does no I/O: ``feed`` takes an event and returns its lines, usually none. The
-lines appear in the live view, and in the output of ``seatrial run`` without a terminal.
+``ProgressReporter`` keeps state but does no I/O: ``feed`` takes an event and returns its lines, usually none.
+The lines appear in the live view, and in the output of ``seatrial run`` without a terminal.
 """
 
 from __future__ import annotations
@@ -12,12 +12,12 @@ from dataclasses import dataclass, field
 from typing import Any, cast
 
 from faults.conditions.ports import PortCut
-from runner.judge.claims.activities import told
+from runner.judge.claims.activities import describe_activity
 from runner.predicates.probe import shown
 from runner.predicates.process_index import Crash
 from runner.records.events.run import ActivityEvent
-from runner.reports.scene import Cuts, Scene
-from runner.reports.wording import Paint, clean, count, length, names
+from runner.reports.formatting import Paint, clean, count, format_duration, format_names
+from runner.reports.run_state import Cuts, RunState
 
 Event = Mapping[str, Any]
 
@@ -49,7 +49,7 @@ class ProgressLine:
 
 
 @dataclass
-class _Proof:
+class _PendingEvidence:
     """The watched pairs or nodes that have yet to confirm that a fault is active, or healed."""
 
     trial: str
@@ -61,12 +61,12 @@ class _Proof:
 
 
 @dataclass
-class Narrator:
+class ProgressReporter:
     """Generates a run's progress lines. ``scene`` exposes the current state to richer views."""
 
-    scene: Scene = field(default_factory=Scene)
+    scene: RunState = field(default_factory=RunState)
     _through: dict[tuple[str, str], bool] = field(default_factory=dict)
-    _proofs: list[_Proof] = field(default_factory=list)
+    _proofs: list[_PendingEvidence] = field(default_factory=list)
     _seen: dict[tuple[str, Any, bool], float] = field(default_factory=dict)
     _silent: set[str] = field(default_factory=set)
     _awaited: str = ""
@@ -143,7 +143,7 @@ class Narrator:
 
     def _on_steady(self, event: Event) -> list[ProgressLine]:
         interval = (event.get("learnt") or {}).get("interval_s")
-        learnt = f" (a block every {length(interval)})" if interval else ""
+        learnt = f" (a block every {format_duration(interval)})" if interval else ""
         return [self._line(f"steady state: the timeline begins{learnt}", "good", self.scene.zero)]
 
     # --- faults -----------------------------------------------------------------------------------
@@ -154,14 +154,16 @@ class Narrator:
         ends = [s for s in self.scene.steps.values() if _near(s.get("end"), asked) and s not in starts]
         ends = [s for s in ends if s.get("kind") != "activity"]  # activities report their own end
         at = float(event.get("at") or asked)
-        lines = [self._line(f"{s['trial']}: {_what(s)}{_ports(s, event)}", "warn", at) for s in starts]
+        lines = [
+            self._line(f"{s['trial']}: {_describe_step(s)}{_ports(s, event)}", "warn", at) for s in starts
+        ]
         lines += [self._line(f"{s['trial']} ends", "", at) for s in ends]
         for step in starts:
             lines += self._expect(step, began=True, at=at)
         for step in ends:
             self._proofs = [p for p in self._proofs if p.trial != step["trial"]]
             lines += self._expect(step, began=False, at=at)
-        return lines + [self._line(f"problem: {p}", "bad", at) for p in _listed(event.get("problems"))]
+        return lines + [self._line(f"problem: {p}", "bad", at) for p in _as_strings(event.get("problems"))]
 
     def _expect(self, step: Event, *, began: bool, at: float) -> list[ProgressLine]:
         """Register the observations needed to confirm that the step is active, or healed."""
@@ -178,7 +180,7 @@ class Narrator:
             else:
                 continue
             if waits:
-                proof = _Proof(str(step["trial"]), claim, len(waits), waits, began, at)
+                proof = _PendingEvidence(str(step["trial"]), claim, len(waits), waits, began, at)
                 self._proofs.append(proof)
                 # Observations made while a change is being applied precede it in the journal.
                 for what in sorted(waits):
@@ -191,7 +193,9 @@ class Narrator:
         """Return whether another fault keeps the node in the same condition."""
         return self.scene.skewed(node) if claim == "clock" else self.scene.status(node) == claim
 
-    def _record_evidence(self, claim: str, what: Any, *, began: bool, at: float | None = None) -> list[ProgressLine]:
+    def _record_evidence(
+        self, claim: str, what: Any, *, began: bool, at: float | None = None
+    ) -> list[ProgressLine]:
         """Record an observation; return a line for each fault whose evidence it completes."""
         lines = []
         self._seen[claim, what, began] = self.scene.now if at is None else at
@@ -205,7 +209,7 @@ class Narrator:
                 lines.append(self._verified_line(proof))
         return lines
 
-    def _verified_line(self, proof: _Proof) -> ProgressLine:
+    def _verified_line(self, proof: _PendingEvidence) -> ProgressLine:
         n = proof.of
         if proof.began:
             seen = {
@@ -251,7 +255,7 @@ class Narrator:
 
     def _on_clock(self, event: Event) -> list[ProgressLine]:
         node, restored = str(event["node"]), bool(event.get("restored"))
-        lines = [self._line(f"{node}: {p}", "bad") for p in _listed(event.get("problems"))]
+        lines = [self._line(f"{node}: {p}", "bad") for p in _as_strings(event.get("problems"))]
         if not restored and not event.get("offset_ns"):
             return lines  # the node has no process whose clock could be read
         return lines + self._record_evidence("clock", node, began=not restored)
@@ -260,7 +264,9 @@ class Narrator:
         """Report a finished Chaos Toolkit activity; one without a ``trial`` is a rollback."""
         good = event.get("status") == "succeeded"
         which = event.get("trial") or f"rollback '{event.get('name')}'"
-        return [self._line(f"{which}: {told(cast('ActivityEvent', event))}", "" if good else "bad")]
+        return [
+            self._line(f"{which}: {describe_activity(cast('ActivityEvent', event))}", "" if good else "bad")
+        ]
 
     def _on_probe(self, event: Event) -> list[ProgressLine]:
         """Report a Chaos Toolkit probe whose result has changed."""
@@ -324,9 +330,11 @@ class Narrator:
         if lost:
             why = self.scene.whys.get(lost[0])
             verb = "is not responding" if len(lost) == 1 else "are not responding"
-            lines.append(self._line(f"{names(lost)} {verb}{f' ({why})' if why else ''}", "warn"))
+            lines.append(self._line(f"{format_names(lost)} {verb}{f' ({why})' if why else ''}", "warn"))
         if back:
-            lines.append(self._line(f"{names(back)} {'is' if len(back) == 1 else 'are'} responding again"))
+            lines.append(
+                self._line(f"{format_names(back)} {'is' if len(back) == 1 else 'are'} responding again")
+            )
         return lines
 
     def _on_crashed(self, event: Event) -> list[ProgressLine]:
@@ -358,7 +366,7 @@ class Narrator:
             self._said[name] = answer
             recovered = row.get("recovery_s")
             if answer == "held":
-                after = f": recovered after {length(recovered)}" if recovered is not None else ""
+                after = f": recovered after {format_duration(recovered)}" if recovered is not None else ""
                 lines.append(self._line(f"{name} held{after}", "good"))
             else:
                 tone = "bad" if answer == "violated" else "warn"
@@ -395,7 +403,7 @@ def _near(planned: float | None, asked: float) -> bool:
     return planned is not None and abs(planned - asked) <= NEAR_S
 
 
-def _what(step: Event) -> str:
+def _describe_step(step: Event) -> str:
     """Describe a step, using its ``text`` from the journal if present.
 
     Examples: ``partition: a = n1–n4, b = n5–n8``; ``isolate n3: rest = n1 n2``; ``kill n3``.
@@ -408,11 +416,11 @@ def _what(step: Event) -> str:
     sides = step.get("sides") or {}
     if sides:
         beside = set(step.get("targets", ())).difference(*sides.values())
-        hit = f" {names(n for n in step['targets'] if n in beside)}" if beside else ""
-        return f"{kind}{hit}: " + ", ".join(f"{side} = {names(of)}" for side, of in sides.items())
+        hit = f" {format_names(n for n in step['targets'] if n in beside)}" if beside else ""
+        return f"{kind}{hit}: " + ", ".join(f"{side} = {format_names(of)}" for side, of in sides.items())
     draws = {} if kind == "churn" else step.get("draws") or {}
-    drawn = "".join(f", {field} {_drawn(field, of)}" for field, of in draws.items() if of)
-    return f"{kind} {names(step.get('targets', ()))}{drawn}"
+    drawn = "".join(f", {field} {_format_range(field, of)}" for field, of in draws.items() if of)
+    return f"{kind} {format_names(step.get('targets', ()))}{drawn}"
 
 
 def _ports(step: Event, change: Event) -> str:
@@ -425,16 +433,16 @@ def _ports(step: Event, change: Event) -> str:
     return f"; blocked ports: {', '.join(map(clean, ports))}" if ports else ""
 
 
-def _drawn(field: str, of: Mapping[str, float]) -> str:
+def _format_range(field: str, of: Mapping[str, float]) -> str:
     """Format the targets' randomly chosen values as a single value or a range."""
-    from faults.quantities import WRITTEN
+    from faults.quantities import FORMATTERS
 
     unit = "ppm" if field == "drift" else " s"
     ends = (min(of.values()), max(of.values()))
     return " to ".join(
-        dict.fromkeys(WRITTEN[field](end) if field in WRITTEN else f"{end:+g}{unit}" for end in ends)
+        dict.fromkeys(FORMATTERS[field](end) if field in FORMATTERS else f"{end:+g}{unit}" for end in ends)
     )
 
 
-def _listed(value: Any) -> list[str]:
+def _as_strings(value: Any) -> list[str]:
     return [str(v) for v in value] if isinstance(value, list | tuple) else [str(value)] if value else []

@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING, Any
 from runner.scenario.problems import Problem
 
 if TYPE_CHECKING:
-    from runner.scenario.loading import Loaded, load
+    from runner.scenario.loader import Loaded, load
 
 __all__ = ["Loaded", "Problem", "load"]
 
@@ -14,6 +14,6 @@ def __getattr__(name: str) -> Any:
     """Import ``load`` and ``Loaded`` lazily, so that commands such as ``inject`` start quickly."""
     if name not in ("Loaded", "load"):
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-    from runner.scenario import loading
+    from runner.scenario import loader
 
-    return getattr(loading, name)
+    return getattr(loader, name)

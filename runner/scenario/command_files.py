@@ -9,8 +9,8 @@ import shutil
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import pairwise
 
-from faults.agent.executables import is_program
-from runner.networks import programs
+from faults.agent.processes.executables import is_program
+from runner.networks import program_lookup
 
 MAX_FILES = 10_000
 """The most files that are followed from one command or listed in one folder."""
@@ -98,7 +98,7 @@ class CommandFiles:
         found = list(filter(os.path.isfile, paths))
         if self._search:
             bare = {name for name in names if "/" not in name}
-            found += filter(None, (shutil.which(name, path=programs.path()) for name in sorted(bare)))
+            found += filter(None, (shutil.which(name, path=program_lookup.path()) for name in sorted(bare)))
         for module in (name for option, name in pairwise(tokens) if option == "-m"):
             local = self._module(f"{module}.__main__", self._roots(here))
             found += local or self._module(f"{module}.__main__", list(_site_packages(found)))

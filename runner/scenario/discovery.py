@@ -11,17 +11,17 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
 from faults.fault import NodeInfo
-from runner.networks.written import Mark, Sought
-from runner.scenario.groups import Grouped, ready_one_way, with_observe
-from runner.scenario.mentions import Context, collect
+from runner.networks.config import DiscoveredGroup, MetadataSource
+from runner.scenario.groups import ParsedGroup, check_ready, with_observe
 from runner.scenario.model import Group
-from runner.scenario.parameters import listed
+from runner.scenario.parameters import ensure_list
+from runner.scenario.parse_context import Context, collect
 from runner.scenario.problems import Loc, misspelt
-from runner.scenario.reading import fill, keys_of
-from runner.scenario.words import as_words
+from runner.scenario.pydantic_errors import keys_of, validate_model
+from runner.scenario.verbatim_scalars import restore_source_text
 
-_HERE = "it applies only to nodes that Seatrial starts"
-REFUSED = {
+_STARTED_ONLY = "it applies only to nodes that Seatrial starts"
+UNSUPPORTED_KEYS = {
     "count": "discovery determines the number of nodes",
     "names": "nodes keep their discovered names",
     "zones": "zones are discovered: write zone: {label: NAME}",
@@ -33,41 +33,41 @@ REFUSED = {
     "versions": "Seatrial can upgrade only nodes that it starts",
     "waits": "they are already running, so their start cannot be delayed",
     "addresses": "addresses are discovered",
-    **dict.fromkeys(("layer", "bugs", "bugs_path", "lists", "version"), _HERE),
+    **dict.fromkeys(("layer", "bugs", "bugs_path", "lists", "version"), _STARTED_ONLY),
 }
 """Group keys that do not apply to discovered nodes, with the reason."""
 
 
 def read_discovered(
-    raw: Any, loc: Loc, kind: type[Sought], network: Mapping[str, Any], context: Context
-) -> Grouped | None:
+    raw: Any, loc: Loc, kind: type[DiscoveredGroup], network: Mapping[str, Any], context: Context
+) -> ParsedGroup | None:
     """Parse a group with the driver's model ``kind``. It has no members before discovery."""
     driver = network["driver"]
     if not isinstance(raw, dict):
         example = "{group: validators, find: {labels: {app: validator}}}"
         context.report.add(loc, f"a group of driver {driver} must be a mapping, such as {example}")
         return None
-    refused = {**REFUSED, **kind.refused}
+    refused = {**UNSUPPORTED_KEYS, **kind.refused}
     for key in (key for key in raw if key in refused):
         text = f"'{key}' is not supported for existing nodes (driver: {driver}): {refused[key]}"
         context.report.add((*loc, key), text, key=True)
     left = {key: value for key, value in raw.items() if key not in {*refused, "observe"}}
-    given = as_words(left, loc, ("find", "data", "log"), context)
+    given = restore_source_text(left, loc, ("find", "data", "log"), context)
     if isinstance(given.get("ready"), dict):
-        given["ready"] = as_words(given["ready"], (*loc, "ready"), ("http", "log"), context)
+        given["ready"] = restore_source_text(given["ready"], (*loc, "ready"), ("http", "log"), context)
     if "find" not in raw and not misspelt("find", raw, keys_of(kind)):
         context.report.add(loc, f"a group needs 'find' to select its nodes, such as find: {kind.example}")
         return None
-    fields = fill(kind, given, loc, context.report, what="a group of nodes")
+    fields = validate_model(kind, given, loc, context.report, what="a group of nodes")
     if fields is None:
         return None
     collect(fields, given, loc, context)
     for text, way in fields.wrong(network):
         context.report.add((*loc, *way), text, key=True)
     _check(fields, given["find"], loc, context)
-    ready_one_way(fields.ready, loc, context)
+    check_ready(fields.ready, loc, context)
     made = _make(fields, given["find"])
-    return Grouped(
+    return ParsedGroup(
         loc,
         made.name,
         made.members,
@@ -79,7 +79,7 @@ def read_discovered(
     )
 
 
-def _check(fields: Sought, find: Any, loc: Loc, context: Context) -> None:
+def _check(fields: DiscoveredGroup, find: Any, loc: Loc, context: Context) -> None:
     """Check the ``find``, ``zone`` and ``stake`` fields of the group at ``loc``."""
     for keys, text in _texts(find):
         where = (*loc, "find", *keys)
@@ -98,7 +98,7 @@ def _check(fields: Sought, find: Any, loc: Loc, context: Context) -> None:
             context.report.add((*loc, key), f"'{key}' needs exactly one of label, annotation", key=True)
 
 
-def check_groups(groups: Sequence[Grouped], context: Context) -> None:
+def check_groups(groups: Sequence[ParsedGroup], context: Context) -> None:
     """Require a name for every group if the network has several."""
     for group in groups:
         if len(groups) > 1 and not group.named:
@@ -114,7 +114,7 @@ def _texts(raw: Any, keys: tuple[str, ...] = ()) -> Iterator[tuple[tuple[str, ..
         yield keys, raw
 
 
-def _make(fields: Sought, find: Mapping[str, Any]) -> Group:
+def _make(fields: DiscoveredGroup, find: Mapping[str, Any]) -> Group:
     found = fields.found or []
     return Group(
         name=fields.group or "nodes",
@@ -124,8 +124,8 @@ def _make(fields: Sought, find: Mapping[str, Any]) -> Group:
         stakes=tuple(one.stake for one in found),
         zones=tuple(one.zone for one in found),
         find=dict(find),
-        zone_from=_from(fields.zone),
-        stake_from=_from(fields.stake),
+        zone_from=_metadata_source(fields.zone),
+        stake_from=_metadata_source(fields.stake),
         labels=tuple(one.labels for one in found),
         hosts=tuple(one.host for one in found),
         stay_down=frozenset(one.name for one in found if not one.comes_back),
@@ -134,30 +134,30 @@ def _make(fields: Sought, find: Mapping[str, Any]) -> Group:
     )
 
 
-def _from(mark: Mark | None) -> dict[str, str]:
+def _metadata_source(mark: MetadataSource | None) -> dict[str, str]:
     return {} if mark is None else mark.model_dump(exclude_none=True)
 
 
-def way_to(network: Mapping[str, Any], group: str) -> Loc:
+def group_path(network: Mapping[str, Any], group: str) -> Loc:
     """Return the path of the named group within the network's data."""
     nodes = network["nodes"]
-    names = [one.get("group", "nodes") for one in listed(nodes)]
+    names = [one.get("group", "nodes") for one in ensure_list(nodes)]
     if group not in names:
         return ()
     return ("nodes", names.index(group)) if isinstance(nodes, list) else ("nodes",)
 
 
-def put_found(network: Any, found: Mapping[str, Iterable[NodeInfo]]) -> Any:
+def insert_discovered(network: Any, found: Mapping[str, Iterable[NodeInfo]]) -> Any:
     """Return the network's data with each group's discovered nodes under ``found``."""
     groups = [
         {**group, "found": [_row(node) for node in found.get(group.get("group", "nodes"), ())]}
-        for group in listed(network["nodes"])
+        for group in ensure_list(network["nodes"])
     ]
     return {**network, "nodes": groups if isinstance(network["nodes"], list) else groups[0]}
 
 
 def _row(node: NodeInfo) -> dict[str, Any]:
-    """Serialize a node for ``written.Found``, omitting default values."""
+    """Serialize a node for ``config.DiscoveredNode``, omitting default values."""
     row = {
         "name": node.name,
         "zone": node.zone,

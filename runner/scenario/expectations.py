@@ -12,13 +12,13 @@ from typing import Annotated, Any, Literal
 
 from pydantic import Field
 
-from faults.fields import NAME, DurationField, NamesField, Values, shown
+from faults.fields import NAME, DurationField, NamesField, Values, format_value
 from runner.predicates.share import PercentField
-from runner.scenario.mentions import Context, collect
-from runner.scenario.model import WRONG, Abort, Expectation, NameField, ThatField
-from runner.scenario.predicates import read_that
+from runner.scenario.model import INVALID_CONDITION, Abort, Expectation, NameField, ThatField
+from runner.scenario.parse_context import Context, collect
+from runner.scenario.predicates import read_condition
 from runner.scenario.problems import Loc, misspelt
-from runner.scenario.reading import fill, keys_of
+from runner.scenario.pydantic_errors import keys_of, validate_model
 
 Phase = Literal["before", "during", "after", "always"]
 PHASES: tuple[Phase, ...] = ("before", "during", "after", "always")
@@ -65,7 +65,7 @@ _KEYS = keys_of(ExpectationFields)
 
 
 @dataclass(frozen=True)
-class Expected:
+class ParsedExpectation:
     """A parsed expectation with its document path. ``made`` is None if it is invalid."""
 
     loc: Loc
@@ -74,7 +74,7 @@ class Expected:
     made: Expectation | None
 
 
-def read_expectation(raw: Any, loc: Loc, context: Context, line: int) -> Expected | None:
+def read_expectation(raw: Any, loc: Loc, context: Context, line: int) -> ParsedExpectation | None:
     """Parse the expectation at ``loc``. Its name is empty unless the scenario specifies one."""
     if not isinstance(raw, dict):
         context.report.add(
@@ -83,17 +83,17 @@ def read_expectation(raw: Any, loc: Loc, context: Context, line: int) -> Expecte
         return None
     phase = _phase(raw, loc, context)
     key = "always" if phase == "always" else "that"
-    that = None if raw.get(key) is None else read_that(raw[key], (*loc, key), context)
+    that = None if raw.get(key) is None else read_condition(raw[key], (*loc, key), context)
     read = {**raw, key: that} if key in raw else raw
-    fields = fill(ExpectationFields, read, loc, context.report, what="an expectation")
+    fields = validate_model(ExpectationFields, read, loc, context.report, what="an expectation")
     if phase is None:
         return None
     if key not in raw and not misspelt(key, raw, _KEYS):
         context.report.add(
-            loc, f"'that' is missing: what must hold {phase} {shown(raw[phase]).strip(chr(39))}?"
+            loc, f"'that' is missing: what must hold {phase} {format_value(raw[phase]).strip(chr(39))}?"
         )
     if fields is None:
-        return Expected(loc, phase, raw, None)
+        return ParsedExpectation(loc, phase, raw, None)
     collect(fields, raw, loc, context)
     _fields_of_phase(phase, raw, loc, context)
     of = "" if phase == "always" else str(getattr(fields, phase) or "")
@@ -102,7 +102,7 @@ def read_expectation(raw: Any, loc: Loc, context: Context, line: int) -> Expecte
     for index, name in enumerate(fields.despite or ()):
         context.mention("step", name, (*loc, "despite", index))
     if that is None or (not of and phase != "always"):
-        return Expected(loc, phase, raw, None)
+        return ParsedExpectation(loc, phase, raw, None)
     made = Expectation(
         fields.name or "",
         phase,
@@ -115,7 +115,7 @@ def read_expectation(raw: Any, loc: Loc, context: Context, line: int) -> Expecte
         line,
         fields.tolerate,
     )
-    return Expected(loc, phase, raw, made)
+    return ParsedExpectation(loc, phase, raw, made)
 
 
 def _phase(raw: Mapping[str, Any], loc: Loc, context: Context) -> Phase | None:
@@ -160,14 +160,18 @@ def read_abort(raw: Any, loc: Loc, context: Context) -> Abort | None:
         context.report.add(loc, "an abort condition must be a mapping, such as {when: height < 3, hold: 30s}")
         return None
     when = raw.get("when")
-    read = raw if when is None else {**raw, "when": read_that(when, (*loc, "when"), context) or WRONG}
-    made = fill(Abort, read, loc, context.report, what="'abort'")
+    read = (
+        raw
+        if when is None
+        else {**raw, "when": read_condition(when, (*loc, "when"), context) or INVALID_CONDITION}
+    )
+    made = validate_model(Abort, read, loc, context.report, what="'abort'")
     if made is not None:
         collect(made, raw, loc, context)
     return made
 
 
-def named(expectations: list[Expected]) -> tuple[Expectation, ...]:
+def with_default_names(expectations: list[ParsedExpectation]) -> tuple[Expectation, ...]:
     """Return the valid expectations, with default names such as ``after split 2`` filled in."""
     from dataclasses import replace
 
@@ -186,7 +190,7 @@ def named(expectations: list[Expected]) -> tuple[Expectation, ...]:
     return tuple(out)
 
 
-def is_trial(name: str) -> tuple[str, int | None]:
+def split_occurrence(name: str) -> tuple[str, int | None]:
     """Split a reference into step name and occurrence number: ``split.2`` → ``("split", 2)``."""
     found = re.fullmatch(rf"({NAME})\.(\d+)", name)
     return (found[1], int(found[2])) if found else (name, None)

@@ -14,24 +14,24 @@ from pydantic import BaseModel
 import faults.fault
 import runner.predicates.predicate
 from faults.activity import Activity
+from faults.chaostoolkit_fields import HttpProvider, Pauses, ProcessProvider, PythonProvider
 from faults.fields import Targets
-from faults.toolkit import HttpProvider, Pauses, ProcessProvider, PythonProvider
+from runner.networks.config import Agent, DiscoveredNode, MetadataSource, SecretFields
 from runner.networks.description import NodeList, Version
-from runner.networks.docker.written import ContainerFind
+from runner.networks.docker.config import ContainerFind
+from runner.networks.inventory.config import ConsulService, TerraformState
 from runner.networks.inventory.host import Host
-from runner.networks.inventory.written import ConsulService, TerraformState
-from runner.networks.kubernetes.written import PodFind
+from runner.networks.kubernetes.config import PodFind
 from runner.networks.regions import region_sets
-from runner.networks.written import Agent, Found, Mark, SecretFields
 from runner.predicates.bounds import GRAPH_FACTS
-from runner.predicates.node_bounds import COUNTED_FACTS
-from runner.scenario.described import docstring, first_sentence
-from runner.scenario.examples import FAULTS, PREDICATES, VALUES
+from runner.predicates.node_bounds import COMPUTED_FACTS
+from runner.scenario.attach_fields import FindFields
+from runner.scenario.chaostoolkit_settings import ControlFields, ControlProviderFields, ToolkitFields
+from runner.scenario.docstrings import docstring, first_sentence
 from runner.scenario.expectations import ExpectationFields
+from runner.scenario.explain_topics import FAULTS, PREDICATES, VALUES
 from runner.scenario.field_table import field_rows
-from runner.scenario.found import FindFields
 from runner.scenario.groups import GroupFields
-from runner.scenario.load_fields import LookupFields, ReadFields, SendFields, WorkloadFields
 from runner.scenario.model import (
     Abort,
     Flap,
@@ -45,14 +45,14 @@ from runner.scenario.model import (
     Spread,
     StepFields,
 )
-from runner.scenario.network_fields import SOUGHT, NetworkFields
-from runner.scenario.observing import TRIED, all_presets, facts_of, preset, presets
+from runner.scenario.network_fields import DISCOVERED_GROUPS, NetworkFields
+from runner.scenario.observe import TEST_LEVELS, all_presets, facts_of, preset, presets
+from runner.scenario.observe_fields import FactFields, ObserveFields
 from runner.scenario.problems import nearest_or_all
-from runner.scenario.questions import FactFields, ObserveFields
-from runner.scenario.reading import keys_of
+from runner.scenario.pydantic_errors import keys_of
 from runner.scenario.scenario_fields import ScenarioFields
 from runner.scenario.synonyms import topic_for
-from runner.scenario.toolkit import ControlFields, ControlProviderFields, ToolkitFields
+from runner.scenario.workload_fields import LookupFields, ReadFields, SendFields, WorkloadFields
 
 _ALL: Mapping[str, type[BaseModel]] = {
     "abort": Abort,
@@ -70,7 +70,7 @@ _ALL: Mapping[str, type[BaseModel]] = {
     "network": NetworkFields,
     "nodes": GroupFields,
     "observe": ObserveFields,
-    **SOUGHT,
+    **DISCOVERED_GROUPS,
     "onset": Spread,
     "ready": Ready,
     "repeat": Repeat,
@@ -87,11 +87,11 @@ _ALL: Mapping[str, type[BaseModel]] = {
     "container find": ContainerFind,
     "control": ControlFields,
     "control provider": ControlProviderFields,
-    "discovered node": Found,
+    "discovered node": DiscoveredNode,
     "fact mapping": FactFields,
     "http provider": HttpProvider,
     "inventory host": Host,
-    "metadata key": Mark,
+    "metadata key": MetadataSource,
     "node find": FindFields,
     "pauses": Pauses,
     "pod find": PodFind,
@@ -102,7 +102,7 @@ _ALL: Mapping[str, type[BaseModel]] = {
 }
 _PARTS = dict(sorted(_ALL.items()))
 _TOPIC_OF_MODEL = {cls.__name__: topic for topic, cls in _PARTS.items()} | {Activity.__name__: "activity"}
-_ELSEWHERE: Mapping[str, str] = {
+_REDIRECTS: Mapping[str, str] = {
     "action": "activity",
     "configuration": "chaostoolkit",
     "controls": "chaostoolkit",
@@ -126,7 +126,9 @@ def topics() -> dict[str, dict[str, str]]:
         "parts": {k: first_sentence(docstring(c)) for k, c in _PARTS.items()},
         "values": {k: first_sentence(told) for k, (told, _) in VALUES.items()},
         "regions": {k: s.about for k, s in region_sets().items()},
-        "presets": {k: f"{first_sentence(p.about)} ({TRIED[p.tried]})" for k, p in all_presets().items()},
+        "presets": {
+            k: f"{first_sentence(p.about)} ({TEST_LEVELS[p.tried]})" for k, p in all_presets().items()
+        },
         "networks": {"devnet": "The built-in network: a small real chain with switchable known bugs."},
     }
 
@@ -141,10 +143,10 @@ def explain(topic: str) -> dict[str, Any]:
     """
     kinds = faults.fault.catalogue()
     names = runner.predicates.predicate.catalogue()
-    topic = _ELSEWHERE.get(topic, topic)
+    topic = _REDIRECTS.get(topic, topic)
     known = [*kinds, *names, *_PARTS, *VALUES, *region_sets(), *presets(), "devnet"]
     if topic not in known:
-        topic = topic_for(topic) or _home_of(topic) or topic
+        topic = topic_for(topic) or _topic_of_field(topic) or topic
     if topic == "devnet":
         return _devnet()
     if topic in region_sets():
@@ -169,9 +171,9 @@ def explain(topic: str) -> dict[str, Any]:
     raise UnknownTopic(f"there is no topic '{topic}'{nearest_or_all(topic, known)}")
 
 
-def _home_of(word: str) -> str | None:
+def _topic_of_field(word: str) -> str | None:
     """Find the topic that explains a fact or field, preferring expectations, steps and targets."""
-    if word in (*GRAPH_FACTS, *COUNTED_FACTS, "height", "head", "finalized"):
+    if word in (*GRAPH_FACTS, *COMPUTED_FACTS, "height", "head", "finalized"):
         return "facts"
     first = {name: _PARTS[name] for name in ("expect", "step", "targets")}
     parts = {

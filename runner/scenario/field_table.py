@@ -8,7 +8,7 @@ from typing import Any
 
 from pydantic import BaseModel
 
-from runner.scenario.described import field_descriptions
+from runner.scenario.docstrings import field_descriptions
 
 _SELECTOR = "node selector (see 'targets')"
 _TYPES_BY_EXAMPLE = {

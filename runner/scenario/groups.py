@@ -14,22 +14,22 @@ from typing import Annotated, Any, Literal
 
 from pydantic import Field, model_validator
 
-from faults.fields import Duration, DurationField, NamesField, Values, shown
+from faults.fields import Duration, DurationField, NamesField, Values, format_value
 from runner.limits import MAX_NODES
-from runner.networks.description import NodeList, PortField, Version, Word
+from runner.networks.description import Argument, NodeList, PortField, Version
 from runner.networks.drivers import DRIVERS, driver_keys
-from runner.scenario.found import FindFields, check_found, refuse_found
-from runner.scenario.hosts import deal, file_of
-from runner.scenario.mentions import Context, collect
+from runner.scenario.attach_fields import FindFields, check_attach_group, reject_attach_keys
+from runner.scenario.hosts import assign_hosts, resolve_path
 from runner.scenario.model import Group, NameField, Ready
-from runner.scenario.observing import ObserveField, read_observe
-from runner.scenario.parameters import listed, plain
+from runner.scenario.observe import ObserveField, read_observe
+from runner.scenario.parameters import ensure_list, format_scalar
+from runner.scenario.parse_context import Context, collect
 from runner.scenario.problems import Loc, misspelt, nearest_or_all
-from runner.scenario.reading import fill, keys_of
-from runner.scenario.versions import check_versions, own_name
-from runner.scenario.words import as_words
+from runner.scenario.pydantic_errors import keys_of, validate_model
+from runner.scenario.verbatim_scalars import restore_source_text
+from runner.scenario.versions import check_versions, initial_version
 
-_WORDS = ("run", "env", "files", "lists", "version", "bugs_path", "addresses", "data", "log")
+_VERBATIM_KEYS = ("run", "env", "files", "lists", "version", "bugs_path", "addresses", "data", "log")
 
 
 class GroupFields(Values):
@@ -54,13 +54,13 @@ class GroupFields(Values):
     """Known devnet bugs to enable."""
     bugs_path: str | None = None
     """Folder with additional devnet bugs."""
-    run: Annotated[list[Word], Field(min_length=1)] | None = None
+    run: Annotated[list[Argument], Field(min_length=1)] | None = None
     """Command and arguments that start a node, in the scenario's folder, with output in ``logs/NODE.log``.
     For existing nodes, the command that restarts a killed node.
     """
-    env: dict[str, Word] | None = None
+    env: dict[str, Argument] | None = None
     """Environment variables added for ``run``."""
-    files: dict[str, Word] | None = None
+    files: dict[str, Argument] | None = None
     """Files to write into the node's data folder before it starts, as relative path and content."""
     lists: dict[NameField, NodeList] = Field(default_factory=dict)
     """Named lists, such as peer addresses, that commands use as ``$NAME``."""
@@ -86,11 +86,11 @@ class GroupFields(Values):
     """Method for locating an existing node. Required with ``attach`` and ``ssh``."""
     host: str | list[str] | None = None
     """With ``ssh``, the inventory hosts or groups to assign round-robin. Default: all hosts."""
-    addresses: Annotated[list[Word], Field(min_length=1)] | None = None
+    addresses: Annotated[list[Argument], Field(min_length=1)] | None = None
     """IP addresses of an existing node that shares its network namespace with other nodes."""
-    data: Annotated[Word, Field(min_length=1)] | None = None
+    data: Annotated[Argument, Field(min_length=1)] | None = None
     """Path of an existing node's data folder."""
-    log: Annotated[Word, Field(min_length=1)] | None = None
+    log: Annotated[Argument, Field(min_length=1)] | None = None
     """Path of an existing node's log file."""
     observe: ObserveField | None = None
     """Queries that poll this group's nodes for facts. Default: ``network.observe``."""
@@ -103,7 +103,7 @@ class GroupFields(Values):
 
 
 @dataclass(frozen=True)
-class Grouped:
+class ParsedGroup:
     """A parsed group with its name and members, if known. ``made`` is None if it is invalid."""
 
     loc: Loc
@@ -118,19 +118,20 @@ class Grouped:
 
 
 def read_groups(
-    raw: Any, loc: Loc, read: Callable[[Any, Loc], Grouped | None], context: Context
-) -> tuple[tuple[Grouped, ...], bool]:
+    raw: Any, loc: Loc, read: Callable[[Any, Loc], ParsedGroup | None], context: Context
+) -> tuple[tuple[ParsedGroup, ...], bool]:
     """Parse each group with ``read``. Return the groups and whether all their members are known."""
     if raw is not None and not isinstance(raw, dict | list):
         context.report.add(
-            loc, f"{shown(raw)} is not a node group: write {{count: 9, use: devnet}} or a list of groups"
+            loc,
+            f"{format_value(raw)} is not a node group: write {{count: 9, use: devnet}} or a list of groups",
         )
         return (), False
     if isinstance(raw, list) and not raw:
         context.report.add(loc, "'nodes' is empty: define at least one group")
-    out: list[Grouped] = []
+    out: list[ParsedGroup] = []
     complete, total = raw is not None, 0
-    for index, one in enumerate(listed(raw)):
+    for index, one in enumerate(ensure_list(raw)):
         where = (*loc, index) if isinstance(raw, list) else loc
         group = read(one, where)
         if group is None or not group.sure:
@@ -147,38 +148,44 @@ def read_groups(
     return tuple(out), complete
 
 
-def read_group(raw: Any, loc: Loc, driver: str | None, context: Context) -> Grouped | None:
+def read_group(raw: Any, loc: Loc, driver: str | None, context: Context) -> ParsedGroup | None:
     """Parse a group of started or attached nodes."""
     if not isinstance(raw, dict):
         context.report.add(
-            loc, f"{shown(raw)} is not a node group: write {{group: miners, names: m, count: 4, use: devnet}}"
+            loc,
+            f"{format_value(raw)} is not a node group: "
+            f"write {{group: miners, names: m, count: 4, use: devnet}}",
         )
         return None
     starts = driver is None or driver not in DRIVERS or driver_keys(driver).starts_nodes
-    found = refuse_found(raw, loc, context) if starts else set()
-    given = as_words({k: v for k, v in raw.items() if k not in {*found, "observe"}}, loc, _WORDS, context)
+    found = reject_attach_keys(raw, loc, context) if starts else set()
+    given = restore_source_text(
+        {k: v for k, v in raw.items() if k not in {*found, "observe"}}, loc, _VERBATIM_KEYS, context
+    )
     if isinstance(given.get("find"), dict):
-        given["find"] = as_words(given["find"], (*loc, "find"), tuple(FindFields.model_fields), context)
+        given["find"] = restore_source_text(
+            given["find"], (*loc, "find"), tuple(FindFields.model_fields), context
+        )
     if isinstance(given.get("ready"), dict):
-        given["ready"] = as_words(given["ready"], (*loc, "ready"), ("http", "log"), context)
+        given["ready"] = restore_source_text(given["ready"], (*loc, "ready"), ("http", "log"), context)
     if isinstance(given.get("versions"), dict):
         where = (*loc, "versions")
         given["versions"] = {
-            k: as_words(v, (*where, k), ("run", "env"), context) if isinstance(v, dict) else v
+            k: restore_source_text(v, (*where, k), ("run", "env"), context) if isinstance(v, dict) else v
             for k, v in given["versions"].items()
         }
-    fields = fill(GroupFields, given, loc, context.report, what="a group of nodes")
+    fields = validate_model(GroupFields, given, loc, context.report, what="a group of nodes")
     if fields is None:
         return None
     collect(fields, given, loc, context)
     members = _members(fields)
-    hosts = deal(fields.host, len(members), (*loc, "host"), context)
+    hosts = assign_hosts(fields.host, len(members), (*loc, "host"), context)
     if not starts:
         together = max(Counter(hosts).values(), default=len(members))
-        check_found(fields.find, together, given, loc, context, driver=str(driver))
+        check_attach_group(fields.find, together, given, loc, context, driver=str(driver))
     else:
-        _what_runs(fields, given, loc, context)
-    ready_one_way(fields.ready, loc, context)
+        _check_program(fields, given, loc, context)
+    check_ready(fields.ready, loc, context)
     for key in ("data", "log") if context.hosts is not None else ():
         if (path := getattr(fields, key)) is not None and not path.startswith("/"):
             text = f"'{path}' is a path on the node's host and must be absolute"
@@ -191,7 +198,7 @@ def read_group(raw: Any, loc: Loc, driver: str | None, context: Context) -> Grou
         for key in ("group", "names", "count")
     )
     named = fields.group is not None
-    return Grouped(loc, fields.group or "nodes", members, fields.use, fields.layer, made, named, sure)
+    return ParsedGroup(loc, fields.group or "nodes", members, fields.use, fields.layer, made, named, sure)
 
 
 def with_observe(made: Group | None, raw: Mapping[str, Any], loc: Loc, context: Context) -> Group | None:
@@ -209,14 +216,14 @@ def _members(fields: GroupFields) -> tuple[str, ...]:
     return tuple(f"{prefix}{i}" for i in range(1, fields.count + 1))
 
 
-def ready_one_way(ready: Ready | None, loc: Loc, context: Context) -> None:
+def check_ready(ready: Ready | None, loc: Loc, context: Context) -> None:
     """Require a readiness check to have exactly one of ``port``, ``http`` and ``log``."""
     if ready is not None and sum(x is not None for x in (ready.port, ready.http, ready.log)) != 1:
         text = "'ready' needs exactly one of port, http and log"
         context.report.add((*loc, "ready"), text, key=True)
 
 
-def _what_runs(fields: GroupFields, raw: Mapping[str, Any], loc: Loc, context: Context) -> None:
+def _check_program(fields: GroupFields, raw: Mapping[str, Any], loc: Loc, context: Context) -> None:
     def bad(key: str, message: str) -> None:
         context.report.add((*loc, key), message, key=True)
 
@@ -239,7 +246,7 @@ def _what_runs(fields: GroupFields, raw: Mapping[str, Any], loc: Loc, context: C
                 f"'{name}' must be inside the node's data folder: use a relative path without '..'",
                 key=True,
             )
-    own = own_name(fields.version, fields.use)
+    own = initial_version(fields.version, fields.use)
     check_versions(fields.versions, own, fields.use, loc, context)
     folder = bugs_folder(fields.bugs_path, loc, context)
     if folder is not None and not folder.is_dir():
@@ -267,7 +274,7 @@ def bugs_folder(path: str | None, loc: Loc, context: Context) -> Path | None:
     """Resolve ``bugs_path`` against the file's folder, or the working directory for an override."""
     if path is None:
         return None
-    return file_of(path, (*loc, "bugs_path"), context)
+    return resolve_path(path, (*loc, "bugs_path"), context)
 
 
 def _make(
@@ -278,8 +285,8 @@ def _make(
     hosts: tuple[str, ...],
     context: Context,
 ) -> Group | None:
-    stakes = _dealt_stakes(fields.stake, members, (*loc, "stake"), context)
-    zones = _dealt_zones(fields.zones, members, (*loc, "zones"), context)
+    stakes = _assign_stakes(fields.stake, members, (*loc, "stake"), context)
+    zones = _assign_zones(fields.zones, members, (*loc, "zones"), context)
     folder = bugs_folder(fields.bugs_path, loc, context)
     if stakes is None or zones is None:
         return None
@@ -303,7 +310,7 @@ def _make(
         zones=zones,
         hosts=hosts,
         labels=tuple(host.labels for host in there) if any(host.labels for host in there) else (),
-        version=own_name(fields.version, fields.use),
+        version=initial_version(fields.version, fields.use),
         versions=fields.versions,
         waits=fields.waits,
         options={"layer": fields.layer} if fields.layer is not None else {},
@@ -324,7 +331,7 @@ def _stays_down(fields: GroupFields) -> bool:
     return find is not None and find.unit is None and find.container is None and not fields.run
 
 
-def _dealt_stakes(
+def _assign_stakes(
     stake: float | list[float] | dict[str, int] | None, members: tuple[str, ...], loc: Loc, context: Context
 ) -> tuple[float, ...] | None:
     """Assign stakes to members: one value, a list round-robin, or counts (``{40: 1, 10: 3}``)."""
@@ -339,26 +346,26 @@ def _dealt_stakes(
                 key=True,
             )
             return None
-        dealt = _counted({float(k): v for k, v in stake.items()}, members, loc, context)
+        dealt = _assign_by_count({float(k): v for k, v in stake.items()}, members, loc, context)
     else:
-        dealt = _in_turn(listed(stake), members, loc, context)
+        dealt = _round_robin(ensure_list(stake), members, loc, context)
     if dealt is not None and any(not 0 < s < 1e15 for s in dealt):
         context.report.add(loc, "every stake must be more than 0")
         return None
     return None if dealt is None else tuple(float(s) for s in dealt)
 
 
-def _dealt_zones(
+def _assign_zones(
     zones: str | list[str] | dict[str, int] | None, members: tuple[str, ...], loc: Loc, context: Context
 ) -> tuple[str, ...] | None:
     if zones is None:
         return ("",) * len(members)
     if isinstance(zones, dict):
-        return _counted(zones, members, loc, context)
-    return _in_turn(listed(zones), members, loc, context)
+        return _assign_by_count(zones, members, loc, context)
+    return _round_robin(ensure_list(zones), members, loc, context)
 
 
-def _in_turn(
+def _round_robin(
     values: list[Any], members: tuple[str, ...], loc: Loc, context: Context
 ) -> tuple[Any, ...] | None:
     if not values:
@@ -367,12 +374,12 @@ def _in_turn(
     return tuple(values[i % len(values)] for i in range(len(members)))
 
 
-def _counted(
+def _assign_by_count(
     counts: Mapping[Any, int], members: tuple[str, ...], loc: Loc, context: Context
 ) -> tuple[Any, ...] | None:
     total = sum(counts.values())
     if total != len(members) or any(c < 1 for c in counts.values()):
-        shares = ", ".join(f"{plain(k)}: {v}" for k, v in counts.items())
+        shares = ", ".join(f"{format_scalar(k)}: {v}" for k, v in counts.items())
         context.report.add(
             loc, f"{{{shares}}} assigns values to {total} nodes, but the group has {len(members)}"
         )

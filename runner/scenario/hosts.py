@@ -10,19 +10,19 @@ from typing import Any
 from runner import input_files
 from runner.limits import MAX_INVENTORY_BYTES
 from runner.networks.inventory import ansible
-from runner.networks.inventory.host import ALL, Host, InventoryError, by_word
-from runner.networks.inventory.machine import allowed, some, told
-from runner.networks.inventory.written import ConsulService, TerraformState
+from runner.networks.inventory.allowlist import allowed_hosts, list_names, report_lines
+from runner.networks.inventory.config import ConsulService, TerraformState
+from runner.networks.inventory.host import ALL, Host, InventoryError, hosts_by_selector
 from runner.redaction import register
-from runner.scenario.mentions import Context
-from runner.scenario.parameters import listed
+from runner.scenario.parameters import ensure_list
+from runner.scenario.parse_context import Context
 from runner.scenario.problems import Loc, nearest_or_all
 
 SOURCES = ("inventory", "terraform", "consul")
 """The mutually exclusive ``network`` keys that specify the hosts."""
 
 
-def file_of(path: str, loc: Loc, context: Context) -> Path:
+def resolve_path(path: str, loc: Loc, context: Context) -> Path:
     """Resolve a path against the file's folder, or the working directory for an override."""
     given = context.report.where(loc, False)
     return ((Path(os.getcwd()) if given.file.startswith("--") else context.folder) / path).resolve()
@@ -35,9 +35,9 @@ def read_hosts(network: dict[str, Any], loc: Loc, place: dict[str, Any], context
     """
     if network.get("driver") != "ssh":
         return
-    context.hosts = by_word(())  # suppress errors about 'host' until the hosts are known
+    context.hosts = hosts_by_selector(())  # suppress errors about 'host' until the hosts are known
     if "ssh_config" in place:
-        config = file_of(place["ssh_config"], (*loc, "ssh_config"), context)
+        config = resolve_path(place["ssh_config"], (*loc, "ssh_config"), context)
         stored = place["ssh_config"] == str(config)  # a stored run may be judged on another machine
         if not stored and not config.is_file():
             context.report.add((*loc, "ssh_config"), f"'{place['ssh_config']}' is not a file")
@@ -50,18 +50,22 @@ def read_hosts(network: dict[str, Any], loc: Loc, place: dict[str, Any], context
         text = f"'{source}' and '{others[0]}' cannot be combined: use one source of hosts"
         context.report.add((*loc, others[0]), text, key=True)
         return
-    hosts = _listed(place, loc, context) if source == "inventory" else _found(source, place, loc, context)
+    hosts = (
+        _inventory_hosts(place, loc, context)
+        if source == "inventory"
+        else _discover_hosts(source, place, loc, context)
+    )
     for key in (*SOURCES, "allow"):
         place.pop(key, None)
         network.pop(key, None)
     place["inventory"] = [host.model_dump(exclude_defaults=True) for host in hosts]
     if hosts:
         network["inventory"] = place["inventory"]
-    context.hosts = by_word(hosts)
+    context.hosts = hosts_by_selector(hosts)
     context.about_hosts = {host.name: host for host in hosts}
 
 
-def _listed(place: Mapping[str, Any], loc: Loc, context: Context) -> Sequence[Host]:
+def _inventory_hosts(place: Mapping[str, Any], loc: Loc, context: Context) -> Sequence[Host]:
     """Return the hosts of an inline list or an Ansible inventory file."""
     given, where = place["inventory"], (*loc, "inventory")
     hosts = _from_file(given, where, context) if isinstance(given, str) else [Host(**one) for one in given]
@@ -76,7 +80,7 @@ def _listed(place: Mapping[str, Any], loc: Loc, context: Context) -> Sequence[Ho
     return hosts
 
 
-def _found(source: str, place: Mapping[str, Any], loc: Loc, context: Context) -> Sequence[Host]:
+def _discover_hosts(source: str, place: Mapping[str, Any], loc: Loc, context: Context) -> Sequence[Host]:
     """Return the allowed hosts of a Terraform state or Consul catalog, and report the lookup."""
     from runner.networks.inventory import consul, terraform  # lazy: imports an HTTP client
 
@@ -84,7 +88,7 @@ def _found(source: str, place: Mapping[str, Any], loc: Loc, context: Context) ->
     try:
         if source == "terraform":
             state = TerraformState(**given)
-            at, machines = state.path, terraform.read(file_of(state.path, where, context), state)
+            at, machines = state.path, terraform.read(resolve_path(state.path, where, context), state)
         else:
             service = ConsulService(**given)
             at, machines = consul.read(service, _token(service, where, context))
@@ -97,7 +101,7 @@ def _found(source: str, place: Mapping[str, Any], loc: Loc, context: Context) ->
     hosts: Sequence[Host] = ()
     if "allow" in place:
         try:
-            hosts = allowed(machines, place["allow"])
+            hosts = allowed_hosts(machines, place["allow"])
         except InventoryError as error:
             context.report.add((*loc, "allow"), str(error))
     elif not context.report.found_at((*loc, "allow")):
@@ -105,12 +109,12 @@ def _found(source: str, place: Mapping[str, Any], loc: Loc, context: Context) ->
             "'allow' is missing in the network: list the machines on which Seatrial may inject faults, "
             "such as allow: [testnet-*]"
         )
-        context.report.add(where, f"{text} (available: {some(machines)})", key=True)
-    context.report.told += told(at, machines, hosts)
+        context.report.add(where, f"{text} (available: {list_names(machines)})", key=True)
+    context.report.told += report_lines(at, machines, hosts)
     return hosts
 
 
-def _place_of(address: str) -> str:
+def _normalize_address(address: str) -> str:
     """Normalize an address: lower case, without scheme and trailing slash."""
     return address.strip().partition("://")[2 if "://" in address else 0].rstrip("/").lower()
 
@@ -119,7 +123,7 @@ def _token(service: ConsulService, loc: Loc, context: Context) -> str:
     """Return the Consul ACL token, or an empty string if none is set. Raises InventoryError."""
     if service.token is None:
         return ""
-    if _place_of(os.environ.get("CONSUL_HTTP_ADDR", "")) != _place_of(service.address):
+    if _normalize_address(os.environ.get("CONSUL_HTTP_ADDR", "")) != _normalize_address(service.address):
         text = "the token is sent only to the Consul address in the environment: set CONSUL_HTTP_ADDR="
         raise InventoryError(f"{text}{service.address}")
     if service.token.env is not None:
@@ -128,7 +132,7 @@ def _token(service: ConsulService, loc: Loc, context: Context) -> str:
             os.environ.get(service.token.env, "").strip(),
         )
     else:
-        path = file_of(str(service.token.file), (*loc, "token", "file"), context)
+        path = resolve_path(str(service.token.file), (*loc, "token", "file"), context)
         where = str(path)
         try:
             value = input_files.read_credential(path)
@@ -143,7 +147,7 @@ def _token(service: ConsulService, loc: Loc, context: Context) -> str:
 
 def _from_file(path: str, loc: Loc, context: Context) -> Sequence[Host]:
     try:
-        hosts = ansible.read(input_files.read_text(file_of(path, loc, context), MAX_INVENTORY_BYTES))
+        hosts = ansible.read(input_files.read_text(resolve_path(path, loc, context), MAX_INVENTORY_BYTES))
     except OSError as error:
         text = (
             f"the inventory '{path}' cannot be read ({error.strerror}); to name a host directly, write a "
@@ -159,14 +163,14 @@ def _from_file(path: str, loc: Loc, context: Context) -> Sequence[Host]:
     return ()
 
 
-def deal(words: str | list[str] | None, count: int, loc: Loc, context: Context) -> tuple[str, ...]:
+def assign_hosts(words: str | list[str] | None, count: int, loc: Loc, context: Context) -> tuple[str, ...]:
     """Assign hosts to ``count`` nodes round-robin. The result is empty if no host is known."""
     if context.hosts is None:
         if words is not None:
             context.report.add(loc, "'host' is for networks on several hosts (driver: ssh)", key=True)
         return ()
     found: list[str] = []
-    for word in listed(words) or [ALL]:
+    for word in ensure_list(words) or [ALL]:
         if word not in context.hosts and context.hosts.get(ALL):
             text = f"'{word}' is not a host or group in the inventory"
             context.report.add(loc, text + nearest_or_all(word, list(context.hosts)))

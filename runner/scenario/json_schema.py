@@ -14,16 +14,16 @@ from pydantic.json_schema import models_json_schema
 import faults.fault
 import runner.predicates.predicate
 from faults.fields import BOUND
-from runner.scenario.described import docstring, field_descriptions, first_sentence
+from runner.scenario.chaostoolkit_settings import KEY, ToolkitFields
+from runner.scenario.docstrings import docstring, field_descriptions, first_sentence
 from runner.scenario.expectations import PHASES, ExpectationFields
-from runner.scenario.load_fields import WorkloadFields
 from runner.scenario.model import Abort, Flap, Is, Roll, Spread, StepFields
 from runner.scenario.network_fields import NetworkFields
-from runner.scenario.questions import ObserveFields
-from runner.scenario.reading import models_in
+from runner.scenario.observe_fields import ObserveFields
+from runner.scenario.pydantic_errors import models_in
 from runner.scenario.scenario_fields import ScenarioFields
-from runner.scenario.toolkit import KEY, ToolkitFields
-from runner.scenario.top import TOP_KEYS, TopFields
+from runner.scenario.top_level import TOP_KEYS, TopFields
+from runner.scenario.workload_fields import WorkloadFields
 
 Schema = dict[str, Any]
 _THAT: Schema = {"$ref": "#/$defs/that"}
@@ -51,9 +51,11 @@ def schema() -> Schema:
     )
     defs: Schema = generated["$defs"]
     key = {m: refs[(m, "validation")]["$ref"].rsplit("/", 1)[1] for m in models}
-    _describe(defs, {cls.__name__: cls for cls in _reached(models)} | {name: m for m, name in key.items()})
+    _describe(
+        defs, {cls.__name__: cls for cls in _referenced_models(models)} | {name: m for m, name in key.items()}
+    )
     _short_forms(defs, kinds, names, key)
-    defs["that"] = _that(names, key)
+    defs["that"] = _condition_schema(names, key)
     defs["step"] = _step(defs.pop(key[StepFields]), kinds, key)
     defs["expectation"] = _expectation(defs.pop(key[ExpectationFields]))
     top = defs.pop(key[TopFields])
@@ -66,11 +68,11 @@ def schema() -> Schema:
         "properties": _top(top, key),
         "$defs": defs,
     }
-    cleaned: Schema = _with_parameters(_cleaned(out))
+    cleaned: Schema = _with_parameters(_strip_noise(out))
     return cleaned
 
 
-def _reached(models: Iterable[type[BaseModel]]) -> Iterator[type[BaseModel]]:
+def _referenced_models(models: Iterable[type[BaseModel]]) -> Iterator[type[BaseModel]]:
     """Yield these models and all models that their fields reference, transitively."""
     seen: set[type[BaseModel]] = set()
     left = list(models)
@@ -119,7 +121,7 @@ def _short_forms(defs: Schema, kinds: Any, names: Any, key: dict[type[BaseModel]
                 defs[name]["description"] = defs[name]["anyOf"][1].pop("description")
 
 
-def _that(names: Any, key: dict[type[BaseModel], str]) -> Schema:
+def _condition_schema(names: Any, key: dict[type[BaseModel], str]) -> Schema:
     """Build the schema of a condition: a bound, name, predicate, ``is``, ``not`` or list."""
     one: list[Schema] = [
         _text(names),
@@ -179,10 +181,10 @@ def _expectation(fields: Schema) -> Schema:
     return {**fields, "oneOf": [{"required": [phase, *needs[phase]]} for phase in PHASES]}
 
 
-def _cleaned(node: Any) -> Any:
+def _strip_noise(node: Any) -> Any:
     """Remove generated titles, null defaults and the null alternative of optional fields."""
     if isinstance(node, list):
-        return [_cleaned(n) for n in node]
+        return [_strip_noise(n) for n in node]
     if not isinstance(node, dict):
         return node
     if node.get("title") == "that" and not node.keys() & {"type", "anyOf"}:
@@ -194,9 +196,9 @@ def _cleaned(node: Any) -> Any:
         ):
             continue
         if name == "properties" and isinstance(value, dict):
-            out[name] = {k: _cleaned(v) for k, v in value.items()}
+            out[name] = {k: _strip_noise(v) for k, v in value.items()}
             continue
-        out[name] = _cleaned(value)
+        out[name] = _strip_noise(value)
     either = out.get("anyOf")
     if isinstance(either, list):
         left = [e for e in either if e != {"type": "null"}]

@@ -1,6 +1,6 @@
 """Parsing and validation of ``links``, a network's baseline link conditions.
 
-``runner.networks.normal`` converts the items to link rules.
+``runner.networks.baseline_links`` converts the items to link rules.
 """
 
 from __future__ import annotations
@@ -9,15 +9,15 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from faults.fault import NodeInfo
+from runner.networks.baseline_links import LinksError, baseline_rules
 from runner.networks.description import Links
-from runner.networks.normal import LinksError, normal_rules
 from runner.networks.regions import region_sets
-from runner.scenario.mentions import Context, collect
-from runner.scenario.parameters import listed
+from runner.scenario.parameters import ensure_list
+from runner.scenario.parse_context import Context, collect
 from runner.scenario.problems import Loc, nearest_or_all
-from runner.scenario.reading import fill
+from runner.scenario.pydantic_errors import validate_model
 
-_LATER_FIELDS = ("where", "pick", "by")
+_RUNTIME_FIELDS = ("where", "pick", "by")
 """Target fields that depend on run-time facts or on the seed."""
 
 
@@ -29,14 +29,14 @@ def read_links(raw: Any, loc: Loc, context: Context) -> tuple[Links, ...]:
         )
         return ()
     out: list[Links] = []
-    for index, one in enumerate(listed(raw)):
-        where = place(raw, index, loc)
+    for index, one in enumerate(ensure_list(raw)):
+        where = item_path(raw, index, loc)
         if not isinstance(one, dict):
             context.report.add(
                 where, "an item of 'links' must be a mapping, such as {between: [X, Y], delay: 40ms}"
             )
             continue
-        item = fill(Links, one, where, context.report, what="'links'")
+        item = validate_model(Links, one, where, context.report, what="'links'")
         if item is None:
             continue
         collect(item, one, where, context)
@@ -47,7 +47,7 @@ def read_links(raw: Any, loc: Loc, context: Context) -> tuple[Links, ...]:
     return tuple(out)
 
 
-def place(raw: Any, index: int, loc: Loc) -> Loc:
+def item_path(raw: Any, index: int, loc: Loc) -> Loc:
     """Return the document path of a ``links`` item. A single item need not be in a list."""
     return (*loc, index) if isinstance(raw, list) else loc
 
@@ -56,7 +56,7 @@ def _sets(raw: Mapping[str, Any], loc: Loc, context: Context) -> None:
     between = raw.get("between")
     for index, side in enumerate(between if isinstance(between, list) else ()):
         for key in side if isinstance(side, dict) else ():
-            if key in _LATER_FIELDS:
+            if key in _RUNTIME_FIELDS:
                 where = (*loc, "between", index, key)
                 context.report.add(
                     where,
@@ -83,12 +83,12 @@ def check_links(
     links: Sequence[Links], raw: Any, nodes: Sequence[NodeInfo], loc: Loc, context: Context
 ) -> None:
     """Check the items against the nodes: report empty sets and zones missing from a region set."""
-    if len(links) != len(listed(raw)) or context.report.found_within(loc):
+    if len(links) != len(ensure_list(raw)) or context.report.found_within(loc):
         return
     try:
-        normal_rules(links, nodes)
+        baseline_rules(links, nodes)
     except LinksError as error:
-        where = place(raw, error.index, loc)
+        where = item_path(raw, error.index, loc)
         where = (*where, "use" if links[error.index].use else "between")
         if not context.report.found_at(where):
             context.report.add(where, str(error))

@@ -30,20 +30,20 @@ from faults.fields import (
     BoundField,
     Duration,
     DurationField,
+    FieldParser,
     MomentField,
-    Parsed,
     Targets,
     Values,
+    format_value,
     parse_duration,
     parse_moment,
     problem,
-    shown,
 )
 from runner.networks.description import Group, Links, Network, Observe, Ready, Setup
 from runner.predicates.predicate import Predicate
 from runner.predicates.share import ShareField
 from runner.scenario.problems import Position
-from runner.workload.load import Load
+from runner.workload.config import Workload
 
 __all__ = [
     "Abort",
@@ -107,11 +107,11 @@ class All:
 That = Is | Named | Not | All
 
 
-WRONG = All(())
+INVALID_CONDITION = All(())
 """A placeholder for an invalid expression that has been reported. It is never evaluated."""
 
 
-class _AsRead:
+class _PreparsedSchema:
     """Makes pydantic accept an already parsed expression, since parsing needs the whole scenario."""
 
     def __get_pydantic_core_schema__(self, source: Any, handler: GetCoreSchemaHandler) -> CoreSchema:
@@ -123,7 +123,7 @@ class _AsRead:
         return {"title": "that"}
 
 
-ThatField = Annotated[That, _AsRead()]
+ThatField = Annotated[That, _PreparsedSchema()]
 NameField = Annotated[str, Field(pattern=f"^{NAME}$")]
 
 
@@ -143,7 +143,9 @@ def _moment(value: Any) -> Any:
 
 LastingField = Annotated[
     Duration | Literal["rest"],
-    Parsed(_lasting, {"type": "string", "pattern": f"^(?:{DURATION}|rest)$", "examples": ["20s", "rest"]}),
+    FieldParser(
+        _lasting, {"type": "string", "pattern": f"^(?:{DURATION}|rest)$", "examples": ["20s", "rest"]}
+    ),
 ]
 StartField = Annotated[MomentField, BeforeValidator(_moment)]
 
@@ -295,7 +297,7 @@ def _percent(value: Any) -> float:
     if isinstance(value, str) and (m := re.fullmatch(rf"({NUMBER})%", value)) and 0 < float(m[1]) <= 100:
         return float(m[1]) / 100
     raise problem(
-        "percent", "{v} is not a valid percentage of nodes: write a value such as 40%", v=shown(value)
+        "percent", "{v} is not a valid percentage of nodes: write a value such as 40%", v=format_value(value)
     )
 
 
@@ -374,7 +376,7 @@ class Scenario:
     abort: tuple[Abort, ...] = ()
     limits: Limits = field(default_factory=Limits)
     chaostoolkit: Toolkit = field(default_factory=Toolkit)
-    workload: tuple[Load, ...] = ()
+    workload: tuple[Workload, ...] = ()
     parameters: Mapping[str, Any] = field(default_factory=dict)
     sweep: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     """The values of each swept parameter, as written."""

@@ -14,35 +14,35 @@ from pydantic import Field
 from faults.fields import Duration, DurationField, Values
 from runner.networks.drivers import DRIVERS, driver_keys, group_of
 from runner.predicates.bounds import GRAPH_FACTS
-from runner.predicates.node_bounds import COUNTED_FACTS
-from runner.scenario import discovery, places
-from runner.scenario.groups import Grouped, read_group, read_groups
+from runner.predicates.node_bounds import COMPUTED_FACTS
+from runner.scenario import discovery, driver_settings
+from runner.scenario.groups import ParsedGroup, read_group, read_groups
 from runner.scenario.hosts import read_hosts
 from runner.scenario.links import read_links
-from runner.scenario.mentions import Context
 from runner.scenario.model import Group, Links, Network, Observe
-from runner.scenario.observing import DEVNET, facts_of, read_observe
-from runner.scenario.problems import Loc, misspelt, near, nearest_or_all
-from runner.scenario.reading import fill
-from runner.scenario.setting_up import read_setup
+from runner.scenario.observe import DEVNET, facts_of, read_observe
+from runner.scenario.parse_context import Context
+from runner.scenario.problems import Loc, misspelt, nearest_or_all, spelling_hint
+from runner.scenario.pydantic_errors import validate_model
+from runner.scenario.setup_steps import read_setup
 
 NETWORK_KEYS = ("driver", "nodes", "setup", "observe", "units", "quorum", "links")
 DEFAULT_LAYER_S = 1.0
 KERNEL_FACTS = frozenset({*GRAPH_FACTS, "degree", "restarts"})
 """Facts that are available without querying the nodes."""
-COUNTED_FROM = frozenset({"height", "head", "finalized"})
+BASE_FACTS = frozenset({"height", "head", "finalized"})
 """Facts from which other facts are derived."""
 
 
 @dataclass(frozen=True)
-class NetworkRead:
+class ParsedNetwork:
     """The result of parsing a network.
 
     ``complete`` means that all nodes are known. ``facts`` is None if the available facts are unknown.
     """
 
     network: Network | None
-    groups: tuple[Grouped, ...] = ()
+    groups: tuple[ParsedGroup, ...] = ()
     complete: bool = False
     units: Mapping[str, float] | None = None
     facts: frozenset[str] | None = None
@@ -50,20 +50,24 @@ class NetworkRead:
     links: tuple[Links, ...] = ()
 
 
-def read_network(raw: Any, loc: Loc, context: Context) -> NetworkRead:
+def read_network(raw: Any, loc: Loc, context: Context) -> ParsedNetwork:
     """Parse the network at ``loc`` as far as possible, and add problems to the context's report."""
     if not isinstance(raw, dict):
         if raw is not None:
             context.report.add(
                 loc, "'network' must be a mapping (driver, nodes, …) or the path of a network file"
             )
-        return NetworkRead(None)
+        return ParsedNetwork(None)
     driver = _driver(raw, loc, context)
-    place = places.read_place(raw, loc, driver, context) if driver and driver in DRIVERS else {}
+    place = (
+        driver_settings.read_driver_settings(raw, loc, driver, context)
+        if driver and driver in DRIVERS
+        else {}
+    )
     read_hosts(raw, loc, place, context)
     looks = group_of(driver or "")
 
-    def read(one: Any, where: Loc) -> Grouped | None:
+    def read(one: Any, where: Loc) -> ParsedGroup | None:
         if looks is not None:
             return discovery.read_discovered(one, where, looks, raw, context)
         return read_group(one, where, driver, context)
@@ -91,7 +95,9 @@ def read_network(raw: Any, loc: Loc, context: Context) -> NetworkRead:
         network = Network(
             driver or "", made, setup, observe, units, quorum, links, place=place, surveyed=complete
         )
-    return NetworkRead(network, groups, complete, units, facts if driver in DRIVERS else None, quorum, links)
+    return ParsedNetwork(
+        network, groups, complete, units, facts if driver in DRIVERS else None, quorum, links
+    )
 
 
 def _driver(raw: Mapping[str, Any], loc: Loc, context: Context) -> str | None:
@@ -104,9 +110,9 @@ def _driver(raw: Mapping[str, Any], loc: Loc, context: Context) -> str | None:
         known = list(DRIVERS)
         context.report.add(
             (*loc, "driver"),
-            f"'{driver}' is not a known driver ({', '.join(known)}){near(str(driver), known)}",
+            f"'{driver}' is not a known driver ({', '.join(known)}){spelling_hint(str(driver), known)}",
         )
-        return "local" if near(str(driver), known) == "; did you mean 'local'?" else None
+        return "local" if spelling_hint(str(driver), known) == "; did you mean 'local'?" else None
     return str(driver)
 
 
@@ -114,10 +120,10 @@ def _keys(raw: Mapping[str, Any], loc: Loc, driver: str, context: Context) -> No
     """Report a missing ``nodes``, unknown keys, and keys that belong to other drivers."""
     if "nodes" not in raw and not misspelt("nodes", raw, NETWORK_KEYS):
         context.report.add(loc, "'nodes' is missing in the network: write nodes: {count: 9, use: devnet}")
-    known = [*NETWORK_KEYS, *places.own_keys(driver)]
+    known = [*NETWORK_KEYS, *driver_settings.setting_keys(driver)]
     for key in raw:
         if key not in known:
-            if not (whose := places.whose(key)):
+            if not (whose := driver_settings.drivers_with_key(key)):
                 message = f"unknown key '{key}' in the network{nearest_or_all(key, known)}"
                 context.report.add((*loc, key), message, key=True)
             elif driver in DRIVERS:
@@ -125,7 +131,7 @@ def _keys(raw: Mapping[str, Any], loc: Loc, driver: str, context: Context) -> No
                 context.report.add((*loc, key), message, key=True)
 
 
-def _units(raw: Any, loc: Loc, groups: tuple[Grouped, ...], context: Context) -> dict[str, float]:
+def _units(raw: Any, loc: Loc, groups: tuple[ParsedGroup, ...], context: Context) -> dict[str, float]:
     """Resolve protocol units, which may reference each other, to seconds. Devnet adds ``layer``."""
     units: dict[str, float] = {}
     if any(g.use == "devnet" for g in groups):
@@ -134,7 +140,7 @@ def _units(raw: Any, loc: Loc, groups: tuple[Grouped, ...], context: Context) ->
         )
     if raw is None:
         return units
-    fields = fill(_UnitFields, {"units": raw}, loc[:-1], context.report)
+    fields = validate_model(_UnitFields, {"units": raw}, loc[:-1], context.report)
     written = dict(fields.units) if fields is not None else {}
     for name in list(written):
         if name in ("ms", "s", "m", "h", "min", "sec") or name.rstrip("s") in ("block", "height"):
@@ -151,7 +157,7 @@ def _units(raw: Any, loc: Loc, groups: tuple[Grouped, ...], context: Context) ->
         ready = {n: d for n, d in written.items() if not d.is_protocol or _unit(d, units) is not None}
         if not ready:
             for name, duration in written.items():
-                hint = near(duration.unit, [*units, *written])
+                hint = spelling_hint(duration.unit, [*units, *written])
                 context.report.add((*loc, name), f"'{duration}': there is no unit '{duration.unit}'{hint}")
             break
         for name, duration in ready.items():
@@ -172,7 +178,7 @@ def _unit(duration: Duration, units: Mapping[str, float]) -> float | None:
 
 
 def _observe(
-    raw: Any, loc: Loc, groups: tuple[Grouped, ...], driver: str | None, context: Context
+    raw: Any, loc: Loc, groups: tuple[ParsedGroup, ...], driver: str | None, context: Context
 ) -> tuple[tuple[Observe, ...] | None, frozenset[str] | None]:
     """Return the network's queries and the available facts. Either is None if unknown."""
     ports = next((dict(g.made.ports) for g in groups if g.made and g.made.ports), {})
@@ -184,12 +190,12 @@ def _observe(
     if not (asks or own or built_in):
         return (), KERNEL_FACTS if driver in DRIVERS else None
     everything = [*asks, *(ask for of in own for ask in of), *([DEVNET] if built_in else [])]
-    return asks, _known(facts_of(everything))
+    return asks, _available_facts(facts_of(everything))
 
 
-def _known(own: frozenset[str]) -> frozenset[str]:
+def _available_facts(own: frozenset[str]) -> frozenset[str]:
     """Return all available facts, given that nodes report the facts in ``own``."""
-    counted = frozenset({*COUNTED_FACTS, "height"}) if own & COUNTED_FROM else frozenset()
+    counted = frozenset({*COMPUTED_FACTS, "height"}) if own & BASE_FACTS else frozenset()
     return own | KERNEL_FACTS | counted
 
 
@@ -203,6 +209,6 @@ def _quorum(raw: Mapping[str, Any], loc: Loc, context: Context) -> float:
     return 1 / 2 if written == "1/2" else 2 / 3
 
 
-def members(groups: tuple[Grouped, ...]) -> tuple[Group, ...]:
+def members(groups: tuple[ParsedGroup, ...]) -> tuple[Group, ...]:
     """Return the valid groups."""
     return tuple(g.made for g in groups if g.made is not None)

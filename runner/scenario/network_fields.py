@@ -13,15 +13,15 @@ from typing import Annotated, Any, Literal
 from pydantic import BaseModel, BeforeValidator, Field, create_model
 
 from faults.fields import DurationField, Values, as_list
+from runner.networks.config import DiscoveredGroup
 from runner.networks.drivers import DRIVERS, driver_keys, group_of
-from runner.networks.written import Sought
-from runner.scenario.described import field_descriptions
+from runner.scenario.docstrings import field_descriptions
 from runner.scenario.groups import GroupFields
 from runner.scenario.model import Links, Setup
-from runner.scenario.observing import ObserveField
+from runner.scenario.observe import ObserveField
 
 
-def _asked(group: type[Sought]) -> type[BaseModel]:
+def _with_observe(group: type[DiscoveredGroup]) -> type[BaseModel]:
     """Extend a driver's group model with the common ``observe`` field."""
     observe = Field(default=None, description=field_descriptions(GroupFields)["observe"])
     return create_model(
@@ -29,11 +29,13 @@ def _asked(group: type[Sought]) -> type[BaseModel]:
     )
 
 
-SOUGHT = {
-    made.__name__.lower(): made for name in DRIVERS if (group := group_of(name)) and (made := _asked(group))
+DISCOVERED_GROUPS = {
+    made.__name__.lower(): made
+    for name in DRIVERS
+    if (group := group_of(name)) and (made := _with_observe(group))
 }
 """Models of discovered groups, by topic name, such as ``containers``."""
-_AnyGroup: Any = reduce(or_, SOUGHT.values(), GroupFields)
+_AnyGroup: Any = reduce(or_, DISCOVERED_GROUPS.values(), GroupFields)
 
 
 class _Common(Values):

@@ -14,8 +14,8 @@ from pathlib import Path
 from typing import Any
 
 from faults.fields import NAME
-from runner.scenario.problems import Loc, Position, Problem, near
-from runner.scenario.source import MAX_BYTES, Document, read
+from runner.scenario.problems import Loc, Position, Problem, spelling_hint
+from runner.scenario.yaml_parser import MAX_BYTES, Document, read
 
 NETWORK_FILES = (".yaml", ".yml", ".json")
 
@@ -163,15 +163,15 @@ def _override(whole: Assembly, text: str) -> None:
     parts = path.strip().split(".")
     if len(parts) > 1 and parts[0] == "network":
         _named_network(whole)
-    for way in _each(whole.document.data, parts):
-        loc = _way(whole, way, Position(place))
+    for way in _expand_path(whole.document.data, parts):
+        loc = _resolve_path(whole, way, Position(place))
         if loc is not None:
             _graft(whole.document, loc, inner)
             whole.document.keys[loc] = Position(place)
             whole.overridden.append(loc)
 
 
-def _each(data: Any, parts: list[str]) -> list[list[str]]:
+def _expand_path(data: Any, parts: list[str]) -> list[list[str]]:
     """Expand an override path over lists: ``network.nodes.bugs`` applies to every group."""
     here = data
     for number, part in enumerate(parts):
@@ -179,7 +179,9 @@ def _each(data: Any, parts: list[str]) -> list[list[str]]:
             if here and re.fullmatch(NAME, part):
                 items = range(len(here))
                 return [
-                    [*parts[:number], str(i), *rest] for i in items for rest in _each(here[i], parts[number:])
+                    [*parts[:number], str(i), *rest]
+                    for i in items
+                    for rest in _expand_path(here[i], parts[number:])
                 ]
             here = here[int(part)] if part.isdigit() and int(part) < len(here) else None
         else:
@@ -187,7 +189,7 @@ def _each(data: Any, parts: list[str]) -> list[list[str]]:
     return [parts]
 
 
-def _way(whole: Assembly, parts: list[str], at: Position) -> Loc | None:
+def _resolve_path(whole: Assembly, parts: list[str], at: Position) -> Loc | None:
     """Resolve an override path, creating mappings for missing keys.
 
     If the path is invalid, record a problem and return None.
@@ -225,7 +227,9 @@ def parameters_of(whole: Assembly, given: Mapping[str, Any]) -> tuple[dict[str, 
     for name, text in given.items():
         place = f"--param {name}"
         if name not in values:
-            whole.problem(Position(place), f"the scenario has no parameter '{name}'{near(name, values)}")
+            whole.problem(
+                Position(place), f"the scenario has no parameter '{name}'{spelling_hint(name, values)}"
+            )
             continue
         if isinstance(text, str):
             inner = value_of(text, place)

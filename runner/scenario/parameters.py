@@ -11,23 +11,23 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from runner.limits import MAX_NODES
+from runner.scenario.chaostoolkit_settings import is_toolkit_syntax, variables
 from runner.scenario.problems import Loc, Report, nearest_or_all
-from runner.scenario.toolkit import is_foreign, variables
-from runner.workload.load import OWN_NAMES
+from runner.workload.config import REQUEST_VARIABLES
 from runner.yaml_size import MAX_EXPANDED_BYTES
 
-NODE_FACTS = ("name", "address", "index", "offset", "zone", "stake", "data", "run")
+NODE_VARIABLES = ("name", "address", "index", "offset", "zone", "stake", "data", "run")
 _REFERENCE = re.compile(r"\$(?:(\$)|(\{)|([a-z][a-z0-9_-]*)(?:\.[a-z][a-z0-9_]*)?)?")
 _COMMANDS = frozenset(
     {"run", "env", "files", "lists", "ready", "versions", "setup", "observe"}
     | {"find", "addresses", "data", "log", "send", "read"}
 )
-_ASKING = ("network", "workload")
+_PER_NODE_SECTIONS = ("network", "workload")
 """Scenario sections whose strings may use per-node variables."""
-_LEFT_ALONE = frozenset({"parameters", "sweep"})
+_UNSUBSTITUTED = frozenset({"parameters", "sweep"})
 
 
-def is_sent(loc: Loc) -> bool:
+def is_payload(loc: Loc) -> bool:
     """Return whether ``loc`` is in a JSON payload, where numbers keep their type and null is valid."""
     asks = "observe" in loc or "workload" in loc[:1]
     return asks and not {"post", "params"}.isdisjoint(loc)
@@ -56,11 +56,12 @@ class Substitution:
             return data
         self.command_names = names_in_commands(data.get("network"))
         return {
-            k: v if k in _LEFT_ALONE else self._substitute(v, (k,), k in _ASKING, False) for k, v in data.items()
+            k: v if k in _UNSUBSTITUTED else self._substitute(v, (k,), k in _PER_NODE_SECTIONS, False)
+            for k, v in data.items()
         }
 
     def _substitute(self, value: Any, loc: Loc, network: bool, command: bool) -> Any:
-        if is_foreign(loc, value):
+        if is_toolkit_syntax(loc, value):
             self.used.update(name for name in variables(value) if name in self.values)
             return value
         if isinstance(value, dict):
@@ -82,7 +83,7 @@ class Substitution:
             if not self._fits(whole[3], loc):
                 return ""
             value = self.values[whole[3]]
-            if is_sent(loc):
+            if is_payload(loc):
                 return value
             return self._source_text(whole[3]).replace("$", "$$") if command else value
 
@@ -114,7 +115,7 @@ class Substitution:
 
     def _source_text(self, name: str) -> str:
         value = self.values[name]
-        return value if isinstance(value, str) else self.texts.get(name) or plain(value)
+        return value if isinstance(value, str) else self.texts.get(name) or format_scalar(value)
 
     def _expand_reference(self, written: str, name: str, loc: Loc, network: bool, command: bool) -> str:
         """Expand one reference in a string. A name ends at a ``-`` if the longer name is unknown."""
@@ -130,7 +131,7 @@ class Substitution:
         if network:
             own = {n for n in self.command_names if name == n or name.startswith(n + "-")}
             own |= {"height"} & {name if "observe" in loc else ""}
-            known = {*self.command_names, *(OWN_NAMES if loc[0] == "workload" else ())}
+            known = {*self.command_names, *(REQUEST_VARIABLES if loc[0] == "workload" else ())}
             if not (own or name in known or name.startswith("port_")):
                 self.report.add(
                     loc,
@@ -146,14 +147,14 @@ class Substitution:
 
 def names_in_commands(network: Any) -> set[str]:
     """Return the variables available to commands: node values, ``save``, ``lists`` and node names."""
-    names = set(NODE_FACTS)
+    names = set(NODE_VARIABLES)
     if not isinstance(network, dict):
         return names
-    for step in listed(network.get("setup")):
+    for step in ensure_list(network.get("setup")):
         if isinstance(step, dict) and isinstance(step.get("save"), str):
             names.add(step["save"])
     total = 0
-    for group in listed(network.get("nodes")):
+    for group in ensure_list(network.get("nodes")):
         if not isinstance(group, dict):
             continue
         if isinstance(group.get("lists"), dict):
@@ -168,52 +169,54 @@ def names_in_commands(network: Any) -> set[str]:
     return names
 
 
-_WORDS = frozenset(
+_VERBATIM_KEYS = frozenset(
     {"run", "env", "files", "copy", "to", "each", "http", "log", "version"}
     | {"find", "data", "project", "context", "namespace", "agent"}
 )
-_SENT_WORDS = frozenset({"command", "program", "env", "body"})
+_VERBATIM_WORKLOAD_KEYS = frozenset({"command", "program", "env", "body"})
 """The string-valued keys of a workload. Its ``find`` is excluded because it has numeric fields."""
 
 
-def with_words(data: Any, loc: Loc, words: Mapping[Loc, str], inside: bool = False) -> Any:
+def with_verbatim_scalars(data: Any, loc: Loc, words: Mapping[Loc, str], inside: bool = False) -> Any:
     """Return a scenario section with command arguments as strings, exactly as written."""
-    keys = _SENT_WORDS if loc[0] == "workload" else _WORDS
-    if is_sent(loc):
+    keys = _VERBATIM_WORKLOAD_KEYS if loc[0] == "workload" else _VERBATIM_KEYS
+    if is_payload(loc):
         return data
     if isinstance(data, dict):
-        return {k: with_words(v, (*loc, k), words, inside or k in keys) for k, v in data.items()}
+        return {k: with_verbatim_scalars(v, (*loc, k), words, inside or k in keys) for k, v in data.items()}
     if isinstance(data, list):
-        return [with_words(v, (*loc, i), words, inside) for i, v in enumerate(data)]
+        return [with_verbatim_scalars(v, (*loc, i), words, inside) for i, v in enumerate(data)]
     if inside and isinstance(data, bool | int | float):
-        return words.get(loc, plain(data))
+        return words.get(loc, format_scalar(data))
     return data
 
 
-def listed(value: Any) -> list[Any]:
+def ensure_list(value: Any) -> list[Any]:
     """Return the value as a list, wrapping a single item and treating None as empty."""
     return value if isinstance(value, list) else [] if value is None else [value]
 
 
-def plain(value: Any) -> str:
+def format_scalar(value: Any) -> str:
     """Format a scalar for use in a string."""
     if isinstance(value, bool):
         return "true" if value else "false"
     return value if isinstance(value, str) else f"{value:g}" if isinstance(value, float) else str(value)
 
 
-def escaped(data: Any, loc: Loc, command: bool = False) -> Any:
+def escape_dollars(data: Any, loc: Loc, command: bool = False) -> Any:
     """Escape ``$`` as ``$$`` in substituted data, so that loading it again yields the same values.
 
     Commands, which are still escaped, and Chaos Toolkit sections are left unchanged.
     """
-    if is_foreign(loc, data):
+    if is_toolkit_syntax(loc, data):
         return data
     if isinstance(data, dict):
-        network = loc[0] in _ASKING
-        return {k: escaped(v, (*loc, k), command or (network and k in _COMMANDS)) for k, v in data.items()}
+        network = loc[0] in _PER_NODE_SECTIONS
+        return {
+            k: escape_dollars(v, (*loc, k), command or (network and k in _COMMANDS)) for k, v in data.items()
+        }
     if isinstance(data, list):
-        return [escaped(v, (*loc, i), command) for i, v in enumerate(data)]
+        return [escape_dollars(v, (*loc, i), command) for i, v in enumerate(data)]
     if isinstance(data, str) and not command:
         return data.replace("$", "$$")
     return data

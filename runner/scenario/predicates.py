@@ -12,13 +12,13 @@ from typing import Any
 
 from pydantic_core import PydanticCustomError
 
-from faults.fields import parse_bound, shown
-from runner.predicates.load import OfLoad
+from faults.fields import format_value, parse_bound
 from runner.predicates.probe import Probe
-from runner.scenario.mentions import Context, collect
+from runner.predicates.workload import WorkloadPredicate
 from runner.scenario.model import All, Is, Named, Not, That
+from runner.scenario.parse_context import Context, collect
 from runner.scenario.problems import Loc, nearest_or_all
-from runner.scenario.reading import fill
+from runner.scenario.pydantic_errors import validate_model
 
 MAX_LEAVES = 1000
 MAX_LEVELS = 40
@@ -26,13 +26,13 @@ _BARE = re.compile(r"[a-z][a-z0-9_-]*\Z")
 _COMPARES = re.compile(r".*(?:[<>]=?|[=!]=)")
 
 
-def read_that(raw: Any, loc: Loc, context: Context) -> That | None:
+def read_condition(raw: Any, loc: Loc, context: Context) -> That | None:
     """Parse the expression at ``loc``. If it is invalid, report the problem and return None."""
     if isinstance(raw, list):
         if not raw:
             context.report.add(loc, "the condition is an empty list: add a predicate")
             return None
-        parts = [read_that(one, (*loc, i), context) for i, one in enumerate(raw)]
+        parts = [read_condition(one, (*loc, i), context) for i, one in enumerate(raw)]
         return All(tuple(p for p in parts if p is not None)) if None not in parts else None
     if isinstance(raw, str):
         return _text(raw, loc, context)
@@ -40,7 +40,7 @@ def read_that(raw: Any, loc: Loc, context: Context) -> That | None:
         return _mapping(raw, loc, context)
     context.report.add(
         loc,
-        f"{shown(raw)} is not a predicate: write a comparison such as 'height >= 100', a name, or "
+        f"{format_value(raw)} is not a predicate: write a comparison such as 'height >= 100', a name, or "
         f"{{name: …}}",
     )
     return None
@@ -99,14 +99,14 @@ def _defined(name: str, loc: Loc, context: Context) -> That | None:
             return None
         before, step = context.open_definitions, context.step
         context.open_definitions, context.step = (*before, name), -1
-        context.definitions[name] = _whole(
-            name, read_that(context.defined[name], ("define", name), context), context
+        context.definitions[name] = _bounded_definition(
+            name, read_condition(context.defined[name], ("define", name), context), context
         )
         context.open_definitions, context.step = before, step
     return context.definitions[name]
 
 
-def _whole(name: str, inner: That | None, context: Context) -> That | None:
+def _bounded_definition(name: str, inner: That | None, context: Context) -> That | None:
     if inner is None:
         return None
     made = All(inner.parts if isinstance(inner, All) and not inner.name else (inner,), name)
@@ -134,7 +134,7 @@ def _size(that: That, known: dict[int, tuple[int, int]]) -> tuple[int, int]:
 
 def _mapping(raw: dict[str, Any], loc: Loc, context: Context) -> That | None:
     if "is" in raw:
-        fields = fill(Is, raw, loc, context.report, what="'is'")
+        fields = validate_model(Is, raw, loc, context.report, what="'is'")
         if fields is None:
             return None
         collect(fields, raw, loc, context)
@@ -146,12 +146,12 @@ def _mapping(raw: dict[str, Any], loc: Loc, context: Context) -> That | None:
             )
         return fields
     if len(raw) != 1:
-        _not_one(raw, loc, context)
+        _report_key_count(raw, loc, context)
         return None
     ((name, inner),) = raw.items()
     where = (*loc, name)
     if name == "not":
-        part = read_that(inner, where, context)
+        part = read_condition(inner, where, context)
         return None if part is None else Not(part)
     if name in context.defined:
         context.used_definitions.add(name)
@@ -167,7 +167,7 @@ def _mapping(raw: dict[str, Any], loc: Loc, context: Context) -> That | None:
     return None
 
 
-def _not_one(raw: dict[str, Any], loc: Loc, context: Context) -> None:
+def _report_key_count(raw: dict[str, Any], loc: Loc, context: Context) -> None:
     known = [k for k in raw if k in context.predicates or k in ("not", "is")]
     if not raw:
         context.report.add(loc, "the condition is an empty mapping: add a predicate")
@@ -197,14 +197,14 @@ def _named(name: str, raw: Any, loc: Loc, context: Context, *, text: str) -> Tha
         how = f": {{{', '.join(needed)}, …}}" if needed else f", or nothing: write '{name}' alone"
         context.report.add(loc, f"'{name}' takes a mapping of fields{how}")
         return None
-    made = fill(cls, raw, loc, context.report, what=f"'{name}'")
+    made = validate_model(cls, raw, loc, context.report, what=f"'{name}'")
     if made is None:
         return None
     collect(made, raw, loc, context)
     if isinstance(made, Probe):
         context.record_program("probe", made.activity, loc)
         text = f"probe: {made.activity['name']}"
-    if isinstance(made, OfLoad):
+    if isinstance(made, WorkloadPredicate):
         context.of_loads.append((made, (*loc, "load") if isinstance(raw, dict) and "load" in raw else loc))
     if name == "log":
         context.free_text((*loc, "match") if isinstance(raw, dict) else loc)
@@ -214,15 +214,15 @@ def _named(name: str, raw: Any, loc: Loc, context: Context, *, text: str) -> Tha
 
 def _as_written(name: str, raw: Any) -> str:
     """Format a predicate on one line, as written in the scenario."""
-    return f"{name}: {flow(raw)}"
+    return f"{name}: {format_flow_yaml(raw)}"
 
 
-def flow(raw: Any) -> str:
+def format_flow_yaml(raw: Any) -> str:
     """Format plain data as one line of flow-style YAML, for display only."""
     if isinstance(raw, dict):
-        return "{" + ", ".join(f"{k}: {flow(v)}" for k, v in raw.items()) + "}"
+        return "{" + ", ".join(f"{k}: {format_flow_yaml(v)}" for k, v in raw.items()) + "}"
     if isinstance(raw, list):
-        return "[" + ", ".join(flow(v) for v in raw) + "]"
+        return "[" + ", ".join(format_flow_yaml(v) for v in raw) + "]"
     if isinstance(raw, bool):
         return "true" if raw else "false"
     return str(raw)

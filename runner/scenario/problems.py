@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from typing import Any
 
-MANY = 200
+MAX_CANDIDATES = 200
 """The maximum number of candidates compared for a spelling suggestion."""
 
 Loc = tuple[str | int, ...]
@@ -78,11 +78,11 @@ class Report:
         return not self.places.isdisjoint((self.where(loc, True), self.where(loc, False)))
 
 
-def near(word: str, known: Iterable[str]) -> str:
+def spelling_hint(word: str, known: Iterable[str]) -> str:
     """Return ``; did you mean 'x'?`` if a known name is similar, otherwise an empty string."""
     names = list(known)
-    if len(names) > MANY:
-        names = [name for name in names if name[:1] == word[:1].lower()][:MANY]
+    if len(names) > MAX_CANDIDATES:
+        names = [name for name in names if name[:1] == word[:1].lower()][:MAX_CANDIDATES]
     for spelt in dict.fromkeys((str(word), str(word).lower())):
         if hit := difflib.get_close_matches(spelt, names, 1, 0.6):
             return f"; did you mean '{hit[0]}'?"
@@ -98,13 +98,13 @@ def misspelt(key: str, written: Iterable[str], known: Iterable[str]) -> bool:
 def nearest_or_all(word: str, known: Iterable[str]) -> str:
     """Suggest the closest valid name. If none is close, list the names when there are at most 12."""
     names = list(known)
-    hint = near(word, names)
+    hint = spelling_hint(word, names)
     if not hint and 0 < len(names) <= 12:
         return f" (available: {', '.join(names)})"
     return hint
 
 
-def mistyped(text: str) -> str:
+def typo_hint(text: str) -> str:
     """Return a hint about a space before a unit or a Unicode look-alike, or an empty string."""
     if spaced := re.fullmatch(r"([-+]?\d+(?:\.\d+)?) +(ms|s|m|h|%|ppm)", text):
         return f" (without the space: {spaced[1]}{spaced[2]})"
@@ -115,15 +115,15 @@ def mistyped(text: str) -> str:
     return ""
 
 
-def typed(data: Any, loc: Loc) -> str:
-    """Return the ``mistyped`` hint for the value at ``loc``, or for its key."""
+def typo_hint_at(data: Any, loc: Loc) -> str:
+    """Return the ``typo_hint`` hint for the value at ``loc``, or for its key."""
     value = data
     for part in loc:
         there = isinstance(value, dict) and part in value
         there = there or (isinstance(value, list) and isinstance(part, int) and part < len(value))
         value = value[part] if there else None
     return next(
-        (said for text in (value, *loc[-1:]) if isinstance(text, str) and (said := mistyped(text))), ""
+        (said for text in (value, *loc[-1:]) if isinstance(text, str) and (said := typo_hint(text))), ""
     )
 
 
@@ -136,7 +136,7 @@ _PLAIN = {
 """Unicode category → the replacement to suggest."""
 
 
-def in_order(problems: Iterable[Problem], main: str) -> list[Problem]:
+def sort_problems(problems: Iterable[Problem], main: str) -> list[Problem]:
     """Deduplicate problems and sort them by file and position, with the main file first."""
     return sorted(
         dict.fromkeys(problems), key=lambda p: (p.file != main, p.file, p.line, p.column, p.message)

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from itertools import islice
 from typing import Any, Literal
 
-from faults.agent.executables import is_program
+from faults.agent.processes.executables import is_program
 from runner.scenario.command_files import MAX_FILES, SYSTEM, CommandFiles
 from runner.scenario.model import Scenario
 

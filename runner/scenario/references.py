@@ -15,8 +15,8 @@ import faults.fault
 import runner.predicates.predicate
 from faults.fields import Moment, Targets
 from runner.scenario.expectations import read_expectation
-from runner.scenario.mentions import Context
 from runner.scenario.model import Expectation
+from runner.scenario.parse_context import Context
 from runner.scenario.problems import Position, Report
 from runner.scenario.steps import read_step
 

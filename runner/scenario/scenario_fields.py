@@ -7,12 +7,12 @@ from __future__ import annotations
 
 from typing import Any, Literal
 
+from runner.scenario.chaostoolkit_settings import ToolkitFields
 from runner.scenario.expectations import ExpectationFields
-from runner.scenario.load_fields import WorkloadFields
 from runner.scenario.model import Abort, StepFields, ThatField
 from runner.scenario.network_fields import NetworkFields
-from runner.scenario.toolkit import ToolkitFields
-from runner.scenario.top import TopFields
+from runner.scenario.top_level import TopFields
+from runner.scenario.workload_fields import WorkloadFields
 
 
 class ScenarioFields(TopFields):
@@ -20,7 +20,7 @@ class ScenarioFields(TopFields):
 
     seatrial: Literal[1]
     """Version of the scenario format."""
-    network: str | NetworkFields  # type: ignore[valid-type]
+    network: str | NetworkFields
     """Network under test, or the path of a file that describes it."""
     parameters: dict[str, Any] | None = None
     """Named values that replace ``$name`` in the scenario. ``--param`` overrides them."""

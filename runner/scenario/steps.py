@@ -12,17 +12,17 @@ from typing import Any
 from faults.activity import Activity
 from faults.fault import Fault
 from faults.fields import Targets
-from runner.scenario.mentions import Context, collect
-from runner.scenario.model import WRONG, Step, StepFields, That
-from runner.scenario.predicates import read_that
+from runner.scenario.model import INVALID_CONDITION, Step, StepFields, That
+from runner.scenario.parse_context import Context, collect
+from runner.scenario.predicates import read_condition
 from runner.scenario.problems import Loc, misspelt, nearest_or_all
-from runner.scenario.reading import fill, keys_of
+from runner.scenario.pydantic_errors import keys_of, validate_model
 
 STEP_KEYS = frozenset(keys_of(StepFields))
 
 
 @dataclass(frozen=True)
-class Draft:
+class ParsedStep:
     """A parsed step with the data needed for cross-step checks. ``step`` is None if it is invalid."""
 
     index: int
@@ -34,16 +34,16 @@ class Draft:
     momentary: bool = False
 
 
-def read_step(raw: Any, loc: Loc, name: str, index: int, context: Context, line: int) -> Draft | None:
+def read_step(raw: Any, loc: Loc, name: str, index: int, context: Context, line: int) -> ParsedStep | None:
     """Parse the step ``name`` at ``loc``, and add problems to the context's report."""
     if not isinstance(raw, dict):
         context.report.add(loc, "a step must be a mapping, such as {at: 10s, for: 20s, partition: halves}")
         return None
     kind = _one_fault(raw, loc, context)
     context.step = index
-    fields = fill(StepFields, _with_read(raw, loc, context), loc, context.report)
+    fields = validate_model(StepFields, _parse_conditions(raw, loc, context), loc, context.report)
     cls = context.faults.get(kind)
-    draft = Draft(index, loc, name, kind, raw, None, cls.momentary if cls else False)
+    draft = ParsedStep(index, loc, name, kind, raw, None, cls.momentary if cls else False)
     fault = None
     if cls is not None:
         where = (*loc, kind)
@@ -53,7 +53,7 @@ def read_step(raw: Any, loc: Loc, name: str, index: int, context: Context, line:
             own = [*(["of"] if issubclass(cls, Targets) else []), *own]
             context.report.add(where, f"'{kind}' takes a mapping of its fields: {{{', '.join(own)}, …}}")
         else:
-            fault = fill(cls, raw[kind], where, context.report, what=short)
+            fault = validate_model(cls, raw[kind], where, context.report, what=short)
         if fault is not None:
             fault = fault.of_step(name)
             if isinstance(fault, Activity):
@@ -63,13 +63,13 @@ def read_step(raw: Any, loc: Loc, name: str, index: int, context: Context, line:
         return draft
     collect(fields, raw, loc, context)
     one = len(faults_in(raw, context)) == 1
-    _within_one_step(fields, raw, loc, kind, cls if one else None, context)
+    _check_step(fields, raw, loc, kind, cls if one else None, context)
     context.step = -1
     if fault is None:
         return draft
     whole = {**dict(fields), "name": name, "kind": kind, "fault": fault}
     step = Step.model_construct(**whole, named=fields.name is not None, line=line)
-    return Draft(index, loc, name, kind, raw, step, draft.momentary)
+    return ParsedStep(index, loc, name, kind, raw, step, draft.momentary)
 
 
 _ACTIVITY = ("action", "probe", "provider")
@@ -119,11 +119,13 @@ def _is_field(kind: str, key: str, context: Context) -> bool:
     return kind in context.faults and key in keys_of(context.faults[kind])
 
 
-def _with_read(raw: Mapping[str, Any], loc: Loc, context: Context) -> dict[str, Any]:
+def _parse_conditions(raw: Mapping[str, Any], loc: Loc, context: Context) -> dict[str, Any]:
     """Return the step's raw fields with its conditions parsed."""
 
     def that(written: Any, *way: str) -> That | None:
-        return None if written is None else read_that(written, (*loc, *way), context) or WRONG
+        return (
+            None if written is None else read_condition(written, (*loc, *way), context) or INVALID_CONDITION
+        )
 
     given = {k: v for k, v in raw.items() if k in STEP_KEYS}
     for key in given.keys() & {"when", "until"}:
@@ -133,7 +135,7 @@ def _with_read(raw: Mapping[str, Any], loc: Loc, context: Context) -> dict[str, 
     return given
 
 
-def _within_one_step(
+def _check_step(
     fields: StepFields, raw: Mapping[str, Any], loc: Loc, kind: str, cls: type[Fault] | None, context: Context
 ) -> None:
     """Check the fields of one step against each other and against its fault."""
@@ -179,10 +181,10 @@ def _within_one_step(
         for key in ("roll", "onset", "heal", "flap"):
             if key in raw:
                 bad(key, f"'{kind}' schedules its own targets: it takes no '{key}'")
-    _together(fields, raw, bad)
+    _check_modifiers(fields, raw, bad)
 
 
-def _together(fields: StepFields, raw: Mapping[str, Any], bad: Callable[[str, str], None]) -> None:
+def _check_modifiers(fields: StepFields, raw: Mapping[str, Any], bad: Callable[[str, str], None]) -> None:
     """Check modifiers that exclude or require each other."""
     for one, other in (
         ("roll", "onset"),

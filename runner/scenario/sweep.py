@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from faults.fields import shown
-from runner.scenario.parameters import listed, plain
+from faults.fields import format_value
+from runner.scenario.parameters import ensure_list, format_scalar
 from runner.scenario.problems import Loc, Report, nearest_or_all
 
 
@@ -26,7 +26,7 @@ def read_sweep(
         if name not in parameters:
             known = nearest_or_all(name, parameters) if parameters else ": the scenario has none"
             report.add(("sweep", name), f"there is no parameter '{name}'{known}", key=True)
-        elif not listed(values):
+        elif not ensure_list(values):
             report.add(("sweep", name), f"'{name}' has no values to sweep: write a list such as [10s, 30s]")
         else:
             out[name] = _values(name, values, words, report)
@@ -35,14 +35,15 @@ def read_sweep(
 
 def _values(name: str, values: Any, words: Mapping[Loc, str], report: Report) -> tuple[str, ...]:
     found: list[str] = []
-    for index, value in enumerate(listed(values)):
+    for index, value in enumerate(ensure_list(values)):
         loc: Loc = ("sweep", name, index) if isinstance(values, list) else ("sweep", name)
-        text = words.get(loc) or plain(value)
+        text = words.get(loc) or format_scalar(value)
         if value is None or isinstance(value, dict | list):
             report.add(
-                loc, f"{shown(value)} is not a valid parameter value: write a single value, such as 10s"
+                loc,
+                f"{format_value(value)} is not a valid parameter value: write a single value, such as 10s",
             )
         elif text in found:
-            report.add(loc, f"{shown(value)} is listed twice")
+            report.add(loc, f"{format_value(value)} is listed twice")
         found.append(text)
     return tuple(found)

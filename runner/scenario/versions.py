@@ -9,18 +9,18 @@ from collections.abc import Mapping, Sequence
 
 from faults.upgrade import Upgrade
 from runner.networks.description import Version
-from runner.scenario.mentions import Context
 from runner.scenario.model import Group
+from runner.scenario.parse_context import Context
 from runner.scenario.problems import Loc, nearest_or_all
-from runner.scenario.steps import Draft
+from runner.scenario.steps import ParsedStep
 
-FIRST = "v1"
+DEFAULT_VERSION = "v1"
 """The default version name of the built-in network."""
 
 
-def own_name(version: str | None, use: str | None) -> str | None:
+def initial_version(version: str | None, use: str | None) -> str | None:
     """Return the name of a group's initial version, or None if it is unnamed."""
-    return version or (FIRST if use == "devnet" else None)
+    return version or (DEFAULT_VERSION if use == "devnet" else None)
 
 
 def check_versions(
@@ -52,7 +52,7 @@ def check_versions(
             context.report.add(where, text, key=True)
 
 
-def check_upgrades(drafts: Sequence[Draft], groups: Sequence[Group], context: Context) -> None:
+def check_upgrades(drafts: Sequence[ParsedStep], groups: Sequence[Group], context: Context) -> None:
     """Report upgrades to a version that no group defines."""
     known = sorted({v for g in groups for v in (*g.versions, *([g.version] if g.version else []))})
     others = any(g.versions for g in groups)

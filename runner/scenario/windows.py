@@ -32,12 +32,12 @@ class WindowTimes:
     hold_s: float
 
 
-def waited_until(within: Duration | None, units: Mapping[str, float], since: float) -> float:
+def wait_deadline(within: Duration | None, units: Mapping[str, float], since: float) -> float:
     """Return the deadline of a wait that starts at ``since``; infinite without ``within``."""
     return inf if within is None else since + within.seconds(units)
 
 
-def lengths(
+def within_and_hold(
     expectation: Expectation, units: Mapping[str, float], learnt_s: float = HOLD_S
 ) -> tuple[float, float]:
     """Return ``within`` and ``hold`` in seconds. ``learnt_s`` is the default for ``hold``."""
@@ -59,7 +59,7 @@ def window_times(
     ``after`` window opens at ``ends`` and lasts ``within`` plus ``hold``. A ``before`` window is the hold
     period that ends at the steady state, passed as ``begins``. An ``always`` window is the whole interval.
     """
-    within, hold = lengths(expectation, units, learnt_s)
+    within, hold = within_and_hold(expectation, units, learnt_s)
     if expectation.phase == "before":
         return WindowTimes(begins - hold, begins - hold, begins, hold)
     if expectation.phase == "during":

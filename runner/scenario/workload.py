@@ -15,8 +15,16 @@ from typing import Any
 
 import runner.workload
 from faults.fields import Duration, Targets
-from runner.scenario import source
-from runner.scenario.load_fields import (
+from runner.scenario import yaml_parser
+from runner.scenario.model import ForeignProgram
+from runner.scenario.observe import TEST_LEVELS, apply_overrides, request_of
+from runner.scenario.observe_fields import check_headers
+from runner.scenario.parameters import ensure_list
+from runner.scenario.parse_context import Context, collect
+from runner.scenario.problems import Loc, Report, spelling_hint
+from runner.scenario.pydantic_errors import validate_model
+from runner.scenario.verbatim_scalars import restore_source_text
+from runner.scenario.workload_fields import (
     LookupFields,
     ReadFields,
     RequestFields,
@@ -24,23 +32,15 @@ from runner.scenario.load_fields import (
     WorkloadFields,
     json_path,
 )
-from runner.scenario.mentions import Context, collect
-from runner.scenario.model import ForeignProgram
-from runner.scenario.observing import TRIED, adapted, request_of
-from runner.scenario.parameters import listed
-from runner.scenario.problems import Loc, Report, near
-from runner.scenario.questions import check_headers
-from runner.scenario.reading import fill
-from runner.scenario.words import as_words
-from runner.workload.load import OWN_NAMES, Load, LoadRequest
+from runner.workload.config import REQUEST_VARIABLES, RequestTemplate, Workload
 
 PRESETS = Path(runner.workload.__file__).parent / "presets"
-WAYS = ("rpc", "command", "program", "http")
+REQUEST_KINDS = ("rpc", "command", "program", "http")
 """Request kinds in order of precedence. ``rpc`` precedes ``http``, which may give its path."""
-USUAL_HZ = 10.0
-_CHOSEN_LATER = ("where", "pick", "by")
+DEFAULT_RATE_HZ = 10.0
+_RUNTIME_FIELDS = ("where", "pick", "by")
 _OVER_HTTP = ("ports", "headers", "login", "token", "on", "ok", "errors")
-_BELONG = {
+_KINDS_BY_KEY = {
     "post": ("http",),
     "body": ("http",),
     "method": ("http",),
@@ -64,20 +64,20 @@ _NAMED = re.compile(r"\$([a-z][a-z0-9_]*)")
 
 
 @dataclass(frozen=True)
-class LoadPreset:
-    """A preset's write and read-back requests. ``tried`` is a key of ``observing.TRIED``."""
+class WorkloadPreset:
+    """A preset's write and read-back requests. ``tried`` is a key of ``observe.TEST_LEVELS``."""
 
     name: str
     about: str
     source: str
     tried: str
-    send: LoadRequest
-    find: LoadRequest
-    read: LoadRequest | None
+    send: RequestTemplate
+    find: RequestTemplate
+    read: RequestTemplate | None
     text: str
 
 
-def read_workload(raw: Any, loc: Loc, context: Context, known: Collection[str] = ()) -> tuple[Load, ...]:
+def read_workload(raw: Any, loc: Loc, context: Context, known: Collection[str] = ()) -> tuple[Workload, ...]:
     """Return the valid workloads at ``loc``, and add problems to the context's report.
 
     ``known`` holds the names of the available per-node variables.
@@ -86,8 +86,8 @@ def read_workload(raw: Any, loc: Loc, context: Context, known: Collection[str] =
         return ()
     if isinstance(raw, list) and not raw:
         context.report.add(loc, "'workload' is an empty list: add a workload, or remove 'workload'")
-    out: list[Load] = []
-    for index, one in enumerate(listed(raw)):
+    out: list[Workload] = []
+    for index, one in enumerate(ensure_list(raw)):
         where = (*loc, index) if isinstance(raw, list) else loc
         made = _read_one(one, where, context, known)
         if made is None:
@@ -101,10 +101,14 @@ def read_workload(raw: Any, loc: Loc, context: Context, known: Collection[str] =
     return tuple(out)
 
 
-def _read_one(raw: Any, loc: Loc, context: Context, known: Collection[str]) -> Load | None:
-    given = _in_words(raw, loc, context)
+def _read_one(raw: Any, loc: Loc, context: Context, known: Collection[str]) -> Workload | None:
+    given = _restore_arguments(raw, loc, context)
     parts = _parts(given, loc, context)
-    fields = None if parts is None else fill(WorkloadFields, parts, loc, context.report, what="'workload'")
+    fields = (
+        None
+        if parts is None
+        else validate_model(WorkloadFields, parts, loc, context.report, what="'workload'")
+    )
     if fields is None:
         return None
     collect(fields, given, loc, context)
@@ -114,7 +118,7 @@ def _read_one(raw: Any, loc: Loc, context: Context, known: Collection[str]) -> L
         preset = _preset(fields.send, raw, loc, context, known)
         if preset is None:
             return None
-        send: LoadRequest | None = preset.send
+        send: RequestTemplate | None = preset.send
     else:
         send = _request(fields.send, raw["send"], (*loc, "send"), context)
         if send is not None and "$height" in str(send.ask):
@@ -125,13 +129,13 @@ def _read_one(raw: Any, loc: Loc, context: Context, known: Collection[str]) -> L
     read = _lookup("read", fields.read, preset.read if preset else None, raw, loc, context)
     if send is None:
         return None
-    if send.program == () and preset is None and "$" not in _all_of(send):
+    if send.program == () and preset is None and "$" not in _request_text(send):
         context.report.add((*loc, "send"), "every request would be the same: put '$key' in the request")
-    return Load(
+    return Workload(
         fields.name or (preset.name if preset else "load"),
         send,
         find,
-        fields.rate or USUAL_HZ,
+        fields.rate or DEFAULT_RATE_HZ,
         fields.timeout,
         fields.to or Targets(),
         (fields.find and fields.find.at) or Targets(),
@@ -144,7 +148,7 @@ def _read_one(raw: Any, loc: Loc, context: Context, known: Collection[str]) -> L
 
 def _preset(
     given: str | SendFields, raw: Any, loc: Loc, context: Context, known: Collection[str]
-) -> LoadPreset | None:
+) -> WorkloadPreset | None:
     """Return the named preset with the workload's overrides, or None if it does not exist."""
     use = given if isinstance(given, str) else str(given.use)
     at = (*loc, "send") if isinstance(raw, dict) else loc
@@ -155,19 +159,19 @@ def _preset(
         check_headers(given, lambda text, *keys, key=True: context.report.add((*at, *keys), text, key=key))
         at = (*at, "use")
     if use not in presets():
-        there = f" ({', '.join(presets())}){near(use, presets())}"
+        there = f" ({', '.join(presets())}){spelling_hint(use, presets())}"
         context.report.add(at, f"'{use}' is not a workload preset{there}")
         return None
     preset = load_preset(use)
-    for name in sorted({*_NAMED.findall(preset.text)} - {*OWN_NAMES, *known}):
+    for name in sorted({*_NAMED.findall(preset.text)} - {*REQUEST_VARIABLES, *known}):
         text = f"preset '{use}' needs '${name}' for each node: add a network 'setup' step with 'save: {name}'"
         context.report.add(at, text)
     if isinstance(given, str):
         return preset
     own = request_of(given)
 
-    def mine(request: LoadRequest) -> LoadRequest:
-        return replace(request, ask=adapted(request.ask, (request.ask,), own))
+    def mine(request: RequestTemplate) -> RequestTemplate:
+        return replace(request, ask=apply_overrides(request.ask, (request.ask,), own))
 
     return replace(
         preset, send=mine(preset.send), find=mine(preset.find), read=preset.read and mine(preset.read)
@@ -175,30 +179,30 @@ def _preset(
 
 
 def _lookup(
-    key: str, given: ReadFields | None, preset: LoadRequest | None, raw: Any, loc: Loc, context: Context
-) -> LoadRequest | None:
+    key: str, given: ReadFields | None, preset: RequestTemplate | None, raw: Any, loc: Loc, context: Context
+) -> RequestTemplate | None:
     """Return ``find`` or ``read``: the workload's own request, or the preset's with adjustments."""
     if given is None:
         return preset
-    if preset is None or raw[key].keys() & {*WAYS}:
+    if preset is None or raw[key].keys() & {*REQUEST_KINDS}:
         return _own_lookup(key, given, raw, loc, context) or preset
     for field in sorted(given.model_fields_set - {"at", "within", "behind"}):
-        text = f"'{field}' applies only to a custom request, which needs one of {', '.join(WAYS)}"
+        text = f"'{field}' applies only to a custom request, which needs one of {', '.join(REQUEST_KINDS)}"
         context.report.add((*loc, key, field), text, key=True)
     if isinstance(given, LookupFields) and "behind" in given.model_fields_set:
         return replace(preset, behind=given.behind)
     return preset
 
 
-def _own_lookup(key: str, fields: ReadFields, raw: Any, loc: Loc, context: Context) -> LoadRequest | None:
+def _own_lookup(key: str, fields: ReadFields, raw: Any, loc: Loc, context: Context) -> RequestTemplate | None:
     made = _request(fields, raw[key], (*loc, key), context)
-    if made is not None and ("$hash" in _all_of(made)) != (made.hash is not None):
+    if made is not None and ("$hash" in _request_text(made)) != (made.hash is not None):
         text = (
             "'$hash' and 'hash' must be used together: 'hash' names the RPC method that returns a block's "
             "hash, such as getblockhash"
         )
         context.report.add((*loc, key), text, key=True)
-    if made is not None and not made.program and "$key" not in _all_of(made):
+    if made is not None and not made.program and "$key" not in _request_text(made):
         if key == "read":
             context.report.add((*loc, key), "the 'read' request must contain '$key'", key=True)
         elif not made.by_height:
@@ -211,7 +215,7 @@ def _own_lookup(key: str, fields: ReadFields, raw: Any, loc: Loc, context: Conte
     return made
 
 
-def _all_of(request: LoadRequest) -> str:
+def _request_text(request: RequestTemplate) -> str:
     return f"{request.ask} {request.body}"
 
 
@@ -223,19 +227,19 @@ def _parts(given: Any, loc: Loc, context: Context) -> Any:
     out = given
     for key, cls in _REQUESTS.items():
         if isinstance(given, dict) and isinstance(given.get(key), dict):
-            made = fill(cls, given[key], (*loc, key), context.report, what=f"'{key}'")
+            made = validate_model(cls, given[key], (*loc, key), context.report, what=f"'{key}'")
             if made is None:
                 return None
             out = {**out, key: made}
     return out
 
 
-def _in_words(raw: Any, loc: Loc, context: Context) -> Any:
+def _restore_arguments(raw: Any, loc: Loc, context: Context) -> Any:
     """Restore the requests' command arguments, environment and body to their source text."""
     if not isinstance(raw, dict):
         return raw
     return {
-        key: as_words(value, (*loc, key), ("command", "program", "env", "body"), context)
+        key: restore_source_text(value, (*loc, key), ("command", "program", "env", "body"), context)
         if key in _REQUESTS and isinstance(value, dict)
         else value
         for key, value in raw.items()
@@ -248,7 +252,7 @@ def _sets(raw: Any, loc: Loc, context: Context) -> None:
     sets = [((*loc, "to"), given.get("to")), *(((*loc, key, "at"), given[key].get("at")) for key in lookups)]
     for where, chosen in sets:
         for key in chosen if isinstance(chosen, dict) else ():
-            if key in _CHOSEN_LATER:
+            if key in _RUNTIME_FIELDS:
                 text = (
                     f"'{key}' is not allowed in a workload, which uses a fixed set of nodes: select them by "
                     "name, zone, host or label"
@@ -256,18 +260,20 @@ def _sets(raw: Any, loc: Loc, context: Context) -> None:
                 context.report.add((*where, key), text, key=True)
 
 
-def _request(fields: RequestFields, raw: Mapping[str, Any], loc: Loc, context: Context) -> LoadRequest | None:
-    way = next((w for w in WAYS if getattr(fields, w) is not None), None)
+def _request(
+    fields: RequestFields, raw: Mapping[str, Any], loc: Loc, context: Context
+) -> RequestTemplate | None:
+    way = next((w for w in REQUEST_KINDS if getattr(fields, w) is not None), None)
     if way is None:
         if not context.report.found_within(loc):
-            context.report.add(loc, f"a request needs one of {', '.join(WAYS)}")
+            context.report.add(loc, f"a request needs one of {', '.join(REQUEST_KINDS)}")
         return None
-    others = [w for w in WAYS if w in raw and w != way and not (way == "rpc" and w == "http")]
+    others = [w for w in REQUEST_KINDS if w in raw and w != way and not (way == "rpc" and w == "http")]
     for other in others:
         context.report.add(
             (*loc, other), f"'{way}' and '{other}' cannot be combined in one request: remove one", key=True
         )
-    for key, ways in _BELONG.items():
+    for key, ways in _KINDS_BY_KEY.items():
         if key in raw and way not in ways and key not in others:
             text = f"'{key}' cannot be used with '{way}', only with {' or '.join(ways)}"
             context.report.add((*loc, key), text, key=True)
@@ -286,16 +292,16 @@ def _request(fields: RequestFields, raw: Mapping[str, Any], loc: Loc, context: C
     if words:
         line = " ".join(words).replace("$$", "$")
         context.programs.append(ForeignProgram("workload", words[0], line, context.report.where(loc, False)))
-    return _plainly(fields)
+    return _to_request(fields)
 
 
-def _plainly(fields: RequestFields) -> LoadRequest:
+def _to_request(fields: RequestFields) -> RequestTemplate:
     program = tuple(fields.program or ())
     looks = fields if isinstance(fields, LookupFields) else LookupFields()
     found = looks.coded, looks.behind, looks.counts, looks.hash
     value = fields.value if isinstance(fields, ReadFields) else None
     errors = tuple(map(json_path, fields.errors or ()))
-    return LoadRequest(
+    return RequestTemplate(
         request_of(fields), fields.method, fields.body, program, fields.ok, *found, value, errors
     )
 
@@ -306,20 +312,20 @@ def presets() -> Sequence[str]:
 
 
 @lru_cache(maxsize=64)
-def load_preset(name: str) -> LoadPreset:
+def load_preset(name: str) -> WorkloadPreset:
     """Load a preset with the scenario parser. Raises ValueError if its file is invalid."""
     path = PRESETS / f"{name}.yaml"
     text = path.read_text()
-    document = source.read(text, path.name)
+    document = yaml_parser.read(text, path.name)
     data = document.data if isinstance(document.data, dict) else {}
     report = Report(document.where, found=document.problems)
     context = Context(report, {}, {})
-    made: dict[str, LoadRequest | None] = {}
+    made: dict[str, RequestTemplate | None] = {}
     for key, cls in _REQUESTS.items():
-        fields = fill(cls, data[key], (key,), report) if key in data else None
+        fields = validate_model(cls, data[key], (key,), report) if key in data else None
         made[key] = None if fields is None else _request(fields, data[key], (key,), context)
     told = {key: str(data.get(key) or "") for key in ("about", "source", "tried")}
     send, find = made["send"], made["find"]
-    if report.found or send is None or find is None or told["tried"] not in TRIED:
+    if report.found or send is None or find is None or told["tried"] not in TEST_LEVELS:
         raise ValueError(f"{path}: {'; '.join(map(str, report.found)) or 'send, find or tried is missing'}")
-    return LoadPreset(name, told["about"], told["source"], told["tried"], send, find, made["read"], text)
+    return WorkloadPreset(name, told["about"], told["source"], told["tried"], send, find, made["read"], text)

@@ -7,8 +7,8 @@ from collections.abc import Iterator
 import pytest
 
 from tests.builders.agent_client import Agent
-from tests.builders.eye_lab import EyeClient
-from tests.builders.witness import Lab, started_as
+from tests.builders.agent_lab import Lab, started_as
+from tests.builders.monitor_lab import MonitorClient
 
 
 @pytest.fixture
@@ -35,6 +35,6 @@ def anyones(request: pytest.FixtureRequest) -> Iterator[Agent]:
 @pytest.fixture
 def eye(lab):
     """An eye on the test's own ``lab``, which must end well."""
-    client = EyeClient(lab)
+    client = MonitorClient(lab)
     yield client
     assert client.close() == 0

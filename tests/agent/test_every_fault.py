@@ -18,12 +18,12 @@ import pytest
 from faults.fault import Chosen, Fault, Hit, NodeInfo, Pool, Unit, catalogue
 from faults.fields import Targets
 from faults.model import ClockCondition, NetworkModel
-from tests.agent.seen import HOSTS, agrees, clocks, discrepancies
-from tests.agent.stages import NAMES, NOTE, STAGES, Kept, Stage
-from tests.agent.test_resets import Streams, is_broken, passes
+from tests.agent.model_checks import HOSTS, agrees, clocks, discrepancies
+from tests.agent.network_fixtures import NAMES, NOTE, STAGES, Stage, StagePool
+from tests.agent.test_tcp_resets import Streams, is_broken, passes
 from tests.builders.agent_client import Refused
-from tests.builders.witness import wait_for
-from tests.handmade import differences
+from tests.builders.agent_lab import wait_for
+from tests.external_network import differences
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(240)]
 
@@ -165,14 +165,14 @@ def test_every_fault_has_an_entry_with_all_its_fields() -> None:
 
 
 @pytest.fixture(scope="module")
-def kept() -> Iterator[Kept]:
-    stages = Kept()
+def kept() -> Iterator[StagePool]:
+    stages = StagePool()
     yield stages
     stages.close()
 
 
 @pytest.fixture
-def stage(ground: str, case: Case, kept: Kept) -> Iterator[Stage]:
+def stage(ground: str, case: Case, kept: StagePool) -> Iterator[Stage]:
     made = kept.take(ground, case.disk, ["n4"] if case.waits else [])
     yield made
     kept.put_back(made)

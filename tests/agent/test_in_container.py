@@ -14,10 +14,10 @@ from typing import Any
 
 import pytest
 
-from runner.networks import delivery
-from tests import handmade, kernel
-from tests.agent.found_client import FoundAgent
-from tests.builders.witness import cuts, wait_for
+from runner.networks.agents import deployment
+from tests import external_network, kernel_snapshot
+from tests.agent.host_agent_client import FoundAgent
+from tests.builders.agent_lab import cuts, wait_for
 from tests.dockerd import IMAGE, Engine, engine
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(400)]
@@ -35,7 +35,7 @@ class Network:
 
     def __enter__(self) -> Network:
         self.docker("network", "create", self.mark)
-        program = ["python3", "-c", Path(handmade.__file__).read_text()]
+        program = ["python3", "-c", Path(external_network.__file__).read_text()]
         for name in self.names:
             where = ["--name", self.called(name), "--network", self.mark]
             self.docker("run", "--detach", *where, IMAGE, *program, name, str(PORT), "::", self.mark)
@@ -53,12 +53,12 @@ class Network:
     def begin_agent(self) -> None:
         """Start a container that is there for the agent, and bring the agent's code to it."""
         mounts = [f"{self.state.parent}:{self.state.parent}", "/sys/fs/cgroup:/sys/fs/cgroup"]
-        words = [*delivery.RIGHTS, *(w for m in mounts for w in ("--volume", m))]
-        guard = delivery.guard(str(self.state), patience_s=1.0)
+        words = [*deployment.DOCKER_PRIVILEGES, *(w for m in mounts for w in ("--volume", m))]
+        guard = deployment.guard(str(self.state), patience_s=1.0)
         self.docker("run", "--detach", "--name", self.called("agent"), *words, IMAGE, *guard)
-        with subprocess.Popen(self.inside(delivery.unpack()), stdin=subprocess.PIPE) as process:
+        with subprocess.Popen(self.inside(deployment.unpack()), stdin=subprocess.PIPE) as process:
             assert process.stdin
-            process.stdin.write(delivery.archive())
+            process.stdin.write(deployment.archive())
             process.stdin.flush()
             assert process.wait(60) == 0  # with its input still open
 
@@ -67,7 +67,9 @@ class Network:
         return ["docker", "-H", self.engine.host, "exec", "--interactive", self.called("agent"), *argv]
 
     def agent(self) -> FoundAgent:
-        return FoundAgent(folder=str(self.state), relay=self.inside(delivery.attach(str(self.state), "test")))
+        return FoundAgent(
+            folder=str(self.state), relay=self.inside(deployment.attach(str(self.state), "test"))
+        )
 
     def described(self) -> list[dict[str, Any]]:
         return [
@@ -90,7 +92,7 @@ class Network:
         """A connection from inside a to b's program. Raises OSError."""
         to = "127.0.0.1" if a == b else self.of(b, "{{range .NetworkSettings.Networks}}{{.IPAddress}}{{end}}")
         space = f"/proc/{self.pid(a)}/ns/net"
-        made: socket.socket = handmade.inside(space, lambda: socket.create_connection((to, PORT), 1))
+        made: socket.socket = external_network.inside(space, lambda: socket.create_connection((to, PORT), 1))
         return made
 
     def connects(self, a: str, b: str) -> bool:
@@ -115,9 +117,11 @@ class Network:
         answer = self.ask(name, name)
         return (int(answer["clock_ns"]) - time.time_ns()) / 1e9 if answer else 0.0
 
-    def snapshot(self, *names: str) -> kernel.Snapshot:
-        spaces: dict[str, kernel.Namespace] = {n: f"/proc/{self.pid(n)}/ns/net" for n in names or self.names}
-        return kernel.snapshot(spaces)
+    def snapshot(self, *names: str) -> kernel_snapshot.Snapshot:
+        spaces: dict[str, kernel_snapshot.Namespace] = {
+            n: f"/proc/{self.pid(n)}/ns/net" for n in names or self.names
+        }
+        return kernel_snapshot.snapshot(spaces)
 
 
 @pytest.fixture
@@ -152,7 +156,7 @@ def test_containers_are_hit_and_nothing_is_left(network: Network) -> None:
         agent.change(2)
         agent.event("resumed", node="n1")
         assert all(network.ask("n1", n) for n in network.names)
-        assert kernel.difference(before, network.snapshot()) == []
+        assert kernel_snapshot.difference(before, network.snapshot()) == []
 
         agent.change(3, CUT | {"status": {"n1": {"is": "down"}}})
         agent.event("down", node="n1")
@@ -187,10 +191,12 @@ def test_an_agent_whose_container_is_killed_leaves_what_the_next_undoes(network:
 
     network.docker("rm", network.called("agent"))
     network.begin_agent()
-    done = subprocess.run(network.inside(delivery.heal(str(network.state))), capture_output=True, check=True)
+    done = subprocess.run(
+        network.inside(deployment.heal(str(network.state))), capture_output=True, check=True
+    )
     healed = json.loads(done.stdout)
     assert healed["left"] == []
     assert {r["what"] for r in healed["undone"]} == {"table", "stopped", "clock", "down", "group"}
     assert wait_for(lambda: all(network.ask("n2", n) for n in network.names))
     assert abs(network.ahead_s("n2")) < 5
-    assert kernel.difference(before, network.snapshot("n1", "n2")) == []
+    assert kernel_snapshot.difference(before, network.snapshot("n1", "n2")) == []

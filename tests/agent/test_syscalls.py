@@ -7,7 +7,7 @@ import subprocess
 
 import pytest
 
-from faults.agent import syscalls
+from faults.agent.kernel import syscalls
 
 pytestmark = pytest.mark.quick
 

@@ -7,7 +7,7 @@ import os
 import pytest
 
 from tests.builders.agent_client import Agent, Refused, node
-from tests.builders.witness import Lab, cuts, family, host_pid
+from tests.builders.agent_lab import Lab, cuts, host_pid, process_tree
 
 pytestmark = pytest.mark.lab
 
@@ -159,7 +159,7 @@ def test_the_agent_comes_first_and_its_nodes_are_as_ordinary_as_who_started_it(r
         os.sched_setscheduler(0, os.SCHED_OTHER, os.sched_param(0))
     except PermissionError:
         pytest.skip("nobody may come first here")
-    first = [p for p in family(ready) if os.sched_getscheduler(p) in (RR, RR | os.SCHED_RESET_ON_FORK)]
+    first = [p for p in process_tree(ready) if os.sched_getscheduler(p) in (RR, RR | os.SCHED_RESET_ON_FORK)]
     assert len(first) == 1, "the agent alone, none of its helpers"
     ours = os.getpriority(os.PRIO_PROCESS, 0)
     for (member,) in (ready.members("a"), ready.members("b")):

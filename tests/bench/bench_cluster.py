@@ -25,13 +25,13 @@ import yaml
 
 from runner.devnet.image import NAME
 from runner.networks.description import Group, Network
+from runner.networks.kubernetes.discovery import ALLOW
 from runner.networks.kubernetes.driver import KubernetesDriver
-from runner.networks.kubernetes.stream import Stream
-from runner.networks.kubernetes.survey import ALLOW
+from runner.networks.kubernetes.exec_stream import ExecStream
 from tests.cluster.client import Cluster
 from tests.cluster.fixture import found
-from tests.conformance.session import Session
-from tests.handmade import inside
+from tests.conformance.driver_session import Session
+from tests.external_network import inside
 
 CUTS = 7
 AHEAD_S = 1.0
@@ -194,7 +194,7 @@ def by_exec(session: Session, talk: Talk, namespace: str) -> float:
     wanted = [(name, talk.nets[1 - i]) for i, half in enumerate(talk.halves) for name in half]
 
     def cut(name: str, net: str) -> None:
-        stream = Stream(api.execute(namespace, name, ["python3", "-ISc", BLACKHOLE.format(net=net)]))
+        stream = ExecStream(api.execute(namespace, name, ["python3", "-ISc", BLACKHOLE.format(net=net)]))
         os.close(stream.write_fd)
         with open(stream.read_fd, "rb") as file:
             file.read()

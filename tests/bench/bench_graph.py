@@ -14,7 +14,7 @@ from typing import Any
 
 import networkx as nx
 
-from runner.predicates import shape
+from runner.predicates import graph_algorithms
 
 PEERS = 8
 ROUNDS_S = 8.0
@@ -22,16 +22,16 @@ ROUNDS_S = 8.0
 AIMS = {"components": 4, "cut vertices": 10}
 
 
-def overlay(count: int) -> tuple[shape.Edges, tuple[str, ...]]:
+def overlay(count: int) -> tuple[graph_algorithms.Edges, tuple[str, ...]]:
     """Nodes that each chose half of their peers by chance, as an event of the journal tells them."""
     rng, nodes = random.Random(7), [f"node-{i}" for i in range(count)]
     chosen = {tuple(sorted((i, rng.randrange(count)))) for i in range(count) for _ in range(PEERS // 2)}
     # Names that are read from a journal are objects of their own in each edge.
-    edges = shape.Edges((f"node-{a}", f"node-{b}") for a, b in sorted(chosen) if a != b)
+    edges = graph_algorithms.Edges((f"node-{a}", f"node-{b}") for a, b in sorted(chosen) if a != b)
     return edges, tuple(nodes)
 
 
-def built(edges: shape.Edges, nodes: tuple[str, ...]) -> nx.Graph[str]:
+def built(edges: graph_algorithms.Edges, nodes: tuple[str, ...]) -> nx.Graph[str]:
     """The same graph in networkx."""
     graph: nx.Graph[str] = nx.Graph()
     graph.add_nodes_from(nodes)
@@ -44,7 +44,7 @@ def cpu_ms(work: Callable[[], Any]) -> float:
     began = time.process_time()
     work()
     took = 1000 * (time.process_time() - began)
-    shape.neighbours.cache_clear()
+    graph_algorithms.neighbours.cache_clear()
     return took
 
 
@@ -54,11 +54,11 @@ def main() -> None:
         edges, nodes = overlay(count)
         pairs: dict[str, tuple[Callable[[], Any], Callable[[], Any]]] = {
             "components": (
-                lambda e=edges, n=nodes: shape.components.__wrapped__(e, n),
+                lambda e=edges, n=nodes: graph_algorithms.components.__wrapped__(e, n),
                 lambda e=edges, n=nodes: list(nx.connected_components(built(e, n))),
             ),
             "cut vertices": (
-                lambda e=edges, n=nodes: shape.cut_vertices.__wrapped__(e, n),
+                lambda e=edges, n=nodes: graph_algorithms.cut_vertices.__wrapped__(e, n),
                 lambda e=edges, n=nodes: set(nx.articulation_points(built(e, n))),
             ),
         }

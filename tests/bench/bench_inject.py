@@ -21,8 +21,8 @@ from pathlib import Path
 
 from bench_watch import below
 
-from faults.agent.syscalls import net_namespace, setns
-from runner.engine.control import newest, request
+from faults.agent.kernel.syscalls import net_namespace, setns
+from runner.engine.control.client import newest_live_run, request
 
 ROOT = Path(__file__).resolve().parents[2]
 TIMES = 15
@@ -142,7 +142,7 @@ def main() -> None:
             assert up.stdout is not None
             if not up.stdout.readline():  # it lists the nodes as soon as it can be asked
                 sys.exit("bench_inject: the network did not come up")
-            run = newest(folder)
+            run = newest_live_run(folder)
             assert run is not None
             measure(Path(run))
         finally:

@@ -12,7 +12,7 @@ import subprocess
 import sys
 import time
 
-from faults.agent.lab import address
+from faults.agent.lab_network import address
 from tests.builders.agent_client import Agent, node
 
 

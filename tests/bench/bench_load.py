@@ -21,9 +21,9 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[2]))
 
-from faults.agent.priority import ahead
-from tests.agent.load.nodes import PORT, PREFIX, Told
-from tests.builders.eye_lab import EyeClient, Lab
+from faults.agent.kernel.scheduling_priority import raise_priority
+from tests.agent.workload.mock_servers import PORT, PREFIX, WorkloadEvents
+from tests.builders.monitor_lab import Lab, MonitorClient
 
 RATE = 5000
 LONG_S = 10
@@ -53,7 +53,7 @@ def serve(folder: str, sockets: list[socket.socket]) -> subprocess.Popen[bytes]:
         moved = [os.dup(sock.fileno()) for sock in sockets]
         for fd, now in enumerate(moved, 3):
             os.dup2(now, fd)
-        ahead()
+        raise_priority()
 
     return subprocess.Popen([program, str(len(sockets))], close_fds=False, preexec_fn=in_order)
 
@@ -63,7 +63,7 @@ def ours(folder: str, nodes: int) -> None:
     lab = Lab(nodes)
     sockets = [lab.inside(i, lambda: listening(PORT)) for i in range(nodes)]
     server = serve(folder, sockets)
-    eye = EyeClient(lab)
+    eye = MonitorClient(lab)
     try:
         ask = {"port": PORT, "path": "/put", "post": {"key": "$key", "value": "some words"}}
         streams = [{"node": f"n{i}", "stream": i, "phase": i / RATE, **ask} for i in range(nodes)]
@@ -76,7 +76,7 @@ def ours(folder: str, nodes: int) -> None:
         lasted = time.monotonic() - began
         used, eyes = cpu_s(int(children[0])) - before, cpu_s(eye.pid) - beside
         eye.ask("unload", load="it")
-        told = Told(eye.events)
+        told = WorkloadEvents(eye.events)
         late = max(e["late_s"] for e in eye.events if e["event"] == "load")
         ms = sorted(ms for acked in told.acked.values() for ms in acked.values())
         others = sum(map(len, (*told.refused.values(), *told.unknown.values())))
@@ -95,7 +95,9 @@ def ours(folder: str, nodes: int) -> None:
 def measured(words: list[str], stdin: str = "") -> tuple[float, str]:
     """Processor time of a program, and what it said."""
     with tempfile.TemporaryFile("w+") as out:
-        child = subprocess.Popen(words, stdin=subprocess.PIPE, stdout=out, text=True, preexec_fn=ahead)
+        child = subprocess.Popen(
+            words, stdin=subprocess.PIPE, stdout=out, text=True, preexec_fn=raise_priority
+        )
         assert child.stdin is not None
         child.stdin.write(stdin)
         child.stdin.close()

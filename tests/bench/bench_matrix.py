@@ -16,7 +16,7 @@ import struct
 import sys
 import time
 
-from tests.builders.eye_lab import EyeClient, Lab, address
+from tests.builders.monitor_lab import Lab, MonitorClient, address
 
 REPEATS = 7
 CONNECT_TIMEOUT_S = 0.3
@@ -59,7 +59,7 @@ def connects(lab: Lab, listening: list[socket.socket]) -> set[tuple[int, int]]:
     return missing
 
 
-def sweeps(eye: EyeClient, names: list[str], cut: set[tuple[int, int]], **more: float) -> float:
+def sweeps(eye: MonitorClient, names: list[str], cut: set[tuple[int, int]], **more: float) -> float:
     """Median seconds from request to reply; every one must be exact."""
     took = []
     expected = {(names[a], names[b]) for a, b in cut}
@@ -76,7 +76,7 @@ def sweeps(eye: EyeClient, names: list[str], cut: set[tuple[int, int]], **more: 
 def main() -> None:
     n = int(sys.argv[1]) if len(sys.argv) > 1 else 100
     lab = Lab(n)
-    eye = EyeClient(lab)
+    eye = MonitorClient(lab)
     listening = [lab.inside(i, lambda: socket.create_server(("", 4000), backlog=4096)) for i in range(n)]
     for sock in listening:
         sock.setblocking(False)

@@ -16,15 +16,15 @@ import sys
 import threading
 import time
 
-from faults.agent.holds.cuts.switch import SwitchCuts
-from faults.agent.holds.cuts.wanted_cuts import WantedCuts
-from faults.agent.lab import Lab, LabPlace
-from faults.agent.syscalls import CLONE_NEWNET, setns, unshare
+from faults.agent.conditions.cuts.desired_partitions import DesiredPartitions
+from faults.agent.conditions.cuts.switch_table import SwitchPartitions
+from faults.agent.kernel.syscalls import CLONE_NEWNET, setns, unshare
+from faults.agent.lab_network import Lab, LabLocation
 
 ROUNDS = 15
 
 
-def sockets(lab: Lab, places: list[LabPlace]) -> list[socket.socket]:
+def sockets(lab: Lab, places: list[LabLocation]) -> list[socket.socket]:
     """A UDP socket in each of these places."""
     made = []
     for place in places:
@@ -79,15 +79,15 @@ def ours(lab: Lab) -> tuple[float, float, int]:
     places = {f"n{p.index}": p for p in lab.places}
     listed = list(places)
     halves = [listed[: len(listed) // 2], listed[len(listed) // 2 :]]
-    split = WantedCuts(halves, [[0, 1], [1, 0]])
-    cuts = SwitchCuts()
+    split = DesiredPartitions(halves, [[0, 1], [1, 0]])
+    cuts = SwitchPartitions()
     cuts.renew(600, time.monotonic())
     apply, revert = [], []
     for _ in range(ROUNDS):
         before = time.perf_counter()
         cuts.commit(cuts.prepare(split, places, 0.0), time.monotonic())
         between = time.perf_counter()
-        cuts.commit(cuts.prepare(WantedCuts(), places, 0.0), time.monotonic())
+        cuts.commit(cuts.prepare(DesiredPartitions(), places, 0.0), time.monotonic())
         apply.append(between - before)
         revert.append(time.perf_counter() - between)
     mixed = 0
@@ -95,7 +95,7 @@ def ours(lab: Lab) -> tuple[float, float, int]:
         mixed += mixed_packets(
             lab,
             lambda: cuts.commit(cuts.prepare(split, places, 0.0), time.monotonic()),
-            lambda: cuts.commit(cuts.prepare(WantedCuts(), places, 0.0), time.monotonic()),
+            lambda: cuts.commit(cuts.prepare(DesiredPartitions(), places, 0.0), time.monotonic()),
         )
     cuts.close()
     return statistics.median(apply) * 1e3, statistics.median(revert) * 1e3, mixed
@@ -118,7 +118,7 @@ def per_node(lab: Lab) -> tuple[float, float]:
     return (between - before) * 1e3, (time.perf_counter() - between) * 1e3
 
 
-def nft(lab: Lab, place: LabPlace, text: str) -> None:
+def nft(lab: Lab, place: LabLocation, text: str) -> None:
     """One run of ``nft -f`` in a place."""
     setns(place.namespace)
     try:

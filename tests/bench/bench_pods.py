@@ -25,13 +25,13 @@ from typing import Any
 from kubernetes import client, config
 
 from runner.networks.drivers import nodes_of
-from runner.networks.kubernetes import cluster as api
-from runner.networks.kubernetes.follow import Follower
+from runner.networks.kubernetes import api_client as api
+from runner.networks.kubernetes.discovery import ALLOW, discover
 from runner.networks.kubernetes.pods import Pod
-from runner.networks.kubernetes.survey import ALLOW, look
-from runner.plan.make import make
+from runner.networks.kubernetes.watcher import PodWatcher
+from runner.plan.planner import make
 from runner.scenario import load
-from tests.cluster import places, using
+from tests.cluster import layout, lifecycle
 
 KWOK = "sigs.k8s.io/kwok"
 STAGES = (
@@ -76,7 +76,7 @@ def kwok() -> Iterator[None]:
             "\n---\n".join(Path(source, f"kustomize/stage/{s}.yaml").read_text() for s in STAGES)
         )
         selector = "=".join(*MARK.items())
-        options = [f"--kubeconfig={places.KUBECONFIG}", f"--config={stages}", "--manage-all-nodes=false"]
+        options = [f"--kubeconfig={layout.KUBECONFIG}", f"--config={stages}", "--manage-all-nodes=false"]
         options += [f"--manage-nodes-with-label-selector={selector}", "--node-lease-duration-seconds=40"]
         with open(Path(folder) / "log", "wb") as log:
             running = subprocess.Popen([program, *options], stdout=log, stderr=log, cwd=folder)
@@ -90,7 +90,7 @@ def kwok() -> Iterator[None]:
 @contextmanager
 def made_up(count: int) -> Iterator[str]:
     """A namespace with a StatefulSet of so many pods, on hosts that nobody else's pods are sent to."""
-    config.load_kube_config(str(places.KUBECONFIG))
+    config.load_kube_config(str(layout.KUBECONFIG))
     core, apps = client.CoreV1Api(), client.AppsV1Api()
     about = {"generateName": "bench-pods-", "annotations": {ALLOW: "true"}}
     name = core.create_namespace({"metadata": about}).metadata.name
@@ -136,13 +136,15 @@ def compare(cluster: api.Cluster, namespace: str, count: int) -> None:
     network = load(scenario_of(namespace)).scenario.network
 
     def plan() -> None:
-        asking = load(scenario_of(namespace), survey=lambda network, folder: look(cluster, network).groups)
+        asking = load(
+            scenario_of(namespace), survey=lambda network, folder: discover(cluster, network).groups
+        )
         make(asking.scenario, nodes_of(asking.scenario.network), 1)
 
     surveys, plans, lists = [], [], []
     asked = cluster.requests
     for _ in range(TURNS):
-        took_s, found = timed(lambda: look(cluster, network))
+        took_s, found = timed(lambda: discover(cluster, network))
         surveys.append(took_s)
         plans.append(timed(plan)[0])
         lists.append(timed(lambda: core.list_namespaced_pod(namespace))[0])
@@ -159,9 +161,9 @@ def watch(cluster: api.Cluster, namespace: str) -> None:
     """How soon it is told that pods are gone, and replaced."""
     network = load(scenario_of(namespace)).scenario.network
     told: queue.SimpleQueue[tuple[float, str, Pod | None]] = queue.SimpleQueue()
-    found = look(cluster, network)
+    found = discover(cluster, network)
     asked = cluster.requests
-    follower = Follower(
+    follower = PodWatcher(
         cluster, namespace, found, lambda name, pod: told.put((time.perf_counter(), name, pod))
     )
     gone_ms, new_ms = [], []
@@ -181,8 +183,8 @@ def watch(cluster: api.Cluster, namespace: str) -> None:
 
 
 def main(count: int) -> None:
-    os.environ["KUBECONFIG"] = str(places.KUBECONFIG)
-    with using.used(), kwok(), made_up(count) as namespace:
+    os.environ["KUBECONFIG"] = str(layout.KUBECONFIG)
+    with lifecycle.used(), kwok(), made_up(count) as namespace:
         cluster = api.Cluster("seatrial-test")
         print(f"load {os.getloadavg()[0]:.0f} on {os.cpu_count()} cores")
         compare(cluster, namespace, count)

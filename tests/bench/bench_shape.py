@@ -14,8 +14,8 @@ import threading
 import time
 
 from tests.builders.agent_client import Agent
-from tests.builders.stream import stream
-from tests.builders.witness import Lab
+from tests.builders.agent_lab import Lab
+from tests.builders.udp_stream import stream
 
 PORT = 7000
 CASES: dict[str, dict[str, float]] = {

@@ -11,7 +11,7 @@ import subprocess
 import sys
 import time
 
-from tests.builders.eye_lab import EyeClient, Lab, address
+from tests.builders.monitor_lab import Lab, MonitorClient, address
 
 REPEATS = 11
 
@@ -37,7 +37,7 @@ def ss_graph(lab: Lab) -> set[tuple[str, str]]:
 def main() -> None:
     n = int(sys.argv[1]) if len(sys.argv) > 1 else 100
     lab = Lab(n)
-    eye = EyeClient(lab)
+    eye = MonitorClient(lab)
     listening = [lab.inside(i, lambda: socket.create_server(("", 4000), backlog=64)) for i in range(n)]
     kept = []
     for i in range(n):

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from runner.networks.programs import path
+from runner.networks.program_lookup import path
 from tests.networks.conftest import needs
 
 HERE = Path(__file__).parent

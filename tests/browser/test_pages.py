@@ -6,7 +6,7 @@ import tarfile
 
 import pytest
 
-from runner.reports.page.run import page_of_run
+from runner.reports.html.run import render_run_report
 from runner.scenario import load
 from tests.released.test_released import HERE, RUNS
 
@@ -44,7 +44,7 @@ def opened(browser, tmp_path):
             )
         events = [json.loads(line) for line in journal.splitlines()]
         change(events)
-        page = page_of_run(load(scenario, file=name).scenario, events, json.loads(verdict), name)
+        page = render_run_report(load(scenario, file=name).scenario, events, json.loads(verdict), name)
         (tmp_path / "report.html").write_text(page)
         browser.get((tmp_path / "report.html").as_uri())
         WebDriverWait(browser, 60).until(lambda b: b.find_elements("css selector", "body[data-ready]"))

@@ -15,8 +15,8 @@ from pathlib import Path
 import pytest
 
 from faults.agent.clock import available
-from faults.agent.clock.refusal import Gone
-from faults.agent.clock.target import Target
+from faults.agent.clock.errors import ProcessGone
+from faults.agent.clock.vdso_patch import Target
 
 SOURCES = Path(__file__).parent / "clock_targets"
 SECOND = 1_000_000_000
@@ -134,7 +134,7 @@ def untouched(pid: int) -> bool:
         with Target(pid) as target:
             same = target.untouched()
         return same and "TracerPid:\t0" in Path(f"/proc/{pid}/status").read_text()
-    except (Gone, FileNotFoundError, ProcessLookupError):
+    except (ProcessGone, FileNotFoundError, ProcessLookupError):
         return True
 
 

@@ -8,8 +8,8 @@ from typing import Any
 from faults.fault import NodeInfo, catalogue
 from faults.fields import Bound, parse_duration, parse_moment
 from runner.networks.description import Group, Network
-from runner.plan.make import make
 from runner.plan.model import Plan
+from runner.plan.planner import make
 from runner.predicates.graph import Connected
 from runner.predicates.progress import Progress
 from runner.scenario.model import (

@@ -6,8 +6,8 @@ import json
 from collections.abc import Callable, Mapping
 from typing import Any
 
-from runner.engine.observation import Observation
-from runner.engine.questions import at_height
+from runner.engine.observe.polling import Observation
+from runner.engine.observe.queries import at_height
 from runner.networks.base import describe_nodes
 from runner.scenario import load
 

@@ -16,7 +16,7 @@ from urllib.parse import urlencode
 
 import pytest
 
-from tests.builders.alertmanagers import free_port
+from tests.builders.alertmanager import free_port
 
 STARTS = 503
 Ask = Callable[..., list[dict[str, Any]]]

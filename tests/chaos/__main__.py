@@ -14,9 +14,9 @@ import collections
 import sys
 import time
 
-from tests.chaos.grounds import GROUNDS
+from tests.chaos.failure_modes import INJURIES
 from tests.chaos.harness import Result, run_many
-from tests.chaos.injuries import INJURIES
+from tests.chaos.networks import GROUNDS
 
 
 def main(argv: list[str]) -> int:

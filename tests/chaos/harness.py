@@ -20,9 +20,9 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from runner.records.journal import JournalError, Reader
-from tests.chaos.grounds import AFTER_S, GROUNDS, LEASE_S, Place, marked
-from tests.chaos.injuries import INJURIES, Victim
-from tests.kernel import Snapshot, difference, snapshot
+from tests.chaos.failure_modes import INJURIES, Victim
+from tests.chaos.networks import AFTER_S, GROUNDS, LEASE_S, TargetNetwork, marked
+from tests.kernel_snapshot import Snapshot, difference, snapshot
 
 ROOT = Path(__file__).resolve().parents[2]
 COMMAND = [sys.executable, "-m", "runner.cli.main"]
@@ -104,7 +104,7 @@ def _worker(ground: str, injury: str, seed: int, todo: queue.SimpleQueue[int], r
         shutil.rmtree(folder, ignore_errors=True)
 
 
-def _try(place: Place, result: Result, out: Path) -> None:
+def _try(place: TargetNetwork, result: Result, out: Path) -> None:
     injury = INJURIES[result.injury]
     rng = random.Random(f"{result.seed}/{result.ground}/{result.injury}/{result.number}")
     mark = f"chaos-{os.getpid()}-{next(_count)}-"
@@ -156,7 +156,7 @@ def _heal(result: Result) -> None:
         result.problems.append(f"heal ended with {done.returncode}: {said[-1500:]}")
 
 
-def _look_after(place: Place, result: Result, before: object, mark: str) -> None:
+def _look_after(place: TargetNetwork, result: Result, before: object, mark: str) -> None:
     deadline = time.monotonic() + LEASE_S[place.kind] + AFTER_S
     while (left := marked(mark)) and time.monotonic() < deadline:
         time.sleep(0.1)

@@ -2,9 +2,9 @@
 
 import pytest
 
-from tests.chaos.grounds import GROUNDS
+from tests.chaos.failure_modes import INJURIES
 from tests.chaos.harness import run_many
-from tests.chaos.injuries import INJURIES
+from tests.chaos.networks import GROUNDS
 
 pytestmark = [pytest.mark.system, pytest.mark.lab, pytest.mark.root, pytest.mark.timeout(400)]
 TRIES = {"runner": 6, "agent": 6, "everything": 4, "interrupt": 5}

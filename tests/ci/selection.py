@@ -46,9 +46,9 @@ FULL_ONLY = (
         "attach-anything attach-pipe_long attach-pipe_short",
     ),
     "system/test_chaostoolkit.py::test_however_*[SIGTERM]",
-    "system/test_by_hand.py::test_what_is_injected_while_the_run_ends*[up-",
-    "system/test_hosts.py::test_a_server_is_started_anew",
-    "system/test_hosts.py::test_only_the_",
+    "system/test_manual_injection.py::test_what_is_injected_while_the_run_ends*[up-",
+    "system/test_ssh_host_failures.py::test_a_server_is_started_anew",
+    "system/test_ssh_host_failures.py::test_only_the_",
     *variants("system/test_systemd.py::*", "loop restart"),
     # Slow Kubernetes variants, and tests of the test cluster itself.
     "cluster/test_cluster.py",
@@ -56,14 +56,14 @@ FULL_ONLY = (
     "cluster/test_kubernetes_gate.py::test_a_pod_that_keeps_its_data",
     "cluster/test_kubernetes_gate.py::test_a_rollout_resets",
     "cluster/test_lost_hosts.py::*[power]",
-    "cluster/test_network.py",
+    "cluster/test_devnet_manifest.py",
     "cluster/test_scenarios.py::test_a_restart_may_replace_the_pod",
     # Downloads Chaos Mesh's resource definitions.
     "cluster/test_chaos_mesh.py",
     # CPU emulation, guided fuzzing, large third-party servers and benchmarks.
     "emulated/",
     "fuzz/test_fuzz.py::test_bytes_guided_by_coverage",
-    "runner/exporters/test_export_opensearch.py",
-    "runner/exporters/test_export_otlp.py::test_a_collector_takes_all",
+    "runner/exporters/test_opensearch.py",
+    "runner/exporters/test_otlp.py::test_a_collector_takes_all",
     "bench/test_smoke.py::test_benchmark_runs",
 )

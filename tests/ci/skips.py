@@ -5,16 +5,16 @@ from tests.ci.selection import matcher
 ALLOWED = (
     # The test does not apply to this driver or this host.
     ("conformance/", "this driver does not claim"),
-    ("agent/test_clock_safety.py", "this kernel's functions begin with long instructions"),
-    ("agent/test_found_find.py", "systemd runs here"),
-    ("system/test_put_back.py", "this kernel shapes links without a queue"),
+    ("agent/clock/test_patch_safety.py", "this kernel's functions begin with long instructions"),
+    ("agent/discovery/test_lookup.py", "systemd runs here"),
+    ("system/test_faults_briefly_removed.py", "this kernel shapes links without a queue"),
     ("runner/cli/test_heal.py", "orphans are given to a python program here"),
-    ("runner/cli/test_cli_doctor.py", "the system's interpreter is of another version"),
+    ("runner/cli/test_doctor.py", "the system's interpreter is of another version"),
     # Optional third-party programs and data that .ci/common.sh does not install.
     ("runner/networks/test_inventory_consul.py", "conda-forge consul"),
     ("runner/networks/test_inventory_terraform.py", "conda-forge opentofu"),
     ("runner/chaostoolkit/test_chaostoolkit_import.py::*[pods]", "not installed: chaosk8s"),
-    ("runner/networks/test_delivery.py", "no Python 3.8 here"),
+    ("runner/networks/agents/test_deployment.py", "no Python 3.8 here"),
     ("cluster/test_chaos_mesh.py", "no Go module"),
 )
 """Pairs of a test ID prefix and a part of the skip's reason."""

@@ -14,7 +14,7 @@ WHOLE_TRIALS = (
     "system/test_scenarios.py::*[halves]",
     "system/test_attach.py::test_the_example_is_attached_to",
     "system/test_docker.py::test_a_scenario_for_every_place",
-    "system/test_hosts.py::test_halves",
+    "system/test_ssh_host_failures.py::test_halves",
     "cluster/test_scenarios.py::test_a_network_that_does_not_find_together",
     "networks/test_spacemesh.py::test_a_recording_is_judged",
 )

@@ -14,32 +14,32 @@ from __future__ import annotations
 import sys
 from pathlib import Path
 
-from tests.cluster import build, places, using
+from tests.cluster import build, layout, lifecycle
 
 
 def main(words: list[str]) -> int:
     """Do one thing; the exit code."""
-    nodes = {machine.name: machine for machine in places.MACHINES}
+    nodes = {machine.name: machine for machine in layout.MACHINES}
     match words:
         case ["build", *ready] if len(ready) < 2:
             build.build(*map(Path, ready))
         case ["up"]:
-            using.keep()
-            print(f"export KUBECONFIG={places.KUBECONFIG}")
+            lifecycle.keep()
+            print(f"export KUBECONFIG={layout.KUBECONFIG}")
         case ["down"]:
-            if not using.let_go():
+            if not lifecycle.release():
                 print("tests use it still: it ends with them")
         case ["image", *files] if files:
             for file in files:
-                using.take_in(Path(file))
+                lifecycle.take_in(Path(file))
         case ["enter", name, *argv] if name in nodes and argv:
-            print(using.enter(name, argv), end="")
+            print(lifecycle.enter(name, argv), end="")
         case ["off", name] if name in nodes:
-            using.cut_power(nodes[name])
+            lifecycle.cut_power(nodes[name])
         case ["on", name] if name in nodes:
-            using.give_power(nodes[name])
+            lifecycle.restore_power(nodes[name])
         case ["plug" | "unplug" as how, name] if name in nodes:
-            using.plug(nodes[name], into=how == "plug")
+            lifecycle.plug(nodes[name], into=how == "plug")
         case _:
             print(__doc__, file=sys.stderr)
             return 2
@@ -49,5 +49,5 @@ def main(words: list[str]) -> int:
 if __name__ == "__main__":
     try:
         sys.exit(main(sys.argv[1:]))
-    except (using.ClusterError, build.CannotBuild) as why:
+    except (lifecycle.ClusterError, build.CannotBuild) as why:
         sys.exit(str(why))

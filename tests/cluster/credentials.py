@@ -8,7 +8,7 @@ import secrets
 import subprocess
 from pathlib import Path
 
-from tests.cluster import places
+from tests.cluster import layout
 
 ADMIN = "admin"
 USERS = {
@@ -17,7 +17,7 @@ USERS = {
     "scheduler": ("system:kube-scheduler", ""),
     "proxy": ("system:kube-proxy", ""),
     "dns": ("dns", "system:masters"),
-    **{m.name: (f"system:node:{m.name}", "system:nodes") for m in places.MACHINES},
+    **{m.name: (f"system:node:{m.name}", "system:nodes") for m in layout.MACHINES},
 }
 """Kubeconfig → user and group."""
 
@@ -27,8 +27,8 @@ def write(folder: Path) -> None:
     folder.mkdir(mode=0o700)
     _openssl(folder, "ca", "/CN=seatrial", "basicConstraints=critical,CA:TRUE")
     names = ["localhost", "kubernetes", "kubernetes.default", "kubernetes.default.svc"]
-    known = [f"DNS:{name}" for name in [*names, f"kubernetes.default.svc.{places.DOMAIN}"]]
-    known += [f"IP:{address}" for address in (places.CONTROL, places.API_SERVICE, "127.0.0.1")]
+    known = [f"DNS:{name}" for name in [*names, f"kubernetes.default.svc.{layout.DOMAIN}"]]
+    known += [f"IP:{address}" for address in (layout.CONTROL, layout.API_SERVICE, "127.0.0.1")]
     # The server shows the same certificate to kubelets, as somebody who may do anything there.
     as_client = "/O=system:masters/CN=kube-apiserver"
     by = ("-CA", str(folder / "ca.crt"), "-CAkey", str(folder / "ca.key"))
@@ -53,7 +53,7 @@ def _openssl(folder: Path, name: str, subject: str, extension: str, *by: str) ->
 
 def _kubeconfig(authority: Path, name: str, token: str) -> str:
     cluster = {
-        "server": places.API,
+        "server": layout.API,
         "certificate-authority-data": base64.b64encode(authority.read_bytes()).decode(),
     }
     return json.dumps(

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from tests.cluster import places, using
+from tests.cluster import layout, lifecycle
 
 if TYPE_CHECKING:
     from tests.cluster.client import Cluster
@@ -33,10 +33,10 @@ def found() -> Iterator[Cluster]:
     if given := os.environ.get("SEATRIAL_CLUSTER"):
         yield Cluster(Path(given), own=False)
         return
-    if why := using.why_not():
+    if why := lifecycle.unavailable_reason():
         pytest.skip(f"{why}; or name a cluster's kubeconfig in SEATRIAL_CLUSTER")
-    with using.used():
-        yield Cluster(places.KUBECONFIG, own=True)
+    with lifecycle.used():
+        yield Cluster(layout.KUBECONFIG, own=True)
 
 
 @pytest.fixture
@@ -45,7 +45,7 @@ def cluster(running_cluster: Cluster) -> Iterator[Cluster]:
     if not running_cluster.own:
         yield running_cluster
         return
-    with using.locked(using.CALM, fcntl.LOCK_SH):
+    with lifecycle.locked(lifecycle.CALM, fcntl.LOCK_SH):
         yield running_cluster
 
 
@@ -54,10 +54,10 @@ def lone_cluster(running_cluster: Cluster) -> Iterator[Cluster]:
     """A cluster that nobody else uses now: its nodes may lose their power or their cables."""
     if not running_cluster.own:
         pytest.skip("nodes of somebody else's cluster are left alone")
-    with using.locked(using.CALM, fcntl.LOCK_EX):
+    with lifecycle.locked(lifecycle.CALM, fcntl.LOCK_EX):
         try:
             yield running_cluster
         finally:
-            for machine in places.MACHINES:
-                using.plug(machine, into=True)
-                using.give_power(machine)
+            for machine in layout.MACHINES:
+                lifecycle.plug(machine, into=True)
+                lifecycle.restore_power(machine)

@@ -10,7 +10,7 @@ from typing import IO
 
 from runner.devnet import image
 from tests.cluster import build
-from tests.cluster.settings import SANDBOX
+from tests.cluster.node_config import SANDBOX
 
 NODE = image.NAME
 """The built-in network's, good for anything that needs a Python."""

@@ -11,9 +11,9 @@ import sys
 import time
 from pathlib import Path
 
-from tests.cluster import groups, places, settings
-from tests.cluster.places import Machine
-from tests.cluster.services import Services, be_first
+from tests.cluster import cgroups, layout, node_config
+from tests.cluster.layout import Machine
+from tests.cluster.supervisor import Services, become_init
 
 _KERNEL = {
     "vm/overcommit_memory": 1,
@@ -28,24 +28,24 @@ _KERNEL = {
 
 def main() -> None:
     """Run until killed."""
-    be_first()
-    machine = places.MACHINES[int(sys.argv[1]) - 1]
+    become_init()
+    machine = layout.MACHINES[int(sys.argv[1]) - 1]
     # Until another /proc is mounted, it counts as the machine does on which all this runs.
-    (places.PIDS / machine.name).write_text(os.readlink("/proc/self"))
-    groups.remove(machine.group)  # left by a loss of power; a kubelet takes long to look through them
-    groups.make(machine.group)
-    groups.favour(places.GROUP)
+    (layout.PIDS / machine.name).write_text(os.readlink("/proc/self"))
+    cgroups.remove(machine.group)  # left by a loss of power; a kubelet takes long to look through them
+    cgroups.make(machine.group)
+    cgroups.favour(layout.GROUP)
     socket.sethostname(machine.name)
     _mount_all(machine)
     Path("/proc/sys/net/ipv4/ip_forward").write_text("1")
-    logs = places.LOGS / machine.name
+    logs = layout.LOGS / machine.name
     logs.mkdir(exist_ok=True)
     services = Services(logs)
-    wanted = {"containerd": settings.containerd(machine)}
+    wanted = {"containerd": node_config.containerd(machine)}
     services.keep(wanted)
-    for archive in sorted(places.IMAGES.glob("*.tar")):
+    for archive in sorted(layout.IMAGES.glob("*.tar")):
         _take_in(archive, logs)
-    wanted |= {"kubelet": settings.kubelet(machine), "kube-proxy": settings.proxy(machine)}
+    wanted |= {"kubelet": node_config.kubelet(machine), "kube-proxy": node_config.proxy(machine)}
     while True:
         services.keep(wanted)
         time.sleep(0.1)

@@ -19,12 +19,12 @@ import pytest
 
 from faults.model import LinkCondition, NetworkModel
 from runner.devnet.image import NAME as IMAGE
-from runner.networks.kubernetes import chaosmesh
-from runner.networks.kubernetes import cluster as api
-from runner.networks.kubernetes.agents import RUN
-from runner.networks.kubernetes.mesh import NETWORK_CHAOS
-from runner.networks.kubernetes.survey import ALLOW
-from tests.cluster import places, using
+from runner.networks.kubernetes import api_client as api
+from runner.networks.kubernetes import chaos_mesh_specs
+from runner.networks.kubernetes.agent_pods import RUN
+from runner.networks.kubernetes.chaos_mesh import NETWORK_CHAOS
+from runner.networks.kubernetes.discovery import ALLOW
+from tests.cluster import layout, lifecycle
 
 if TYPE_CHECKING:
     from kubernetes import client
@@ -116,7 +116,7 @@ class Meshed:
     def _is_defined(self) -> bool:
         try:
             self.resources()
-        except api.ApiRefused:
+        except api.ApiError:
             return False
         return True
 
@@ -126,7 +126,7 @@ def meshed(cluster: Cluster, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) ->
     if not cluster.own:
         pytest.skip("what somebody else's cluster knows is left alone")
     monkeypatch.setenv("KUBECONFIG", str(cluster.kubeconfig))
-    lock = using.locked(places.FOLDER / "chaos-mesh.lock", fcntl.LOCK_EX)
+    lock = lifecycle.locked(layout.FOLDER / "chaos-mesh.lock", fcntl.LOCK_EX)
     with lock, cluster.namespace("meshed", {ALLOW: "true"}) as namespace:
         made = Meshed(cluster, namespace, tmp_path)
         made.remove_definition()
@@ -200,7 +200,13 @@ class StandIn:
                 f" chain out {{ type filter hook output priority 0; ip daddr {{ {far} }} drop; }}; }}"
             )
             for name in own:
-                argv = ["nsenter", f"--net={using.space_of(self._pods[name].metadata.uid)}", "nft", "-f", "-"]
+                argv = [
+                    "nsenter",
+                    f"--net={lifecycle.space_of(self._pods[name].metadata.uid)}",
+                    "nft",
+                    "-f",
+                    "-",
+                ]
                 subprocess.run(argv, input=rules or cut, text=True, check=True)
 
 
@@ -214,7 +220,7 @@ def test_without_chaos_mesh_a_run_is_refused_with_the_remedy(meshed):
 def test_its_silence_ends_inconclusive_and_leaves_nothing(defined):
     bad = LinkCondition(delay_s=0.05, jitter_s=0.01, loss=0.1, duplicate=0.01, corrupt=0.001)
     model = NetworkModel(("v-0", "v-1")).with_link(["v-0"], ["v-1"], bad).with_cut(["v-1"], ["v-0"])
-    asked = chaosmesh.specs(model.describe(), lambda nodes: {"pods": {defined.namespace: list(nodes)}})
+    asked = chaos_mesh_specs.specs(model.describe(), lambda nodes: {"pods": {defined.namespace: list(nodes)}})
     assert len(asked) == 2
     for spec in asked:
         understood = defined.ask(spec, run="a-dead-one")

@@ -14,14 +14,14 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from tests.cluster import places, using
+from tests.cluster import layout, lifecycle
 
 if TYPE_CHECKING:
     from tests.cluster.client import Cluster
 
 pytestmark = [pytest.mark.cluster, pytest.mark.root, pytest.mark.timeout(400)]
 ROOT = Path(__file__).resolve().parents[2]
-USE = "from tests.cluster import using\nwith using.used(): input()"
+USE = "from tests.cluster import lifecycle as using\nwith using.used(): input()"
 
 
 def wait_until(true: Callable[[], object], within_s: float = 60) -> None:
@@ -31,7 +31,7 @@ def wait_until(true: Callable[[], object], within_s: float = 60) -> None:
         time.sleep(0.05)
 
 
-def reachable(machine: places.Machine) -> bool:
+def reachable(machine: layout.Machine) -> bool:
     """Whether a node answers anybody on the switch."""
     ask = f"import socket; socket.create_connection(('{machine.address}', 10250), 1)"
     return subprocess.run([sys.executable, "-c", ask], capture_output=True, check=False).returncode == 0
@@ -39,14 +39,14 @@ def reachable(machine: places.Machine) -> bool:
 
 @pytest.mark.timeout(1200)  # others may have to end first
 def test_a_node_loses_its_cable_and_its_power_and_comes_back(lone_cluster: Cluster) -> None:
-    first, second = places.MACHINES
-    using.plug(second, into=False)
+    first, second = layout.MACHINES
+    lifecycle.plug(second, into=False)
     assert (reachable(first), reachable(second)) == (True, False)
-    using.plug(second, into=True)
+    lifecycle.plug(second, into=True)
     wait_until(lambda: reachable(second))
-    using.cut_power(second)
+    lifecycle.cut_power(second)
     assert (reachable(first), reachable(second)) == (True, False)
-    using.give_power(second)
+    lifecycle.restore_power(second)
     assert reachable(second)
 
 
@@ -76,7 +76,7 @@ class Other:
 
 @pytest.fixture
 def other() -> Iterator[Other]:
-    if why := using.why_not():
+    if why := lifecycle.unavailable_reason():
         pytest.skip(why)
     one = Other()
     yield one

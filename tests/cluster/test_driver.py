@@ -16,10 +16,10 @@ import pytest
 import yaml
 
 from runner.networks.base import NetworkError
-from runner.networks.kubernetes import agents, rights
-from runner.networks.kubernetes import cluster as api
+from runner.networks.kubernetes import agent_pods, rbac
+from runner.networks.kubernetes import api_client as api
+from tests.conformance.driver_session import Session
 from tests.conformance.kubernetes_bench import KubernetesBench
-from tests.conformance.session import Session
 
 pytestmark = [pytest.mark.cluster, pytest.mark.root, pytest.mark.timeout(600)]
 WITHIN_S = 120.0
@@ -29,7 +29,7 @@ KILLED = """
 import sys, time
 from pathlib import Path
 from tests.conformance.kubernetes_bench import KubernetesBench, Pods
-from tests.conformance.session import Session
+from tests.conformance.driver_session import Session
 bench = KubernetesBench(Pods(None, *sys.argv[2:]))
 session = Session(bench, Path(sys.argv[1]), lease_s=5)
 session.start()
@@ -77,7 +77,7 @@ def account(bench: KubernetesBench, folder: Path, name: str) -> str:
 
 def test_a_run_needs_the_rights_that_are_printed_and_no_others(bench, tmp_path, monkeypatch):
     pods = bench.pods
-    given = list(yaml.safe_load_all(rights.as_yaml([pods.namespace], pods.agents)))
+    given = list(yaml.safe_load_all(rbac.as_yaml([pods.namespace], pods.agents)))
     for one in (o for o in given if "namespace" in o["metadata"]):
         pods.cluster.apply(yaml.safe_dump(one), one["metadata"]["namespace"])
 
@@ -87,7 +87,7 @@ def test_a_run_needs_the_rights_that_are_printed_and_no_others(bench, tmp_path, 
     monkeypatch.undo()
     assert made(bench) == []
 
-    monkeypatch.setenv("KUBECONFIG", account(bench, tmp_path, rights.ACCOUNT))
+    monkeypatch.setenv("KUBECONFIG", account(bench, tmp_path, rbac.ACCOUNT))
     session = Session(bench, tmp_path / "run", lease_s=30)
     try:
         session.start()
@@ -113,7 +113,7 @@ def test_a_run_needs_the_rights_that_are_printed_and_no_others(bench, tmp_path, 
 
 
 def test_an_agent_finds_room_on_a_host_that_is_full(bench, tmp_path, monkeypatch):
-    monkeypatch.setattr(agents, "SHARE", "1000")  # cores
+    monkeypatch.setattr(agent_pods, "CPU_REQUEST", "1000")  # cores
     session = Session(bench, tmp_path, lease_s=30)
     hosts = set(session.driver.link.capabilities)
     assert (session.close(), hosts) == ([], {n.host for n in session.driver.nodes})

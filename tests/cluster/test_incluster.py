@@ -19,11 +19,11 @@ from typing import TYPE_CHECKING
 import pytest
 import yaml
 
-from runner.cli import image
+from runner.campaigns.cluster import image
 from runner.devnet.image import write_image
-from runner.networks.kubernetes import cluster as api
-from runner.networks.kubernetes import rights
-from tests.cluster import places, test_scenarios, using
+from runner.networks.kubernetes import api_client as api
+from runner.networks.kubernetes import rbac
+from tests.cluster import layout, lifecycle, test_scenarios
 
 if TYPE_CHECKING:
     from tests.cluster.client import Cluster
@@ -46,11 +46,11 @@ def runner_image(running_cluster: Cluster) -> None:
     if not running_cluster.own:
         pytest.skip("somebody else's cluster gets no image from us")
     # Made where nodes find it, and then gone: 200 MB that are not copied, nor read by nodes that start later.
-    archive = places.IMAGES / "runner.tar"
+    archive = layout.IMAGES / "runner.tar"
     try:
         with open(archive, "wb") as file:
             write_image(file, image.NAME, fill=image.write_layer)
-        using.take_in(archive)
+        lifecycle.take_in(archive)
     finally:
         archive.unlink()
 
@@ -65,7 +65,7 @@ def allowed(cluster: Cluster, folder: Path) -> Iterator[tuple[Path, str]]:
         described = yaml.safe_load(network.read_text())
         described["agent"]["namespace"] = agents
         network.write_text(yaml.safe_dump(described))
-        for one in yaml.safe_load_all(rights.as_yaml([described["namespace"]], agents)):
+        for one in yaml.safe_load_all(rbac.as_yaml([described["namespace"]], agents)):
             if "namespace" in one["metadata"]:
                 cluster.apply(yaml.safe_dump(one), one["metadata"]["namespace"])
         yield network, agents
@@ -169,7 +169,7 @@ def test_a_lost_pod_is_made_up_for_and_a_violated_trial_counts(
         words = ["gate.yaml", "--all", "--json", "--in-cluster", "--jobs", "2", "--image", image.NAME]
         begun = subprocess.Popen([*SEATRIAL, "gate", *words], cwd=tmp_path, stdout=subprocess.PIPE, text=True)
         namespace = yaml.safe_load(network.read_text())["namespace"]
-        cut = ["nsenter", f"--net={using.space_of(cluster.pods(namespace)[0].metadata.uid)}"]
+        cut = ["nsenter", f"--net={lifecycle.space_of(cluster.pods(namespace)[0].metadata.uid)}"]
         cut += ["nft", "list", "table", "inet", "seatrial"]
         while subprocess.run(cut, capture_output=True, check=False).returncode:
             assert begun.poll() is None, "no trial cut the running network"
@@ -191,7 +191,7 @@ def kill_trial_on(cluster: Cluster, namespace: str, agents: str) -> None:
     ((lease,), _) = api.Cluster(cluster.context).list(api.LEASES, namespace)
     holder = lease["spec"]["holderIdentity"]
     (pod,) = (pod for pod in cluster.pods(agents) if f" on {pod.spec.hostname}," in holder)
-    first = next(p for p in using.processes_of(pod.metadata.uid) if command_of(p).endswith(" serve"))
+    first = next(p for p in lifecycle.processes_of(pod.metadata.uid) if command_of(p).endswith(" serve"))
     os.kill(first, signal.SIGKILL)
 
 

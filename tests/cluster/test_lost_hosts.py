@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from tests.cluster import places, test_scenarios, using
+from tests.cluster import layout, lifecycle, test_scenarios
 
 if TYPE_CHECKING:
     from tests.cluster.client import Cluster
@@ -55,11 +55,11 @@ def test_a_lost_host_is_named_and_the_network_not_blamed(
         assert trial.poll() is None
         time.sleep(0.2)
     time.sleep(2)  # the partition is seen
-    lost = places.MACHINES[1]
+    lost = layout.MACHINES[1]
     if what == "power":
-        using.cut_power(lost)
+        lifecycle.cut_power(lost)
     else:
-        using.plug(lost, into=False)
+        lifecycle.plug(lost, into=False)
     said, _ = trial.communicate(timeout=300)
     verdict = json.loads(said)
     assert (verdict["verdict"], trial.returncode) == ("inconclusive", 3), verdict["reasons"]

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 import yaml
 
-from tests.cluster.using import space_of
+from tests.cluster.lifecycle import space_of
 
 if TYPE_CHECKING:
     from tests.cluster.client import Cluster

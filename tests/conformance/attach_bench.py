@@ -11,11 +11,11 @@ import pytest
 from runner.networks.attach import AttachDriver
 from runner.networks.base import Driver
 from runner.networks.description import Group, Network
-from tests import handmade
-from tests.conformance import program
-from tests.conformance.packets import Spot, clock_error, reach, state_of
-from tests.conformance.pipes import Cuttable, Pipes
-from tests.conformance.streams import PORTS, Streams
+from tests import external_network
+from tests.conformance import node_program
+from tests.conformance.cuttable_pipes import Cuttable, Pipes
+from tests.conformance.packet_probes import Spot, clock_error, reach, state_of
+from tests.conformance.tcp_probes import PORTS, Streams
 
 
 class AttachBench(Pipes):
@@ -27,17 +27,17 @@ class AttachBench(Pipes):
         super().__init__()
         if os.geteuid():
             pytest.skip("needs root")
-        self.made_by_hand = self._made = handmade.Handmade(5)
+        self.made_by_hand = self._made = external_network.ExternalNetwork(5)
         self._made.__enter__()
         self.names = tuple(self._made.names)
-        argv = (sys.executable, "-E", "-s", program.__file__)
+        argv = (sys.executable, "-E", "-s", node_program.__file__)
         space = self._made.netns["n1"].removesuffix("-n1")
         group = Group(
             "nodes",
             self.names,
             find={"netns": f"{space}-$name"},
-            ports={"http": handmade.PORT, **PORTS},
-            run=(*argv, "$name", str(handmade.PORT)),
+            ports={"http": external_network.PORT, **PORTS},
+            run=(*argv, "$name", str(external_network.PORT)),
             log=str(self._made.folder / "$name.log"),
         )
         self._network = Network("attach", (group,))
@@ -80,7 +80,7 @@ class AttachBench(Pipes):
 
     def clock_error(self, node: str) -> float:
         """As its program tells."""
-        return clock_error(self._space(node), handmade.PORT)
+        return clock_error(self._space(node), external_network.PORT)
 
     def footprint(self) -> Any:
         """Rules, qdiscs, links, addresses, processes of every node."""

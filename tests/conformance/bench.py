@@ -16,7 +16,7 @@ from contextlib import ExitStack
 from typing import Any, Literal, Protocol
 
 from runner.networks.base import Driver
-from tests.conformance.streams import Streams
+from tests.conformance.tcp_probes import Streams
 
 Can = Literal["pause", "kill", "clock", "ports", "daemon", "held"]
 """``pause``, ``kill``: ``state`` is known. ``kill``: a node that is down is started again. ``clock``:

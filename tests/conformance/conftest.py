@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from tests.conformance.bench import Bench
-from tests.conformance.session import Session
+from tests.conformance.driver_session import Session
 
 CLUSTER = (pytest.mark.cluster, pytest.mark.root, pytest.mark.timeout(400))
 OURS = {
@@ -20,7 +20,7 @@ OURS = {
     "two-hosts": ("tests.conformance.two_hosts_bench:TwoHostsBench", [pytest.mark.root]),
     "ssh": ("tests.conformance.ssh_bench:SshBench", [pytest.mark.root]),
     "containers-over-ssh": ("tests.conformance.ssh_bench:Containers", [pytest.mark.root]),
-    "fake": ("tests.conformance.fake:FakeBench", []),
+    "fake": ("tests.conformance.fake_driver:FakeBench", []),
 }
 
 

@@ -10,14 +10,14 @@ from typing import Any
 from runner.networks.base import Driver
 from runner.networks.description import Group, Network
 from runner.networks.docker.driver import DockerDriver
-from tests.conformance import program
+from tests.conformance import node_program
 from tests.conformance.bench import KEPT
-from tests.conformance.packets import Spot, clock_error, reach, state_of
-from tests.conformance.pipes import Cuttable, Pipes
-from tests.conformance.streams import PORTS, Streams
+from tests.conformance.cuttable_pipes import Cuttable, Pipes
+from tests.conformance.packet_probes import Spot, clock_error, reach, state_of
+from tests.conformance.tcp_probes import PORTS, Streams
 from tests.dockerd import IMAGE, engine
-from tests.handmade import of_process
-from tests.kernel import snapshot
+from tests.external_network import of_process
+from tests.kernel_snapshot import snapshot
 
 NAMES = ("node-1", "node-2", "node-3", "node-4")
 PORT = 7000
@@ -39,7 +39,7 @@ def start(name: str, node: str) -> None:
     """Make and start the container of a node in the project of this name."""
     labels = [f"com.docker.compose.{key}" for key in (f"project={name}", "service=node")]
     about = ["--name", f"{name}-{node}", "--network", name, *(f"--label={label}" for label in labels)]
-    code = f"--volume={Path(program.__file__)}:/program.py:ro"
+    code = f"--volume={Path(node_program.__file__)}:/program.py:ro"
     engine().docker("run", "--detach", *about, code, IMAGE, "python3", "/program.py", node, str(PORT))
 
 

@@ -18,15 +18,15 @@ import pytest
 from runner.devnet.image import NAME as NODE
 from runner.networks.base import Driver
 from runner.networks.description import Group, Network
+from runner.networks.kubernetes.discovery import ALLOW
 from runner.networks.kubernetes.driver import KubernetesDriver
-from runner.networks.kubernetes.survey import ALLOW
-from tests import kernel
-from tests.cluster import using
-from tests.conformance import program
+from tests import kernel_snapshot
+from tests.cluster import lifecycle
+from tests.conformance import node_program
 from tests.conformance.bench import KEPT
-from tests.conformance.packets import Spot, clock_error, reach, state_of
-from tests.conformance.pipes import Cuttable, Pipes
-from tests.conformance.streams import PORTS, Streams
+from tests.conformance.cuttable_pipes import Cuttable, Pipes
+from tests.conformance.packet_probes import Spot, clock_error, reach, state_of
+from tests.conformance.tcp_probes import PORTS, Streams
 
 PORT = 7000
 COUNT = 4
@@ -112,7 +112,7 @@ def _made() -> Pods:
 def _workload() -> str:
     import yaml
 
-    command = ["python3", "-c", Path(program.__file__).read_text(), "conformance", str(PORT)]
+    command = ["python3", "-c", Path(node_program.__file__).read_text(), "conformance", str(PORT)]
     spread = {
         "maxSkew": 1,
         "topologyKey": "kubernetes.io/hostname",
@@ -146,7 +146,7 @@ class KubernetesBench(Pipes):
         if os.geteuid():
             pytest.skip("needs root, to look into pods from outside")
         self.pods = pods or _made()
-        self._calm = using.locked(using.CALM, fcntl.LOCK_SH) if self.pods.own else nullcontext()
+        self._calm = lifecycle.locked(lifecycle.CALM, fcntl.LOCK_SH) if self.pods.own else nullcontext()
         self._calm.__enter__()
         self.names = tuple(f"n-{i}" for i in range(COUNT))
         group = Group("nodes", self.names, find={"statefulset": "n"}, ports={"http": PORT, **PORTS})
@@ -185,7 +185,7 @@ class KubernetesBench(Pipes):
 
     def footprint(self) -> Any:
         """Rules, qdiscs, links, addresses and processes of every pod."""
-        seen = kernel.snapshot({n: one.namespace for n, one in self.pods.sandboxes().items()})
+        seen = kernel_snapshot.snapshot({n: one.namespace for n, one in self.pods.sandboxes().items()})
         return seen.namespaces, seen.processes
 
     def close(self) -> None:

@@ -13,9 +13,9 @@ from faults.fields import Duration
 from runner.networks.base import Driver
 from runner.networks.description import Group, Network, Ready
 from runner.networks.drivers import driver_of
-from tests.conformance import program
-from tests.conformance.packets import Spot, clock_error, marked, reach, state_of
-from tests.conformance.streams import PORTS, Streams
+from tests.conformance import node_program
+from tests.conformance.packet_probes import Spot, clock_error, marked, reach, state_of
+from tests.conformance.tcp_probes import PORTS, Streams
 
 PORT = 7000
 _numbers = itertools.count(1)
@@ -31,7 +31,7 @@ class LocalBench:
         self._mark = f"conformance{os.getpid()}x{next(_numbers)}"
         self._folder = tempfile.TemporaryDirectory(prefix="seatrial-conformance-")
         self._spots: dict[str, Spot] = {}
-        argv = [sys.executable, "-E", "-s", program.__file__]
+        argv = [sys.executable, "-E", "-s", node_program.__file__]
         group = Group(
             "nodes",
             self.names,

@@ -11,9 +11,9 @@ from runner.networks.base import Driver
 from runner.networks.description import Network
 from runner.networks.ssh import SshDriver
 from tests.conformance.attach_bench import AttachBench
+from tests.conformance.cuttable_pipes import Cuttable
 from tests.conformance.docker_bench import DockerBench, start
-from tests.conformance.pipes import Cuttable
-from tests.handmade import Handmade
+from tests.external_network import ExternalNetwork
 from tests.sshd import Hosts
 
 NAMES = ("east", "west")
@@ -88,7 +88,7 @@ class Containers(DockerBench):
 
     def __init__(self) -> None:
         super().__init__()
-        self._beside = Handmade(1)
+        self._beside = ExternalNetwork(1)
         try:
             self._beside.__enter__()
             told = f"SetEnv DOCKER_HOST={self._engine.host}\n"

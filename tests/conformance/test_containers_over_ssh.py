@@ -10,7 +10,7 @@ import signal
 import pytest
 
 from runner.networks.description import Ready
-from runner.networks.ready import unready
+from runner.networks.readiness import unready
 
 CONTAINERS = "tests.conformance.ssh_bench:Containers"
 pytestmark = [pytest.mark.root, pytest.mark.parametrize("bench", [CONTAINERS], indirect=True, ids=["ssh"])]

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from faults.model import NodeStatus, Status
-from runner.networks.link import LinkError
+from runner.networks.agents.link import LinkError
 from tests.two_hosts import EAST
 
 pytestmark = [

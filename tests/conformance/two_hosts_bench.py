@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from runner.networks.base import Driver
 from tests.conformance.attach_bench import AttachBench
-from tests.conformance.pipes import Cuttable
+from tests.conformance.cuttable_pipes import Cuttable
 from tests.two_hosts import TwoHosts
 
 

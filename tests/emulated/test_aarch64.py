@@ -8,8 +8,8 @@ from typing import Any
 
 import pytest
 
-from faults.agent.clock.line import SECOND, Line
-from tests.emulated import machine
+from faults.agent.clock.skew_parameters import SECOND, Line
+from tests.emulated import aarch64_vm
 
 pytestmark = pytest.mark.timeout(500)
 HOUR = 3600 * SECOND
@@ -20,12 +20,12 @@ LINES = ("ahead", "behind", "drift", "freeze", "strobe")
 
 @pytest.fixture(scope="module")
 def everything(tmp_path_factory: pytest.TempPathFactory) -> dict[str, Any]:
-    if why := machine.why_not():
+    if why := aarch64_vm.why_not():
         pytest.skip(why)
     # All workers of a run share one boot.
     base = tmp_path_factory.getbasetemp()
     shared = base.parent if "PYTEST_XDIST_WORKER" in os.environ else base
-    return machine.boot_once(shared / "emulated")
+    return aarch64_vm.boot_once(shared / "emulated")
 
 
 @pytest.fixture(scope="module")

@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 
 from tests.builders.devnet_nodes import PEERS, STATUS
-from tests.emulated import host as emulated
-from tests.emulated.host import EmulatedHost
+from tests.emulated import ssh_host_vm as emulated
+from tests.emulated.ssh_host_vm import EmulatedHost
 from tests.system.conftest import Trial, seatrial, trial  # noqa: F401 - a fixture
 
 pytestmark = [pytest.mark.timeout(900)]

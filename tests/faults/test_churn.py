@@ -6,13 +6,13 @@ from fractions import Fraction
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
-from pools import effect, fault, nodes, pool
 from pydantic import ValidationError
 from pydantic_core import PydanticCustomError
 
 from faults.churn import parse_rate
 from faults.fault import ChoiceError, Chosen, Hit, Undecided
 from faults.model import NetworkModel, NodeStatus, Status
+from tests.faults.pools import effect, fault, nodes, pool
 
 NAMES = ["n1", "n2", "n3"]
 

@@ -4,21 +4,21 @@ import json
 from pathlib import Path
 
 import pytest
-from pools import fault
-from test_fault_algebra import WRITTEN
 
 from faults.conditions.clocks import ClockCondition
-from faults.conditions.condition import OnNodes, kinds, of_links, of_nodes
+from faults.conditions.condition import OnNodes, kinds, link_condition_kinds, node_condition_kinds
 from faults.conditions.cuts import LinkCut
-from faults.conditions.dns import Unresolved
+from faults.conditions.dns import DnsFailure
 from faults.conditions.limits import ResourceLimits
 from faults.conditions.links import LinkCondition
 from faults.conditions.ports import PortCut
 from faults.conditions.status import NodeStatus, Status
 from faults.conditions.versions import Version
 from faults.model import NetworkModel
-from runner.judge.claims.claim import at_once, claims
-from runner.plan import undisturbed
+from runner.judge.claims.claim import claims, instantaneous_claims
+from runner.plan import control_trial
+from tests.faults.pools import fault
+from tests.faults.test_fault_algebra import WRITTEN
 
 SAMPLES = (
     NodeStatus(Status.DOWN, "term", wipe=True),
@@ -26,7 +26,7 @@ SAMPLES = (
     LinkCondition(delay_s=0.04, loss=0.01),
     ClockCondition(5.0, ((1.0, 100.0),), ((2.0, 0.5, 1.0),), 9.0),
     ResourceLimits(cpu=0.2, disk_full=True),
-    Unresolved(frozenset({"b.example", "a.example"})),
+    DnsFailure(frozenset({"b.example", "a.example"})),
     Version("v2"),
     PortCut.of([26657, "p2p"]),
 )
@@ -41,7 +41,7 @@ ROOT = Path(__file__).parents[2]
 
 def test_every_kind_is_among_the_samples():
     assert {type(one) for one in SAMPLES} == set(kinds().values())
-    assert kinds().keys() == of_nodes().keys() | of_links().keys()
+    assert kinds().keys() == node_condition_kinds().keys() | link_condition_kinds().keys()
 
 
 @pytest.mark.parametrize("one", SAMPLES, ids=lambda one: one.key)
@@ -70,7 +70,9 @@ def test_what_is_journalled_of_all_kinds_is_as_ever():
 
 def test_every_condition_can_be_proved():
     assert {claim.of for claim in claims().values() if claim.of} == set(kinds())
-    assert {name for name, claim in claims().items() if not claim.of} == at_once() | {undisturbed.CLAIM}
+    assert {name for name, claim in claims().items() if not claim.of} == instantaneous_claims() | {
+        control_trial.CLAIM
+    }
 
 
 @pytest.mark.parametrize(("kind", "written"), WRITTEN, ids=str)
@@ -82,7 +84,7 @@ def test_what_a_fault_claims_can_be_proved(kind, written):
 
 @pytest.mark.parametrize("key", kinds())
 def test_hosts_bring_every_condition_about(key):
-    assert key in OF_PROCESSES or (ROOT / "faults" / "agent" / "holds" / FOLDERS.get(key, key)).is_dir()
+    assert key in OF_PROCESSES or (ROOT / "faults" / "agent" / "conditions" / FOLDERS.get(key, key)).is_dir()
 
 
 @pytest.mark.parametrize("key", kinds())

@@ -1,10 +1,10 @@
 """Cuts of some ports: what is closed, and that nodes still reach each other."""
 
 import pytest
-from pools import effect, fault, pool
 from pydantic import ValidationError
 
 from faults.conditions.ports import PortCut
+from tests.faults.pools import effect, fault, pool
 
 NAMES = ["n1", "n2", "n3"]
 

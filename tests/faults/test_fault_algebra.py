@@ -8,11 +8,11 @@ from operator import or_
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
-from pools import fault, pool
 
-from faults.conditions.condition import of_nodes
+from faults.conditions.condition import node_condition_kinds
 from faults.fault import Hit, catalogue
 from faults.model import LinkCondition, NetworkModel, Status
+from tests.faults.pools import fault, pool
 
 SIZE = 8
 NAMES = tuple(f"n{i + 1}" for i in range(SIZE))
@@ -91,7 +91,7 @@ def test_ending_one_leaves_exactly_the_others(faults, data):
     for a in NAMES:
         worst = max((m.status_of(a).status for m in alone), default=Status.RUNNING)
         assert model.status_of(a).status is worst
-        for kind in of_nodes().values():
+        for kind in node_condition_kinds().values():
             parts = [on[a] for m in alone if a in (on := m.on_nodes(kind))]
             assert model.on_nodes(kind).get(a) == (reduce(or_, parts) if parts else None)
         for b in NAMES:

@@ -3,11 +3,11 @@
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
-from pools import effect, fault, pool
 from pydantic import ValidationError
 
 from faults.fault import ChoiceError, Chosen, Fault, Hit, catalogue
 from faults.model import ClockCondition, NetworkModel, NodeStatus, Status
+from tests.faults.pools import effect, fault, pool
 
 NAMES = ["n1", "n2", "n3"]
 

@@ -3,11 +3,11 @@
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
-from pools import effect, fault, nodes, parts, pool
 from pydantic import ValidationError
 
 from faults.fault import ChoiceError, Hit
 from faults.model import NetworkModel
+from tests.faults.pools import effect, fault, nodes, parts, pool
 
 
 def sides(written, of=10, seed=1, **rest):

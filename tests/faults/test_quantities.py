@@ -24,9 +24,9 @@ def test_quantities_come_back_as_written(value, unit):
 @pytest.mark.parametrize(
     ("read", "text", "base"),
     [
-        (q.parse_chance, "0.1%", 0.001),
-        (q.parse_chance, "99.9%", 0.999),
-        (q.parse_share, "100%", 1.0),
+        (q.parse_probability, "0.1%", 0.001),
+        (q.parse_probability, "99.9%", 0.999),
+        (q.parse_duplication, "100%", 1.0),
         (q.parse_bit_rate, "10mbit", 10_000_000),
         (q.parse_bit_rate, "1.5gbit", 1_500_000_000),
         (q.parse_bit_rate, "64kbit", 64_000),
@@ -56,16 +56,16 @@ def test_what_a_node_gets_may_be_a_range(read, text, low, high):
 @pytest.mark.parametrize(
     ("read", "value", "said"),
     [
-        (q.parse_chance, 5, "5 is not a percentage of packets: write 5% or 0.1%"),
-        (q.parse_chance, "5", "'5' is not a percentage"),
-        (q.parse_chance, "-5%", "'-5%' is not a percentage"),
-        (q.parse_chance, "5 percent", r"did you mean 5%\?"),
-        (q.parse_chance, "0%", "must be above 0%"),
-        (q.parse_chance, "100%", "use the fault 'cut'"),
-        (q.parse_chance, "1%..5%", "do not accept ranges"),
-        (q.parse_chance, True, "true is not a percentage"),
-        (q.parse_share, "0%", "must be above 0%"),
-        (q.parse_share, "100.1%", "the maximum is 100%"),
+        (q.parse_probability, 5, "5 is not a percentage of packets: write 5% or 0.1%"),
+        (q.parse_probability, "5", "'5' is not a percentage"),
+        (q.parse_probability, "-5%", "'-5%' is not a percentage"),
+        (q.parse_probability, "5 percent", r"did you mean 5%\?"),
+        (q.parse_probability, "0%", "must be above 0%"),
+        (q.parse_probability, "100%", "use the fault 'cut'"),
+        (q.parse_probability, "1%..5%", "do not accept ranges"),
+        (q.parse_probability, True, "true is not a percentage"),
+        (q.parse_duplication, "0%", "must be above 0%"),
+        (q.parse_duplication, "100.1%", "the maximum is 100%"),
         (q.parse_bit_rate, 10, "write bits per second"),
         (q.parse_bit_rate, "10Mbit", r"did you mean 10mbit\?"),
         (q.parse_bit_rate, "10 mbps", r"did you mean 10mbit\?"),
@@ -97,7 +97,7 @@ def test_what_is_no_quantity_is_refused(read, value, said):
 @pytest.mark.parametrize(
     ("field", "good", "bad"),
     [
-        (q.ChanceField, ["5%", "0.01%"], ["5", "%", "5 %", "1%..2%"]),
+        (q.ProbabilityField, ["5%", "0.01%"], ["5", "%", "5 %", "1%..2%"]),
         (q.BitRateField, ["10mbit", "1.5gbit"], ["10Mbit", "10mbit/s", "10"]),
         (q.CpuField, ["20%", "10%..30%"], ["20", "10%..", "10..30%"]),
         (q.MemoryField, ["512MiB", "1GiB..2GiB"], ["512MB", "512"]),
@@ -111,8 +111,12 @@ def test_the_schema_takes_what_is_read(field, good, bad):
 
 
 def test_amounts_in_words():
-    assert [q.in_percent(x) for x in (0.2, 0.001, 1.5)] == ["20%", "0.1%", "150%"]
-    assert [q.in_bytes(x) for x in (2**29, 2**30, 1536 * 2**20, 2**10, 5_000_000)] == [
+    assert [q.format_percent(x) for x in (0.2, 0.001, 1.5)] == ["20%", "0.1%", "150%"]
+    assert [q.format_bytes(x) for x in (2**29, 2**30, 1536 * 2**20, 2**10, 5_000_000)] == [
         "512MiB", "1GiB", "1536MiB", "1KiB", "4.76837MiB",
     ]  # fmt: skip
-    assert [q.in_bits(x) for x in (64_000, 10_000_000, 1_500_000_000)] == ["64kbit", "10mbit", "1.5gbit"]
+    assert [q.format_bit_rate(x) for x in (64_000, 10_000_000, 1_500_000_000)] == [
+        "64kbit",
+        "10mbit",
+        "1.5gbit",
+    ]

@@ -3,11 +3,11 @@
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
-from pools import nodes, pool
 
 from faults.fault import ChoiceError, Undecided
 from faults.fields import Amount, Targets, parse_amount
-from faults.select import by_stake, deal, how_many, select
+from faults.select import amount_to_count, by_stake, select, split_proportionally
+from tests.faults.pools import nodes, pool
 
 
 def whom(**fields):
@@ -138,21 +138,23 @@ def test_one_of_one_may_be_picked():
     ],
 )
 def test_amounts(amount, size, quorum, expected):
-    assert how_many(parse_amount(int(amount) if amount.isdigit() else amount), size, quorum) == expected
+    assert (
+        amount_to_count(parse_amount(int(amount) if amount.isdigit() else amount), size, quorum) == expected
+    )
 
 
 @given(st.integers(1, 200), st.sampled_from([0.5, 2 / 3, 0.75]))
 def test_f_is_the_most_whose_loss_leaves_a_quorum(size, quorum):
-    f = how_many(Amount("f"), size, quorum)
+    f = amount_to_count(Amount("f"), size, quorum)
     if f:
         assert size - f > size * quorum + 1e-9
     assert not size - (f + 1) > size * quorum + 1e-9
-    assert how_many(Amount("f+1"), size, quorum) == f + 1
+    assert amount_to_count(Amount("f+1"), size, quorum) == f + 1
 
 
 @given(st.integers(1, 200))
 def test_minority_is_under_half_and_majority_over_it(size):
-    minority, majority = how_many(Amount("minority"), size), how_many(Amount("majority"), size)
+    minority, majority = amount_to_count(Amount("minority"), size), amount_to_count(Amount("majority"), size)
     assert 2 * minority < size <= 2 * (minority + 1)
     assert 2 * (majority - 1) <= size < 2 * majority
 
@@ -226,6 +228,8 @@ def test_every_node_is_picked_for_some_seed():
 def test_dealing_leaves_nobody_out_and_differs_by_one_at_most(size, sides, seed):
     from fractions import Fraction
 
-    dealt = deal([f"n{i}" for i in range(size)], [Fraction(1, sides)] * sides, pool(1, seed).rng)
+    dealt = split_proportionally(
+        [f"n{i}" for i in range(size)], [Fraction(1, sides)] * sides, pool(1, seed).rng
+    )
     assert sorted(n for side in dealt for n in side) == sorted(f"n{i}" for i in range(size))
     assert max(map(len, dealt)) - min(map(len, dealt)) <= 1

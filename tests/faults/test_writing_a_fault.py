@@ -12,10 +12,10 @@ PAGE = ROOT / "docs" / "contributing" / "writing-a-fault.md"
 PLAN = """
 from pathlib import Path
 from runner.networks.base import describe_nodes
-from runner.plan.changes import fold
-from runner.plan.make import make
-from runner.plan.picture import text
-from runner.scenario.loading import load
+from runner.plan.changes import model_at as fold
+from runner.plan.planner import make
+from runner.plan.render.formats import text
+from runner.scenario.loader import load
 
 
 def test_the_scenario_is_read_and_planned():

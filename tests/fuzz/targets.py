@@ -11,15 +11,15 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from faults.agent.eye.response import Malformed, Response
-from runner.engine.questions import NodeQuestion
-from runner.engine.sampler import Sampler
+from faults.agent.monitor.queries.http_parser import MalformedResponse, Response
+from runner.engine.observe.queries import NodeQuery
+from runner.engine.observe.sampler import Sampler
 from runner.networks.local import describe_nodes
-from runner.observers.answers import http
+from runner.observers.http_json import http
 from runner.observers.observer import catalogue
-from runner.plan.make import PlanError, make
-from runner.plan.picture import as_json
-from runner.plan.picture import text as as_text
+from runner.plan.planner import PlanError, make
+from runner.plan.render.formats import as_json
+from runner.plan.render.formats import text as as_text
 from runner.records.journal import JournalError, Reader, encode
 from runner.scenario import load
 
@@ -75,7 +75,7 @@ def reading(data: bytes) -> str:
         http("/x", 1, {"height": "result.height", "peers": "result.peers", "head": "0.-1.x"}),
     ]
     for observer in observers:
-        sampler = Sampler(("n",), {"n": [NodeQuestion("n", "n", observer)]})
+        sampler = Sampler(("n",), {"n": [NodeQuery("n", "n", observer)]})
         sample = {"answers": {"n": True}, "bodies": {"n": body}, "stamps": {"n": 1.0}}
         taken = sampler.convert(sample, 1.0, lambda _node, at: at, None, {"n": True})
         text = encode(taken)
@@ -94,7 +94,7 @@ def answer(data: bytes) -> str:
                     break
             else:
                 one.end()
-        except Malformed:
+        except MalformedResponse:
             continue
     return "taken"
 

@@ -8,21 +8,23 @@ from __future__ import annotations
 
 import sys
 
-from tests.networks import programs
+from tests.networks import program_installer
 
 
 def main(words: list[str]) -> int:
     """Do one thing; the exit code."""
     match words:
-        case ["build", *names] if set(names) <= programs.PROGRAMS.keys():
-            for name in names or programs.PROGRAMS:
-                print(f"{name}: {programs.get(name)}")
+        case ["build", *names] if set(names) <= program_installer.PROGRAMS.keys():
+            for name in names or program_installer.PROGRAMS:
+                print(f"{name}: {program_installer.get(name)}")
         case ["build", *names]:
-            strange = next(n for n in names if n not in programs.PROGRAMS)
-            raise programs.CannotGet(f"there is no '{strange}' to build, only {', '.join(programs.PROGRAMS)}")
+            strange = next(n for n in names if n not in program_installer.PROGRAMS)
+            raise program_installer.InstallError(
+                f"there is no '{strange}' to build, only {', '.join(program_installer.PROGRAMS)}"
+            )
         case ["list"]:
-            for name in programs.PROGRAMS:
-                print(f"{name}: {programs.find(name) or 'not there'}")
+            for name in program_installer.PROGRAMS:
+                print(f"{name}: {program_installer.find(name) or 'not there'}")
         case _:
             print(__doc__, file=sys.stderr)
             return 2
@@ -32,5 +34,5 @@ def main(words: list[str]) -> int:
 if __name__ == "__main__":
     try:
         sys.exit(main(sys.argv[1:]))
-    except programs.CannotGet as why:
+    except program_installer.InstallError as why:
         sys.exit(str(why))

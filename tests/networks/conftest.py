@@ -6,18 +6,18 @@ from collections.abc import Mapping
 
 import pytest
 
-from tests.networks import programs
-from tests.system.conftest import Ended, run, scenario, trial  # noqa: F401 - for the tests here
+from tests.networks import program_installer
+from tests.system.conftest import CommandResult, run, scenario, trial  # noqa: F401 - for the tests here
 
 
 def needs(name: str) -> pytest.MarkDecorator:
     """Skips where a program is not there, and says how to get it."""
     return pytest.mark.skipif(
-        programs.find(name) is None,
+        program_installer.find(name) is None,
         reason=f"{name} is not there: python3 -m tests.networks build {name}",
     )
 
 
-def verdicts(ended: Ended) -> Mapping[str, tuple[str, str]]:
+def verdicts(ended: CommandResult) -> Mapping[str, tuple[str, str]]:
     """What became of each expectation, and why, by its name."""
     return {e["name"]: (e["verdict"], e["reason"]) for e in ended.verdict["expectations"]}

@@ -6,9 +6,9 @@ import json
 
 import pytest
 
-from runner.observers.answers import http
-from runner.scenario.observing import preset
-from tests.networks.facts import promised
+from runner.observers.http_json import http
+from runner.scenario.observe import preset
+from tests.networks.preset_facts import promised
 
 pytestmark = pytest.mark.quick
 ROOT = "0xcf8e0d4e9587369b2301d0790347320302cc0943d5a1884560367e8208d920f2"

@@ -8,9 +8,9 @@ import shutil
 
 import pytest
 
-from tests.networks import programs
+from tests.networks import program_installer
 from tests.networks.conftest import needs, verdicts
-from tests.networks.facts import changed, promised, said
+from tests.networks.preset_facts import changed, promised, reported_facts
 from tests.system.conftest import ROOT
 
 pytestmark = [
@@ -124,7 +124,7 @@ def test_a_halted_chain_makes_no_progress(judged):
 
 def test_every_fact_of_the_preset_follows_the_network(trial, tmp_path, monkeypatch):
     """A validator comes back as somebody else, with another version: all that nodes say changes."""
-    program = programs.get("cometbft").resolve()
+    program = program_installer.get("cometbft").resolve()
     other = tmp_path / "bin" / "cometbft-next"
     other.parent.mkdir()
     shutil.copy(program, other)
@@ -143,5 +143,5 @@ def test_every_fact_of_the_preset_follows_the_network(trial, tmp_path, monkeypat
     ended = live.end(120)
     assert ended.code == 0, str(ended)
     assert changed(live) == promised("cometbft")
-    assert said(live)["version"] >= {"0.38.26", "0.38.99"}
-    assert said(live)["power"] >= {"0", "1"}
+    assert reported_facts(live)["version"] >= {"0.38.26", "0.38.99"}
+    assert reported_facts(live)["power"] >= {"0", "1"}

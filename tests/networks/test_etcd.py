@@ -7,7 +7,7 @@ import shutil
 import pytest
 
 from tests.networks.conftest import needs, verdicts
-from tests.networks.facts import promised, said
+from tests.networks.preset_facts import promised, reported_facts
 from tests.system.conftest import ROOT
 
 pytestmark = [
@@ -24,7 +24,7 @@ def test_a_new_leader_and_every_fact_of_the_preset_follows(trial):
     live = trial(SCENARIOS / "leader.yaml", "--json")
     ended = live.end(180)
     assert ended.code == 0, str(ended)
-    told = said(live)
+    told = reported_facts(live)
     assert {name for name in promised("etcd") if len(told[name]) > 1} == promised("etcd")
     assert "None" in told["leader_id"]  # for a while the old one knew of none
 

@@ -10,7 +10,7 @@ from itertools import pairwise
 import pytest
 
 from tests.networks.conftest import needs, verdicts
-from tests.networks.facts import changed, promised
+from tests.networks.preset_facts import changed, promised
 from tests.system.conftest import ROOT, Trial
 
 pytestmark = [

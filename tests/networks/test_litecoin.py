@@ -7,7 +7,7 @@ import shutil
 import pytest
 
 from tests.networks.conftest import needs, verdicts
-from tests.networks.facts import promised, said
+from tests.networks.preset_facts import promised, reported_facts
 from tests.system.conftest import ROOT
 
 pytestmark = [
@@ -24,7 +24,7 @@ def test_one_loses_its_disk_and_the_facts_of_the_preset_follow(trial):
     live = trial(SCENARIOS / "f.yaml", "--json")
     ended = live.end(180)
     assert ended.code == 0, str(ended)
-    told = said(live)
+    told = reported_facts(live)
     # Other branches need two sides that mine for themselves, and a short chain is loaded in no time.
     still = {name for name in promised("bitcoind") if len(told[name]) < 2}
     assert still <= {"forks", "synced"}
@@ -34,7 +34,7 @@ def test_halves_and_their_forks(trial):
     live = trial(SCENARIOS / "halves.yaml", "--json")
     ended = live.end(180)
     assert ended.code == 0, str(ended)
-    assert len(said(live)["forks"]) > 1
+    assert len(reported_facts(live)["forks"]) > 1
 
 
 def test_a_node_without_a_chain_and_peers_is_not_synced(trial, tmp_path):
@@ -52,7 +52,7 @@ expect:
     live = trial(here / "lone.yaml", "--json")
     ended = live.end(150)
     assert ended.code == 0, str(ended)
-    assert said(live)["synced"] == {"True", "False"}
+    assert reported_facts(live)["synced"] == {"True", "False"}
 
 
 @pytest.mark.parametrize("name", ["f-plus-one", "clock", "load"])

@@ -6,10 +6,10 @@ import tarfile
 
 import pytest
 
-from runner.observers.answers import http
-from runner.scenario.observing import preset
+from runner.observers.http_json import http
+from runner.scenario.observe import preset
 from tests.networks.conftest import verdicts
-from tests.networks.facts import promised
+from tests.networks.preset_facts import promised
 from tests.system.conftest import ROOT
 
 pytestmark = [pytest.mark.system, pytest.mark.lab, pytest.mark.timeout(240)]

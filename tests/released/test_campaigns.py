@@ -6,11 +6,12 @@ from dataclasses import replace
 
 import pytest
 
-from runner.gates import baselines, resuming, state
-from runner.gates.decision import decide
-from runner.gates.gate_file import read_gate
+from runner.campaigns import resume
+from runner.campaigns.gate import baselines, state
+from runner.campaigns.gate.decision import decide
+from runner.campaigns.gate.gate_file import read_gate
 from tests.released.test_released import HERE, called
-from tests.runner.gates.builders import put
+from tests.runner.campaigns.builders import put
 
 SIGNED, INTERRUPTED = (f"{name}/20261225-023957-release" for name in ("gate", "interrupted"))
 
@@ -51,6 +52,6 @@ def test_the_signed_gate_is_a_baseline_in_another_checkout(stored):
 def test_the_interrupted_gate_resumes_only_on_its_scenario(stored):
     gate, found = read_gate(stored / "gate.yaml").gate, state.load(stored / INTERRUPTED)
     assert (len(found.history.results), len(found.history.interrupted)) == (2, 1)
-    assert resuming.changes(gate, stored / INTERRUPTED, found.cache.results) == []
+    assert resume.changes(gate, stored / INTERRUPTED, found.cache.results) == []
     put(stored / "split.yaml", "within: 7s", "within: 70s")
-    assert resuming.changes(gate, stored / INTERRUPTED, found.cache.results) == ["expect.1.within (7s → 70s)"]
+    assert resume.changes(gate, stored / INTERRUPTED, found.cache.results) == ["expect.1.within (7s → 70s)"]

@@ -10,8 +10,8 @@ import pytest
 from faults.model import LinkCondition, NetworkModel
 from runner.engine.readiness import Readiness
 from runner.networks import drivers
+from runner.networks.agents.transports import leftovers
 from runner.networks.attach import AttachDriver
-from runner.networks.ways import leftovers
 from runner.scenario import load
 
 

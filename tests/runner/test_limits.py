@@ -6,40 +6,41 @@ from pathlib import Path
 import pytest
 
 from faults import churn
-from faults.agent.eye import question, response
+from faults.agent.monitor.queries import http_parser
+from faults.agent.monitor.queries import model as question
 from runner import input_files, limits, yaml_size
 from runner.input_files import size_text
 from runner.networks.drivers import nodes_of
-from runner.networks.inventory import ansible, machine
+from runner.networks.inventory import allowlist, ansible
 from runner.networks.inventory.host import InventoryError
-from runner.plan import size
-from runner.plan.make import PlanError, make
-from runner.scenario import load, load_fields, model, predicates, source
+from runner.plan.planner import PlanError, make
+from runner.plan.validate import size_limits
+from runner.scenario import load, model, predicates, workload_fields, yaml_parser
 
 LIMITS = {
-    "Scenario, network": size_text(source.MAX_BYTES),
+    "Scenario, network": size_text(yaml_parser.MAX_BYTES),
     "Values in a YAML file": yaml_size.MAX_VALUES,
     "Nesting depth": yaml_size.MAX_DEPTH,
-    "Digits": source.MAX_DIGITS,
+    "Digits": yaml_parser.MAX_DIGITS,
     "Text that aliases": size_text(yaml_size.MAX_EXPANDED_BYTES),
     "Credential file": size_text(limits.MAX_CREDENTIAL_BYTES),
     "Ansible inventory": size_text(limits.MAX_INVENTORY_BYTES),
     "Terraform state": size_text(limits.MAX_DATA_BYTES),
     "Nodes": limits.MAX_NODES,
-    "Hosts": ansible.MOST_HOSTS,
+    "Hosts": ansible.MAX_HOSTS,
     "Host entries": ansible.MAX_ENTRIES,
-    "Terraform or Consul": machine.MOST_HOSTS,
+    "Terraform or Consul": allowlist.MAX_HOSTS,
     "`repeat.times`": model.Repeat.model_json_schema()["properties"]["times"]["maximum"],
-    "Faults in a timeline": size.MAX_OCCURRENCES,
+    "Faults in a timeline": size_limits.MAX_OCCURRENCES,
     "Leaves and joins": churn.MAX_EVENTS,
-    "Fault intervals": size.MAX_SPANS,
+    "Fault intervals": size_limits.MAX_SPANS,
     "Predicates": predicates.MAX_LEAVES,
     "Nesting depth of a condition": predicates.MAX_LEVELS,
-    "Workload requests": load_fields.MOST_HZ,
+    "Workload requests": workload_fields.MAX_RATE_HZ,
     "Trials": limits.MAX_TRIALS,
     "`--jobs`": limits.MAX_JOBS,
     "Each of a node's": size_text(limits.MAX_DATA_BYTES),
-    "Response to an observer": size_text(response.MOST_BODY),
+    "Response to an observer": size_text(http_parser.MAX_BODY),
     "Prometheus": size_text(question.LARGE),
 }
 HEAD = "seatrial: 1\nnetwork: {driver: local, nodes: {count: 4, run: [x]}}\n"
@@ -80,8 +81,8 @@ def test_a_huge_timeline_is_refused(steps):
 
 
 def test_a_timeline_at_its_limits_is_accepted(monkeypatch):
-    monkeypatch.setattr(size, "MAX_OCCURRENCES", 10)
-    monkeypatch.setattr(size, "MAX_SPANS", 10)
+    monkeypatch.setattr(size_limits, "MAX_OCCURRENCES", 10)
+    monkeypatch.setattr(size_limits, "MAX_SPANS", 10)
     assert not problems("timeline: [{at: 1s, for: 7s, isolate: n1, flap: 700ms}]")
     assert "reaches 11 faults" in problems("timeline: [{at: 1s, for: 7100ms, isolate: n1, flap: 700ms}]")
     assert "10 fault intervals" in problems("timeline: [{at: 1s, for: 20s, churn: 1/s}]")

@@ -23,7 +23,7 @@ COMMAND = [sys.executable, "-m", "runner.cli.main"]
 
 
 @dataclass
-class Ended:
+class CommandResult:
     """A command that is over."""
 
     code: int
@@ -74,13 +74,13 @@ class Trial:
 
     def status(self) -> dict:
         """What the control socket says: agent, nodes and their processes."""
-        from runner.engine.control import request
+        from runner.engine.control.client import request
 
         status = dict(request(self.directory, {"do": "status"}))
         self.known_agent = status["agent"]
         return status
 
-    def judge(self) -> Ended:
+    def judge(self) -> CommandResult:
         """What ``seatrial judge`` says of it."""
         return seatrial("judge", str(self.directory), "--json")
 
@@ -105,10 +105,10 @@ class Trial:
         where = ["nsenter", "-t", str(self.status()["agent"]), "-n"]
         return subprocess.run([*where, *words], text=True, capture_output=True, check=False)
 
-    def end(self, within_s: float = 90) -> Ended:
+    def end(self, within_s: float = 90) -> CommandResult:
         """Wait for the end."""
         out, err = self.process.communicate(timeout=within_s)
-        return Ended(self.process.returncode, out, err)
+        return CommandResult(self.process.returncode, out, err)
 
 
 def descendants(pid: int) -> list[int]:
@@ -280,12 +280,12 @@ def scenario(tmp_path: Path) -> Callable[..., Path]:
 
 
 @pytest.fixture
-def run(trial: Callable[..., Trial]) -> Callable[..., Ended]:
+def run(trial: Callable[..., Trial]) -> Callable[..., CommandResult]:
     """Run a scenario to its end with ``--json``."""
     return lambda scenario, *more: trial(scenario, "--json", *more).end()
 
 
-def seatrial(*words: str, within_s: float = 60) -> Ended:
+def seatrial(*words: str, within_s: float = 60) -> CommandResult:
     """Any other command, to its end."""
     done = subprocess.run(
         [*COMMAND, *words],
@@ -295,4 +295,4 @@ def seatrial(*words: str, within_s: float = 60) -> Ended:
         timeout=within_s,
         env={**os.environ, "NO_COLOR": "1"},
     )
-    return Ended(done.returncode, done.stdout, done.stderr)
+    return CommandResult(done.returncode, done.stdout, done.stderr)

@@ -5,7 +5,7 @@ import signal
 
 import pytest
 
-from tests.builders.alertmanagers import PAUSE, alertmanager
+from tests.builders.alertmanager import PAUSE, alertmanager
 
 pytestmark = [pytest.mark.system, pytest.mark.lab]
 

@@ -12,9 +12,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.handmade import differences
+from tests.external_network import differences
 from tests.system.conftest import Trial, descendants, seatrial, wait_for
-from tests.system.devnet_by_hand import DevnetByHand
+from tests.system.external_devnet import ExternalDevnet
 
 pytestmark = [pytest.mark.system, pytest.mark.root]
 
@@ -42,7 +42,7 @@ def state(tmp_path, monkeypatch):
 @pytest.fixture(scope="module")
 def network():
     """Six devnet nodes that nobody told of Seatrial."""
-    with DevnetByHand(6) as made:
+    with ExternalDevnet(6) as made:
         yield made
 
 

@@ -15,7 +15,7 @@ from typing import Any
 import pytest
 import yaml
 
-from tests.system.conftest import ROOT, Ended, Footprint, Trial, seatrial, wait_for
+from tests.system.conftest import ROOT, CommandResult, Footprint, Trial, seatrial, wait_for
 
 pytestmark = [pytest.mark.system, pytest.mark.lab]
 
@@ -54,10 +54,10 @@ class Experiment(Trial):
         """The toolkit's journal."""
         return json.loads((self.folder / "journal.json").read_text())
 
-    def end(self, within_s: float = 60) -> Ended:
+    def end(self, within_s: float = 60) -> CommandResult:
         """Wait for the end; the command writes all into one stream."""
         out, _ = self.process.communicate(timeout=within_s)
-        return Ended(self.process.returncode, out, "")
+        return CommandResult(self.process.returncode, out, "")
 
 
 @pytest.fixture

@@ -2,8 +2,8 @@
 
 import pytest
 
-from tests.builders.alertmanagers import free_port
-from tests.builders.dashboards import answers, marks
+from tests.builders.alertmanager import free_port
+from tests.builders.grafana_dashboard import annotation_values, panel_values
 from tests.builders.prometheus import prometheus
 from tests.system.conftest import pause
 
@@ -48,8 +48,8 @@ def test_each_panel_has_what_it_promises_and_each_fault_is_marked(trial, scenari
         while not ask("seatrial_verdict and on () seatrial_load_sent_total"):  # the second one goes on
             assert live.process.poll() is None, live.end()
             pause(0.2)
-        found = {title: answers(ask, title) for title in (*NAMES, "Run")}
-        marked = marks(ask, "Faults")
+        found = {title: panel_values(ask, title) for title in (*NAMES, "Run")}
+        marked = annotation_values(ask, "Faults")
     assert {title: set(found[title]) for title in NAMES} == NAMES
     assert [name.partition(",")[0] for name in found["Run"]] == ["short"]
     assert set(marked) == {"split", "crash"}

@@ -11,9 +11,9 @@ from pathlib import Path
 
 import pytest
 
-from tests.conformance.packets import reach
+from tests.conformance.packet_probes import reach
 from tests.dockerd import IMAGE, Engine, engine
-from tests.kernel import difference, snapshot
+from tests.kernel_snapshot import difference, snapshot
 from tests.system.conftest import SCENARIOS, seatrial, wait_for
 
 pytestmark = [pytest.mark.system, pytest.mark.root]

@@ -6,8 +6,8 @@ import subprocess
 import pytest
 import yaml
 
-from tests.handmade import Handmade
-from tests.networks import programs
+from tests.external_network import ExternalNetwork
+from tests.networks import program_installer
 from tests.networks.conftest import needs
 from tests.sshd import Hosts
 from tests.system.conftest import ROOT, seatrial
@@ -24,11 +24,11 @@ def test_the_launch_gate_launches(tmp_path):
     assert ended.verdict["answer"] == "launch"
 
 
-class Validators(Handmade):
+class Validators(ExternalNetwork):
     """CometBFT validators that were started outside Seatrial, each in its own network namespace."""
 
     def start(self, name: str, *, wait: bool = True) -> int:
-        program, homes = programs.get("cometbft"), self.folder / "homes"
+        program, homes = program_installer.get("cometbft"), self.folder / "homes"
         if not homes.exists():
             options = ["--v", str(len(self.names)), "--starting-ip-address", self.addresses["n1"][0]]
             subprocess.run([program, "testnet", "--o", homes, *options], check=True, capture_output=True)

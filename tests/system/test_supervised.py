@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.handmade import Handmade
+from tests.external_network import ExternalNetwork
 
 pytestmark = [pytest.mark.system, pytest.mark.root]
 
@@ -36,7 +36,7 @@ expect:
 def network(tmp_path, monkeypatch):
     """Three nodes, the first of which a loop of the shell keeps alive."""
     monkeypatch.setenv("SEATRIAL_STATE", str(tmp_path / "state"))
-    with Handmade(3) as made:
+    with ExternalNetwork(3) as made:
         made.end("n1")
         space = f"/run/netns/{made.netns['n1']}"
         loop = subprocess.Popen(["sh", "-c", LOOP, space, "sleep", "999"], start_new_session=True)

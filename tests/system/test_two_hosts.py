@@ -9,13 +9,13 @@ import pytest
 
 from faults.fault import NodeInfo
 from runner.engine.run import RunOptions, run_scenario
-from runner.engine.stop import Stop
+from runner.engine.stop_signals import Stop
 from runner.networks import drivers
-from runner.scenario.loading import load
-from tests.conformance.packets import state_of
-from tests.handmade import differences
+from runner.scenario.loader import load
+from tests.conformance.packet_probes import state_of
+from tests.external_network import differences
 from tests.system.conftest import wait_for
-from tests.system.devnet_by_hand import DevnetByHand
+from tests.system.external_devnet import ExternalDevnet
 from tests.two_hosts import EAST, TwoHosts
 
 pytestmark = [pytest.mark.system, pytest.mark.root]
@@ -53,7 +53,7 @@ def network(tmp_path, monkeypatch):
     monkeypatch.setenv("SEATRIAL_STATE", str(tmp_path / "state"))
     here = drivers.DRIVERS["attach"]._replace(made_by=f"{__name__}:Here")
     monkeypatch.setitem(drivers.DRIVERS, "attach", here)
-    with DevnetByHand(4) as made:
+    with ExternalDevnet(4) as made:
         yield made
 
 

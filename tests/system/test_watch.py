@@ -8,7 +8,7 @@ import subprocess
 import pytest
 
 from tests.system.conftest import wait_for
-from tests.system.devnet_by_hand import DevnetByHand
+from tests.system.external_devnet import ExternalDevnet
 
 pytestmark = [pytest.mark.system, pytest.mark.root, pytest.mark.timeout(400)]
 
@@ -39,7 +39,7 @@ def rules(network):
 
 def test_it_spares_an_unwell_network_heals_and_goes_on(trial, tmp_path, monkeypatch):
     monkeypatch.setenv("SEATRIAL_STATE", str(tmp_path / "state"))
-    with DevnetByHand(3) as network:
+    with ExternalDevnet(3) as network:
         file, out = tmp_path / "cut.yaml", tmp_path / "watch"
         file.write_text(f"seatrial: 1\nname: cut\n{network.network()}{CUT}")
         how = ["--every", "1s", "--json", "--out", str(out)]

@@ -8,9 +8,9 @@ from tempfile import TemporaryDirectory
 from types import SimpleNamespace
 from typing import Any
 
-from faults.agent.eye.tail import Tail
-from runner.engine.logs import Logs
-from runner.judge.that import patterns
+from faults.agent.monitor.logs.tail import Tail
+from runner.engine.observe.logs import LogFollower
+from runner.judge.expressions import patterns
 from runner.scenario.model import Scenario
 from tests.truth.scenarios import driver_of
 from tests.truth.visibility import Visibility
@@ -30,7 +30,7 @@ def read_logs(scenario: Scenario, script: Script, visibility: Visibility) -> lis
     """Write the nodes' logs tick by tick, follow them, and return the events."""
     events: list[dict[str, Any]] = []
     now = 0.5
-    logs = Logs(
+    logs = LogFollower(
         driver_of(scenario, None),
         script.nodes,
         patterns(scenario),

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
-from runner.engine.observation import Observation
-from runner.judge.live import Watch
-from runner.judge.that import patterns, probes
+from runner.engine.observe.polling import Observation
+from runner.judge.expressions import patterns, probes
+from runner.judge.live import LiveJudge
 from runner.scenario.model import Scenario
 from tests.truth.expectations import STEP
 from tests.truth.logs import read_logs
@@ -65,14 +65,16 @@ def _samples(scenario: Scenario, world: World, visibility: Visibility) -> Iterat
         if "missed samples" in outages:
             yield _event(t, "missed", why="the monitor did not respond")
         elif "no samples" not in outages:
-            yield _event(t, "sample", **observation.convert_sample(monitor.sample(tick), t, monitor, None, {}))
+            yield _event(
+                t, "sample", **observation.convert_sample(monitor.sample(tick), t, monitor, None, {})
+            )
             observation.update_queries(driver, swept=True)
     for fact, nodes in observation.audit(names, monitor.fetch).items():
         yield _event(t + 0.05, "audit", fact=fact, nodes=nodes)
 
 
 def _steady(scenario: Scenario, script: Script, events: list[Event]) -> Event:
-    zero, watch = time_of(script.steady) + 0.01, Watch(scenario)
+    zero, watch = time_of(script.steady) + 0.01, LiveJudge(scenario)
     for event in events:
         if script.topic == "chain" and event["t"] < zero:
             watch.feed(event)

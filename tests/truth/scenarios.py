@@ -10,10 +10,10 @@ from typing import Any
 
 from faults.fault import NodeInfo
 from runner.predicates.predicate import catalogue
-from runner.scenario.expectations import named, read_expectation
-from runner.scenario.loading import load
-from runner.scenario.mentions import Context
+from runner.scenario.expectations import read_expectation, with_default_names
+from runner.scenario.loader import load
 from runner.scenario.model import Scenario
+from runner.scenario.parse_context import Context
 from runner.scenario.problems import Position, Report
 from tests.truth.expectations import STEP, Expectation, points_needed
 from tests.truth.visibility import Queries
@@ -36,7 +36,9 @@ def scenario_of(nodes: int, queries: Queries, expectations: Sequence[Expectation
         points = {fact for e in expectations for check in e.checks for fact in points_needed(check)}
         queries = replace(queries, points=tuple(sorted(points)))
     find = queries.topic == "ledger" or "nothing_lost" in names
-    return replace(_base(nodes, queries, find=find, read="no_stale_read" in names), expect=named(read))
+    return replace(
+        _base(nodes, queries, find=find, read="no_stale_read" in names), expect=with_default_names(read)
+    )
 
 
 _predicates = cache(catalogue)

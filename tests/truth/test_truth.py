@@ -9,10 +9,10 @@ from pathlib import Path
 
 import pytest
 
-from runner.judge import deadline, hold, marks, resolution
-from runner.predicates import load_coverage, observations, soundness
+from runner.judge import deadline, hold, sample_results, window_result
+from runner.predicates import observations, soundness, workload_coverage
 from runner.predicates.bounds import GRAPH_FACTS
-from runner.predicates.node_bounds import COUNTED_FACTS
+from runner.predicates.node_bounds import COMPUTED_FACTS
 from runner.predicates.predicate import catalogue
 from tests.truth.__main__ import main
 from tests.truth.expectations import GENERATORS, Check, Expectation
@@ -21,7 +21,7 @@ from tests.truth.tally import Tally, run_seeds
 from tests.truth.visibility import Queries, Visibility
 from tests.truth.world import Episode, Script, World
 
-CHECKS = sorted({*catalogue(), *COUNTED_FACTS, *GRAPH_FACTS})
+CHECKS = sorted({*catalogue(), *COMPUTED_FACTS, *GRAPH_FACTS})
 
 
 def unchanged(evidence, *args, **options):
@@ -35,7 +35,7 @@ def nothing(*args):
 DISABLED_RULES = {
     "positive evidence": (soundness, "coverage_gap", nothing, {"nothing_lost", "finds nothing"}),
     "enough coverage: samples": (
-        marks,
+        sample_results,
         "without_excused_gaps",
         lambda results, *_: [mark for mark in results if not mark.is_gap],
         {"synced", "unsynced", "always", "hidden"},
@@ -52,11 +52,16 @@ DISABLED_RULES = {
         lambda share, matching, unknown, total: {share.accepts(matching, total)},
         {"leads", "second_leader", "hidden"},
     ),
-    "three-valued logic: list": (resolution, "worst", lambda results: results[0], {"no_crash", "list"}),
+    "three-valued logic: list": (window_result, "worst", lambda results: results[0], {"no_crash", "list"}),
     "event time": (observations, "outdated", lambda *_: {}, {"root", "wrong_root", "during", "slow poll"}),
     "silence": (soundness, "is_overdue", nothing, {"up", "hang", "always"}),
-    "controls": (load_coverage, "require_controls", unchanged, {"no_stale_read", "finds nothing"}),
-    "final audit: writes": (load_coverage, "require_audit", unchanged, {"nothing_lost", "loss", "hidden"}),
+    "controls": (workload_coverage, "require_controls", unchanged, {"no_stale_read", "finds nothing"}),
+    "final audit: writes": (
+        workload_coverage,
+        "require_audit",
+        unchanged,
+        {"nothing_lost", "loss", "hidden"},
+    ),
     "final audit: blocks": (
         observations,
         "failed_audit",

@@ -13,17 +13,17 @@ from types import SimpleNamespace
 from typing import Any
 from unittest.mock import patch
 
-from faults.agent.eye.loop import EyeLoop, EyeTimer
-from faults.agent.eye.question import Exchange, Fetched, Question
-from faults.agent.load import requests
-from faults.agent.load.template import Words
+from faults.agent.monitor.event_loop import MonitorLoop, MonitorTimer
+from faults.agent.monitor.queries.model import Exchange, HttpQuery, QueryResult
+from faults.agent.workload import handlers
+from faults.agent.workload.request_template import RandomWords
 from tests.truth.store_api import StoreApi
 
 LONGEST_REQUEST_S = 300.0
-_words = cache(Words)
+_words = cache(RandomWords)
 
 
-class VirtualLoop(EyeLoop):
+class VirtualLoop(MonitorLoop):
     """An event loop that jumps from timer to timer."""
 
     def __init__(self) -> None:
@@ -44,7 +44,7 @@ class _Turns:
 
     def __init__(self, loop: VirtualLoop) -> None:
         self._loop = loop
-        self._timers: dict[Any, EyeTimer] = {}
+        self._timers: dict[Any, MonitorTimer] = {}
 
     def add(self, at: float, send: Callable[[float], float]) -> None:
         self._timers[send] = self._loop.at(at, lambda: self.add(send(self._loop.now), send))
@@ -61,7 +61,7 @@ class _Pool:
     """The connections to one node."""
 
     def __init__(
-        self, api: StoreApi, loop: VirtualLoop, _: Any, to: Question, most: int, *calls: Any
+        self, api: StoreApi, loop: VirtualLoop, _: Any, to: HttpQuery, most: int, *calls: Any
     ) -> None:
         self._api, self._loop, self._node = api, loop, to.node
         self._answered, self._failed = calls
@@ -95,7 +95,7 @@ class _Asker:
     def __init__(self, api: StoreApi, loop: VirtualLoop, _: Any) -> None:
         self._api, self._loop = api, loop
 
-    def ask(self, question: Question, timeout: float, done: Callable[[Fetched], None]) -> Exchange:
+    def ask(self, question: HttpQuery, timeout: float, done: Callable[[QueryResult], None]) -> Exchange:
         exchange = Exchange(question, done)
         self._try(exchange)
         return exchange
@@ -106,7 +106,7 @@ class _Asker:
         )
         at = self._loop.now + delay_s
         if body != "timeout":
-            fetched = Fetched(at, status, body.encode()) if status else Fetched(at, why=body)
+            fetched = QueryResult(at, status, body.encode()) if status else QueryResult(at, why=body)
             self._loop.at(at, partial(exchange.settle, fetched))
         elif exchange.done is not None:  # a paused node responds when it is resumed
             self._loop.at(at + 0.25, partial(self._try, exchange))
@@ -146,7 +146,11 @@ class VirtualAgent:
 
 @cache
 def _agent_modules() -> list[Any]:
-    prefixes = ("faults.agent.load.", "faults.agent.eye.loop", "faults.agent.eye.question")
+    prefixes = (
+        "faults.agent.workload.",
+        "faults.agent.monitor.event_loop",
+        "faults.agent.monitor.queries.model",
+    )
     return [module for name, module in sys.modules.items() if name.startswith(prefixes)]
 
 
@@ -158,15 +162,15 @@ def virtual_agent(api: StoreApi) -> Iterator[VirtualAgent]:
         "monotonic": lambda: agent.loop.now,
         "AgentStream": agent.connect,
         "WatchedNodes": lambda: SimpleNamespace(on_change=lambda call: None),
-        "Pressure": lambda: SimpleNamespace(fraction=lambda: 0.0),
-        "Turns": _Turns,
+        "CpuPressure": lambda: SimpleNamespace(fraction=lambda: 0.0),
+        "RequestScheduler": _Turns,
         "Pool": partial(_Pool, api),
-        "Asker": partial(_Asker, api),
-        "Words": _words,
+        "QueryRouter": partial(_Asker, api),
+        "RandomWords": _words,
     }
     with ExitStack() as stack:
         for module in _agent_modules():
             for name in replacements.keys() & vars(module).keys():
                 stack.enter_context(patch.object(module, name, replacements[name]))
-        requests.Loads(agent.loop, None)
+        handlers.WorkloadServer(agent.loop, None)
         yield agent

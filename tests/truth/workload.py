@@ -5,7 +5,7 @@ from __future__ import annotations
 from types import SimpleNamespace
 from typing import Any
 
-from runner.engine.loads import Loads
+from runner.engine.workloads import WorkloadController
 from runner.scenario.model import Scenario
 from tests.truth.scenarios import driver_of
 from tests.truth.store import Store
@@ -30,7 +30,7 @@ def run_workload(
             if_reachable=lambda work: work(),
             ended_by="plan",
         )
-        loads = Loads(live, scenario, "simulated", 0)
+        loads = WorkloadController(live, scenario, "simulated", 0)
         agent.on_event = loads.handle_event
         loop.advance(0.51)
         loads.begin(loop.now)

@@ -29,7 +29,7 @@ def why_not() -> str | None:
     return f"{', '.join(missing)} is missing here" if missing else None
 
 
-def boot_once(folder: Path, script: str = "inside.py") -> dict[str, Any]:
+def boot_once(folder: Path, script: str = "guest_netem_checks.py") -> dict[str, Any]:
     """The results of all checks of a script, of the first process that asks for them in this folder."""
     folder.mkdir(exist_ok=True)
     with open(folder / "lock", "w") as lock:

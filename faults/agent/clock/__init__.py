@@ -11,9 +11,9 @@ cannot be debugged, cannot debug its children, and gains no privileges from setu
 tracer has CAP_SYS_PTRACE. Each signal and fork costs it a ptrace stop of about 0.1 ms.
 """
 
-from .client import Keeper
-from .line import Line
-from .refusal import Refusal
-from .target import available
+from faults.agent.clock.errors import Refusal
+from faults.agent.clock.skew_parameters import Line
+from faults.agent.clock.tracer_client import Keeper
+from faults.agent.clock.vdso_patch import available
 
 __all__ = ["Keeper", "Line", "Refusal", "available"]

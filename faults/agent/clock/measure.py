@@ -1,7 +1,7 @@
 """Measurement of a target's clock offset without stopping or changing the target.
 
 The *mirror* is a helper process that copies the target's vDSO over its own and calls it between two readings
-of the real clock. A process that bypasses the vDSO sees the real clock despite the patch; ``asks_vdso``
+of the real clock. A process that bypasses the vDSO sees the real clock despite the patch; ``uses_vdso``
 detects those whose files do not contain the vDSO symbol name. A program that contains the name but still
 makes direct system calls cannot be detected, which is a documented limit.
 """
@@ -17,10 +17,10 @@ import socket
 import struct
 from dataclasses import dataclass
 
-from . import vdso
-from .line import SECOND
-from .machines import here
-from .refusal import Refusal
+from faults.agent.clock import vdso
+from faults.agent.clock.errors import Refusal
+from faults.agent.clock.skew_parameters import SECOND
+from faults.agent.clock.supported_architectures import current_architecture
 
 ROUNDS = 25
 _ANSWER = struct.Struct("<qqqq")
@@ -48,12 +48,12 @@ class Mirror:
 
     def __init__(self) -> None:
         ours, theirs = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
-        vdso.own()
+        vdso.own_vdso()
         self.pid = os.fork()
         if self.pid == 0:
             try:
-                leave_open(theirs.fileno())
-                _reflect(theirs)
+                close_other_fds(theirs.fileno())
+                _serve_mirror(theirs)
             finally:
                 os._exit(0)
         theirs.close()
@@ -84,7 +84,7 @@ class Mirror:
             os.waitpid(self.pid, 0)
 
 
-def leave_open(*wanted: int) -> None:
+def close_other_fds(*wanted: int) -> None:
     """Close all file descriptors except ``wanted``, stdin, stdout and stderr."""
     for name in os.listdir("/proc/self/fd"):
         if int(name) > 2 and int(name) not in wanted:
@@ -92,12 +92,12 @@ def leave_open(*wanted: int) -> None:
                 os.close(int(name))
 
 
-def _reflect(requests: socket.socket) -> None:
+def _serve_mirror(requests: socket.socket) -> None:
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, signal.SIG_IGN)
-    base, own = vdso.own()
+    base, own = vdso.own_vdso()
     facts = vdso.parse(own).functions
-    clocks, days = here().functions[:2]
+    clocks, days = current_architecture().functions[:2]
     call = ctypes.CDLL(None).syscall
     clock = ctypes.CFUNCTYPE(ctypes.c_int, ctypes.c_int, ctypes.c_void_p)(base + facts[clocks.name][0])
     day = ctypes.CFUNCTYPE(ctypes.c_int, ctypes.c_void_p, ctypes.c_void_p)(base + facts[days.name][0])
@@ -126,7 +126,7 @@ def _reflect(requests: socket.socket) -> None:
         requests.send(_ANSWER.pack(best[1], best[2], best[0], other))
 
 
-def asks_vdso(pid: int) -> bool:
+def uses_vdso(pid: int) -> bool:
     """Return whether the process may be reading the clock through the vDSO.
 
     True if any of its mapped executable files contains the vDSO's clock_gettime symbol name or is unreadable.
@@ -134,7 +134,7 @@ def asks_vdso(pid: int) -> bool:
     unread = False
     for path in _program_files(pid):
         try:
-            if _names_it(path):
+            if _contains_vdso_symbol(path):
                 return True
         except OSError:
             unread = True
@@ -159,12 +159,12 @@ def _program_files(pid: int) -> list[str]:
 _named: dict[tuple[int, int, int, int], bool] = {}  # cache by file identity; a run has few programs
 
 
-def _names_it(path: str) -> bool:
+def _contains_vdso_symbol(path: str) -> bool:
     found = os.stat(path)
     key = (found.st_dev, found.st_ino, found.st_mtime_ns, found.st_size)
     if key not in _named:
         if not 0 < found.st_size < _LARGEST:
             return False
         with open(path, "rb") as file, mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ) as data:
-            _named[key] = data.find(here().functions[0].name.encode()) >= 0
+            _named[key] = data.find(current_architecture().functions[0].name.encode()) >= 0
     return _named[key]

@@ -16,10 +16,10 @@ import traceback
 from collections.abc import Mapping
 from typing import Any
 
-from .measure import leave_open
-from .refusal import Gone, Refusal
-from .stops import status_field
-from .target import Target
+from faults.agent.clock.errors import ProcessGone, Refusal
+from faults.agent.clock.measure import close_other_fds
+from faults.agent.clock.ptrace_stops import status_field
+from faults.agent.clock.vdso_patch import Target
 
 _ROUNDS = 5
 _PATIENCE_S = 15.0
@@ -54,16 +54,16 @@ def undo(record: Mapping[str, Any]) -> str | None:
 
 
 def _restore(tell: int, record: Mapping[str, Any]) -> None:
-    from .keeper import Service
+    from faults.agent.clock.tracer import TracerService
 
     signal.set_wakeup_fd(-1)
     for number in (signal.SIGTERM, signal.SIGCHLD):
         signal.signal(number, signal.SIG_DFL)
-    leave_open(tell)
-    service = Service()
+    close_other_fds(tell)
+    service = TracerService()
     problems = [] if service.able else [service.why]
     for _ in range(_ROUNDS if service.able else 0):
-        bent = _bent(int(record["inode"]))
+        bent = _patched_processes(int(record["inode"]))
         ours = {p: t for p, t in bent.items() if not t or t == record["keeper"]}
         free = [p for p, tracer in ours.items() if not tracer]
         problems = [f"process {p} is still traced by the clock tracer ({t})" for p, t in ours.items() if t]
@@ -74,11 +74,11 @@ def _restore(tell: int, record: Mapping[str, Any]) -> None:
     os.write(tell, json.dumps(problems).encode())
 
 
-def _bent(inode: int) -> dict[int, int]:
+def _patched_processes(inode: int) -> dict[int, int]:
     """Map each patched process in a network namespace to its tracer's pid, or 0 if untraced."""
     found = {}
     for name in filter(str.isdecimal, os.listdir("/proc")):
-        with contextlib.suppress(OSError, Gone, Refusal, ValueError):
+        with contextlib.suppress(OSError, ProcessGone, Refusal, ValueError):
             if os.stat(f"/proc/{name}/ns/net").st_ino != inode:
                 continue
             with Target(int(name)) as target:

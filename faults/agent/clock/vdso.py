@@ -10,7 +10,7 @@ import functools
 import struct
 from dataclasses import dataclass
 
-from .refusal import Refusal
+from faults.agent.clock.errors import Refusal
 
 AT_NULL, AT_SYSINFO_EHDR = 0, 33
 _LOAD, _DYNAMIC = 1, 2
@@ -108,7 +108,7 @@ def address_in(auxv: bytes) -> int:
 
 
 @functools.cache
-def own() -> tuple[int, bytes]:
+def own_vdso() -> tuple[int, bytes]:
     """Return the address and bytes of this process's vDSO, cached at the first call.
 
     Raises Refusal if no vDSO is mapped.

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import Any, Protocol
 
-from faults.agent.loop import Loop
-from faults.agent.wire import LineReader, LineWriter
+from faults.agent.event_loop import Loop
+from faults.agent.json_lines import LineReader, LineWriter
 
 
 class Channel(Protocol):

@@ -16,9 +16,9 @@ import struct
 from collections.abc import Callable, Mapping
 from typing import Any
 
-from faults.agent.host.events import Events
-from faults.agent.loop import Loop, now
-from faults.agent.wire import LineReader, LineWriter, encode
+from faults.agent.event_loop import Loop, now
+from faults.agent.host.event_buffer import EventBuffer
+from faults.agent.json_lines import LineReader, LineWriter, encode
 
 _EVENT = b'{"event"'
 _ID = re.compile(rb'\{"id": ?(\d+)')
@@ -76,7 +76,7 @@ class SocketChannel:
         loop: Loop,
         listener: socket.socket,
         run: str,
-        events: Events,
+        events: EventBuffer,
         describe: Callable[[], dict[str, Any]],
         greet: Callable[[Mapping[str, Any]], Mapping[str, Any]],
     ) -> None:
@@ -172,14 +172,14 @@ class SocketChannel:
         elif run != self._run and self.gives_way():
             return  # the next daemon replies, after this one has healed and exited
         elif run != self._run:
-            _refuse(guest, number, held_by(self._describe()), "held")
+            _refuse(guest, number, lock_message(self._describe()), "held")
         else:
             self._welcome(guest, line, request, seen)
 
     def _welcome(self, guest: Connection, line: bytes, hello: Mapping[str, Any], seen: int) -> None:
         before, self._client = self._client, guest
         if before:
-            before.ended = _nothing
+            before.ended = _ignore_close
             before.close()
         guest.ended = self._client_ended
         self._count += 1
@@ -218,7 +218,7 @@ class SocketChannel:
         return False
 
 
-def held_by(holder: Mapping[str, Any]) -> str:
+def lock_message(holder: Mapping[str, Any]) -> str:
     """Return a message that names the run that has locked the host."""
     owner = f" of {holder['owner']}" if holder.get("owner") else ""
     text = f"this host is held by run {holder.get('run')}{owner} since {holder.get('since')}"
@@ -246,5 +246,5 @@ def _with_id_first(line: bytes) -> bytes:
         return line
 
 
-def _nothing() -> None:
+def _ignore_close() -> None:
     """Ignore the closing of a replaced connection."""

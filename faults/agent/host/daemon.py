@@ -18,18 +18,28 @@ from collections.abc import Mapping, Sequence
 from functools import partial
 from typing import Any
 
-from faults.agent.clocks import start_keeper
-from faults.agent.holds.limits.groups import Owner
-from faults.agent.host import watcher
-from faults.agent.host.claims import Claims, Row
+from faults.agent.clock_skew import start_clock_tracer
+from faults.agent.conditions.limits.cgroups import Owner
+from faults.agent.event_loop import Loop, now
+from faults.agent.host import watchdog
 from faults.agent.host.clients import SocketChannel
-from faults.agent.host.events import Events
-from faults.agent.host.folder import EVENTS, LOG, SOCKET, UNDONE, Folder, FolderHeld, Lock, boot, since
-from faults.agent.host.session import leave_session
-from faults.agent.loop import Loop, now
-from faults.agent.members import lives
-from faults.agent.serve import raise_limits, start_eye
-from faults.agent.undo import FILE, Undo, started
+from faults.agent.host.event_buffer import EventBuffer
+from faults.agent.host.login_session import leave_session
+from faults.agent.host.node_claims import Claims, Row
+from faults.agent.host.state_folder import (
+    EVENTS,
+    LOG,
+    SOCKET,
+    UNDONE,
+    FolderLocked,
+    Lock,
+    StateFolder,
+    boot_id,
+    utc_timestamp,
+)
+from faults.agent.main_process import raise_limits, start_monitor
+from faults.agent.processes.members import is_alive
+from faults.agent.undo import FILE, UndoLog, start_ticks
 
 _LOOK_S = 0.25
 _ALONE_S = 5.0
@@ -42,7 +52,7 @@ UP, HELD = b"up\n", b"held\n"
 """The start-up statuses that a daemon sends to the process that launched it."""
 
 
-def start(folder: Folder, run: str, owner: str) -> str:
+def start(folder: StateFolder, run: str, owner: str) -> str:
     """Start a daemon, detached by a double fork and setsid, and wait for its start-up status.
 
     Returns ``up``, ``held`` (another process has locked the folder) or an error message. Raises OSError.
@@ -54,7 +64,7 @@ def start(folder: Folder, run: str, owner: str) -> str:
             os.close(told)
             os.setsid()
             if os.fork() == 0:
-                _become(folder, run, owner, tell)
+                _run_daemon(folder, run, owner, tell)
         except BaseException:
             traceback.print_exc()
         finally:
@@ -67,7 +77,7 @@ def start(folder: Folder, run: str, owner: str) -> str:
         )
 
 
-def _become(folder: Folder, run: str, owner: str, tell: int) -> None:
+def _run_daemon(folder: StateFolder, run: str, owner: str, tell: int) -> None:
     leave_session()
     os.chdir("/")
     os.umask(0o077)
@@ -85,8 +95,8 @@ def _become(folder: Folder, run: str, owner: str, tell: int) -> None:
     with contextlib.suppress(OSError), open("/proc/self/comm", "w") as comm:
         comm.write("seatrial-agent")
     try:
-        lock = folder.lock({"run": run, "owner": owner, "since": since()})
-    except FolderHeld:
+        lock = folder.lock({"run": run, "owner": owner, "since": utc_timestamp()})
+    except FolderLocked:
         os.write(tell, HELD)
         return
     Owner.claim()
@@ -103,17 +113,17 @@ def _become(folder: Folder, run: str, owner: str, tell: int) -> None:
 class Daemon:
     """The daemon's state. Construct it in the daemon process, holding the folder's lock."""
 
-    def __init__(self, folder: Folder, lock: Lock, run: str, owner: str, tell: int) -> None:
+    def __init__(self, folder: StateFolder, lock: Lock, run: str, owner: str, tell: int) -> None:
         self._folder = folder
         self._lock = lock
-        self._holder = {"run": run, "owner": owner, "since": since()}
+        self._holder = {"run": run, "owner": owner, "since": utc_timestamp()}
         self._tell = tell
         self._nodes: Sequence[Row] = ()
-        self._watcher = watcher.start(folder, run)
-        self._undo = Undo(folder.path)
-        self._left = watcher.undo_open(folder, self._undo, "agent", _UNDO_WITHIN_S)
-        keeper, no_keeper = start_keeper()
-        eye, no_eye = start_eye()
+        self._watcher = watchdog.start(folder, run)
+        self._undo = UndoLog(folder.path)
+        self._left = watchdog.undo_open(folder, self._undo, "agent", _UNDO_WITHIN_S)
+        keeper, no_keeper = start_clock_tracer()
+        eye, no_eye = start_monitor()
         raise_limits()
         from faults.agent.server import Server
 
@@ -160,7 +170,7 @@ class Daemon:
         return {
             **self._holder,
             "pid": os.getpid(),
-            "started": started(os.getpid()),
+            "started": start_ticks(os.getpid()),
             "client": self._channel.connected,
             "holds": self._server.has_conditions,
             "ends_in_s": round(max(self._server.lease_left, alone, 0.0), 3),
@@ -168,13 +178,13 @@ class Daemon:
 
     # --- start-up and handshake
 
-    def _saved_events(self, run: str) -> Events:
+    def _saved_events(self, run: str) -> EventBuffer:
         """Load the events that a previous daemon of the same run could not deliver."""
         rows = self._folder.rows(EVENTS)
         self._folder.remove(EVENTS)
         if not rows or rows[0].get("run") != run:
-            return Events()
-        return Events.restored(rows)
+            return EventBuffer()
+        return EventBuffer.restored(rows)
 
     def _listen(self) -> socket.socket:
         self._folder.remove(SOCKET)
@@ -196,8 +206,8 @@ class Daemon:
         self._undo.holder = dict(self._holder)
         return {
             "run": self._holder["run"],
-            "boot": boot(),
-            "started": started(os.getpid()),
+            "boot": boot_id(),
+            "started": start_ticks(os.getpid()),
             "resumed": hello["again"],
             "seq": self._events.last,
             "undone": self._folder.rows(UNDONE),
@@ -209,7 +219,9 @@ class Daemon:
 
         A dead runner cannot reconnect, so the next run need not wait for the lease to expire.
         """
-        if self._runner is None or (lives(self._runner[0]) and started(self._runner[0]) == self._runner[1]):
+        if self._runner is None or (
+            is_alive(self._runner[0]) and start_ticks(self._runner[0]) == self._runner[1]
+        ):
             return False
         self._gave_way = [{**record, "by": "agent"} for record in self._undo.open()]
         self._end("the runner process has died")
@@ -257,7 +269,7 @@ class Daemon:
 
     def _next_watcher(self) -> None:
         try:
-            self._watcher = watcher.start(self._folder, self._holder["run"])
+            self._watcher = watchdog.start(self._folder, self._holder["run"])
         except OSError as problem:
             self._server.emit("problem", text=f"the agent's watchdog cannot be started ({problem.strerror})")
             self._loop.after(1.0, self._next_watcher)
@@ -275,7 +287,7 @@ class Daemon:
         if self._undo.open():
             os._exit(1)  # the watcher tries again
         if self._watcher[0]:
-            watcher.end(*self._watcher)
+            watchdog.end(*self._watcher)
         if self._channel.left:
             self._folder.remove(UNDONE)
         if self._gave_way:

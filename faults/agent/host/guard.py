@@ -14,7 +14,7 @@ import signal
 import sys
 import time
 
-LOOK_S = 1.0
+POLL_S = 1.0
 HEAL_WITHIN_S = 30.0
 
 
@@ -38,7 +38,7 @@ def guard(folder: str, patience_s: float, first_s: float) -> None:
     signal.pthread_sigmask(signal.SIG_BLOCK, ending)
     signal.signal(signal.SIGCHLD, signal.SIG_IGN)  # as PID 1, reap orphans automatically
     until = time.monotonic() + first_s
-    while not signal.sigtimedwait(ending, min(LOOK_S, patience_s / 4)):
+    while not signal.sigtimedwait(ending, min(POLL_S, patience_s / 4)):
         if daemon(folder):
             until = time.monotonic() + patience_s
         elif time.monotonic() > until:

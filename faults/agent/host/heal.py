@@ -11,12 +11,12 @@ import time
 from collections.abc import Mapping
 from typing import Any
 
-from faults.agent import syscalls
-from faults.agent.host.folder import EVENTS, LAB, SOCKET, UNDONE, Folder, FolderHeld, Lock
 from faults.agent.host.relay import connect
-from faults.agent.host.watcher import undo_open
-from faults.agent.undo import FILE, Record, Undo, read_open, started
-from faults.agent.wire import encode
+from faults.agent.host.state_folder import EVENTS, LAB, SOCKET, UNDONE, FolderLocked, Lock, StateFolder
+from faults.agent.host.watchdog import undo_open
+from faults.agent.json_lines import encode
+from faults.agent.kernel import syscalls
+from faults.agent.undo import FILE, Record, UndoLog, read_open, start_ticks
 
 _ANSWER_S = 10.0
 """Time allowed for a busy or starting daemon to report its status."""
@@ -37,13 +37,13 @@ def heal(path: str) -> dict[str, Any]:
     result: dict[str, Any] = {"undone": [], "left": [], "holder": None}
     held: list[Record] = []
     try:
-        folder = Folder(path, make=False)
-        lock = _take(folder, held)
+        folder = StateFolder(path, make=False)
+        lock = _acquire_lock(folder, held)
     except FileNotFoundError:  # also raised if the holder exits meanwhile and removes the folder
         return {**result, "undone": held}
     if not isinstance(lock, Lock):
         return {**result, "holder": lock}
-    undo = Undo(folder.path)
+    undo = UndoLog(folder.path)
     result["left"] = undo_open(folder, undo, "heal")
     told = folder.rows(UNDONE)
     known = {record.get("n") for record in (*told, *result["left"])}
@@ -56,7 +56,7 @@ def heal(path: str) -> dict[str, Any]:
     return result
 
 
-def _take(folder: Folder, held: list[Record]) -> Lock | dict[str, Any]:
+def _acquire_lock(folder: StateFolder, held: list[Record]) -> Lock | dict[str, Any]:
     """Acquire the folder's lock, terminating a daemon that has no client.
 
     Returns the lock, or the description of a daemon that is in use. ``held`` receives the open records of a
@@ -65,22 +65,22 @@ def _take(folder: Folder, held: list[Record]) -> Lock | dict[str, Any]:
     """
     began = time.monotonic()
     while True:
-        with contextlib.suppress(FolderHeld):
+        with contextlib.suppress(FolderLocked):
             return folder.lock({"run": "heal", "owner": f"process {os.getpid()}"})
         if folder.removed:
             raise FileNotFoundError(folder.name)
         if (holder := folder.holder()) and holder["run"] == LAB:
             return {**holder, "client": True}
-        daemon = _ask(folder)
+        daemon = _query_status(folder)
         if daemon and daemon["client"]:
             return daemon
         waited = time.monotonic() - began
         if daemon and waited > _BACK_S:
             held[:] = read_open(folder.path) or held
-            _end(daemon)
+            _terminate(daemon)
         elif not daemon and waited > _ANSWER_S and (holder := folder.holder()) and holder.get("since"):
             held[:] = read_open(folder.path) or held
-            _end(holder)  # an unresponsive daemon cannot be serving a client
+            _terminate(holder)  # an unresponsive daemon cannot be serving a client
         if waited > _LOCK_S:
             raise TimeoutError(
                 f"{folder.name} is locked by {folder.holder()}, which does not release the lock"
@@ -88,7 +88,7 @@ def _take(folder: Folder, held: list[Record]) -> Lock | dict[str, Any]:
         time.sleep(_AGAIN_S)
 
 
-def _ask(folder: Folder) -> dict[str, Any] | None:
+def _query_status(folder: StateFolder) -> dict[str, Any] | None:
     """Query the daemon's status; return None if it does not respond."""
     sock = connect(folder)
     if sock is None:
@@ -104,7 +104,7 @@ def _ask(folder: Folder) -> dict[str, Any] | None:
             return None
 
 
-def _end(holder: Mapping[str, Any]) -> None:
+def _terminate(holder: Mapping[str, Any]) -> None:
     """Send SIGTERM and SIGCONT so that a daemon heals and exits; use SIGKILL after a timeout."""
     pid = int(holder["pid"])
     try:
@@ -114,7 +114,7 @@ def _end(holder: Mapping[str, Any]) -> None:
     poll = select.poll()
     poll.register(pidfd, select.POLLIN)
     with contextlib.suppress(ProcessLookupError):
-        if started(pid) == holder["started"]:
+        if start_ticks(pid) == holder["started"]:
             syscalls.pidfd_send_signal(pidfd, signal.SIGTERM)
             syscalls.pidfd_send_signal(pidfd, signal.SIGCONT)
             if not poll.poll(_TERM_S * 1000):

@@ -11,7 +11,7 @@ import select
 import socket
 import time
 
-from faults.agent.host.folder import LOG, SOCKET, Folder
+from faults.agent.host.state_folder import LOG, SOCKET, StateFolder
 
 _PATIENCE_S = 20.0
 _AGAIN_S = 0.05
@@ -20,23 +20,23 @@ _MOST_SAID = 1 << 20
 _LAST_WORDS_S = 2.0
 
 
-class Failed(Exception):
+class RelayError(Exception):
     """No daemon could be reached; the message says why."""
 
 
-def relay(folder: Folder, run: str, owner: str) -> None:
+def relay(folder: StateFolder, run: str, owner: str) -> None:
     """Relay until either side ends. Raises Failed."""
     until = time.monotonic() + _PATIENCE_S
     said = b""
     while True:
-        with _connected(folder, run, owner, until) as sock:
+        with _connect_or_start(folder, run, owner, until) as sock:
             said, answered = _pump(sock, said)
         # An exiting daemon may accept the connection and never reply; then resend to a new daemon.
         if answered or time.monotonic() > until:
             return
 
 
-def _connected(folder: Folder, run: str, owner: str, until: float) -> socket.socket:
+def _connect_or_start(folder: StateFolder, run: str, owner: str, until: float) -> socket.socket:
     if sock := connect(folder):
         return sock
     from faults.agent.host import daemon  # imported lazily to keep reconnects fast
@@ -49,7 +49,7 @@ def _connected(folder: Folder, run: str, owner: str, until: float) -> socket.soc
         if why and time.monotonic() > until:  # try at least once, even if a slow host used up the time
             break
         if folder.removed:  # by a daemon that just ended
-            folder = Folder(folder.name)
+            folder = StateFolder(folder.name)
         why = daemon.start(folder, run, owner)
         if why == daemon.UP.decode().strip():
             continue
@@ -59,10 +59,10 @@ def _connected(folder: Folder, run: str, owner: str, until: float) -> socket.soc
     holder = folder.holder() if why == daemon.HELD.decode().strip() else None
     if holder:
         why = f"process {holder['pid']} has locked {folder.name} and does not respond; heal the host"
-    raise Failed(f"the agent did not start: {why}; its log is {folder.name}/{LOG}")
+    raise RelayError(f"the agent did not start: {why}; its log is {folder.name}/{LOG}")
 
 
-def connect(folder: Folder) -> socket.socket | None:
+def connect(folder: StateFolder) -> socket.socket | None:
     """Connect to the daemon's socket; return None if that fails."""
     sock = socket.socket(socket.AF_UNIX)
     try:

@@ -19,9 +19,9 @@ result, or null if the tolerance is absent or could not be evaluated. Times use 
 ``{"do": "end", "id"}`` cancels all running activities, which respond with status ``unfinished``.
 
 The server imports only ``redaction`` from the rest of Seatrial, and chaoslib only on ``open``. Each request
-runs in its own process (see ``guard``). That process and its descendants are killed at the deadline, or when
-the server or its parent exits. Background processes of a successful action survive until the server exits, or
-indefinitely with ``keep`` (rollbacks); those of a probe are killed immediately. Secret values are replaced
-with ``***`` in all output. The server itself never imports third-party activity modules, but polled probes
-may use a fork that has preloaded them (see ``copies``).
+runs in its own process (see ``process_guard``). That process and its descendants are killed at the deadline,
+or when the server or its parent exits. Background processes of a successful action survive until the server
+exits, or indefinitely with ``keep`` (rollbacks); those of a probe are killed immediately. Secret values are
+replaced with ``***`` in all output. The server itself never imports third-party activity modules, but polled
+probes may use a fork that has preloaded them (see ``fork_server``).
 """

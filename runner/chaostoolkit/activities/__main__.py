@@ -12,10 +12,16 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from typing import Any
 
-from runner.chaostoolkit.activities import toolkit
-from runner.chaostoolkit.activities.copies import Copy, Left, copy
-from runner.chaostoolkit.activities.guard import GONE_WITHIN_S, Task, Unfit, start
-from runner.chaostoolkit.activities.sweeping import adopt, below, kill_below, reap, sweep
+from runner.chaostoolkit.activities import chaoslib_adapter
+from runner.chaostoolkit.activities.fork_server import ForkServer, ImportSideEffects, start_fork_server
+from runner.chaostoolkit.activities.process_guard import GONE_WITHIN_S, ActivityError, Task, start
+from runner.chaostoolkit.activities.process_tree import (
+    become_subreaper,
+    descendants,
+    kill_and_reap,
+    kill_descendants,
+    reap,
+)
 from runner.redaction import Redactor
 
 CONFIGURATION = "configuration"
@@ -29,22 +35,22 @@ _CHUNK = 1 << 16
 _NOTHING: dict[str, Any] = {"output": None, "why": "", "met": None}
 
 Message = Mapping[str, Any]
-Then = Callable[[dict[str, Any]], None]
+ResultCallback = Callable[[dict[str, Any]], None]
 
 
 @dataclass
 class _Pending:
     """A request in progress; ``then`` receives its result."""
 
-    then: Then
+    then: ResultCallback
     stop: int
     told: bytes = b""
 
 
-class Program:
+class ActivityServer:
     """Reads requests from descriptor ``asks`` and responds on ``tells``; both are private to it."""
 
-    def __init__(self, asks: int, tells: int, world: toolkit.World) -> None:
+    def __init__(self, asks: int, tells: int, world: chaoslib_adapter.ActivityContext) -> None:
         self._asks, self._tells = asks, tells
         self._life, self._lives = os.pipe()
         """A liveness pipe: every guard sees EOF on it when this process exits for any reason."""
@@ -52,7 +58,7 @@ class Program:
         self._guards: set[int] = set()
         self._kept: set[int] = set()
         """PIDs started by rollbacks, which are left running."""
-        self._copies: dict[tuple[str, ...], Copy] = {}
+        self._copies: dict[tuple[str, ...], ForkServer] = {}
         """The fork servers, keyed by their preloaded modules."""
         self._world = world
         self._held: list[Message] | None = None
@@ -83,9 +89,9 @@ class Program:
                     os.kill(one.pid, signal.SIGKILL)
         until = time.monotonic() + 2 * GONE_WITHIN_S
         kept = frozenset(self._kept)
-        while reap()[1] and below(os.getpid(), kept) and time.monotonic() < until:
+        while reap()[1] and descendants(os.getpid(), kept) and time.monotonic() < until:
             time.sleep(0.005)
-        sweep(GONE_WITHIN_S, kept)
+        kill_and_reap(GONE_WITHIN_S, kept)
 
     def _wait(self) -> set[int]:
         poll = select.poll()
@@ -126,16 +132,19 @@ class Program:
             if answer["status"] != "succeeded":
                 over(answer)
                 return
-            self._world = toolkit.World(
+            self._world = chaoslib_adapter.ActivityContext(
                 title=message.get("title", ""),
                 configuration=answer["configuration"],
                 secrets=answer["secrets"],
                 controls=tuple(message.get("controls") or ()),
                 hide=Redactor(answer["secrets"]).text,
             )
-            if toolkit.has_probes(self._world.configuration):
+            if chaoslib_adapter.has_probes(self._world.configuration):
                 ask = Task(
-                    CONFIGURATION, lambda: toolkit.ask_probes(self._world), OPEN_WITHIN_S, self._world.hide
+                    CONFIGURATION,
+                    lambda: chaoslib_adapter.resolve_dynamic_configuration(self._world),
+                    OPEN_WITHIN_S,
+                    self._world.hide,
                 )
                 self._start(ask, asked)
             else:
@@ -147,23 +156,23 @@ class Program:
             over(answer)
 
         try:
-            toolkit.prepare(message["folder"])
-        except Unfit as error:
+            chaoslib_adapter.prepare(message["folder"])
+        except ActivityError as error:
             over({"why": str(error), "about": ALL})
         else:
             self._held = []
-            self._start(Task(CONFIGURATION, lambda: toolkit.load(message), OPEN_WITHIN_S), loaded)
+            self._start(Task(CONFIGURATION, lambda: chaoslib_adapter.load(message), OPEN_WITHIN_S), loaded)
 
     def _check(self, message: Message) -> None:
         activity = message["activity"]
 
         def work() -> dict[str, Any]:
-            left = Left()
-            toolkit.check(activity)
+            left = ImportSideEffects()
+            chaoslib_adapter.check(activity)
             return {"copy": not left.anything()}
 
         def checked(answer: dict[str, Any]) -> None:
-            modules = tuple(toolkit.modules(activity))
+            modules = tuple(chaoslib_adapter.modules(activity))
             if answer.get("copy") and modules and activity.get("type") == "probe":
                 self._start_fork_server(modules)
             self._respond(message, problem=answer.get("why", ""))
@@ -173,9 +182,11 @@ class Program:
     def _start_fork_server(self, modules: tuple[str, ...]) -> None:
         if modules not in self._copies:
             world = self._world
-            self._copies[modules] = copy(modules, lambda asks, tells: Program(asks, tells, world).serve())
+            self._copies[modules] = start_fork_server(
+                modules, lambda asks, tells: ActivityServer(asks, tells, world).serve()
+            )
 
-    def _read_fork_server(self, modules: tuple[str, ...], one: Copy) -> None:
+    def _read_fork_server(self, modules: tuple[str, ...], one: ForkServer) -> None:
         answers = one.read_responses()
         if answers is None:  # the fork server exited; later probes run without it
             del self._copies[modules]
@@ -186,7 +197,7 @@ class Program:
 
     def _run(self, message: Message) -> None:
         activity = message["activity"]
-        one = self._copies.get(tuple(toolkit.modules(activity)))
+        one = self._copies.get(tuple(chaoslib_adapter.modules(activity)))
         if one is not None and one.ready and activity.get("type") == "probe":
             one.ask(message)
             return
@@ -197,7 +208,7 @@ class Program:
 
         task = Task(
             str(activity.get("name")),
-            lambda: toolkit.run(activity, self._world),
+            lambda: chaoslib_adapter.run(activity, self._world),
             message["within_s"],
             self._world.hide,
             stay=activity.get("type") != "probe",
@@ -206,7 +217,7 @@ class Program:
         )
         self._start(task, over)
 
-    def _start(self, task: Task, then: Then) -> None:
+    def _start(self, task: Task, then: ResultCallback) -> None:
         copies = (d for one in self._copies.values() for d in (one.asks, one.tells))
         guarded = start(task, self._life, (self._lives, self._asks, self._tells, *copies))
         self._guards.add(guarded.pid)
@@ -226,7 +237,9 @@ class Program:
         if pending.told:
             pending.then(json.loads(pending.told))
             return
-        kill_below(self._supervisor_pids() | self._kept)  # the dead guard's children were reparented here
+        kill_descendants(
+            self._supervisor_pids() | self._kept
+        )  # the dead guard's children were reparented here
         pending.then(_killed())
 
     def _respond(self, message: Message, **fields: Any) -> None:
@@ -253,8 +266,8 @@ def main() -> None:
     os.dup2(nothing, 0)
     os.dup2(2, 1)
     signal.signal(signal.SIGINT, signal.SIG_IGN)  # the parent handles Ctrl-C and decides when to stop
-    adopt()
-    Program(asks, tells, toolkit.World()).serve()
+    become_subreaper()
+    ActivityServer(asks, tells, chaoslib_adapter.ActivityContext()).serve()
 
 
 if __name__ == "__main__":

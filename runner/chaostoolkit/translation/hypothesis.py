@@ -10,11 +10,11 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-from runner.chaostoolkit import own
-from runner.chaostoolkit.steps import written
-from runner.chaostoolkit.translation import foreign
-from runner.chaostoolkit.translation.left_out import LeftOut
+from runner.chaostoolkit import seatrial_activities
+from runner.chaostoolkit.step_arguments import escape_dollars
+from runner.chaostoolkit.translation import third_party
 from runner.chaostoolkit.translation.method import seconds
+from runner.chaostoolkit.translation.omission import Omission
 from runner.predicates.probe import Probe
 
 STEADY = "steady_state"
@@ -29,8 +29,8 @@ class Hypothesis:
 
     activities: Mapping[str, Mapping[str, Any]]
     """The activities by name, for resolving ``ref``."""
-    left_out: list[LeftOut]
-    arguments: own.Arguments
+    left_out: list[Omission]
+    arguments: seatrial_activities.Arguments
     expect: list[dict[str, Any]] = field(default_factory=list)
     predicates: list[dict[str, Any]] = field(default_factory=list)
 
@@ -40,16 +40,16 @@ class Hypothesis:
             raw = self.activities[str(raw["ref"])]
         called = raw.get("name") if isinstance(raw, Mapping) else None
         what = f"probe '{called}'" if called else f"probe {number} of the hypothesis"
-        if func := own.func_of(raw):
+        if func := seatrial_activities.func_of(raw):
             self._own(func, raw, what)
             return
         if isinstance(raw, Mapping):
             for key in ("pauses", "background"):
                 if raw.get(key):
                     why = "probes are polled concurrently, once per second"
-                    self.left_out.append(LeftOut(f"'{key}' of {what}", why))
+                    self.left_out.append(Omission(f"'{key}' of {what}", why))
             raw = {k: v for k, v in raw.items() if k not in ("pauses", "background")}
-        kept = foreign.fits(raw, Probe, what, self.left_out)
+        kept = third_party.supported_fields(raw, Probe, what, self.left_out)
         if kept is not None:
             self.predicates.append({"probe": {k: v for k, v in kept.items() if (k, v) != ("type", "probe")}})
 
@@ -57,13 +57,13 @@ class Hypothesis:
         if func == "probes.proved":
             return  # every run checks this anyway
         if func != "probes.expect":
-            self.left_out.append(LeftOut(what, "not an expectation"))
+            self.left_out.append(Omission(what, "not an expectation"))
             return
         try:
-            self.expect.append(written(self.arguments.read(raw["provider"])))
+            self.expect.append(escape_dollars(self.arguments.read(raw["provider"])))
         except KeyError as unknown:
             why = f"'${{{unknown.args[0]}}}' is resolved only at run time: replace it with a literal value"
-            self.left_out.append(LeftOut(what, why))
+            self.left_out.append(Omission(what, why))
 
     def add_expectations(self, strategy: str, steps: Sequence[Any], pause_s: float) -> None:
         """Add expectations for the third-party probes, following the hypothesis strategy.
@@ -74,7 +74,7 @@ class Hypothesis:
         if not self.predicates:
             return
         if strategy == "skip":
-            self.left_out.append(LeftOut("the hypothesis", "the experiment's runtime strategy skips it"))
+            self.left_out.append(Omission("the hypothesis", "the experiment's runtime strategy skips it"))
             self.predicates = []
             return
         if not steps or strategy not in ("after-method-only", "during-method-only"):

@@ -14,10 +14,10 @@ from pydantic_core import PydanticCustomError
 
 from faults.activity import Activity
 from faults.fields import Duration, parse_moment
-from runner.chaostoolkit import own
-from runner.chaostoolkit.steps import offered, step_of, written
-from runner.chaostoolkit.translation import foreign
-from runner.chaostoolkit.translation.left_out import LeftOut
+from runner.chaostoolkit import seatrial_activities
+from runner.chaostoolkit.step_arguments import available_faults, escape_dollars, step_of
+from runner.chaostoolkit.translation import third_party
+from runner.chaostoolkit.translation.omission import Omission
 
 
 def seconds(value: float) -> str:
@@ -29,11 +29,11 @@ def seconds(value: float) -> str:
 class Method:
     """Builds the timeline one activity at a time."""
 
-    names: foreign.Names
+    names: third_party.Names
     activities: Mapping[str, Mapping[str, Any]]
     """The activities by name, for resolving ``ref``."""
-    left_out: list[LeftOut]
-    arguments: own.Arguments
+    left_out: list[Omission]
+    arguments: seatrial_activities.Arguments
     steps: list[dict[str, Any]] = field(default_factory=list)
     anchor: str = ""
     """The reference time for the next step; empty means the start of the timeline."""
@@ -46,16 +46,16 @@ class Method:
         """Convert the method's next activity; ``number`` counts from 1."""
         called = raw.get("name") or raw.get("ref") if isinstance(raw, Mapping) else None
         what = f"activity '{called}'" if called else f"activity {number} of the method"
-        raw = foreign.referred(raw, self.activities)
+        raw = third_party.resolve_ref(raw, self.activities)
         if not isinstance(raw, Mapping):
-            foreign.fits(raw, Activity, what, self.left_out)
+            third_party.supported_fields(raw, Activity, what, self.left_out)
             return
         before, after, pauses = _pauses(raw.get("pauses"))
-        if func := own.func_of(raw):
+        if func := seatrial_activities.func_of(raw):
             self._own(func, raw, what, before, after)
             return
         plain = {k: v for k, v in raw.items() if k not in ("background", "pauses")}
-        kept = foreign.fits({**plain, **pauses}, Activity, what, self.left_out)
+        kept = third_party.supported_fields({**plain, **pauses}, Activity, what, self.left_out)
         if kept is None:
             return
         name = self.names.make(raw.get("name"), "activity")
@@ -75,14 +75,14 @@ class Method:
             arguments = self.arguments.read(raw["provider"])
         except KeyError as unknown:
             why = f"'${{{unknown.args[0]}}}' is resolved only at run time: replace it with a literal value"
-            self.left_out.append(LeftOut(what, why))
+            self.left_out.append(Omission(what, why))
             return
         if kind == "wait":
-            self._wait({k: written(v) for k, v in arguments.items()}, what, before, after)
-        elif kind not in offered():
+            self._wait({k: escape_dollars(v) for k, v in arguments.items()}, what, before, after)
+        elif kind not in available_faults():
             known = kind == "heal"
             why = "every fault ends after its 'for'" if known else f"Seatrial has no action '{kind}'"
-            self.left_out.append(LeftOut(what, why))
+            self.left_out.append(Omission(what, why))
         else:
             step = step_of(kind, arguments)
             name = str(step.get("name") or self.names.make(raw.get("name"), kind))
@@ -99,12 +99,12 @@ class Method:
                 plus = moment.sign * moment.plus.seconds({})
             except (PydanticCustomError, KeyError):
                 self.left_out.append(
-                    LeftOut(what, f"'{given['at']}' is not a valid reference time for later steps")
+                    Omission(what, f"'{given['at']}' is not a valid reference time for later steps")
                 )
                 return
             if moment.anchor == "steady" and self.anchor.startswith("end of "):
                 why = f"the next step starts at {moment}, even if that is before the {self.anchor}"
-                self.left_out.append(LeftOut(f"the wait for the step before {what}", why))
+                self.left_out.append(Omission(f"the wait for the step before {what}", why))
             earliest = self.pause_s if moment.anchor == "steady" and not self.anchor else plus
             anchor = "" if moment.anchor == "steady" else str(replace(moment, plus=Duration(0)))
             self.anchor, self.pause_s = anchor, max(plus, earliest)

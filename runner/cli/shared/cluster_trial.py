@@ -9,24 +9,24 @@ from typing import TYPE_CHECKING
 
 import typer
 
-from runner.cli import console, source
-from runner.cli.incluster import INSIDE, stream_events, submit, unpack
-from runner.cli.trials_over import Done, Options, finish
+from runner.campaigns.cluster.trial_job import ENTRYPOINT, stream_events, submit, unpack
+from runner.cli.shared import console, inputs
+from runner.cli.shared.trial_results import TrialOptions, TrialResult, finish
 from runner.records import exit_codes
 from runner.records.verdict_file import read_verdict
-from runner.reports.wording import clean
+from runner.reports.formatting import clean
 
 if TYPE_CHECKING:
-    from runner.networks.kubernetes.errand import Errand
+    from runner.networks.kubernetes.job import RunnerJob
     from runner.scenario.model import Scenario
 
 
-def run(scenario: Scenario, options: Options, words: Sequence[str], *, image: str) -> None:
+def run(scenario: Scenario, options: TrialOptions, words: Sequence[str], *, image: str) -> None:
     """Submit the trial, follow it, download its result and exit with the verdict's code."""
     from runner.networks.base import NetworkError
 
     try:
-        with source.exit_on_setup_error():
+        with inputs.exit_on_setup_error():
             job, context = submit(scenario, words, image=image)
     except NetworkError as error:
         console.fail(str(error), exit_codes.ABORTED)
@@ -35,16 +35,16 @@ def run(scenario: Scenario, options: Options, words: Sequence[str], *, image: st
     follow(job, context, scenario, options)
 
 
-def follow(job: Errand, context: str, scenario: Scenario | None, options: Options) -> None:
+def follow(job: RunnerJob, context: str, scenario: Scenario | None, options: TrialOptions) -> None:
     """Show a trial's progress and download its result. Ctrl-C detaches without stopping it."""
-    from runner.cli.showing import showing
+    from runner.cli.shared.progress_display import show_progress
     from runner.networks.base import NetworkError
-    from runner.networks.kubernetes.errand import Over
+    from runner.networks.kubernetes.job import JobEnded
 
     try:
         job.wait()
         scenario = scenario or _scenario_of(job)
-        with showing(scenario, quiet=options.quiet, color=options.color) as listener:
+        with show_progress(scenario, quiet=options.quiet, color=options.color) as listener:
             for event in stream_events(job):
                 if options.exports:
                     options.exports.feed(event)
@@ -55,7 +55,7 @@ def follow(job: Errand, context: str, scenario: Scenario | None, options: Option
     except KeyboardInterrupt:
         console.note(f"\nthe trial continues in the cluster as {_reattach_hint(job, context)}")
         raise typer.Exit(exit_codes.ABORTED) from None
-    except Over as error:
+    except JobEnded as error:
         with contextlib.suppress(NetworkError):  # or a failing image pull would be retried forever
             job.delete()
         hint = (
@@ -74,7 +74,7 @@ def follow(job: Errand, context: str, scenario: Scenario | None, options: Option
     finish([done], options)
 
 
-def _reattach_hint(job: Errand, context: str) -> str:
+def _reattach_hint(job: RunnerJob, context: str) -> str:
     where = f"{job.name} --context {context} --agents {job.namespace}"
     return (
         f"Job {job.namespace}/{job.name}\n"
@@ -83,24 +83,24 @@ def _reattach_hint(job: Errand, context: str) -> str:
     )
 
 
-def _scenario_of(job: Errand) -> Scenario:
+def _scenario_of(job: RunnerJob) -> Scenario:
     import yaml
 
     from runner.scenario import load
 
-    loaded = load(yaml.safe_load(job.ask([*INSIDE, "scenario"])), file=job.name)
+    loaded = load(yaml.safe_load(job.ask([*ENTRYPOINT, "scenario"])), file=job.name)
     if loaded.scenario is None:
         console.fail(f"{job.name}: its scenario is for another version of Seatrial", exit_codes.ABORTED)
     return loaded.scenario
 
 
-def _fetch(job: Errand, out: Path) -> Done:
+def _fetch(job: RunnerJob, out: Path) -> TrialResult:
     """Download the run directory and let the Job finish. Raises NetworkError."""
-    code, output, directory = unpack(job.ask([*INSIDE, "take"]), out)
-    job.ask([*INSIDE, "leave"])
+    code, output, directory = unpack(job.ask([*ENTRYPOINT, "take"]), out)
+    job.ask([*ENTRYPOINT, "leave"])
     if directory is None:
         console.note(output.rstrip())
-        return Done(job.name, code, None, None, "the runner in the cluster rejected the trial")
+        return TrialResult(job.name, code, None, None, "the runner in the cluster rejected the trial")
     verdict = read_verdict(directory)
     message = "" if verdict else "there is no verdict: " + (output.strip().splitlines() or [""])[-1]
-    return Done(job.name, code, verdict, directory, message)
+    return TrialResult(job.name, code, verdict, directory, message)

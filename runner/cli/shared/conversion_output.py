@@ -7,11 +7,11 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from runner.cli import console
-from runner.reports.wording import clean
+from runner.cli.shared import console
+from runner.reports.formatting import clean
 
 if TYPE_CHECKING:
-    from runner.chaostoolkit.translation.left_out import LeftOut
+    from runner.chaostoolkit.translation.omission import Omission
 
 
 def write_output(file: Path, text: str, mode: str) -> None:
@@ -28,7 +28,7 @@ def write_output(file: Path, text: str, mode: str) -> None:
 def print_conversion(
     made: dict[str, Any],
     text: str,
-    left_out: Sequence[LeftOut],
+    left_out: Sequence[Omission],
     output: Path | None,
     then: str,
     *,

@@ -8,11 +8,11 @@ from typing import TYPE_CHECKING, Any
 
 import typer
 
-from runner.cli import console, source
-from runner.cli.many import write
+from runner.cli.shared import console, inputs
+from runner.cli.shared.campaign_output import write
 from runner.records.verdict_file import read_verdict
-from runner.reports.page import FILE
-from runner.reports.wording import clean
+from runner.reports.formatting import clean
+from runner.reports.html import FILE
 
 if TYPE_CHECKING:
     from collections.abc import Mapping
@@ -22,37 +22,37 @@ def write_run(run: Path, file: Path) -> None:
     """Write a run's HTML report, judging its journal if it has no verdict."""
     from runner.judge.judge import judge
     from runner.records.journal import JournalError, Reader
-    from runner.reports.page.run import page_of_run
+    from runner.reports.html.run import render_run_report
 
-    scenario, journal = source.scenario_of(run), Reader(run / "journal.jsonl")
+    scenario, journal = inputs.stored_scenario(run), Reader(run / "journal.jsonl")
     try:
         verdict = read_verdict(run) or judge(scenario, journal).to_json()
-        write(file, page_of_run(scenario, journal, verdict, str(run)))
+        write(file, render_run_report(scenario, journal, verdict, str(run)))
     except JournalError as error:
         console.fail(clean(str(error)))
 
 
 def write_gate(folder: Path, gate: Mapping[str, Any], file: Path | None = None) -> None:
     """Write a gate's HTML report from the content of ``gate.json``."""
-    from runner.reports.page.many import page_of_gate
+    from runner.reports.html.campaign import render_gate_report
 
     _write_trials(folder)
-    write(file or folder / FILE, page_of_gate(gate))
+    write(file or folder / FILE, render_gate_report(gate))
 
 
 def write_summary(folder: Path, summary: Mapping[str, Any], file: Path | None = None) -> None:
     """Write the HTML report for the summary of a sweep or another set of runs."""
-    from runner.reports.page.many import page_of_runs
+    from runner.reports.html.campaign import render_runs_report
 
     _write_trials(folder)
     file = file or folder / FILE
-    write(file, page_of_runs(summary, file.parent))
+    write(file, render_runs_report(summary, file.parent))
 
 
 def _write_trials(folder: Path) -> None:
     """Write the missing reports of trials, skipping those with an unusable journal."""
-    from runner.gates.folder import TRIALS
-    from runner.records.directory import runs_in
+    from runner.campaigns.gate.folder import TRIALS
+    from runner.records.run_directory import runs_in
 
     for run in runs_in(folder / TRIALS):
         if not (run / FILE).exists():

@@ -5,8 +5,8 @@ from __future__ import annotations
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from runner.cli import console
-from runner.reports.wording import clean
+from runner.cli.shared import console
+from runner.reports.formatting import clean
 
 if TYPE_CHECKING:
     pass
@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 
 def validate_key(key: Path | None) -> None:
     """Exit before anything starts if the key cannot be used for signing."""
-    from runner.gates import signatures
+    from runner.campaigns.attestation import signatures
 
     try:
         if key is not None:
@@ -25,14 +25,14 @@ def validate_key(key: Path | None) -> None:
 
 def write(folder: Path, key: Path | None) -> bool:
     """Write the evidence of a folder, and return whether that worked; a failure is reported."""
-    from runner.gates import evidence, signatures
+    from runner.campaigns.attestation import manifest, signatures
 
-    was_signed = (folder / evidence.SIGNATURE).exists()
+    was_signed = (folder / manifest.SIGNATURE).exists()
     try:
-        evidence.leave(folder, key)
-    except (evidence.EvidenceError, signatures.SignatureError) as error:
+        manifest.write_manifest(folder, key)
+    except (manifest.ManifestError, signatures.SignatureError) as error:
         console.note(f"seatrial: evidence.json was not written: {clean(str(error))}")
         return False
-    if was_signed and not (folder / evidence.SIGNATURE).exists():
+    if was_signed and not (folder / manifest.SIGNATURE).exists():
         console.note("seatrial: the folder has changed, so its signature was removed; sign again with --sign")
     return True

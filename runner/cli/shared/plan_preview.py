@@ -7,7 +7,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from runner.cli import console, source
+from runner.cli.shared import console, inputs
 
 if TYPE_CHECKING:
     from runner.plan.model import Plan
@@ -16,23 +16,23 @@ if TYPE_CHECKING:
 
 def make_plan(file: Path, scenario: Scenario, seed: int | None) -> Plan:
     """Plan a scenario; if that fails, print the problems and exit with code 2."""
-    from runner.cli import here
+    from runner.engine.diagnostics import cgroup_warnings
     from runner.networks.drivers import nodes_of
-    from runner.plan.make import make
+    from runner.plan.planner import make
 
     drawn = seed if seed is not None else scenario.seed
     if drawn is None:
         drawn = random.SystemRandom().randrange(1, 2**31)
-    source.refuse_unplannable([(file, scenario)], drawn)
+    inputs.require_plannable([(file, scenario)], drawn)
     made = make(scenario, nodes_of(scenario.network), drawn)
-    return replace(made, warnings=(*made.warnings, *here.doubts(made)))
+    return replace(made, warnings=(*made.warnings, *cgroup_warnings.controller_warnings(made)))
 
 
 def format_plan(planned: Plan, seed: int | None) -> str:
     """Format a plan, with a hint on reproducing it if the seed was random."""
-    from runner.plan import picture
+    from runner.plan.render import formats
 
-    text = picture.text(planned, width=console.size()[0])
+    text = formats.text(planned, width=console.size()[0])
     if seed is not None or planned.scenario.seed is not None:
         return text
     return f"{text}\nthe seed is random: 'seatrial run … --seed {planned.seed}' reproduces this plan\n"

@@ -7,21 +7,21 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from runner.cli import console, source
-from runner.cli.trials_over import Done, Options
+from runner.cli.shared import console, inputs
+from runner.cli.shared.trial_results import TrialOptions, TrialResult
 from runner.records import exit_codes
 from runner.records.verdict_file import read_verdict
-from runner.reports.wording import clean
+from runner.reports.formatting import clean
 
 if TYPE_CHECKING:
     from runner.engine.run import Outcome
-    from runner.exporters.exports import Exports
+    from runner.exporters.dispatcher import Exports
     from runner.scenario.model import Scenario
 
 Listener = Callable[[Mapping[str, Any]], None]
 
 
-def engine(scenario: Scenario, options: Options, listener: Listener) -> Outcome:
+def engine(scenario: Scenario, options: TrialOptions, listener: Listener) -> Outcome:
     """Import and call ``run_scenario``; tests replace this function."""
     from runner.engine.run import RunOptions, run_scenario
 
@@ -39,35 +39,35 @@ def engine(scenario: Scenario, options: Options, listener: Listener) -> Outcome:
     return run_scenario(scenario, out=options.out, options=how, listener=listener)
 
 
-def perform(label: str, scenario: Scenario, options: Options) -> Done:
+def run_trial(label: str, scenario: Scenario, options: TrialOptions) -> TrialResult:
     """Run one trial in this process, show its progress on stderr, and write its reports."""
-    from runner.cli.showing import showing
-    from runner.records.directory import DirectoryError
+    from runner.cli.shared.progress_display import show_progress
     from runner.records.journal import JournalError
+    from runner.records.run_directory import DirectoryError
 
     try:
-        with showing(scenario, quiet=options.quiet, color=options.color) as listener:
-            outcome = engine(scenario, options, _both(listener, options.exports))
+        with show_progress(scenario, quiet=options.quiet, color=options.color) as listener:
+            outcome = engine(scenario, options, _with_exports(listener, options.exports))
     except (DirectoryError, JournalError) as error:
-        return Done(label, exit_codes.ABORTED, None, None, no_directory(error))
+        return TrialResult(label, exit_codes.ABORTED, None, None, directory_error(error))
     for problem in outcome.problems:
         console.note(clean(problem))
     if outcome.directory is None:
-        return Done(label, outcome.exit_code, None, None, outcome.message)
+        return TrialResult(label, outcome.exit_code, None, None, outcome.message)
     verdict = read_verdict(outcome.directory)
     events: list[dict[str, Any]] = []
     if verdict is None and outcome.verdict is not None:  # the run directory was lost meanwhile
         verdict = {**outcome.verdict.to_json(), "exit_code": outcome.exit_code}
     elif verdict is not None:
         verdict["exit_code"] = outcome.exit_code  # includes problems found during teardown
-        events = _leave_reports(outcome.directory, scenario, verdict)
+        events = _write_reports(outcome.directory, scenario, verdict)
     if verdict is not None and options.exports is not None:
         options.exports.emit_verdict(verdict)
     interrupted = any(e["event"] == "end" and e.get("why") == "interrupt" for e in events)
-    return Done(label, outcome.exit_code, verdict, outcome.directory, outcome.message, interrupted)
+    return TrialResult(label, outcome.exit_code, verdict, outcome.directory, outcome.message, interrupted)
 
 
-def _both(listener: Listener, exports: Exports | None) -> Listener:
+def _with_exports(listener: Listener, exports: Exports | None) -> Listener:
     if exports is None:
         return listener
 
@@ -78,29 +78,29 @@ def _both(listener: Listener, exports: Exports | None) -> Listener:
     return listen
 
 
-def no_directory(error: Exception) -> str:
+def directory_error(error: Exception) -> str:
     """Format the error for a run directory that could not be created, with the remedy."""
     return f"{error}; choose another folder with --out"
 
 
-def _leave_reports(directory: Path, scenario: Scenario, verdict: dict[str, Any]) -> list[dict[str, Any]]:
+def _write_reports(directory: Path, scenario: Scenario, verdict: dict[str, Any]) -> list[dict[str, Any]]:
     """Write the HTML, JUnit, SVG and Chaos Toolkit reports; return the run's events.
 
     A failure only warns, so the verdict is not lost.
     """
     from runner.chaostoolkit.journal import journal
+    from runner.reports.html import FILE
+    from runner.reports.html.run import render_run_report
     from runner.reports.junit import junit
-    from runner.reports.page import FILE
-    from runner.reports.page.run import page_of_run
-    from runner.reports.picture import picture
+    from runner.reports.run_chart import render_run_chart
 
-    events = source.events_of(directory)
+    events = inputs.read_events(directory)
     try:
         (directory / "junit.xml").write_text(junit([verdict], took_s=[duration_s(events)]), encoding="utf-8")
-        (directory / "picture.svg").write_text(picture(events, verdict), encoding="utf-8")
+        (directory / "picture.svg").write_text(render_run_chart(events, verdict), encoding="utf-8")
         text = jsonlib.dumps(journal(scenario, events, verdict), indent=2, ensure_ascii=False)
         (directory / "chaostoolkit-journal.json").write_text(text + "\n", encoding="utf-8")
-        page = page_of_run(scenario, events, verdict, str(directory))
+        page = render_run_report(scenario, events, verdict, str(directory))
         (directory / FILE).write_text(page, encoding="utf-8")
     except Exception as error:
         console.note(f"seatrial: a report could not be written: {clean(str(error))}")

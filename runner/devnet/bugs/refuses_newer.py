@@ -9,7 +9,7 @@ from runner.devnet.frames import Hello
 from runner.devnet.peering import PeerLink
 
 
-def age(version: str) -> list[int]:
+def version_key(version: str) -> list[int]:
     """Return a version's sort key, so that v0_38 precedes v1_0 and v9 precedes v10."""
     return [int(number) for number in re.findall(r"\d+", version)]
 
@@ -26,6 +26,6 @@ class RefusesNewer(Core):
 
     def on_hello(self, link: PeerLink, hello: Hello, now: Now) -> bool:
         """Reject the handshake of a peer with a newer version."""
-        if age(hello.version) > age(self.config.version):
+        if version_key(hello.version) > version_key(self.config.version):
             return self.refuse(link, hello.name, f"unsupported version {hello.version}", now)
         return super().on_hello(link, hello, now)

@@ -9,7 +9,7 @@ from pathlib import Path
 from runner.networks import drivers
 from runner.networks.base import NetworkError
 from runner.networks.capability import Capability
-from runner.plan.needs import NEEDS, Need, lacks
+from runner.plan.validate.host_requirements import REQUIREMENT_NAMES, RequiredBy, missing_capabilities
 from runner.scenario.model import Network
 
 
@@ -32,7 +32,10 @@ def check_hosts(network: Network) -> Iterator[Capability]:
             "agents", False, True, "; ".join(left), "the agents exit automatically within a minute"
         )
     for host, can in able.items():
-        problems = [str(p) for p in lacks({need: Need("") for need in NEEDS}, can, host)]
+        problems = [
+            str(p)
+            for p in missing_capabilities({need: RequiredBy("") for need in REQUIREMENT_NAMES}, can, host)
+        ]
         yield Capability(f"host {host}", not problems, False, "; ".join(problems) or "supports every fault")
 
 

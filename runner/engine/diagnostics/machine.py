@@ -14,9 +14,9 @@ from pathlib import Path
 from typing import Any
 
 import runner
-from faults.agent.clock.machines import MACHINES
-from faults.agent.holds.limits.groups import Owner, works
-from faults.agent.holds.limits.hierarchies import CPU, IO, MEMORY
+from faults.agent.clock.supported_architectures import ARCHITECTURES
+from faults.agent.conditions.limits.cgroup_hierarchies import CPU, IO, MEMORY
+from faults.agent.conditions.limits.cgroups import Owner, works
 from runner.networks import drivers
 from runner.networks.capability import Capability
 
@@ -37,7 +37,7 @@ def _python() -> Capability:
 
 def run_probes() -> tuple[Mapping[str, Any], str]:
     """Run ``probes`` in a subprocess; return its results, and its error if it produced none."""
-    argv = [sys.executable, "-m", "runner.cli.probes"]
+    argv = [sys.executable, "-m", "runner.engine.diagnostics.kernel_probes"]
 
     root = str(Path(runner.__file__).resolve().parent.parent)
     env = {**os.environ, "PYTHONPATH": os.pathsep.join([root, *filter(None, [os.environ.get("PYTHONPATH")])])}
@@ -85,7 +85,7 @@ def _agent() -> Capability:
     """Start a real agent, create two nodes and shut it down, as a trial would."""
     name = "the agent, end to end"
     try:
-        from runner.networks.link import AgentLink, LinkError
+        from runner.networks.agents.link import AgentLink, LinkError
         from runner.networks.local import AGENT
     except ImportError as error:
         return Capability(name, False, True, f"cannot be loaded: {error}", "reinstall Seatrial")
@@ -202,6 +202,6 @@ def _ptrace_remedy() -> str:
 
 def _vdso_remedy() -> str:
 
-    if platform.machine() not in MACHINES:
-        return f"clock skew needs an {' or '.join(MACHINES)} CPU; all other faults work"
+    if platform.machine() not in ARCHITECTURES:
+        return f"clock skew needs an {' or '.join(ARCHITECTURES)} CPU; all other faults work"
     return "clock skew needs ptrace to patch the vDSO: see the ptrace check above"

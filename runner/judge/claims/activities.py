@@ -4,33 +4,33 @@ from __future__ import annotations
 
 from typing import Any
 
-from runner.judge.account import Account
 from runner.judge.claims.claim import Claim
-from runner.judge.measured import Measured
-from runner.judge.trials import Interval, Trial
+from runner.judge.claims.result import ClaimResult
+from runner.judge.state.index import JournalIndex
+from runner.judge.state.occurrences import Interval, Occurrence
 from runner.predicates.probe import shown
 from runner.records.events.run import ActivityEvent
 from runner.records.verdict import Evidence
 
 
-def activity_claim(account: Account, trial: Trial, interval: Interval) -> Measured:
+def activity_claim(account: JournalIndex, trial: Occurrence, interval: Interval) -> ClaimResult:
     """Verify one activity. A failed activity has an unknown effect, so it is inconclusive."""
     event = account.activities.get(trial.name)
     if event is None:
         why = "the activity's result was not reported"
-        return Measured(None, None, why=why, why_left=why)
+        return ClaimResult(None, None, why=why, why_left=why)
     status, over = str(event["status"]), float(event["t"])
     begun = interval.start if (began := event.get("from")) is None else float(began)
-    said = told(event)
+    said = describe_activity(event)
     good = status == "succeeded"
     evidence = (Evidence("activity", "ends without an error", said, over, True if good else None),)
     if status == "unfinished":
-        return Measured(None, None, begun, None, evidence, said, said)
+        return ClaimResult(None, None, begun, None, evidence, said, said)
     # Rollback is up to the activity's author, so Seatrial has nothing to heal.
-    return Measured(True if good else None, True, begun, over, evidence, "" if good else said)
+    return ClaimResult(True if good else None, True, begun, over, evidence, "" if good else said)
 
 
-def told(event: ActivityEvent) -> str:
+def describe_activity(event: ActivityEvent) -> str:
     """Describe how an activity ended."""
     took = "" if (began := event.get("from")) is None else f" after {float(event['t']) - float(began):.1f} s"
     why = f": {event['why']}" if event.get("why") else ""

@@ -13,10 +13,10 @@ from dataclasses import dataclass
 from functools import cache
 from types import MappingProxyType
 
-from runner.judge.account import Account
 from runner.judge.claims.measurement import Measurement
-from runner.judge.measured import Measured
-from runner.judge.trials import Interval, Trial
+from runner.judge.claims.result import ClaimResult
+from runner.judge.state.index import JournalIndex
+from runner.judge.state.occurrences import Interval, Occurrence
 
 
 @dataclass(frozen=True)
@@ -24,7 +24,7 @@ class Claim:
     """An effect that a fault claims to have, and the means to verify it from the journal."""
 
     name: str
-    prove: Callable[[Account, Trial, Interval], Measured]
+    prove: Callable[[JournalIndex, Occurrence, Interval], ClaimResult]
     """The function that evaluates the evidence for one interval of an occurrence."""
     of: str = ""
     """The key of the condition being verified; empty if the claim is about an event."""
@@ -52,6 +52,6 @@ def claims() -> Mapping[str, Claim]:
 
 
 @cache
-def at_once() -> frozenset[str]:
+def instantaneous_claims() -> frozenset[str]:
     """Return the names of the claims about instantaneous events."""
     return frozenset(name for name, claim in claims().items() if claim.at_once)

@@ -7,11 +7,11 @@ from functools import partial
 from typing import Any
 
 from faults.model import ClockCondition
-from runner.judge.account import Account
 from runner.judge.claims.claim import Claim
 from runner.judge.claims.measurement import BEFORE_END_S, SETTLE_S, Measurement, Phase, Schedule
-from runner.judge.measured import TOLERANCE_S, Measured
-from runner.judge.trials import Interval, Trial
+from runner.judge.claims.result import TOLERANCE_S, ClaimResult
+from runner.judge.state.index import JournalIndex
+from runner.judge.state.occurrences import Interval, Occurrence
 from runner.predicates.share import names
 from runner.records.verdict import Evidence
 
@@ -20,7 +20,7 @@ AGE_S = 0.25
 """The assumed age of a measurement when reported. A drifting offset changes in this time."""
 
 
-def clock_claim(account: Account, trial: Trial, interval: Interval) -> Measured:
+def clock_claim(account: JournalIndex, trial: Occurrence, interval: Interval) -> ClaimResult:
     """Verify the clock skew in one interval of an occurrence."""
     end = account.closed if interval.end is None else interval.end
     nodes = [n for n in trial.targets if interval.units is None or n in interval.units]
@@ -54,8 +54,8 @@ def clock_claim(account: Account, trial: Trial, interval: Interval) -> Measured:
         why = (
             f"the fault never changed a clock: the configured offset of {names(nodes)} is the same without it"
         )
-        return Measured(None, healed, None, healed_at, tuple(evidence), why, why_left)
-    return Measured(
+        return ClaimResult(None, healed, None, healed_at, tuple(evidence), why, why_left)
+    return ClaimResult(
         False if disproved else (None if unseen or not nodes else True),
         healed,
         max(seen.values(), default=None),
@@ -66,7 +66,7 @@ def clock_claim(account: Account, trial: Trial, interval: Interval) -> Measured:
     )
 
 
-def _changes(account: Account, node: str, start: float, end: float) -> bool:
+def _changes(account: JournalIndex, node: str, start: float, end: float) -> bool:
     """Check whether the modeled clock ever differs in the interval from its previous setting."""
     change = account.line.near(start)
     if change is None:
@@ -76,13 +76,13 @@ def _changes(account: Account, node: str, start: float, end: float) -> bool:
     return ClockCondition.read(now).differs(ClockCondition.read(before), start, end)
 
 
-def _is_down(account: Account, node: str, start: float, end: float) -> bool:
+def _is_down(account: JournalIndex, node: str, start: float, end: float) -> bool:
     """Check whether the model has the node down for the whole interval."""
     return all(c.status().get(node) == "down" for c in account.line.between(start + 0.01, end - 0.01))
 
 
 def _measurements(
-    account: Account, start: float, end: float
+    account: JournalIndex, start: float, end: float
 ) -> Iterator[tuple[float, str, Any, float | None, float | None, str]]:
     """Yield (time, node, pid, offset in ns, measurement error in ns, reason) per measurement.
 
@@ -110,7 +110,7 @@ def _measurements(
                     yield t, node, one.get("pid"), measured, one.get("error_ns"), str(one.get("why") or "")
 
 
-def _expected(account: Account, node: str, t: float) -> tuple[list[float], float]:
+def _expected(account: JournalIndex, node: str, t: float) -> tuple[list[float], float]:
     """Return the offsets that the model allows at ``t`` and their drift over ``AGE_S``, in ns."""
     data = account.line.state(t).get("clocks", {}).get(node)
     if not data:
@@ -124,7 +124,7 @@ def _expected(account: Account, node: str, t: float) -> tuple[list[float], float
     return wanted, rate * AGE_S * 1e9
 
 
-def _restored(account: Account, nodes: list[str], end: float) -> tuple[bool | None, float | None, str]:
+def _restored(account: JournalIndex, nodes: list[str], end: float) -> tuple[bool | None, float | None, str]:
     """Check that the clocks are correct again, or match the faults that remain active.
 
     Return (result, time of restoration, problem).
@@ -148,7 +148,7 @@ def _restored(account: Account, nodes: list[str], end: float) -> tuple[bool | No
             wrong.pop(node, None)
         else:
             wrong[node] = "; ".join(map(str, event.get("problems") or ())) or "its clock was not restored"
-    wrong |= _still_off(account, nodes, end + TOLERANCE_S)
+    wrong |= _remaining_skew(account, nodes, end + TOLERANCE_S)
     # A node without processes has no clock to restore.
     for node in nodes:
         if node not in back and node not in wrong and account.line.status(end + TOLERANCE_S, node) == "down":
@@ -162,7 +162,7 @@ def _restored(account: Account, nodes: list[str], end: float) -> tuple[bool | No
     return True, max(back.values(), default=end), ""
 
 
-def _still_off(account: Account, nodes: list[str], since: float) -> dict[str, str]:
+def _remaining_skew(account: JournalIndex, nodes: list[str], since: float) -> dict[str, str]:
     """Describe, by node, any skew measured from ``since`` on while no clock fault was active.
 
     The agent's report that a clock was restored is not sufficient.

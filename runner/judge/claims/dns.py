@@ -10,21 +10,21 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from functools import partial
 from typing import Any
 
-from faults.conditions.dns import Unresolved
-from runner.judge.account import Account
+from faults.conditions.dns import DnsFailure
 from runner.judge.claims.claim import Claim
+from runner.judge.claims.link_sampling import own_effect
 from runner.judge.claims.measurement import (
     BEFORE_END_S,
-    OPEN_LOOK_S,
+    OPEN_PHASE_SAMPLE_S,
     SETTLE_S,
     Measurement,
     Phase,
     Schedule,
-    coming,
+    future_activations,
 )
-from runner.judge.measured import TOLERANCE_S, Measured, all_gone, as_commanded
-from runner.judge.shaped import own_effect
-from runner.judge.trials import Interval, Trial
+from runner.judge.claims.result import TOLERANCE_S, ClaimResult, all_healed, as_commanded
+from runner.judge.state.index import JournalIndex
+from runner.judge.state.occurrences import Interval, Occurrence
 from runner.plan.model import Plan, PlannedTrial
 from runner.predicates.share import names
 from runner.records.verdict import Evidence
@@ -32,11 +32,11 @@ from runner.records.verdict import Evidence
 OK = "ok"
 CONTROL = "control.seatrial.invalid"
 """A nonexistent name that no fault targets."""
-ASKING_S, SHORTEST_ASKING_S = 1.5, 0.2
+QUERY_TIMEOUT_S, MIN_QUERY_TIMEOUT_S = 1.5, 0.2
 """The normal and the minimum timeout of a DNS query."""
 
 
-def dns_claim(account: Account, trial: Trial, interval: Interval) -> Measured:
+def dns_claim(account: JournalIndex, trial: Occurrence, interval: Interval) -> ClaimResult:
     """Verify the DNS failure in one interval of an occurrence."""
     end = account.closed if interval.end is None else interval.end
     evidence: list[Evidence] = []
@@ -47,15 +47,15 @@ def dns_claim(account: Account, trial: Trial, interval: Interval) -> Measured:
         hosts = account.line.state((interval.start + end) / 2).get("dns", {}).get(node, ())
         before = _last(account, node, 0.0, interval.start)
         after = _first(account, node, end, float("inf"))
-        why = _useless(before, hosts)
-        looks = list(_looks(account, node, interval.start, end + TOLERANCE_S))
+        why = _baseline_problem(before, hosts)
+        looks = list(_checks(account, node, interval.start, end + TOLERANCE_S))
         if why or not looks:
             unknown.append(f"{node}: {why or 'DNS was not queried during the fault'}")
             continue
         for t, answers in looks:
-            found, answered = _judged(before, answers, hosts)
+            found, answered = _compare_responses(before, answers, hosts)
             wrong = wrong or bool(answered)
-            control = all(_fine(a) for h, a in answers.items() if h not in hosts)
+            control = all(_has_response(a) for h, a in answers.items() if h not in hosts)
             agrees = False if answered else (True if control else None)
             if not control and not answered:
                 unknown.append(f"{node}: the control DNS query also failed")
@@ -65,16 +65,16 @@ def dns_claim(account: Account, trial: Trial, interval: Interval) -> Measured:
         if not trial.permanent:
             lefts.append(_healed(account, node, hosts, before, after, end, evidence))
     effective = False if wrong else (None if unknown or not evidence else True)
-    healed, left = all_gone(lefts)
+    healed, left = all_healed(lefts)
     why = "" if effective is not None else (unknown[0] if unknown else "no DNS query was sent from any node")
-    measured = Measured(effective, healed, evidence=tuple(evidence), why=why, why_left=left)
+    measured = ClaimResult(effective, healed, evidence=tuple(evidence), why=why, why_left=left)
     return as_commanded(account, interval, end, measured)
 
 
-Answers = Mapping[str, Mapping[str, Any]]
+Responses = Mapping[str, Mapping[str, Any]]
 
 
-def _looks(account: Account, node: str, start: float, end: float) -> Iterator[tuple[float, Answers]]:
+def _checks(account: JournalIndex, node: str, start: float, end: float) -> Iterator[tuple[float, Responses]]:
     """Yield (time, results) for the node's DNS checks that lie entirely within the time range."""
     for event in account.lookups:
         asked, t = float(event.get("asked", event["t"])), float(event["t"])
@@ -82,24 +82,24 @@ def _looks(account: Account, node: str, start: float, end: float) -> Iterator[tu
             yield t, event["hosts"]
 
 
-def _last(account: Account, node: str, start: float, end: float) -> Answers | None:
-    found = list(_looks(account, node, start, end))
+def _last(account: JournalIndex, node: str, start: float, end: float) -> Responses | None:
+    found = list(_checks(account, node, start, end))
     return found[-1][1] if found else None
 
 
-def _first(account: Account, node: str, start: float, end: float) -> Answers | None:
-    return next((answers for _, answers in _looks(account, node, start, end)), None)
+def _first(account: JournalIndex, node: str, start: float, end: float) -> Responses | None:
+    return next((answers for _, answers in _checks(account, node, start, end)), None)
 
 
-def _fine(answer: Mapping[str, Any]) -> bool:
+def _has_response(answer: Mapping[str, Any]) -> bool:
     return bool(answer.get("answered"))
 
 
-def _useless(before: Answers | None, hosts: Any) -> str:
+def _baseline_problem(before: Responses | None, hosts: Any) -> str:
     """Return the reason why the pre-fault results are not a usable baseline, or an empty string."""
     if before is None:
         return "DNS was not queried before the fault"
-    silent = [h for h, a in before.items() if not _fine(a)]
+    silent = [h for h, a in before.items() if not _has_response(a)]
     if silent:
         return (
             f"DNS queries for {names(silent, 3)} already failed before the fault "
@@ -109,23 +109,23 @@ def _useless(before: Answers | None, hosts: Any) -> str:
     return f"DNS was not queried for {names(missing, 3)} before the fault" if missing else ""
 
 
-def _judged(before: Answers | None, answers: Answers, hosts: Any) -> tuple[str, list[str]]:
+def _compare_responses(before: Responses | None, answers: Responses, hosts: Any) -> tuple[str, list[str]]:
     """Return a summary of the responses and the targeted hostnames that resolved as before."""
     was = before or {}
-    same = [h for h in hosts if h in answers and _fine(answers[h]) and answers[h] == was.get(h)]
+    same = [h for h in hosts if h in answers and _has_response(answers[h]) and answers[h] == was.get(h)]
     words = [
-        f"{h}: {a.get('why') if not _fine(a) or a.get('why') != OK else 'answered'}"
+        f"{h}: {a.get('why') if not _has_response(a) or a.get('why') != OK else 'answered'}"
         for h, a in answers.items()
     ]
     return ", ".join(words), same
 
 
 def _healed(
-    account: Account,
+    account: JournalIndex,
     node: str,
     hosts: Any,
-    before: Answers | None,
-    after: Answers | None,
+    before: Responses | None,
+    after: Responses | None,
     end: float,
     evidence: list[Evidence],
 ) -> tuple[bool | None, str]:
@@ -138,14 +138,14 @@ def _healed(
     if after is None or not free:
         return None, f"DNS was not queried from {node} after the heal"
     silent = [h for h in free if h in after and after[h] != (before or {}).get(h)]
-    others = [h for h, a in after.items() if h not in hosts and not _fine(a)]
+    others = [h for h, a in after.items() if h not in hosts and not _has_response(a)]
     agrees = None if others else not silent
-    found, _ = _judged(before, after, free)
+    found, _ = _compare_responses(before, after, free)
     evidence.append(Evidence(f"DNS queries from {node} after the heal", "answered", found, end, agrees))
     return agrees, "" if agrees else f"DNS responses at {node} differ from those before the fault: {found}"
 
 
-class NameMeasurement(Measurement):
+class DnsMeasurement(Measurement):
     """DNS queries from the nodes: before a fault, at the start and end of a phase, and afterwards."""
 
     compares = True
@@ -162,9 +162,9 @@ class NameMeasurement(Measurement):
 
     def before(self, plan: Plan, trials: Sequence[PlannedTrial], room_s: float) -> None:
         """Query the hostnames that will be blocked, as a baseline."""
-        if room_s > SHORTEST_ASKING_S:
+        if room_s > MIN_QUERY_TIMEOUT_S:
             for trial in trials:
-                for t in coming(trial, self._run.timeline()):
+                for t in future_activations(trial, self._run.timeline()):
                     for node, hosts in self._failing(trial, t).items():
                         self._resolve(node, hosts, room_s)
 
@@ -175,15 +175,20 @@ class NameMeasurement(Measurement):
                 continue
             if is_on := phase.has(trial):
                 self._on[trial.name] = self._failing(trial, phase.change.at_s)
-            now, until, room, ended = phase.now_s, phase.until_s, phase.available_s, "" if is_on else trial.name
-            last = now + OPEN_LOOK_S if until is None else until - BEFORE_END_S - ASKING_S
-            for node, hosts in self._on.get(trial.name, {}).items() if room > SHORTEST_ASKING_S else ():
+            now, until, room, ended = (
+                phase.now_s,
+                phase.until_s,
+                phase.available_s,
+                "" if is_on else trial.name,
+            )
+            last = now + OPEN_PHASE_SAMPLE_S if until is None else until - BEFORE_END_S - QUERY_TIMEOUT_S
+            for node, hosts in self._on.get(trial.name, {}).items() if room > MIN_QUERY_TIMEOUT_S else ():
                 self._run.at(now + SETTLE_S, partial(self._resolve, node, hosts, room, ended))
-                if is_on and last > now + SETTLE_S + ASKING_S:
-                    self._run.at(last, partial(self._resolve, node, hosts, ASKING_S))
+                if is_on and last > now + SETTLE_S + QUERY_TIMEOUT_S:
+                    self._run.at(last, partial(self._resolve, node, hosts, QUERY_TIMEOUT_S))
 
     def _failing(self, trial: PlannedTrial, t: float) -> dict[str, frozenset[str]]:
-        unresolved = own_effect(trial, self._run.names, t).on_nodes(Unresolved)
+        unresolved = own_effect(trial, self._run.names, t).on_nodes(DnsFailure)
         return {node: one.hosts for node, one in unresolved.items()}
 
     def _resolve(self, node: str, hosts: Iterable[str], room: float, ended: str = "") -> None:
@@ -192,7 +197,7 @@ class NameMeasurement(Measurement):
         ``ended`` names the occurrence whose heal this verifies, if any.
         """
         self._on.pop(ended, None)
-        asked, timeout = [*sorted(hosts), CONTROL], min(room, ASKING_S)
+        asked, timeout = [*sorted(hosts), CONTROL], min(room, QUERY_TIMEOUT_S)
         then = partial(self._resolved, node, self._run.now())
         self._run.ask("resolve", then, eye=True, node=node, hosts=asked, timeout=timeout)
 
@@ -200,4 +205,4 @@ class NameMeasurement(Measurement):
         self._run.write("dns_check", node=node, hosts=found, asked=asked_at)
 
 
-CLAIMS = (Claim("dns", dns_claim, of=Unresolved.key, lapses=("dns",), measure=NameMeasurement),)
+CLAIMS = (Claim("dns", dns_claim, of=DnsFailure.key, lapses=("dns",), measure=DnsMeasurement),)

@@ -12,17 +12,17 @@ from typing import Any, ClassVar, Protocol
 
 from faults.conditions.ports import Port
 from faults.model import NetworkModel
-from runner.networks.fleet import Fleet
-from runner.plan.changes import fold, on
+from runner.networks.agents.fleet import Fleet
+from runner.plan.changes import active_units, model_at
 from runner.plan.model import Plan, PlannedChange, PlannedTrial
 from runner.records.events.writing import Write
 
 SETTLE_S = 0.4
 """The delay between a change and the first measurement, to let the change take effect."""
 BEFORE_END_S = 0.15
-OPEN_LOOK_S = 5.0
+OPEN_PHASE_SAMPLE_S = 5.0
 """The time of the last sample in an open-ended phase, relative to the start of the phase."""
-MOST_SPANS = 8
+MAX_SPANS = 8
 """The maximum number of spans of a staggered or flapping fault that get a baseline."""
 
 Job = Callable[[], None]
@@ -96,7 +96,9 @@ class Phase:
 
     def has(self, trial: PlannedTrial) -> bool:
         """Check whether an occurrence is active."""
-        return not (self.healed or trial.fault.momentary) and bool(on(trial.spans, self.change.at_s))
+        return not (self.healed or trial.fault.momentary) and bool(
+            active_units(trial.spans, self.change.at_s)
+        )
 
     @property
     def present(self) -> Sequence[PlannedTrial]:
@@ -106,7 +108,7 @@ class Phase:
     def state_of(self, trial: PlannedTrial) -> dict[str, Any]:
         """Return the network state that this occurrence would produce by itself."""
         if trial.name not in self._alone:
-            model = fold(self.plan, self.change.at_s, among=[trial])
+            model = model_at(self.plan, self.change.at_s, among=[trial])
             self._alone[trial.name] = model.describe()
         return self._alone[trial.name]
 
@@ -137,6 +139,6 @@ class Measurement:
         """Discard the state of removed occurrences, whose names may be reused."""
 
 
-def coming(trial: PlannedTrial, now: float) -> list[float]:
-    """Return up to ``MOST_SPANS`` future activation times of an occurrence."""
-    return [s.start_s for s in trial.spans if s.start_s > now][:MOST_SPANS]
+def future_activations(trial: PlannedTrial, now: float) -> list[float]:
+    """Return up to ``MAX_SPANS`` future activation times of an occurrence."""
+    return [s.start_s for s in trial.spans if s.start_s > now][:MAX_SPANS]

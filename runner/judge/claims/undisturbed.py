@@ -2,16 +2,16 @@
 
 from __future__ import annotations
 
-from runner.judge.account import Account
 from runner.judge.claims.claim import Claim
-from runner.judge.measured import Measured
-from runner.judge.trials import Interval, Trial
+from runner.judge.claims.result import ClaimResult
+from runner.judge.state.index import JournalIndex
+from runner.judge.state.occurrences import Interval, Occurrence
 
 
-def undisturbed_claim(account: Account, trial: Trial, interval: Interval) -> Measured:
+def undisturbed_claim(account: JournalIndex, trial: Occurrence, interval: Interval) -> ClaimResult:
     """Report the fault as effective and healed at the planned times."""
     end = account.closed if interval.end is None else interval.end
-    return Measured(True, True, interval.start, end)
+    return ClaimResult(True, True, interval.start, end)
 
 
 CLAIMS = (Claim("undisturbed", undisturbed_claim),)

@@ -10,17 +10,18 @@ from pathlib import Path
 from typing import Any
 
 from faults.fault import NodeInfo
-from runner.networks import fingerprints, hold
+from runner.networks import fingerprints
+from runner.networks.agents import state_directories
+from runner.networks.agents.link import LinkError, OnEvent
+from runner.networks.agents.transports import AgentWay, local_transport
 from runner.networks.base import Missing, NetworkError
 from runner.networks.capability import Capability
 from runner.networks.description import Network
-from runner.networks.docker import survey
+from runner.networks.docker import discovery
+from runner.networks.docker.agent_container import AgentContainer
 from runner.networks.docker.engine import Container, DockerEngine
-from runner.networks.docker.follow import Follower
-from runner.networks.docker.helper import Helper
-from runner.networks.found import FoundDriver
-from runner.networks.link import LinkError, OnEvent
-from runner.networks.ways import AgentWay, here
+from runner.networks.docker.watcher import ContainerWatcher
+from runner.networks.existing_base import FoundDriver
 
 HOST = "the engine's machine"
 
@@ -35,13 +36,13 @@ class DockerDriver(FoundDriver):
         self._node_of: dict[str, str] = {}
         self._client: list[str] = []
         """The ``docker`` command prefix that the agent uses on the engine's host."""
-        self._follower: Follower | None = None
-        self._helper: Helper | None = None
+        self._follower: ContainerWatcher | None = None
+        self._helper: AgentContainer | None = None
 
     @staticmethod
     def survey(network: Network, *, folder: str) -> Mapping[str, tuple[NodeInfo, ...]]:
         """Discover the containers of each group; see ``drivers.survey``."""
-        return survey.infos(network, survey.look(_engine_of(network), network))
+        return discovery.node_infos(network, discovery.discover(_engine_of(network), network))
 
     @staticmethod
     def foretell(network: Network) -> Iterator[str]:
@@ -52,12 +53,12 @@ class DockerDriver(FoundDriver):
     @staticmethod
     def installed() -> Capability:
         """Check that the default Docker engine responds; see ``drivers.installed``."""
-        return _answers("")
+        return _check_engine("")
 
     @staticmethod
     def examine(place: Mapping[str, Any]) -> Iterator[Capability]:
         """Check that the network's Docker engine responds; see ``drivers.examine``."""
-        yield replace(_answers(str(place.get("engine", ""))), needed=True, remedy="")
+        yield replace(_check_engine(str(place.get("engine", ""))), needed=True, remedy="")
 
     def open(self, folder: Path, *, run: str, lease_s: float, on_event: OnEvent) -> None:
         """Repeat discovery, attach the agent to the containers, and watch for replacements."""
@@ -65,7 +66,7 @@ class DockerDriver(FoundDriver):
         super().open(folder, run=run, lease_s=lease_s, on_event=on_event)
         self._node_of = {container.name: name for name, container in self._containers.items()}
         known = {container.name: container.id for container in self._containers.values()}
-        self._follower = Follower(self._engine, known, self._changed)
+        self._follower = ContainerWatcher(self._engine, known, self._changed)
 
     def close(self) -> list[str]:
         """Heal, disconnect, and remove the agent's container if there is one."""
@@ -93,7 +94,7 @@ class DockerDriver(FoundDriver):
     # -- FoundDriver hooks
 
     def _ways(self) -> Mapping[str, AgentWay]:
-        groups = survey.look(self._engine, self.network)
+        groups = discovery.discover(self._engine, self.network)
         found = {name: container for nodes in groups.values() for name, container in nodes.items()}
         if changed := sorted(found.keys() ^ {n.name for n in self.nodes}):
             said = ", ".join(f"{name} is {'new' if name in found else 'gone'}" for name in changed)
@@ -102,15 +103,17 @@ class DockerDriver(FoundDriver):
         sought = [("docker", container.name) for container in found.values()]
         endpoint = self._engine.endpoint()
         image = _image_of(self.network)
-        if image is None and all(map(_is_here, found.values())):
+        if image is None and all(map(_is_local, found.values())):
             self._client = DockerEngine(endpoint).command()
             for name, container in found.items():
                 self._link_log(name, container)
-            return {HOST: here(hold.folder_for(sought), self._run, self._complaints)}
+            return {HOST: local_transport(state_directories.folder_for(sought), self._run, self._complaints)}
         if image is None:
             raise NetworkError(_OUT_OF_REACH)
         self._client = DockerEngine(endpoint if endpoint.startswith("unix:") else "").command()
-        self._helper = Helper(self._engine, image, run=self._run, key=hold.key_for(sought))
+        self._helper = AgentContainer(
+            self._engine, image, run=self._run, key=state_directories.key_for(sought)
+        )
         return {HOST: self._helper.transport(self._complaints)}
 
     def _programs(self, found: Mapping[str, Any]) -> Iterator[fingerprints.NodeProgram]:
@@ -167,7 +170,7 @@ _OUT_OF_REACH = (
 )
 
 
-def _answers(engine: str) -> Capability:
+def _check_engine(engine: str) -> Capability:
     name, remedy = "docker", "install and start Docker; only 'driver: docker' needs it"
     try:
         version = DockerEngine(engine).ask("version", "--format", "{{.Server.Version}}").strip()
@@ -186,7 +189,7 @@ def _image_of(network: Network) -> str | None:
     return image
 
 
-def _is_here(container: Container) -> bool:
+def _is_local(container: Container) -> bool:
     """Return whether the container runs on this machine and the runner is root."""
     try:
         return os.geteuid() == 0 and container.id in Path(f"/proc/{container.pid}/cgroup").read_text()

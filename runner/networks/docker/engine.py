@@ -11,10 +11,10 @@ from typing import Any
 
 from runner.networks.base import NetworkError
 
-ANSWER_WITHIN_S = 30.0
+COMMAND_TIMEOUT_S = 30.0
 PROJECT, SERVICE, ONE_OFF = (f"com.docker.compose.{key}" for key in ("project", "service", "oneoff"))
 """The labels that Compose sets on its containers."""
-_NOT_THERE = re.compile(
+_UNREACHABLE = re.compile(
     r"cannot connect|is the docker daemon running|no such host|connection refused|dial ", re.I
 )
 
@@ -52,7 +52,7 @@ class DockerEngine:
         """Build a ``docker`` command line for this engine."""
         return ["docker", *(["-H", self.host] if self.host else []), *words]
 
-    def ask(self, *words: str, within_s: float = ANSWER_WITHIN_S) -> str:
+    def ask(self, *words: str, within_s: float = COMMAND_TIMEOUT_S) -> str:
         """Run a ``docker`` command and return its stdout. Raises NetworkError."""
         try:
             done = subprocess.run(
@@ -118,7 +118,7 @@ class DockerEngine:
         if "permission denied" in said:
             way = "run as root, or as a member of the group docker"
             return NetworkError(f"no permission to use {self._description()}: {way}")
-        if _NOT_THERE.search(said):
+        if _UNREACHABLE.search(said):
             way = "check the endpoint with 'docker context ls', or set 'engine' in the network"
             return NetworkError(f"{self._description()} does not respond ({first}); {way}")
         return NetworkError(f"docker: {first}")

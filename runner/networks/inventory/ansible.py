@@ -28,7 +28,7 @@ VARIABLES = {
 }
 """``Host`` field → the Ansible variables that set it, with the newer name first."""
 UNGROUPED = "ungrouped"
-MOST_HOSTS = 10_000
+MAX_HOSTS = 10_000
 MAX_ENTRIES = 100_000
 """Hosts, counted once for each group that lists them."""
 _MAX_PATTERN = 1000
@@ -143,11 +143,11 @@ class _Patterns:
         parts: list[list[str]] = []
         count, done = 1, 0
         for found in _RANGE.finditer(pattern):
-            parts += [[pattern[done : found.start()]], list(islice(_range(found), MOST_HOSTS + 1))]
+            parts += [[pattern[done : found.start()]], list(islice(_range(found), MAX_HOSTS + 1))]
             count, done = count * len(parts[-1]), found.end()
-            if count > MOST_HOSTS:
+            if count > MAX_HOSTS:
                 raise InventoryError(
-                    f"'{pattern}' exceeds the limit of {MOST_HOSTS:,} hosts: narrow the range"
+                    f"'{pattern}' exceeds the limit of {MAX_HOSTS:,} hosts: narrow the range"
                 )
         self._entries += max(count, *map(len, parts), 1)
         if self._entries > MAX_ENTRIES:
@@ -176,10 +176,10 @@ def _hosts(groups: Mapping[str, _Group]) -> Iterator[Host]:
     for name, group in groups.items():
         for host in group.hosts:
             memberships.setdefault(host, []).append(name)
-    if len(memberships) > MOST_HOSTS:
-        raise InventoryError(f"its {len(memberships):,} hosts exceed the limit of {MOST_HOSTS:,}")
+    if len(memberships) > MAX_HOSTS:
+        raise InventoryError(f"its {len(memberships):,} hosts exceed the limit of {MAX_HOSTS:,}")
     for name, inside in memberships.items():
-        above = _upwards(inside, parents)
+        above = _with_ancestors(inside, parents)
         known: dict[str, Any] = {}
         everywhere = [groups[ALL].variables] if ALL in groups else []
         of_groups = [groups[g].variables for g in reversed(above) if g != ALL]
@@ -189,7 +189,7 @@ def _hosts(groups: Mapping[str, _Group]) -> Iterator[Host]:
         yield _host(name, known, [g for g in above if g not in (ALL, UNGROUPED)])
 
 
-def _upwards(inside: list[str], parents: Mapping[str, list[str]]) -> list[str]:
+def _with_ancestors(inside: list[str], parents: Mapping[str, list[str]]) -> list[str]:
     """Return these groups and all their ancestors, nearest first."""
     found = list(inside)
     for group in found:

@@ -18,19 +18,19 @@ from typing import IO, Any
 from urllib.parse import quote, urlencode
 
 from runner import input_files
+from runner.networks.inventory.allowlist import Machine, to_host_name
+from runner.networks.inventory.config import ConsulService
 from runner.networks.inventory.host import InventoryError
-from runner.networks.inventory.machine import Machine, named
-from runner.networks.inventory.written import ConsulService
 from runner.redaction import REGISTRY
 
-WITHIN_S = 10
+TIMEOUT_S = 10
 TRIES, AGAIN_S = 4, 1.0
 """The attempt count and retry interval, enough for a leader election of a few seconds."""
 FILTERED = "X-Consul-Results-Filtered-By-ACLs"
 WORST = ("critical", "warning", "passing")
 
 
-class _Here(urllib.request.HTTPRedirectHandler):
+class _NoRedirects(urllib.request.HTTPRedirectHandler):
     """Refuses redirects, so the token never reaches another server."""
 
     def redirect_request(
@@ -71,11 +71,11 @@ def _entries(wanted: ConsulService, centre: str, token: str) -> Sequence[Mapping
     if wanted.health == "warning":
         entries = [entry for entry in entries if _health([entry]) != "critical"]
     if not entries:
-        raise InventoryError(_nobody(wanted, centre, token, hidden=hidden))
+        raise InventoryError(_no_match_message(wanted, centre, token, hidden=hidden))
     return entries
 
 
-def _nobody(wanted: ConsulService, centre: str, token: str, *, hidden: bool) -> str:
+def _no_match_message(wanted: ConsulService, centre: str, token: str, *, hidden: bool) -> str:
     """Query the catalog to explain why no instance matched."""
     within = f" in datacenter '{centre}'" if centre else ""
     services, filtered = _get(
@@ -115,7 +115,7 @@ def _machine(node: str, centre: str, entries: Sequence[Mapping[str, Any]], wante
             f"node '{node}' has no metadata '{wanted.zone}' to read its zone from (available: {has})"
         )
     return Machine(
-        name=named(node),
+        name=to_host_name(node),
         source=f"node {node} in {centre}, {_health(entries)}",
         address=str(address or ""),
         lacks=f"it has no tagged address '{wanted.tagged_address}'"
@@ -139,17 +139,17 @@ def _get(address: str, path: str, query: Sequence[tuple[str, str]], token: str) 
     base = address if "://" in address else f"http://{address}"
     url = f"{base.rstrip('/')}{path}?{urlencode([*query, ('consistent', '')])}"
     headers = {"X-Consul-Token": token} if token else {}
-    opener = urllib.request.build_opener(_Here)
+    opener = urllib.request.build_opener(_NoRedirects)
     for pause in _pauses():
         try:
-            with opener.open(urllib.request.Request(url, headers=headers), timeout=WITHIN_S) as answer:
+            with opener.open(urllib.request.Request(url, headers=headers), timeout=TIMEOUT_S) as answer:
                 return json.loads(input_files.read_stream(answer)), answer.headers.get(FILTERED) == "true"
         except urllib.error.HTTPError as error:
             said = " ".join(REGISTRY.text(error.read(2000).decode(errors="replace"), 1000).split())
             if pause is not None and (error.code in (429, 503) or "No cluster leader" in said):
                 time.sleep(pause)
                 continue
-            raise InventoryError(_refusal(error.code, said, bool(token))) from None
+            raise InventoryError(_http_error_message(error.code, said, bool(token))) from None
         except (OSError, http.client.HTTPException) as error:
             why = getattr(error, "reason", None) or error
             raise InventoryError(REGISTRY.text(f"the server does not respond: {why}")) from None
@@ -164,7 +164,7 @@ def _pauses() -> Iterator[float | None]:
     yield None
 
 
-def _refusal(code: int, said: str, has_token: bool) -> str:
+def _http_error_message(code: int, said: str, has_token: bool) -> str:
     """Describe an HTTP error response, with a remedy if one is known."""
     if code == 403:
         remedy = "this token needs service:read and node:read" if has_token else "add token: {env: NAME}"

@@ -41,7 +41,7 @@ class InventoryError(ValueError):
     """An inventory cannot be used; the message says why, and where in it."""
 
 
-def by_word(hosts: Sequence[Host]) -> Mapping[str, tuple[str, ...]]:
+def hosts_by_selector(hosts: Sequence[Host]) -> Mapping[str, tuple[str, ...]]:
     """Map each selector to its hosts: names, groups, labels (``role=validator``) and ``all``."""
     found: dict[str, list[str]] = {ALL: [host.name for host in hosts]}
     for host in hosts:

@@ -20,9 +20,9 @@ from typing import Any
 import yaml
 
 from runner import input_files
+from runner.networks.inventory.allowlist import Machine, matcher, to_host_name
+from runner.networks.inventory.config import TerraformState
 from runner.networks.inventory.host import InventoryError
-from runner.networks.inventory.machine import Machine, matcher, named
-from runner.networks.inventory.written import TerraformState
 
 KNOWN = Path(__file__).with_name("machines.yaml")
 MAJORS = ("0", "1")
@@ -64,7 +64,7 @@ def _machines(there: Sequence[_Resource], wanted: TerraformState) -> list[Machin
         raise InventoryError(
             "the state is empty: check the directory and workspace, and that 'terraform apply' has run"
         )
-    known = _known()
+    known = _machine_types()
     if wanted.resources is None:
         meant = [one for one in there if one.managed and one.kind in known]
         if not meant:
@@ -82,7 +82,7 @@ def _machines(there: Sequence[_Resource], wanted: TerraformState) -> list[Machin
 
 
 @lru_cache(maxsize=1)
-def _known() -> Mapping[str, Mapping[str, Any]]:
+def _machine_types() -> Mapping[str, Mapping[str, Any]]:
     found: Mapping[str, Mapping[str, Any]] = yaml.safe_load(KNOWN.read_text())
     return found
 
@@ -141,56 +141,64 @@ def _machine(one: _Resource, known: Mapping[str, Any], wanted: TerraformState) -
     if not places:
         raise InventoryError(f"the address attribute of {one.address} is unknown: set 'address'")
     names = [wanted.name] if wanted.name else known.get("name", ())
-    name = next((named(text) for place in names for text in _texts(one.values, place) if named(text)), "")
+    name = next(
+        (
+            to_host_name(text)
+            for place in names
+            for text in _strings_at(one.values, place)
+            if to_host_name(text)
+        ),
+        "",
+    )
     if wanted.name and not name:
         raise InventoryError(f"{one.address} has no attribute '{wanted.name}' to read its name from")
-    addresses = (_bare(text) for place in places for text in _texts(one.values, place))
-    usable = (text for text in addresses if wanted.address or _reaches(text))
-    hidden = {key for key, value in one.hidden.items() if _any(value)}
+    addresses = (_bare_address(text) for place in places for text in _strings_at(one.values, place))
+    usable = (text for text in addresses if wanted.address or _is_routable(text))
+    hidden = {key for key, value in one.hidden.items() if _is_sensitive(value)}
     labels = known.get("labels", "")
     given = one.values.get(labels) if labels not in hidden else None
-    tags = _texts(one.values, known["tags"]) if "tags" in known and known["tags"] not in hidden else ()
+    tags = _strings_at(one.values, known["tags"]) if "tags" in known and known["tags"] not in hidden else ()
     return Machine(
-        name=name or named(one.address),
+        name=name or to_host_name(one.address),
         source=one.address,
         address=next(usable, ""),
         lacks=f"no usable value in {', '.join(places)}; set 'address' to another attribute",
-        user=wanted.user or next(iter(_texts(one.values, known.get("user", ""))), None),
-        zone=next(iter(_texts(one.values, wanted.zone or known.get("zone", ""))), ""),
+        user=wanted.user or next(iter(_strings_at(one.values, known.get("user", ""))), None),
+        zone=next(iter(_strings_at(one.values, wanted.zone or known.get("zone", ""))), ""),
         groups=tuple(dict.fromkeys(group for group in (one.module, one.of, *tags) if group)),
         labels={str(k): str(v) for k, v in given.items()} if isinstance(given, dict) else {},
     )
 
 
-def _texts(value: Any, place: str) -> Sequence[str]:
+def _strings_at(value: Any, place: str) -> Sequence[str]:
     """Return non-empty strings at a path such as ``network_interface.0.addresses``."""
     if isinstance(value, list):
         first, _, rest = place.partition(".")
         if first.isdecimal():
-            return _texts(value[int(first)], rest) if int(first) < len(value) else ()
-        return [text for one in value for text in _texts(one, place)]
+            return _strings_at(value[int(first)], rest) if int(first) < len(value) else ()
+        return [text for one in value for text in _strings_at(one, place)]
     if not place:
         return [str(value)] if isinstance(value, str | int | float) and value != "" else ()
     if not isinstance(value, dict):
         return ()
     if place in value:  # the key itself may contain dots
-        return _texts(value[place], "")
+        return _strings_at(value[place], "")
     first, _, rest = place.partition(".")
-    return _texts(value.get(first), rest) if rest else ()
+    return _strings_at(value.get(first), rest) if rest else ()
 
 
-def _any(marks: Any) -> bool:
+def _is_sensitive(marks: Any) -> bool:
     """Return whether any part of a value is sensitive; ``marks`` mirrors the value's structure."""
     inside = marks.values() if isinstance(marks, dict) else marks if isinstance(marks, list) else ()
-    return marks is True or any(map(_any, inside))
+    return marks is True or any(map(_is_sensitive, inside))
 
 
-def _bare(text: str) -> str:
+def _bare_address(text: str) -> str:
     """Strip the brackets and prefix length that some providers add to an address."""
     return text.partition("/")[0].strip("[]")
 
 
-def _reaches(text: str) -> bool:
+def _is_routable(text: str) -> bool:
     """Return whether an address is usable remotely; guests also report loopback addresses."""
     try:
         address = ip_address(text)

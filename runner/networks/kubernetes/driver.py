@@ -12,36 +12,37 @@ from pathlib import Path
 from typing import Any
 
 from faults.fault import NodeInfo
-from runner.networks import delivery, fingerprints, hold
+from runner.networks import fingerprints
+from runner.networks.agents import deployment, state_directories
+from runner.networks.agents.fleet import Fleet
+from runner.networks.agents.link import Event, LinkError, OnEvent
+from runner.networks.agents.relay import Pipe
+from runner.networks.agents.transports import AgentWay, heal_and_list_leftovers
 from runner.networks.base import Meanwhile, NetworkError, Report, describe_nodes, group_of, nothing
 from runner.networks.capability import Capability
 from runner.networks.description import Network
-from runner.networks.fleet import Fleet
-from runner.networks.found import FoundDriver
-from runner.networks.kubernetes import examining, healing, rights, survey
-from runner.networks.kubernetes.agents import Agents, agents_in, image_of, state_of
-from runner.networks.kubernetes.cluster import Cluster
-from runner.networks.kubernetes.follow import Follower
-from runner.networks.kubernetes.hold import NAME, NamespaceHold
-from runner.networks.kubernetes.mesh import Mesh, MeshFleet
+from runner.networks.existing_base import FoundDriver
+from runner.networks.kubernetes import discovery, doctor_checks, healing, rbac
+from runner.networks.kubernetes.agent_pods import AgentPods, agent_namespace, image_of, state_of
+from runner.networks.kubernetes.api_client import Cluster
+from runner.networks.kubernetes.chaos_mesh import ChaosMesh, MeshFleet
+from runner.networks.kubernetes.formatting import join_names
+from runner.networks.kubernetes.namespace_lock import NAME, NamespaceLock
 from runner.networks.kubernetes.pods import Pod
-from runner.networks.kubernetes.wording import in_words
-from runner.networks.link import Event, LinkError, OnEvent
-from runner.networks.relay import Pipe
-from runner.networks.ways import AgentWay, left_by
+from runner.networks.kubernetes.watcher import PodWatcher
 
-LONGEST_PUT_OFF_S = 360.0
+MAX_BACKOFF_S = 360.0
 """The maximum CrashLoopBackOff delay (five minutes) plus time for the container to start."""
-PUT_OFF_WITHIN_S = 5.0
+BACKOFF_REPORT_TIMEOUT_S = 5.0
 """The time allowed for the cluster to report CrashLoopBackOff."""
 
 
 @dataclass(frozen=True)
-class _Way:
+class _ExecTransport:
     """The transport to one host's agent."""
 
     host: str
-    agents: Agents
+    agents: AgentPods
     run: str
 
     def pipe(self) -> Pipe:
@@ -51,7 +52,7 @@ class _Way:
     def left(self, within_s: float) -> list[str]:
         """Heal from the daemon's undo records, if the pod responds, and describe the leftovers."""
         try:
-            left = left_by(lambda: self.agents.heal(self.host), self.run, within_s)
+            left = heal_and_list_leftovers(lambda: self.agents.heal(self.host), self.run, within_s)
         except (NetworkError, ValueError, AttributeError):
             return [
                 f"the agent on {self.host} does not respond: its faults are healed when its lease expires"
@@ -67,25 +68,25 @@ class KubernetesDriver(FoundDriver):
         self._namespace = str(network.place["namespace"])
         self._pods: dict[str, Pod] = {}
         self._cluster: Cluster
-        self._agents: Agents | None = None
-        self._hold: NamespaceHold | None = None
-        self._follower: Follower | None = None
-        self._mesh: Mesh | None = None
+        self._agents: AgentPods | None = None
+        self._hold: NamespaceLock | None = None
+        self._follower: PodWatcher | None = None
+        self._mesh: ChaosMesh | None = None
         self._untold: dict[str, Pod] = {}
         """Pod replacements to report once the connection to their host is restored."""
 
     @staticmethod
     def survey(network: Network, *, folder: str) -> Mapping[str, tuple[NodeInfo, ...]]:
         """Discover the pods of each group; see ``drivers.survey``."""
-        return survey.look(Cluster(str(network.place.get("context", ""))), network).groups
+        return discovery.discover(Cluster(str(network.place.get("context", ""))), network).groups
 
     @staticmethod
     def foretell(network: Network) -> Iterator[str]:
         """Describe the cluster resources that a run would create; see ``drivers.foretell``."""
         cluster, namespace = Cluster(str(network.place.get("context", ""))), str(network.place["namespace"])
         _agents(cluster, network, run="none", complaints=Path(os.devnull))
-        hosts = in_words(sorted({node.host for node in describe_nodes(network)}))
-        image, where = image_of(network.place), agents_in(network.place)
+        hosts = join_names(sorted({node.host for node in describe_nodes(network)}))
+        image, where = image_of(network.place), agent_namespace(network.place)
         yield (
             f"Lease '{NAME}' in namespace '{namespace}' of context '{cluster.context}', "
             "to lock out other runs"
@@ -95,38 +96,38 @@ class KubernetesDriver(FoundDriver):
             yield f"NetworkChaos in namespace '{namespace}' for each partition and link fault"
 
     @staticmethod
-    def heal(network: Network) -> Iterator[tuple[str, hold.Healed]]:
+    def heal(network: Network) -> Iterator[tuple[str, state_directories.HealResult]]:
         """Undo the faults that a dead run left in the cluster; see ``drivers.heal``."""
         return healing.heal(network)
 
     @staticmethod
     def installed() -> Capability:
         """Check that the Kubernetes client is installed; see ``drivers.installed``."""
-        return examining.installed()
+        return doctor_checks.installed()
 
     @staticmethod
     def examine(place: Mapping[str, Any]) -> Iterator[Capability]:
         """Check cluster access and RBAC permissions; see ``drivers.examine``."""
-        return examining.examine(place)
+        return doctor_checks.examine(place)
 
     def open(self, folder: Path, *, run: str, lease_s: float, on_event: OnEvent) -> None:
         """Repeat discovery, lock the namespace, deploy agents, and attach them to the pods."""
         self._lease_s, self._on_event = lease_s, on_event
         super().open(folder, run=run, lease_s=lease_s, on_event=self._heard)
-        self._follower = Follower(self._cluster, self._namespace, self._found, self._changed)
+        self._follower = PodWatcher(self._cluster, self._namespace, self._found, self._changed)
 
     def start(self, report: Report, meanwhile: Meanwhile = nothing) -> None:
         """Wait for pods that earlier kills left in CrashLoopBackOff, then for readiness."""
-        until, told = time.monotonic() + LONGEST_PUT_OFF_S, ""
+        until, told = time.monotonic() + MAX_BACKOFF_S, ""
         while late := [name for name in self._pods if self._pod_of(name).awaits_restart]:
-            text = f"waiting for {in_words(late)}: in CrashLoopBackOff after being killed in an earlier trial"
+            text = (
+                f"waiting for {join_names(late)}: in CrashLoopBackOff after being killed in an earlier trial"
+            )
             if text != told:
                 report(text)
             told = text
             if time.monotonic() > until:
-                raise NetworkError(
-                    f"{in_words(late)}: still in CrashLoopBackOff after {LONGEST_PUT_OFF_S:g} s"
-                )
+                raise NetworkError(f"{join_names(late)}: still in CrashLoopBackOff after {MAX_BACKOFF_S:g} s")
             meanwhile()
             time.sleep(0.1)
         super().start(report, meanwhile)
@@ -162,23 +163,23 @@ class KubernetesDriver(FoundDriver):
         pod = self._pod_of(name)
         container = group_of(self.network, name).find.get("container", "*")
         folder = f"{self._namespace}_{pod.name}_{pod.host_uid}"
-        return Path(f"{delivery.HOST_ROOT}/var/log/pods/{folder}/{container}/*.log")
+        return Path(f"{deployment.HOST_ROOT}/var/log/pods/{folder}/{container}/*.log")
 
     # -- FoundDriver hooks
 
     def _ways(self) -> Mapping[str, AgentWay]:
         self._cluster = Cluster(str(self.network.place.get("context", "")))
-        self._found = survey.look(self._cluster, self.network)
+        self._found = discovery.discover(self._cluster, self.network)
         self._pods = dict(self._found.pods)
         if others := sorted(self._pods.keys() ^ {n.name for n in self.nodes}):
-            raise NetworkError(f"the pods have changed since the run was planned: {in_words(others)}")
+            raise NetworkError(f"the pods have changed since the run was planned: {join_names(others)}")
         alone = [name for name, pod in self._pods.items() if not pod.is_replaceable]
         if alone and self.network.place.get("restart") == "pod":
             raise NetworkError(
-                f"{in_words(alone)}: no controller would replace the pod; remove 'restart: pod'"
+                f"{join_names(alone)}: no controller would replace the pod; remove 'restart: pod'"
             )
         agents = _agents(self._cluster, self.network, run=self._run, complaints=self._complaints)
-        self._hold = NamespaceHold(
+        self._hold = NamespaceLock(
             self._cluster, self._namespace, run=self._run, owner=self._owner, lease_s=self._lease_s
         )
         if isinstance(self.link, MeshFleet):
@@ -186,7 +187,7 @@ class KubernetesDriver(FoundDriver):
         self._agents = agents
         hosts = sorted({pod.host for pod in self._pods.values()})
         agents.start(hosts)
-        return {host: _Way(host, agents, self._run) for host in hosts}
+        return {host: _ExecTransport(host, agents, self._run) for host in hosts}
 
     def _fleet(self, on_event: OnEvent) -> Fleet:
         return MeshFleet(on_event) if self.network.place.get("mechanism") else Fleet(on_event)
@@ -195,10 +196,10 @@ class KubernetesDriver(FoundDriver):
         shared = [name for name, pod in self._pods.items() if pod.host_network]
         if shared:
             raise NetworkError(
-                f"{in_words(shared)}: with hostNetwork, Chaos Mesh would partition the whole "
+                f"{join_names(shared)}: with hostNetwork, Chaos Mesh would partition the whole "
                 "host: remove 'mechanism'"
             )
-        self._mesh = Mesh(
+        self._mesh = ChaosMesh(
             self._cluster,
             self._namespace,
             run=self._run,
@@ -271,7 +272,7 @@ class KubernetesDriver(FoundDriver):
 
         This applies only if a controller will replace the pod and it has no emptyDir data to lose.
         """
-        until = time.monotonic() + PUT_OFF_WITHIN_S
+        until = time.monotonic() + BACKOFF_REPORT_TIMEOUT_S
         while (follower := self._follower) is not None and time.monotonic() < until:
             pod = follower.pod_of(name)
             if pod.is_in_backoff and pod.is_replaceable and not pod.keeps_data:
@@ -308,17 +309,17 @@ class KubernetesDriver(FoundDriver):
             told = {"text": text, "node": name, "host": pod.host, "unseen": True}
             self._on_event({"event": "problem", "at": time.monotonic(), **told})
             agents.start([pod.host])
-            self._join(pod.host, _Way(pod.host, agents, self._run), self._lease_s)
+            self._join(pod.host, _ExecTransport(pod.host, agents, self._run), self._lease_s)
         self._pods[name] = pod
         self.link.move(name, pod.host, self._described(next(n for n in self.nodes if n.name == name)))
 
 
-def _agents(cluster: Cluster, network: Network, *, run: str, complaints: Path) -> Agents:
+def _agents(cluster: Cluster, network: Network, *, run: str, complaints: Path) -> AgentPods:
     """Prepare a run's agents without creating pods. Raises NetworkError if creation would fail."""
     place, mechanism = network.place, network.place.get("mechanism")
     namespace, option = str(place["namespace"]), f" --mechanism {mechanism}" if mechanism else ""
-    for lack in rights.missing(cluster, namespace, agents_in(place), mechanism=mechanism):
+    for lack in rbac.missing(cluster, namespace, agent_namespace(place), mechanism=mechanism):
         raise NetworkError(f"{lack}: 'seatrial kube plan-rights{option}' prints the required RBAC rules")
-    agents = Agents(cluster, place, run=run, state=state_of(namespace), complaints=complaints)
+    agents = AgentPods(cluster, place, run=run, state=state_of(namespace), complaints=complaints)
     agents.dry_run()
     return agents

@@ -9,16 +9,16 @@ import os
 from collections.abc import Iterator
 from pathlib import Path
 
-from runner.networks import hold
+from runner.networks.agents import state_directories
 from runner.networks.base import NetworkError
 from runner.networks.description import Network
 from runner.networks.kubernetes import pods
-from runner.networks.kubernetes.agents import Agents, state_of
-from runner.networks.kubernetes.cluster import LEASES, PODS, ApiRefused, Cluster, Json
-from runner.networks.kubernetes.hold import NAME, living
+from runner.networks.kubernetes.agent_pods import AgentPods, state_of
+from runner.networks.kubernetes.api_client import LEASES, PODS, ApiError, Cluster, Json
+from runner.networks.kubernetes.namespace_lock import NAME, holder_is_alive
 
 
-def heal(network: Network) -> Iterator[tuple[str, hold.Healed]]:
+def heal(network: Network) -> Iterator[tuple[str, state_directories.HealResult]]:
     """Yield the healing result for each host with an agent, then for the namespace.
 
     Raises NetworkError.
@@ -27,16 +27,21 @@ def heal(network: Network) -> Iterator[tuple[str, hold.Healed]]:
     place = f"namespace {namespace}"
     lease = _lease(cluster, namespace)
     spec = (lease or {}).get("spec") or {}
-    if spec.get("holderIdentity") and living(cluster, namespace, spec):
+    if spec.get("holderIdentity") and holder_is_alive(cluster, namespace, spec):
         run, _, owner = str(spec["holderIdentity"]).removeprefix("run ").partition(" of ")
-        yield place, hold.Healed(holder={"run": run, "owner": owner, "since": spec.get("acquireTime")})
+        yield (
+            place,
+            state_directories.HealResult(
+                holder={"run": run, "owner": owner, "since": spec.get("acquireTime")}
+            ),
+        )
         return
-    agents = Agents(
+    agents = AgentPods(
         cluster, network.place, run="heal", state=state_of(namespace), complaints=Path(os.devnull)
     )
     is_held = False
     for host in agents.take_over():
-        healed = _healed(agents, host)
+        healed = _heal_host(agents, host)
         is_held = is_held or healed.holder is not None or bool(healed.left)
         yield host, healed
     if is_held:
@@ -47,14 +52,14 @@ def heal(network: Network) -> Iterator[tuple[str, hold.Healed]]:
         version = lease["metadata"]["resourceVersion"]
         cluster.delete(LEASES, NAME, namespace, preconditions={"resourceVersion": version})
         undone.append(f"the namespace lock of {spec.get('holderIdentity') or 'an unknown run'}")
-    yield place, hold.Healed((*undone, *_hastened(cluster, namespace)))
+    yield place, state_directories.HealResult((*undone, *_replace_backed_off_pods(cluster, namespace)))
 
 
-def _healed(agents: Agents, host: str) -> hold.Healed:
+def _heal_host(agents: AgentPods, host: str) -> state_directories.HealResult:
     try:
         return agents.heal(host)
     except (NetworkError, ValueError, AttributeError) as error:
-        return hold.Healed(
+        return state_directories.HealResult(
             left=(f"the agent does not respond ({error}); it heals its faults when its lease expires",)
         )
 
@@ -62,13 +67,13 @@ def _healed(agents: Agents, host: str) -> hold.Healed:
 def _lease(cluster: Cluster, namespace: str) -> Json | None:
     try:
         return cluster.get(LEASES, NAME, namespace)
-    except ApiRefused as error:
+    except ApiError as error:
         if error.status != 404:
             raise
         return None
 
 
-def _hastened(cluster: Cluster, namespace: str) -> Iterator[str]:
+def _replace_backed_off_pods(cluster: Cluster, namespace: str) -> Iterator[str]:
     """Report pods in CrashLoopBackOff after kills, replacing those that have no data to lose."""
     for pod in map(pods.read, cluster.list(PODS, namespace)[0]):
         if pod.awaits_restart and pod.is_replaceable and not pod.keeps_data:

@@ -11,8 +11,8 @@ from dataclasses import dataclass
 from typing import Any
 
 HASH = "pod-template-hash"
-PUT_OFF = "CrashLoopBackOff"
-OVER = ("Succeeded", "Failed")
+CRASH_LOOP_BACKOFF = "CrashLoopBackOff"
+TERMINAL_PHASES = ("Succeeded", "Failed")
 STATIC = "kubernetes.io/config.hash"
 """The annotation with a static pod's UID on its host; its API mirror pod has a different UID."""
 KILLED = 137
@@ -54,12 +54,12 @@ class Pod:
     @property
     def is_in_backoff(self) -> bool:
         """Whether a container is in CrashLoopBackOff."""
-        return PUT_OFF in self.wrong
+        return CRASH_LOOP_BACKOFF in self.wrong
 
     @property
     def awaits_restart(self) -> bool:
         """Whether the only problem is CrashLoopBackOff caused by kills, so the pod will recover."""
-        return self.wrong == PUT_OFF and self.was_killed
+        return self.wrong == CRASH_LOOP_BACKOFF and self.was_killed
 
     @property
     def is_replaceable(self) -> bool:
@@ -81,7 +81,7 @@ def read(item: Mapping[str, Any]) -> Pod:
         for c in containers
         if c.get("state", {}).get("waiting")
     }
-    leaving = "deletionTimestamp" in meta or status.get("phase") in OVER
+    leaving = "deletionTimestamp" in meta or status.get("phase") in TERMINAL_PHASES
     phase = "being deleted" if "deletionTimestamp" in meta else str(status.get("phase", "Pending"))
     return Pod(
         name=meta["name"],
@@ -126,7 +126,7 @@ def _workload(meta: Mapping[str, Any]) -> tuple[str, str]:
     return owner["kind"], owner["name"]
 
 
-def chosen(pods: Iterable[Pod], find: Mapping[str, Any]) -> list[Pod]:
+def matching(pods: Iterable[Pod], find: Mapping[str, Any]) -> list[Pod]:
     """Return the pods that match all selectors in ``find``."""
     name = find.get("pod", "*")
     return [

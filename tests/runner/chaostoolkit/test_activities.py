@@ -342,7 +342,11 @@ def test_pauses_are_kept(opened):
         (deed("fail"), "required argument 'text' is missing"),
         (deed("answer", wrong=1), "argument 'wrong' is not part of the function signature"),
         (
-            {"name": "x", "type": "action", "provider": {"type": "python", "module": "fails_on_import", "func": "f"}},
+            {
+                "name": "x",
+                "type": "action",
+                "provider": {"type": "python", "module": "fails_on_import", "func": "f"},
+            },
             "the module 'fails_on_import' cannot be imported: RuntimeError: this module never imports",
         ),
         (

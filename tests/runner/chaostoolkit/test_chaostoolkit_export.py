@@ -7,12 +7,12 @@ import pytest
 from chaoslib import substitute
 from chaoslib.experiment import ensure_experiment_is_valid
 
-from runner.chaostoolkit.translation.exporting import export
-from runner.chaostoolkit.translation.importing import import_
-from runner.chaostoolkit.translation.reading import parse
+from runner.chaostoolkit.translation.experiment_parser import parse
+from runner.chaostoolkit.translation.exporter import export
+from runner.chaostoolkit.translation.importer import import_
 from runner.networks.drivers import nodes_of
-from runner.plan.make import make
-from runner.plan.picture import as_json
+from runner.plan.planner import make
+from runner.plan.render.formats import as_json
 from runner.scenario import load
 
 ROOT = Path(__file__).resolve().parents[3]

@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from runner.chaostoolkit import actions, discover, probes, steps
-from runner.scenario.reading import keys_of
+from runner.chaostoolkit import actions, discover, probes, step_arguments
+from runner.scenario.pydantic_errors import keys_of
 from runner.scenario.steps import STEP_KEYS
 
 CHAOS = Path(sys.executable).with_name("chaos")
@@ -30,7 +30,7 @@ def test_the_command_discovers_every_fault_with_its_arguments_and_help(tmp_path)
     assert code == 0, said
     found = json.loads((tmp_path / "discovery.json").read_text())
     offered = {a["name"]: a for a in found["activities"]}
-    assert set(offered) == {*steps.offered(), "heal", "wait", "expect", "proved"}
+    assert set(offered) == {*step_arguments.available_faults(), "heal", "wait", "expect", "proved"}
     assert "activity" not in offered
     of = {a["name"]: a for a in offered["partition"]["arguments"]}
     assert "default" not in of["for_"]
@@ -46,16 +46,16 @@ def test_the_distribution_names_the_extension_s_package_first():
 
 
 def test_no_field_of_a_fault_is_called_as_one_of_its_step():
-    for kind, fault in steps.offered().items():
+    for kind, fault in step_arguments.available_faults().items():
         own = set(keys_of(fault))
         assert not own & STEP_KEYS, kind
         assert not own & {"configuration", "secrets"}, f"{kind}: the toolkit's own names"
 
 
 def test_every_field_can_be_given():
-    for kind, fault in steps.offered().items():
+    for kind, fault in step_arguments.available_faults().items():
         given = set(inspect.signature(getattr(actions, kind)).parameters)
-        assert {steps.spelt(key) for key in keys_of(fault)} <= given
+        assert {step_arguments.argument_name(key) for key in keys_of(fault)} <= given
         assert {"name", "at", "when", "within", "repeat", "configuration"} <= given
         assert ("for_" in given) is not fault.momentary
 

@@ -11,8 +11,8 @@ from random import Random
 import pytest
 from chaoslib.experiment import ensure_experiment_is_valid
 
-from runner.chaostoolkit.translation.importing import import_
-from runner.chaostoolkit.translation.reading import ExperimentError, parse, read
+from runner.chaostoolkit.translation.experiment_parser import ExperimentError, parse, read
+from runner.chaostoolkit.translation.importer import import_
 from runner.scenario import load
 
 EXPERIMENTS = sorted((Path(__file__).parent / "experiments").iterdir())

@@ -7,11 +7,11 @@ import sys
 from types import SimpleNamespace
 
 import pytest
-from good_file import GOOD, ROOT
 from typer.testing import CliRunner
 
 from runner.cli.app import app
 from runner.cli.shared import trial_runner
+from tests.runner.cli.valid_scenario import GOOD, ROOT
 
 
 def verdict_of(word, code, *, seed=7, recovery=1.0):

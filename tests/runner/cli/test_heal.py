@@ -9,7 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from runner.networks import hold, orphans
+from runner.networks import orphans
+from runner.networks.agents import state_directories
 
 
 @pytest.fixture
@@ -129,8 +130,8 @@ def test_heal_undoes_what_a_folder_records(call, agent, folder, monkeypatch):
 
 def test_heal_says_who_still_holds_a_network(call, agent, monkeypatch):
     holder = {"run": "one.abc", "owner": "me (pid 7 on east)", "since": "2026-01-01T00:00:00Z", "pid": 9}
-    held = [(Path("/run/seatrial/x"), hold.Healed(holder=holder))]
-    monkeypatch.setattr(hold, "heal_all", lambda: iter(held))
+    held = [(Path("/run/seatrial/x"), state_directories.HealResult(holder=holder))]
+    monkeypatch.setattr(state_directories, "heal_all", lambda: iter(held))
     done = call("heal")
     assert done.exit_code == 0, done.stdout
     said = " ".join(done.stdout.split())

@@ -2,7 +2,7 @@
 
 import json
 
-from good_file import GOOD, ROOT
+from tests.runner.cli.valid_scenario import GOOD, ROOT
 
 
 def test_list_shipped(call):

@@ -16,7 +16,7 @@ def test_a_plan_with_a_drawn_seed_says_how_to_run_it(call, folder):
 def test_a_plan_says_what_control_groups_here_cannot_do(call, folder, monkeypatch):
     text = (folder / "good.yaml").read_text().replace("partition: halves", "starve: {of: n1, cpu: 20%}")
     (folder / "tight.yaml").write_text(text)
-    monkeypatch.setattr("faults.agent.holds.limits.groups.find", list)
+    monkeypatch.setattr("faults.agent.conditions.limits.cgroups.find", list)
     said = " ".join(call("plan", "tight.yaml").stdout.split())
     assert "split: this machine cannot inject the fault: this machine has no cgroup controller cpu" in said
 

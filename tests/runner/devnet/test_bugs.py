@@ -13,7 +13,7 @@ import pytest
 from runner.devnet.bugs import as_json, build, catalogue
 from runner.devnet.config import BadConfig, Config
 from runner.devnet.core import Core
-from runner.devnet.sim import Simulation
+from runner.devnet.simulation import Simulation
 
 # A bug of one's own looks like this.
 MINE = """

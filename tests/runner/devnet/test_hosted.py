@@ -6,14 +6,19 @@ from runner.devnet import hosted
 
 
 def test_a_range_in_a_host_name_stands_for_several():
-    assert hosted.spread(["boot", "n-{9..11}.chain"]) == ["boot", "n-9.chain", "n-10.chain", "n-11.chain"]
+    assert hosted.expand_ranges(["boot", "n-{9..11}.chain"]) == [
+        "boot",
+        "n-9.chain",
+        "n-10.chain",
+        "n-11.chain",
+    ]
 
 
 def test_a_node_is_the_one_whose_address_is_its_own(monkeypatch):
     known = {"a.chain": "192.0.2.1", "b.chain": "127.0.0.7"}
     monkeypatch.setattr(hosted, "address_of", known.get)
-    monkeypatch.setattr(hosted, "TOGETHER_S", 0.0)
-    own, found = hosted.look_around(["a.chain", "b.chain", "c.chain"])
+    monkeypatch.setattr(hosted, "PEER_DNS_WAIT_S", 0.0)
+    own, found = hosted.resolve_hosts(["a.chain", "b.chain", "c.chain"])
     assert own == "b.chain"
     assert found == known
 
@@ -22,12 +27,12 @@ def test_a_name_that_still_stands_for_a_predecessor_is_asked_for_again(monkeypat
     answers = iter(["192.0.2.1", "192.0.2.1", "127.0.0.7"])
     monkeypatch.setattr(hosted, "address_of", lambda _: next(answers))
     monkeypatch.setattr(hosted, "PAUSE_S", 0.0)
-    assert hosted.look_around(["a.chain"]) == ("a.chain", {"a.chain": "127.0.0.7"})
+    assert hosted.resolve_hosts(["a.chain"]) == ("a.chain", {"a.chain": "127.0.0.7"})
 
 
 def test_a_stranger_is_no_node(monkeypatch, capsys):
-    monkeypatch.setattr(hosted, "OWN_S", 0.0)
+    monkeypatch.setattr(hosted, "OWN_DNS_TIMEOUT_S", 0.0)
     monkeypatch.setattr(hosted, "address_of", lambda _: "192.0.2.1")
-    monkeypatch.setattr(hosted, "end_when_told", lambda: None)
+    monkeypatch.setattr(hosted, "exit_on_signal", lambda: None)
     assert hosted.main(["a", "b"]) == 2
     assert "none of a, b resolves to this host" in capsys.readouterr().err

@@ -11,9 +11,9 @@ import subprocess
 import sys
 
 import pytest
-from processes import PORT, Nodes, address, wait_for
 
 from runner.devnet.frames import Frame, Hello, encode
+from tests.runner.devnet.processes import PORT, Nodes, address, wait_for
 
 
 @pytest.fixture

@@ -14,7 +14,8 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from processes import address, wait_for
+
+from tests.runner.devnet.processes import address, wait_for
 
 pytestmark = [
     pytest.mark.root,

@@ -74,7 +74,7 @@ def test_one_that_was_killed_is_started_again(asked):
 
 
 def test_one_that_owes_an_answer_for_too_long_is_killed(asked, monkeypatch):
-    monkeypatch.setattr(activity_process, "LATE_S", 0.5)
+    monkeypatch.setattr(activity_process, "GRACE_S", 0.5)
     asked.until(asked.run("true"))
     hangs = asked.run("sleep", "300", within_s=1.5)
     os.kill(pid_of(asked, hangs), signal.SIGSTOP)
@@ -85,12 +85,12 @@ def test_one_that_owes_an_answer_for_too_long_is_killed(asked, monkeypatch):
 def test_one_that_ends_each_time_is_not_started_for_ever(asked, monkeypatch):
     monkeypatch.setattr(activity_process, "ARGV", [sys.executable, "-c", "raise SystemExit(7)"])
     said = []
-    for _ in range(activity_process.STARTS + 1):
+    for _ in range(activity_process.MAX_STARTS + 1):
         answers = asked.run("true")
         asked.until(answers)
         said.append(answers[0]["why"])
     assert "exited with code 7" in said[0]
-    assert said[-1] == f"the activity worker process exited {activity_process.STARTS} times"
+    assert said[-1] == f"the activity worker process exited {activity_process.MAX_STARTS} times"
 
 
 def test_who_still_waits_when_it_is_closed_is_told_so(asked):

@@ -6,10 +6,10 @@ from pathlib import Path
 
 import pytest
 
-from runner.engine.credentials import Unset, headers_of, missing
-from runner.engine.questions import NodeQuestion, entry, questions
-from runner.engine.sampler import Sampler
-from runner.networks import inbound
+from runner.engine.credentials import CredentialUnavailable, headers_of, missing_variables
+from runner.engine.observe.queries import NodeQuery, build_queries, fetch_entry
+from runner.engine.observe.sampler import Sampler
+from runner.networks.agents import redaction
 from runner.redaction import redact, register
 from runner.scenario import load
 
@@ -48,12 +48,12 @@ def test_each_kind_of_credential_becomes_its_header(tmp_path, monkeypatch):
 
 def test_a_variable_that_is_not_set_is_said_before_anything_starts(monkeypatch):
     monkeypatch.delenv("NOBODYS", raising=False)
-    (problem,) = missing(ask("token: {env: NOBODYS}").network.observe)
+    (problem,) = missing_variables(ask("token: {env: NOBODYS}").network.observe)
     assert "NOBODYS" in problem
 
 
 def test_a_file_that_is_not_there_yet_is_no_end(tmp_path):
-    with pytest.raises(Unset, match="cookie cannot be read"):
+    with pytest.raises(CredentialUnavailable, match="cookie cannot be read"):
         headers_of(ask("login: {file: cookie}").network.observe[0], tmp_path, put)
 
 
@@ -80,11 +80,13 @@ def test_a_secret_that_is_written_out_is_refused():
 )
 def test_what_a_node_gives_back_of_a_secret_is_taken_out(outcome, body):
     scenario = ask("every: 1s")
-    sampler = Sampler(("n1",), questions(scenario, ("n1",)))
+    sampler = Sampler(("n1",), build_queries(scenario, ("n1",)))
     register("from-outside")
     text = body if isinstance(body, str) else json.dumps(body)
     sample = {"at": 1.0, "answers": {"n1": outcome}, "bodies": {"n1": text}}
-    out = json.dumps(sampler.convert(inbound.parse(json.dumps(sample).encode()), 1.0, lambda node, at: at, None))
+    out = json.dumps(
+        sampler.convert(redaction.parse(json.dumps(sample).encode()), 1.0, lambda node, at: at, None)
+    )
     assert "from-outside" not in out
     assert "***" in out
 
@@ -92,9 +94,9 @@ def test_what_a_node_gives_back_of_a_secret_is_taken_out(outcome, body):
 def test_a_command_has_its_secrets_in_its_environment(monkeypatch):
     monkeypatch.setenv("MINE", "from-outside")
     scenario = ask("env: {PASSWORD: {env: MINE}, LANG: C}", way="command: [tool, $name]")
-    (one,) = questions(scenario, ("n1",))["n1"]
-    assert isinstance(one, NodeQuestion)
-    made = entry(one, 0.5, Path("/home"), "10.0.0.1", lambda text: text.replace("$name", "n1"))
+    (one,) = build_queries(scenario, ("n1",))["n1"]
+    assert isinstance(one, NodeQuery)
+    made = fetch_entry(one, 0.5, Path("/home"), "10.0.0.1", lambda text: text.replace("$name", "n1"))
     assert made["command"] == ["tool", "n1"]
     assert made["env"] == {"PASSWORD": "from-outside", "LANG": "C"}
     assert "port" not in made

@@ -4,11 +4,11 @@ from itertools import pairwise
 
 import pytest
 
-from runner.engine import live
-from runner.engine.windows import closes_at
+from runner.engine import live_run
+from runner.engine.end_time import closes_at
 from runner.judge.judge import judge
-from runner.networks.link import LinkError
-from tests.builders.driven_run import driven
+from runner.networks.agents.link import LinkError
+from tests.builders.simulated_engine import simulated_run
 
 SPLIT = {"name": "split", "at": "5s", "for": "20s", "partition": "halves"}
 RECOVERS = {"after": "split", "within": "5s", "hold": "3s", "that": "connected"}
@@ -19,7 +19,7 @@ NEVER = {"before": "faults", "within": "8s", "that": "height >= 1000"}
 @pytest.fixture
 def run(monkeypatch, tmp_path):
     """A run with a split of 20 s, which is looked at for 8 s more."""
-    with driven(monkeypatch, tmp_path, lease_s=8.0, timeline=[SPLIT], expect=[APART, RECOVERS]) as run:
+    with simulated_run(monkeypatch, tmp_path, lease_s=8.0, timeline=[SPLIT], expect=[APART, RECOVERS]) as run:
         yield run
 
 
@@ -44,7 +44,7 @@ def test_the_lease_is_renewed_four_times_before_it_would_end_however_the_run_goe
 
 def test_when_a_plan_closes_is_found_once(run, monkeypatch):
     found = []
-    monkeypatch.setattr(live, "closes_at", lambda *asked: found.append(closes_at(*asked)) or found[-1])
+    monkeypatch.setattr(live_run, "closes_at", lambda *asked: found.append(closes_at(*asked)) or found[-1])
     assert run.end() == ("plan", "")
     assert found == [34.0]
 
@@ -75,7 +75,7 @@ def test_the_lease_is_kept_while_much_has_to_be_caught_up_with(run):
 )
 def test_what_ends_a_run_in_the_middle_of_a_fault(monkeypatch, tmp_path, does, why, detail):
     limits = {"lose_quorum": True, "blind": "2s"}
-    with driven(monkeypatch, tmp_path, lease_s=8.0, timeline=[SPLIT], limits=limits) as run:
+    with simulated_run(monkeypatch, tmp_path, lease_s=8.0, timeline=[SPLIT], limits=limits) as run:
         run.clock.at(10.0, lambda: does(run))
         ended = run.end()
         assert ended[0] == why
@@ -86,12 +86,12 @@ def test_what_ends_a_run_in_the_middle_of_a_fault(monkeypatch, tmp_path, does, w
 
 def test_a_run_takes_no_longer_than_its_limit(monkeypatch, tmp_path):
     limits = {"lose_quorum": True, "time": "12s"}
-    with driven(monkeypatch, tmp_path, timeline=[SPLIT], limits=limits) as run:
+    with simulated_run(monkeypatch, tmp_path, timeline=[SPLIT], limits=limits) as run:
         assert run.end() == ("timeout", "the run took longer than 12 s")
 
 
 def test_a_steady_state_that_does_not_come_ends_the_run_before_any_fault(monkeypatch, tmp_path):
-    with driven(monkeypatch, tmp_path, timeline=[SPLIT], expect=[NEVER]) as run:
+    with simulated_run(monkeypatch, tmp_path, timeline=[SPLIT], expect=[NEVER]) as run:
         why, detail = run.end()
         assert why == "abort"
         assert detail.startswith("the steady state was not reached: ")
@@ -99,7 +99,7 @@ def test_a_steady_state_that_does_not_come_ends_the_run_before_any_fault(monkeyp
 
 
 def test_a_node_that_ends_before_the_steady_state_ends_the_run(monkeypatch, tmp_path):
-    with driven(monkeypatch, tmp_path, timeline=[SPLIT], expect=[NEVER]) as run:
+    with simulated_run(monkeypatch, tmp_path, timeline=[SPLIT], expect=[NEVER]) as run:
         monkeypatch.setattr(run.hosts, "_members", lambda nodes: {n: [] for n in nodes})
         run.clock.at(1.0, lambda: run.hosts.tell("exited", node="n2", code=1))
         assert run.end() == ("error", "n2 ended by itself before the steady state")
@@ -116,7 +116,7 @@ def test_hosts_that_are_away_are_waited_for_and_any_other_refusal_ends_the_run(r
 
 def test_an_abort_condition_ends_the_run_once_it_has_held(monkeypatch, tmp_path):
     abort = [{"when": "components == 2", "hold": "3s"}]
-    with driven(monkeypatch, tmp_path, timeline=[SPLIT], abort=abort) as run:
+    with simulated_run(monkeypatch, tmp_path, timeline=[SPLIT], abort=abort) as run:
         why, detail = run.end()
         assert (why, detail[:21]) == ("abort", "abort condition held:")
         assert run.when("heal") == [pytest.approx(8.0, abs=0.6)]

@@ -5,7 +5,7 @@ import pytest
 from faults.model import NetworkModel
 from runner.engine.clock import RunClock
 from runner.engine.scheduler import Scheduler
-from runner.networks.link import LinkError
+from runner.networks.agents.link import LinkError
 from runner.plan.changes import change_at
 from tests.builders.plans import plan, step
 

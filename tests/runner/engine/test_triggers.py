@@ -4,7 +4,7 @@ from itertools import pairwise
 
 import pytest
 
-from tests.builders.driven_run import EVERY_S, driven
+from tests.builders.simulated_engine import EVERY_S, simulated_run
 
 SEEN_WITHIN_S = EVERY_S + 0.15
 """The next sample, and how far ahead of it a change is set."""
@@ -12,7 +12,9 @@ SPLIT = {"name": "split", "for": "5s", "partition": "halves"}
 
 
 def test_a_step_starts_when_its_condition_is_seen(monkeypatch, tmp_path):
-    with driven(monkeypatch, tmp_path, timeline=[{**SPLIT, "when": "height >= 9", "within": "60s"}]) as run:
+    with simulated_run(
+        monkeypatch, tmp_path, timeline=[{**SPLIT, "when": "height >= 9", "within": "60s"}]
+    ) as run:
         assert run.end() == ("plan", "")
         begun, healed = run.when("model")[:2]
         assert 9 < begun < 9 + SEEN_WITHIN_S
@@ -22,7 +24,7 @@ def test_a_step_starts_when_its_condition_is_seen(monkeypatch, tmp_path):
 
 def test_a_condition_that_is_not_met_in_time_ends_the_run(monkeypatch, tmp_path):
     waits = {**SPLIT, "when": "height >= 900", "within": "6s"}
-    with driven(monkeypatch, tmp_path, timeline=[waits]) as run:
+    with simulated_run(monkeypatch, tmp_path, timeline=[waits]) as run:
         why, detail = run.end()
         assert why == "abort"
         assert detail.startswith("'split' was never started: its condition was not met within 6s")
@@ -33,7 +35,7 @@ def test_a_condition_that_is_not_met_in_time_ends_the_run(monkeypatch, tmp_path)
 
 def test_a_fault_ends_as_soon_as_its_until_is_seen(monkeypatch, tmp_path):
     split = {**SPLIT, "at": "1s", "for": "60s", "until": "components == 2"}
-    with driven(monkeypatch, tmp_path, timeline=[split]) as run:
+    with simulated_run(monkeypatch, tmp_path, timeline=[split]) as run:
         assert run.end() == ("plan", "")
         begun, healed = run.when("model")[:2]
         assert begun < healed < begun + SEEN_WITHIN_S + 1
@@ -45,7 +47,7 @@ ROLL = {"name": "rolling", "at": "1s", "for": "1s", "isolate": {"of": "nodes"}}
 
 def test_a_roll_goes_on_when_the_last_node_is_seen_to_be_back(monkeypatch, tmp_path):
     roll = {**ROLL, "roll": {"next": "connected", "within": "10s"}}
-    with driven(monkeypatch, tmp_path, timeline=[roll]) as run:
+    with simulated_run(monkeypatch, tmp_path, timeline=[roll]) as run:
         assert run.end() == ("plan", "")
         cut = [m["t"] for m in run.events("model") if m["state"]]
         assert len(cut) == 4
@@ -54,14 +56,14 @@ def test_a_roll_goes_on_when_the_last_node_is_seen_to_be_back(monkeypatch, tmp_p
 
 def test_a_roll_asks_those_alone_whom_it_hit_last(monkeypatch, tmp_path):
     roll = {**ROLL, "roll": {"next": "height >= 1", "within": "5s"}}
-    with driven(monkeypatch, tmp_path, timeline=[roll]) as run:
+    with simulated_run(monkeypatch, tmp_path, timeline=[roll]) as run:
         run.clock.at(0.5, lambda: setattr(run.hosts, "silent", frozenset({"n4"})))
         assert run.end() == ("plan", "")
 
 
 def test_a_roll_whose_next_does_not_come_ends_the_run_and_says_where(monkeypatch, tmp_path):
     roll = {**ROLL, "roll": {"next": "height >= 900", "within": "4s"}}
-    with driven(monkeypatch, tmp_path, timeline=[roll]) as run:
+    with simulated_run(monkeypatch, tmp_path, timeline=[roll]) as run:
         why, detail = run.end()
         assert why == "abort"
         assert detail.startswith(
@@ -72,5 +74,5 @@ def test_a_roll_whose_next_does_not_come_ends_the_run_and_says_where(monkeypatch
 def test_an_abort_condition_must_hold_for_its_time_without_a_break(monkeypatch, tmp_path):
     flap = {**SPLIT, "at": "1s", "for": "12s", "flap": {"every": "4s", "for": "2s"}}
     abort = [{"when": "components == 2", "hold": "3s"}]
-    with driven(monkeypatch, tmp_path, timeline=[flap], abort=abort) as run:
+    with simulated_run(monkeypatch, tmp_path, timeline=[flap], abort=abort) as run:
         assert run.end() == ("plan", "")

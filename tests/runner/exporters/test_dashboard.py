@@ -7,13 +7,13 @@ from collections.abc import Mapping
 from typing import get_type_hints
 
 import pytest
-from exported import VERDICT, event, model, run, step
 from pydantic import ConfigDict, TypeAdapter
 
 from runner.exporters.metrics import Metrics
-from runner.exporters.prometheus import Page
-from tests.builders.dashboards import DASHBOARD, PANELS, answers, marks, queries
+from runner.exporters.prometheus import MetricsEndpoint
+from tests.builders.grafana_dashboard import DASHBOARD, PANELS, annotation_values, panel_values, queries
 from tests.builders.prometheus import prometheus
+from tests.runner.exporters.event_builders import VERDICT, event, model, run, step
 
 OF_PROMETHEUS = {"step", "titleFormat", "textFormat", "tagKeys"}
 """What an annotation has for this data source alone, which the types leave open."""
@@ -106,7 +106,7 @@ def test_grafanas_makers_know_all_that_is_in_it():
 
 @pytest.mark.long
 def test_faults_between_two_scrapes_and_what_happens_between_trials_are_seen(tmp_path):
-    page, pause = Page("127.0.0.1", 0), threading.Event()
+    page, pause = MetricsEndpoint("127.0.0.1", 0), threading.Event()
     page.send([run(), step()])
     with prometheus(tmp_path, page.port) as ask:
         while not ask("seatrial_fault_begun_total == 0"):
@@ -114,10 +114,10 @@ def test_faults_between_two_scrapes_and_what_happens_between_trials_are_seen(tmp
         waits = event("waiting", 6.0, why="quiet hours", until="2026-11-24T11:00:00+00:00")
         answer = event("gate", 7.0, gate="release", answer="do not launch", reasons=[])
         page.send([model(2.0), model(4.0), waits, answer])
-        while not (short := marks(ask, "Short faults")):
+        while not (short := annotation_values(ask, "Short faults")):
             pause.wait(0.1)
-        told = {title: answers(ask, title) for title in ("Gate", "Waiting", "Next trial")}
-        long = marks(ask, "Faults")
+        told = {title: panel_values(ask, title) for title in ("Gate", "Waiting", "Next trial")}
+        long = annotation_values(ask, "Faults")
     page.close()
     assert set(short) == {"split"}
     assert long == {}

@@ -16,7 +16,7 @@ from runner.networks.fingerprints import NodeProgram, of_command, of_image, of_p
 
 def told(programs):
     events = queue.SimpleQueue()
-    fingerprints.tell(programs, events.put)
+    fingerprints.emit_programs(programs, events.put)
     event = events.get(timeout=20)
     assert event["event"] == "programs"
     return event["programs"]

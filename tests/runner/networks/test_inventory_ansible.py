@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from runner.networks.inventory.ansible import read
-from runner.networks.inventory.host import Host, InventoryError, by_word
+from runner.networks.inventory.host import Host, InventoryError, hosts_by_selector
 
 INI = """
 ; mail
@@ -57,7 +57,7 @@ def test_hosts_have_their_own_variables_and_those_of_the_groups_above(text):
     assert hosts["www02.example.com"] == Host(name="www02.example.com", user="www", groups=web)
     assert hosts["jumper"] == Host(name="jumper", address="192.0.2.50", port=5555, user="admin", groups=web)
     assert hosts["badwolf.example.com"].port == 5309
-    means = by_word(list(hosts.values()))
+    means = hosts_by_selector(list(hosts.values()))
     assert set(means["usa"]) == {"jumper"} | www | db
     assert set(means["all"]) == hosts.keys()
     assert means["jumper"] == ("jumper",)

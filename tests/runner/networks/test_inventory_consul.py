@@ -15,8 +15,8 @@ from urllib.parse import parse_qs, urlsplit
 import pytest
 
 from runner.networks.inventory import consul
+from runner.networks.inventory.config import ConsulService
 from runner.networks.inventory.host import InventoryError
-from runner.networks.inventory.written import ConsulService
 
 
 def instance(node, *, status="passing", tags=("validator",), meta=None, service_address="172.17.0.2", **more):

@@ -8,10 +8,10 @@ import subprocess
 
 import pytest
 
+from runner.networks.inventory.allowlist import allowed_hosts, matcher, to_host_name
+from runner.networks.inventory.config import TerraformState
 from runner.networks.inventory.host import InventoryError
-from runner.networks.inventory.machine import allowed, matcher, named
-from runner.networks.inventory.terraform import _known, machines, read
-from runner.networks.inventory.written import TerraformState
+from runner.networks.inventory.terraform import _machine_types, machines, read
 
 
 def resource(kind, values, *, name="node", module="", index=None, **more):
@@ -123,7 +123,7 @@ def test_the_usual_providers_need_no_words(kind, values, name, address, zone):
 
 
 def test_what_is_known_of_providers_is_whole():
-    for kind, about in _known().items():
+    for kind, about in _machine_types().items():
         assert {"address", "name"} <= about.keys() <= {"address", "name", "zone", "labels", "tags", "user"}, (
             kind
         )
@@ -210,24 +210,24 @@ def test_only_what_is_allowed_has_to_be_right():
         server("a", "192.0.2.1"), server("b", ""), server("c", "192.0.2.3"), server("c", "192.0.2.4")
     )
     found = machines(text, wanted())
-    assert [(host.name, host.address, host.source) for host in allowed(found, ["a*"])] == [
+    assert [(host.name, host.address, host.source) for host in allowed_hosts(found, ["a*"])] == [
         ("a", "192.0.2.1", "hcloud_server.node")
     ]
-    assert allowed(found, []) == []
+    assert allowed_hosts(found, []) == []
     for pattern, said in {
         "b": "has no address",
         "c": "two machines are named 'c'",
         "d": "'d' matches no machine",
     }.items():
         with pytest.raises(InventoryError, match=said):
-            allowed(found, [pattern])
+            allowed_hosts(found, [pattern])
 
 
 def test_a_pattern_has_one_special_character():
     assert matcher(["n[1].x*"]).fullmatch("n[1].x-y")
     assert not matcher(["n[1].x*", "b"]).fullmatch("n1.x")
     assert not matcher(["test"]).fullmatch("test-prod")
-    assert named('-oProxyCommand="x y"') == "oProxyCommand-x-y"
+    assert to_host_name('-oProxyCommand="x y"') == "oProxyCommand-x-y"
 
 
 CONFIGURATION = """

@@ -5,9 +5,9 @@ from __future__ import annotations
 from types import SimpleNamespace
 
 from runner.networks.description import Group, Network
-from runner.networks.kubernetes.cluster import Cluster
+from runner.networks.kubernetes.api_client import Cluster
 from runner.networks.kubernetes.driver import KubernetesDriver
-from runner.networks.kubernetes.healing import _hastened
+from runner.networks.kubernetes.healing import _replace_backed_off_pods
 from runner.networks.kubernetes.pods import read
 
 ITEM = {
@@ -64,7 +64,7 @@ def test_no_pod_is_deleted_by_force():
     driver._cluster, driver._follower = cluster, SimpleNamespace(pod_of=lambda name: pod)
     driver._renew("v-0")
     driver._hasten("v-0")
-    assert [*_hastened(cluster, "net")] == [
+    assert [*_replace_backed_off_pods(cluster, "net")] == [
         "v-0 was kept down: deleted the pod, so that its StatefulSet replaces it"
     ]
     assert len(cluster.graces) == 3

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from runner.networks.kubernetes.pods import Pod, chosen, node_for, nodes_of, read
+from runner.networks.kubernetes.pods import Pod, matching, node_for, nodes_of, read
 
 
 def pod(name: str, owner: tuple[str, str] | None = None, *, host: str = "h1", age: int = 0, **meta) -> Pod:
@@ -72,7 +72,7 @@ def test_a_group_means_those_that_fit_all_it_says():
     ]
 
     def names(**find) -> list[str]:
-        return [p.name for p in chosen(there, find)]
+        return [p.name for p in matching(there, find)]
 
     assert names(statefulset="v") == ["v-0", "v-1"]
     assert names(statefulset="v", labels={"role": "miner"}) == ["v-0"]

@@ -4,8 +4,8 @@ import json
 
 import pytest
 
-from runner.observers.answers import http, rpc
-from runner.observers.observer import LONGEST_TEXT, Observer, Reading, Senseless, catalogue
+from runner.observers.http_json import http, rpc
+from runner.observers.observer import MAX_TEXT_LENGTH, InvalidResponse, Observer, Reading, catalogue
 
 
 def said(document, facts, **more):
@@ -122,7 +122,7 @@ def test_a_call_by_get_may_be_refused_too():
     ],
 )
 def test_an_answer_that_cannot_be_read_says_what_it_is_instead(body, why):
-    with pytest.raises(Senseless) as caught:
+    with pytest.raises(InvalidResponse) as caught:
         http("/", 80, {"height": "height"}).reading(body)
     assert why in str(caught.value)
     assert len(str(caught.value)) < 200
@@ -148,11 +148,11 @@ def test_long_texts_that_differ_only_at_their_end_stay_different():
     texts = ["x" * 600 + end for end in "ab"]
     first, second = (said({"t": text}, {"state": "t"}).facts["state"] for text in texts)
     assert first != second
-    assert len(first) == LONGEST_TEXT
+    assert len(first) == MAX_TEXT_LENGTH
 
 
 def test_an_observer_in_python_may_raise_and_say_what_it_likes():
     assert Observer("x", 1, "/", lambda body: Reading({"a": [1, "b"]})).reading("").facts == {"a": [1, "b"]}
     for wrong in (lambda body: {}["a"], lambda body: None, lambda body: body.nothing):
-        with pytest.raises(Senseless, match="cannot be parsed"):
+        with pytest.raises(InvalidResponse, match="cannot be parsed"):
             Observer("x", 1, "/", wrong).reading("")

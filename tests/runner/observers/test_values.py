@@ -4,8 +4,8 @@ import math
 
 import pytest
 
-from runner.observers.places import NoPlace, check, find
-from runner.observers.values import Unreadable, height, moment, plain
+from runner.observers.json_path import InvalidJsonPath, check, find
+from runner.observers.values import InvalidValue, parse_height, parse_timestamp, to_scalar
 
 
 @pytest.mark.parametrize(
@@ -35,22 +35,22 @@ from runner.observers.values import Unreadable, height, moment, plain
     ],
 )
 def test_a_value_is_what_was_meant(written, meant):
-    value = plain(written)
+    value = to_scalar(written)
     assert value == meant
     assert type(value) is type(meant)
 
 
 def test_a_version_is_no_fraction():
-    assert plain("1.10", fractions=False) == "1.10"
+    assert to_scalar("1.10", fractions=False) == "1.10"
 
 
 def test_what_is_no_number_is_no_height():
-    assert height("100.0") == 100
+    assert parse_height("100.0") == 100
     for wrong in ("abc", 1.5, True, [1, 2], "1" * 40):
-        with pytest.raises(Unreadable):
-            height(wrong)
-    with pytest.raises(Unreadable):
-        plain(math.inf)
+        with pytest.raises(InvalidValue):
+            parse_height(wrong)
+    with pytest.raises(InvalidValue):
+        to_scalar(math.inf)
 
 
 @pytest.mark.parametrize(
@@ -67,14 +67,14 @@ def test_what_is_no_number_is_no_height():
     ],
 )
 def test_times_are_read_in_every_unit(written):
-    assert moment(written) == pytest.approx(1767323045)
+    assert parse_timestamp(written) == pytest.approx(1767323045)
 
 
 def test_a_time_that_there_never_was_is_none():
     for wrong in ("0001-01-01T00:00:00Z", "1970-01-01T00:00:00Z", "soon"):
-        with pytest.raises(Unreadable):
-            moment(wrong)
-    assert moment(12.5) is None
+        with pytest.raises(InvalidValue):
+            parse_timestamp(wrong)
+    assert parse_timestamp(12.5) is None
 
 
 ANSWER = {
@@ -119,5 +119,5 @@ def test_what_is_not_there_is_not_denied():
 
 def test_what_is_neither_says_so():
     check("a.b c.d")
-    with pytest.raises(NoPlace, match="neither a dotted JSON path nor valid JMESPath"):
+    with pytest.raises(InvalidJsonPath, match="neither a dotted JSON path nor valid JMESPath"):
         check("result.peers[")

@@ -2,9 +2,9 @@
 
 import pytest
 
-from runner.judge.history import History
+from runner.judge.expressions import evaluate
 from runner.judge.judge import view_of
-from runner.judge.that import evaluate
+from runner.judge.state.history import History
 from runner.predicates.predicate import Answer
 from tests.builders.journals import that
 from tests.builders.polled_chains import PolledChains, main_chain

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from runner.engine.agent_events import PASSED_ON
-from runner.judge.account import HANDLED
+from runner.engine.agent_events import JOURNALLED_EVENTS
+from runner.judge.state.index import HANDLED
 from tests.builders.event_types import TYPES, type_errors
 
 ROOT = Path(__file__).parents[3]
@@ -37,7 +37,7 @@ def test_a_wrong_kind_field_or_type_is_found(event):
 
 
 def test_every_relayed_or_judged_event_has_a_type():
-    assert {*PASSED_ON, *HANDLED} <= TYPES.keys()
+    assert {*JOURNALLED_EVENTS, *HANDLED} <= TYPES.keys()
 
 
 def test_the_documentation_lists_every_event():

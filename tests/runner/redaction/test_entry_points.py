@@ -7,14 +7,14 @@ import string
 import pytest
 
 from faults.agent.excerpt import excerpt
-from runner.networks import inbound
+from runner.networks.agents import redaction
 from runner.redaction import Redactor, redact, register
 
 TOKEN = "Zq7Kp2Xw9Lm4Vt8Rb3Nc6Yd1Hf5Gj0Ss"
 
 
 def received(message):
-    return inbound.parse(json.dumps(message).encode())
+    return redaction.parse(json.dumps(message).encode())
 
 
 @pytest.mark.parametrize("kept", [1, 3, 7, 20])

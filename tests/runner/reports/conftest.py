@@ -1,7 +1,8 @@
 """Fixtures with a fresh copy of the example run."""
 
 import pytest
-from written_run import failed, judged, written
+
+from tests.runner.reports.example_run import failed, judged, written
 
 
 @pytest.fixture

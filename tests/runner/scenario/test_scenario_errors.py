@@ -6,9 +6,9 @@ In the texts ``«`` stands before the place where the problem must be.
 from __future__ import annotations
 
 import pytest
-from scenario_texts import NETWORK, marked, scenario
 
 from runner.scenario import load
+from tests.runner.scenario.scenario_texts import NETWORK, marked, scenario
 
 SPLIT = "{at: 10s, for: 20s, partition: halves, name: split}"
 TWO = "network:\n  driver: local\n  nodes:\n    - {group: a, names: a, count: 2, use: devnet}\n"

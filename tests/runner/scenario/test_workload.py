@@ -1,11 +1,11 @@
 """``workload`` as people write it, and its presets."""
 
 import pytest
-from scenario_texts import marked, scenario
 
 from runner.scenario import load
-from runner.scenario.load_fields import SendFields
 from runner.scenario.workload import load_preset, presets
+from runner.scenario.workload_fields import SendFields
+from tests.runner.scenario.scenario_texts import marked, scenario
 
 OWN = "{send: {http: /x?$key, ports: {rpc: 1}}}"
 

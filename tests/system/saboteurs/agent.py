@@ -19,10 +19,10 @@ ROOT = Path(__file__).resolve().parents[3]
 sys.path.insert(0, str(ROOT))
 
 from faults.agent import timeline  # noqa: E402
-from faults.agent.clockline import error_at  # noqa: E402
-from faults.agent.eye import observe  # noqa: E402
-from faults.agent.lapses import Lapses  # noqa: E402
-from faults.agent.loop import now  # noqa: E402
+from faults.agent.event_loop import now  # noqa: E402
+from faults.agent.fault_lapses import Lapses  # noqa: E402
+from faults.agent.monitor import sampler  # noqa: E402
+from faults.agent.skew_formula import offset_at  # noqa: E402
 
 LATE_S = 2.5
 EARLY_S = 1.5
@@ -51,7 +51,7 @@ def reports(self, change, before):
             self._emit("resumed", node=name, pids=pids[name], leaked_s=0.0)
     bent, unbent = change.state.get("clocks") or {}, before.get("clocks") or {}
     for name in {*bent, *unbent}:
-        ns = round(error_at(bent[name], now()) * 1e9) if name in bent else 0
+        ns = round(offset_at(bent[name], now()) * 1e9) if name in bent else 0
         self._emit(
             "clock", node=name, pids=pids[name], offset_ns=[[p, ns] for p in pids[name]], expected_ns=ns,
             restored=name not in bent, problems=[],
@@ -175,7 +175,7 @@ def stays(self, change, done):
     began(self, change, done)
 
 
-honest_close = observe.RoundObserver._close
+honest_close = sampler.RoundObserver._close
 KNOWN: dict[str, object] = {}
 
 
@@ -220,7 +220,7 @@ def main() -> None:
         timeline.Timeline._begin = LIES[lie]
         Lapses._emit_lapse = Lapses.report = lambda *_, **__: None  # what disappears is not told
     elif lie in ("stale", "partial"):
-        observe.RoundObserver._close = altered({"stale": stale, "partial": partial}[lie])
+        sampler.RoundObserver._close = altered({"stale": stale, "partial": partial}[lie])
     else:
         raise SystemExit(f"no such lie: {lie}")
     from faults.agent.__main__ import main as honest_main

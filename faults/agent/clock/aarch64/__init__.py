@@ -5,19 +5,18 @@ from __future__ import annotations
 import ctypes
 import struct
 
-from faults.agent.clock.machine import (
-    Entered,
+from faults.agent.clock.aarch64.blob import CODE, SYMBOLS
+from faults.agent.clock.aarch64.relocate import TRAMPOLINE, branch, choose_patch_site, move, syscall_stub
+from faults.agent.clock.architecture import (
+    Architecture,
     Function,
-    Processor,
+    FunctionHook,
+    HookLayout,
     Registers,
+    RelocationError,
     ThreadPosition,
-    Unknown,
-    Way,
-    patched,
+    build_patch,
 )
-
-from .blob import CODE, SYMBOLS
-from .relocate import TRAMPOLINE, branch, by_call, kept, move
 
 # In a signal frame: …, x30, sp, pc, pstate, 8 unused bytes, then the record of the floating-point registers.
 _VECTORS = struct.pack("<II", 0x46508001, 528)
@@ -45,19 +44,19 @@ class UserRegisters(Registers):
         self.pc = ip
 
 
-def _enter(image: bytes, way: Way) -> Entered:
+def _build_hook(image: bytes, way: HookLayout) -> FunctionHook:
     """Build the patch and trampoline that redirect a vDSO function to its stub.
 
     A landing pad at the entry is kept, because BTI may allow indirect calls to land only there. One branch
     replaces one instruction, so no thread can be in the middle of the patched bytes.
     """
-    at, first, pad = kept(image, way.entry, way.size)
-    patch = patched(image, at, branch(at, way.stub))
+    at, first, pad = choose_patch_site(image, way.entry, way.size)
+    patch = build_patch(image, at, branch(at, way.stub))
     try:
         code = move(image, at, way.trampoline, pad)
-    except Unknown:
-        code = by_call(way.call)
-    return Entered(patch, code.ljust(TRAMPOLINE, b"\0"), first)
+    except RelocationError:
+        code = syscall_stub(way.call)
+    return FunctionHook(patch, code.ljust(TRAMPOLINE, b"\0"), first)
 
 
 def _frames(stack: bytes) -> list[ThreadPosition]:
@@ -70,7 +69,7 @@ def _frames(stack: bytes) -> list[ThreadPosition]:
     return found
 
 
-def _returns(place: ThreadPosition, near: bytes, extent: tuple[int, int]) -> bool:
+def _may_return_to_blob(place: ThreadPosition, near: bytes, extent: tuple[int, int]) -> bool:
     """Return whether the link register or the stack may hold a return address into the blob."""
     if place.link is None:
         return True
@@ -79,12 +78,12 @@ def _returns(place: ThreadPosition, near: bytes, extent: tuple[int, int]) -> boo
     return any((word - extent[0]) & _ADDRESS < size for word in (place.link, *words))
 
 
-def _again(tid: int, registers: Registers) -> bool:
+def _restart_syscall(tid: int, registers: Registers) -> bool:
     """Return False: the call cannot be restarted, as its result overwrote its first argument."""
     return False
 
 
-AARCH64 = Processor(
+AARCH64 = Architecture(
     name="aarch64",
     code=CODE,
     symbols=SYMBOLS,
@@ -92,10 +91,10 @@ AARCH64 = Processor(
         Function("__kernel_clock_gettime", "clock_gettime", 113),
         Function("__kernel_gettimeofday", "gettimeofday", 169),
     ),
-    enter=_enter,
+    enter=_build_hook,
     registers=UserRegisters,
     frames=_frames,
-    returns=_returns,
-    again=_again,
+    returns=_may_return_to_blob,
+    again=_restart_syscall,
     tgkill=131,
 )

@@ -1,15 +1,15 @@
 """Relocation of one aarch64 instruction, so that a branch can replace it. No I/O.
 
 Instructions are accepted by encoding class, and PC-relative ones are re-encoded. Any other instruction raises
-``Unknown``; the trampoline then makes the system call instead of calling the original function.
+``RelocationError``; the trampoline then makes the system call instead of calling the original function.
 """
 
 from __future__ import annotations
 
 import struct
 
-from faults.agent.clock.machine import Unknown
-from faults.agent.clock.refusal import Refusal
+from faults.agent.clock.architecture import RelocationError
+from faults.agent.clock.errors import Refusal
 
 TRAMPOLINE = 16
 SVC = struct.pack("<I", 0xD4000001)
@@ -25,7 +25,7 @@ def _word(image: bytes, at: int) -> int:
     try:
         word: int = struct.unpack_from("<I", image, at)[0]
     except struct.error:
-        raise Unknown("the function extends past the end of the vDSO image") from None
+        raise RelocationError("the function extends past the end of the vDSO image") from None
     return word
 
 
@@ -38,15 +38,15 @@ def _field(word: int, low: int, bits: int) -> int:
     return _signed(word >> low & ((1 << bits) - 1), bits)
 
 
-def _with(word: int, low: int, bits: int, value: int) -> int:
+def _with_field(word: int, low: int, bits: int, value: int) -> int:
     """Return the instruction with a bit field set to ``value``. Raises Unknown on overflow."""
     if not -(1 << (bits - 1)) <= value < 1 << (bits - 1):
-        raise Unknown("the target of the relocated instruction is out of range")
+        raise RelocationError("the target of the relocated instruction is out of range")
     mask = (1 << bits) - 1
     return word & ~(mask << low) | (value & mask) << low
 
 
-def _distance(word: int) -> tuple[int, int] | None:
+def _offset_field(word: int) -> tuple[int, int] | None:
     """Return the lowest bit and width of an instruction's PC-relative word offset, if any."""
     if word & 0x7C000000 == 0x14000000:  # b, bl
         return 0, 26
@@ -63,15 +63,15 @@ def _distance(word: int) -> tuple[int, int] | None:
 
 def branch(source: int, goal: int) -> bytes:
     """Encode a branch from ``source`` to ``goal``. Raises Unknown beyond 128 MiB."""
-    return struct.pack("<I", _with(0x14000000, 0, 26, (goal - source) >> 2))
+    return struct.pack("<I", _with_field(0x14000000, 0, 26, (goal - source) >> 2))
 
 
-def by_call(number: int) -> bytes:
+def syscall_stub(number: int) -> bytes:
     """Encode a function that makes the system call: mov x8, number; svc; ret."""
     return struct.pack("<I", 0xD2800008 | number << 5) + SVC + struct.pack("<I", _RET)
 
 
-def kept(image: bytes, entry: int, size: int) -> tuple[int, bytes, bytes]:
+def choose_patch_site(image: bytes, entry: int, size: int) -> tuple[int, bytes, bytes]:
     """Choose the instruction to patch, keeping any landing pad at the function's entry.
 
     Returns its offset, the instruction with which the stub undoes the pad, and the pad itself if the
@@ -83,7 +83,7 @@ def kept(image: bytes, entry: int, size: int) -> tuple[int, bytes, bytes]:
     at = entry + 4 if word in _PADS else entry
     for source in range(entry, min(entry + size, len(image) - 3), 4):
         other = _word(image, source)
-        place = _distance(other)
+        place = _offset_field(other)
         if place and source + 4 * _field(other, *place) == at:
             raise Refusal(
                 f"the vDSO function at {entry:#x} cannot be patched: it branches back to its first "
@@ -94,17 +94,19 @@ def kept(image: bytes, entry: int, size: int) -> tuple[int, bytes, bytes]:
     return at, struct.pack("<I", undo), struct.pack("<I", word)
 
 
-def moved(word: int, source: int, place: int) -> int:
+def relocate_instruction(word: int, source: int, place: int) -> int:
     """Re-encode the instruction at ``source`` for execution at ``place``.
 
     Both are offsets in a page-aligned image. Raises Unknown.
     """
-    where = _distance(word)
+    where = _offset_field(word)
     if where:
         if word >> 26 == 0x25:
-            raise Unknown("cannot relocate a bl instruction: it could return to the trampoline at any time")
+            raise RelocationError(
+                "cannot relocate a bl instruction: it could return to the trampoline at any time"
+            )
         goal = source + 4 * _field(word, *where)
-        return _with(word, *where, (goal - place) >> 2)
+        return _with_field(word, *where, (goal - place) >> 2)
     if word & 0x1F000000 == 0x10000000:  # adr, adrp
         far = word >> 31
         distance = _field(word, 5, 19) << 2 | word >> 29 & 3
@@ -112,7 +114,7 @@ def moved(word: int, source: int, place: int) -> int:
             distance += (source >> 12) - (place >> 12)
         else:
             distance += source - place
-        return _with(word & ~(3 << 29) | (distance & 3) << 29, 5, 19, distance >> 2)
+        return _with_field(word & ~(3 << 29) | (distance & 3) << 29, 5, 19, distance >> 2)
     kind = word >> 25 & 15
     if kind in (4, 6, 12, 14):  # loads and stores
         return word
@@ -127,7 +129,7 @@ def moved(word: int, source: int, place: int) -> int:
         return word
     if word & 0xFFF00000 == 0xD5300000:  # mrs
         return word
-    raise Unknown(f"unsupported instruction {word:08x}")
+    raise RelocationError(f"unsupported instruction {word:08x}")
 
 
 def move(image: bytes, at: int, place: int, pad: bytes = b"") -> bytes:
@@ -136,5 +138,5 @@ def move(image: bytes, at: int, place: int, pad: bytes = b"") -> bytes:
     Raises Unknown.
     """
     here = place + len(pad)
-    code = pad + struct.pack("<I", moved(_word(image, at), at, here))
+    code = pad + struct.pack("<I", relocate_instruction(_word(image, at), at, here))
     return code + branch(here + 4, at + 4)

@@ -6,19 +6,18 @@ import ctypes
 import errno
 import struct
 
-from faults.agent.clock.machine import (
-    Entered,
+from faults.agent.clock.architecture import (
+    Architecture,
     Function,
-    Processor,
+    FunctionHook,
+    HookLayout,
     Registers,
+    RelocationError,
     ThreadPosition,
-    Unknown,
-    Way,
-    patched,
+    build_patch,
 )
-
-from .blob import CODE, SYMBOLS
-from .relocate import JUMP, TRAMPOLINE, jump, move
+from faults.agent.clock.x86_64.blob import CODE, SYMBOLS
+from faults.agent.clock.x86_64.relocate import JUMP, TRAMPOLINE, jump, move
 
 # In a signal frame: rsp, rip, eflags, then code segment 0x33, fs, gs, and stack segment 0x2b, 16 bits each.
 _SEGMENTS = struct.pack("<HHHH", 0x33, 0, 0, 0x2B)
@@ -49,16 +48,16 @@ class UserRegisters(Registers):
         self.rip = ip
 
 
-def _enter(image: bytes, way: Way) -> Entered:
-    patch = patched(image, way.entry, jump(way.entry, way.stub))
+def _build_hook(image: bytes, way: HookLayout) -> FunctionHook:
+    patch = build_patch(image, way.entry, jump(way.entry, way.stub))
     try:
         moved = move(image, way.entry, way.trampoline)
-    except Unknown:  # mov eax, number; syscall; ret
+    except RelocationError:  # mov eax, number; syscall; ret
         code = b"\xb8" + struct.pack("<I", way.call) + b"\x0f\x05\xc3"
         inside: dict[int, int | None] = {way.entry + i: None for i in range(1, JUMP)}
     else:
         code, inside = moved.code, dict(moved.inside)
-    return Entered(patch, code.ljust(TRAMPOLINE, b"\xcc"), inside=inside)
+    return FunctionHook(patch, code.ljust(TRAMPOLINE, b"\xcc"), inside=inside)
 
 
 def _frames(stack: bytes) -> list[ThreadPosition]:
@@ -71,11 +70,11 @@ def _frames(stack: bytes) -> list[ThreadPosition]:
     return found
 
 
-def _returns(place: ThreadPosition, near: bytes, extent: tuple[int, int]) -> bool:
+def _may_return_to_blob(place: ThreadPosition, near: bytes, extent: tuple[int, int]) -> bool:
     return any(extent[0] <= word < extent[1] for (word,) in struct.iter_unpack("<Q", near[: len(near) & ~7]))
 
 
-def _again(tid: int, registers: Registers) -> bool:
+def _restart_syscall(tid: int, registers: Registers) -> bool:
     now = registers
     if now.rax != _EINTR or now.orig_rax not in _AGAIN:
         return False
@@ -84,7 +83,7 @@ def _again(tid: int, registers: Registers) -> bool:
     return True
 
 
-X86_64 = Processor(
+X86_64 = Architecture(
     name="x86-64",
     code=CODE,
     symbols=SYMBOLS,
@@ -93,10 +92,10 @@ X86_64 = Processor(
         Function("__vdso_gettimeofday", "gettimeofday", 96),
         Function("__vdso_time", "time", 201),
     ),
-    enter=_enter,
+    enter=_build_hook,
     registers=UserRegisters,
     frames=_frames,
-    returns=_returns,
-    again=_again,
+    returns=_may_return_to_blob,
+    again=_restart_syscall,
     tgkill=234,
 )

@@ -1,7 +1,8 @@
 """Relocation of an x86-64 function prologue, so that a jump can replace it. No I/O.
 
 The decoder covers only instructions that compilers emit at the start of vDSO functions. Any other instruction
-raises ``Unknown``; the trampoline then makes the system call instead of calling the original function.
+raises ``RelocationError``; the trampoline then makes the system call instead of calling the original
+function.
 """
 
 from __future__ import annotations
@@ -10,7 +11,7 @@ import struct
 from dataclasses import dataclass
 from typing import Literal
 
-from faults.agent.clock.machine import Unknown
+from faults.agent.clock.architecture import RelocationError
 
 JUMP = 5  # length of jmp rel32, in bytes
 TRAMPOLINE = 64
@@ -37,7 +38,7 @@ class Instruction:
 
 
 @dataclass(frozen=True)
-class Moved:
+class RelocatedPrologue:
     """A relocated prologue. ``code`` ends with a jump back to the function.
 
     ``inside`` maps instruction boundaries strictly inside the overwritten bytes to their new offsets.
@@ -52,7 +53,7 @@ def decode(code: bytes, at: int) -> Instruction:
     try:
         return _decode(code, at)
     except (IndexError, struct.error):
-        raise Unknown("the function ends within an instruction") from None
+        raise RelocationError("the function ends within an instruction") from None
 
 
 def _decode(code: bytes, start: int) -> Instruction:
@@ -82,7 +83,7 @@ def _decode(code: bytes, start: int) -> Instruction:
         if 0x80 <= op <= 0x8F:
             return Instruction(at + 4 - start, "branch", distance=_signed(code, at, 4), condition=op & 15)
         if op not in _PLAIN_0F:
-            raise Unknown(f"unsupported opcode 0f {op:02x}")
+            raise RelocationError(f"unsupported opcode 0f {op:02x}")
     elif op in _IMM8:
         immediate = 1
     elif op in _IMM32:
@@ -91,7 +92,7 @@ def _decode(code: bytes, start: int) -> Instruction:
         wide = 1 if op == 0xF6 else 2 if narrow else 4
         immediate = wide if code[at] >> 3 & 7 < 2 else 0
     elif not (op in _PLAIN or (op < 0x40 and op & 7 < 4)):  # the arithmetic on registers and memory
-        raise Unknown(f"unsupported opcode {op:02x}")
+        raise RelocationError(f"unsupported opcode {op:02x}")
     length, relative = _operands(code, at)
     if relative:
         return Instruction(at + length + immediate - start, "memory", field=at + 1 - start)
@@ -121,7 +122,7 @@ def jump(source: int, target: int) -> bytes:
     return b"\xe9" + struct.pack("<i", target - source - JUMP)
 
 
-def move(image: bytes, entry: int, place: int) -> Moved:
+def move(image: bytes, entry: int, place: int) -> RelocatedPrologue:
     """Relocate the instructions that overlap the first five bytes at ``entry`` to ``place``.
 
     Offsets are relative to the image. Raises Unknown.
@@ -139,14 +140,14 @@ def move(image: bytes, entry: int, place: int) -> Moved:
             raw = bytes((0x0F, 0x80 | one.condition)) + struct.pack("<i", goal - here - 6)
         elif one.kind == "jump":
             if at + one.length < entry + JUMP:
-                raise Unknown("cannot relocate the code after a jump: it may be a branch target")
+                raise RelocationError("cannot relocate the code after a jump: it may be a branch target")
             raw = jump(here, goal)
         if one.kind in ("branch", "jump"):
             targets.append(goal)
         code, at = code + raw, at + one.length
     if any(entry < goal < at for goal in targets):
-        raise Unknown("the function branches into its own first bytes")
+        raise RelocationError("the function branches into its own first bytes")
     code += jump(place + len(code), at)
     if len(code) > TRAMPOLINE:
-        raise Unknown("the function's first instructions are too long to relocate")
-    return Moved(code, {old: new for old, new in starts.items() if entry < old < entry + JUMP})
+        raise RelocationError("the function's first instructions are too long to relocate")
+    return RelocatedPrologue(code, {old: new for old, new in starts.items() if entry < old < entry + JUMP})

@@ -1,0 +1,330 @@
+"""Transparent ptrace stops, and checks of when it is safe to patch running code.
+
+Each of these rules prevents a crash or disturbance of the target:
+
+- ptrace requests must come from the thread that seized the tracee, which is ``Tracer``. When that thread
+  exits, the kernel detaches its tracees without stopping them. PTRACE_DETACH would need a stop, which makes
+  epoll_wait, and recv with a timeout, fail with EINTR.
+- For the same reason only running threads are stopped, not those blocked in a system call. A thread that
+  wakes up sees either the old or the new word at a function entry.
+- Any stop consumes a pending PTRACE_INTERRUPT. A stop with another cause (signal, fork, exec) is saved,
+  and handled when the thread is resumed.
+- A signal handler returns to the code that it interrupted, so the address in each signal frame is treated
+  like an instruction pointer.
+"""
+
+from __future__ import annotations
+
+import _thread
+import ctypes
+import errno
+import os
+import queue
+import signal
+import threading
+import time
+from collections.abc import Callable
+from concurrent.futures import Future
+from typing import TypeVar
+
+from faults.agent.clock.architecture import Registers, ThreadPosition
+from faults.agent.clock.errors import Refusal
+from faults.agent.clock.ptrace_calls import get_register_set, ptrace, set_register_set
+from faults.agent.clock.supported_architectures import current_architecture
+from faults.agent.clock.vdso_patch import Target
+
+T = TypeVar("T")
+
+SEIZE, INTERRUPT, LISTEN = 0x4206, 0x4207, 0x4208
+CONT, SINGLESTEP = 7, 9
+FOLLOW = 0x02 | 0x04 | 0x08 | 0x10  # PTRACE_O_TRACEFORK, VFORK, CLONE, EXEC
+EVENT_EXEC, EVENT_STOP = 4, 128
+WALL = 0x40000000  # __WALL: threads too
+WNOTHREAD = 0x20000000  # __WNOTHREAD: only tracees of the calling thread
+
+STOP_TIMEOUT_S = 2.0
+STACK = 64 * 1024
+_NEAR = 1024  # maximum stack use of a vDSO function, in bytes
+
+_GENERAL = 1  # NT_PRSTATUS
+_STEPS, _MOMENT_S = 400, 0.0001
+
+_libc = ctypes.CDLL(None, use_errno=True)
+
+
+def registers(tid: int) -> Registers:
+    """Read the general registers of a stopped tracee."""
+    return get_register_set(tid, _GENERAL, current_architecture().registers())
+
+
+class Tracer:
+    """A dedicated OS thread that makes ptrace requests while the caller blocks."""
+
+    def __init__(self) -> None:
+        self.tid = 0  # kernel thread ID; set by the time the first call returns
+        self._work: queue.SimpleQueue[Callable[[], None] | None] = queue.SimpleQueue()
+        _thread.start_new_thread(self._run, ())  # Thread.start() would block until the thread is scheduled
+
+    def _run(self) -> None:
+        self.tid = threading.get_native_id()
+        while (job := self._work.get()) is not None:
+            job()
+
+    def call(self, what: Callable[[], T]) -> T:
+        """Run a function in the tracer thread and propagate its result or exception."""
+        done: Future[T] = Future()
+
+        def job() -> None:
+            try:
+                done.set_result(what())
+            except BaseException as e:
+                done.set_exception(e)
+
+        self._work.put(job)
+        return done.result()
+
+    def end(self) -> None:
+        """End the thread and wait until the kernel has detached its tracees."""
+        self._work.put(None)
+        while self.tid and os.path.exists(f"/proc/self/task/{self.tid}"):
+            time.sleep(0.0001)
+
+
+# -- inspecting threads without stopping them
+
+
+def tasks(pid: int) -> list[int]:
+    """List the thread IDs of a process; empty if it has exited."""
+    try:
+        return [int(name) for name in os.listdir(f"/proc/{pid}/task")]
+    except OSError:
+        return []
+
+
+def status_field(tid: int, name: str) -> str:
+    """Read a field of /proc/TID/status; empty if the thread has exited."""
+    try:
+        with open(f"/proc/{tid}/status") as rows:
+            for row in rows:
+                if row.startswith(f"{name}:"):
+                    return row.partition(":")[2].strip()
+    except OSError:
+        pass
+    return ""
+
+
+def blocked_position(tid: int) -> ThreadPosition | None:
+    """Return the position of a thread that is blocked in a system call, otherwise None."""
+    try:
+        with open(f"/proc/{tid}/syscall") as file:
+            words = file.read().split()
+    except OSError:
+        return None
+    if len(words) < 9:  # "running", or "-1 sp pc": in the kernel for another reason
+        return None
+    return ThreadPosition(int(words[-1], 16), int(words[-2], 16))
+
+
+def signal_frames(target: Target, sp: int) -> list[ThreadPosition]:
+    """Return the positions to which the signal handlers on this stack will return."""
+    return current_architecture().frames(target.peek(sp, STACK))
+
+
+def in_blob(target: Target, extent: tuple[int, int], size: int, place: ThreadPosition) -> bool:
+    """Return whether a thread is executing the blob or will return to it.
+
+    It may return from a signal handler or from a function in the vDSO, which is ``size`` bytes long.
+    """
+
+    def is_in(place: ThreadPosition) -> bool:
+        if extent[0] <= place.ip < extent[1]:
+            return True
+        if not target.base <= place.ip < target.base + size:
+            return False
+        return current_architecture().returns(place, target.peek(place.sp, _NEAR), extent)
+
+    return is_in(place) or any(is_in(frame) for frame in signal_frames(target, place.sp))
+
+
+class StoppedThreads:
+    """A context that briefly stops the threads of one process. Use it only in the tracer thread.
+
+    On exit, each saved stop is passed to ``answer(tid, status)``, which resumes the thread.
+    """
+
+    def __init__(self, pid: int, answer: Callable[[int, int], None]) -> None:
+        self.pid = pid
+        self._answer = answer
+        self._kept: dict[int, int] = {}
+        self._over: set[int] = set()
+
+    def __enter__(self) -> StoppedThreads:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        for tid, status in self._kept.items():
+            self._answer(tid, status)
+        self._kept.clear()
+
+    def positions(self) -> dict[int, ThreadPosition]:
+        """Stop all running threads and return the position of every thread.
+
+        Raises Refusal if a thread cannot be stopped.
+        """
+        found: dict[int, ThreadPosition] = {}
+        for _ in range(50):
+            fresh = [t for t in tasks(self.pid) if t not in self._kept and t not in self._over]
+            asleep = {t: place for t in fresh if (place := blocked_position(t))}
+            running = [t for t in fresh if t not in asleep]
+            found = asleep
+            if not running:
+                break
+            awake = []
+            for tid in running:
+                if not blocked_position(tid):  # check again, to avoid EINTR in a call that just blocked
+                    self._interrupt(tid)
+                    awake.append(tid)
+            for tid in awake:
+                self._await(tid)
+        for tid in self._kept:
+            found[tid] = registers(tid).position
+        return found
+
+    def is_held(self, tid: int) -> bool:
+        """Return whether the thread is in a ptrace stop, as opposed to blocked in a system call."""
+        return tid in self._kept
+
+    def paused(self, tid: int) -> bool:
+        """Return whether a held thread is in a group-stop, and so stays stopped when released."""
+        status = self._kept[tid]
+        return status >> 16 == EVENT_STOP and os.WSTOPSIG(status) != signal.SIGTRAP
+
+    def move(self, tid: int, ip: int) -> None:
+        """Set the instruction pointer of a held thread."""
+        now = registers(tid)
+        now.set_ip(ip)
+        set_register_set(tid, _GENERAL, now)
+
+    def _interrupt(self, tid: int) -> None:
+        try:
+            ptrace(INTERRUPT, tid)
+        except OSError as e:
+            if e.errno != errno.ESRCH:
+                raise
+            if not self._collect(tid):
+                self._over.add(tid)
+
+    def _await(self, tid: int) -> None:
+        start = time.monotonic()
+        tries = 0
+        while tid not in self._over and not self._collect(tid):
+            tries += 1
+            if tries > 20:
+                time.sleep(0.0002)
+            if tries % 25 == 0 and self._never_stops(tid):
+                self._over.add(tid)
+            elif time.monotonic() - start > STOP_TIMEOUT_S:
+                state = status_field(tid, "State") or "gone"
+                raise Refusal(f"its thread {tid} did not stop for ptrace (state {state})")
+
+    def _collect(self, tid: int) -> bool:
+        """Collect a pending stop or exit of the thread; return whether there was one."""
+        try:
+            got, status = os.waitpid(tid, WALL | os.WNOHANG)
+        except ChildProcessError:
+            self._over.add(tid)
+            return True
+        if got != tid:
+            return False
+        if os.WIFSTOPPED(status):
+            self._kept[tid] = status
+            if status >> 16 == EVENT_STOP and os.WSTOPSIG(status) == signal.SIGTRAP:
+                _restart_interrupted_call(tid)
+        else:
+            self._over.add(tid)
+            self._answer(tid, status)
+        return True
+
+    def _never_stops(self, tid: int) -> bool:
+        """Return whether the thread is dead or an io_uring worker. Neither runs user code."""
+        dead = status_field(tid, "State")[:1] in ("", "Z", "X")
+        return dead or status_field(tid, "Name").startswith("iou-")
+
+    def step_out(self, tid: int, inside: Callable[[ThreadPosition], bool]) -> bool:
+        """Single-step a thread of a paused process until ``inside`` is false; return True on success.
+
+        The thread ends up held and paused as before. Pending signals are requeued with tgkill, which loses
+        their sender.
+        """
+        waiting: list[int] = []
+        for _ in range(_STEPS):
+            if not inside(registers(tid).position):
+                ptrace(INTERRUPT, tid)
+                ptrace(CONT, tid)
+                break
+            ptrace(SINGLESTEP, tid)
+            if not self._stops_again(tid, waiting):
+                return True
+        else:  # the vDSO retries until the kernel's time data is stable; single steps are too slow
+            ptrace(CONT, tid)
+            time.sleep(_MOMENT_S)
+            ptrace(INTERRUPT, tid)
+        while self._stops_again(tid, waiting) and self._kept[tid] >> 16 != EVENT_STOP:
+            ptrace(CONT, tid)
+        for number in waiting:
+            _libc.syscall(current_architecture().tgkill, self.pid, tid, number)
+        return tid not in self._kept or not inside(registers(tid).position)
+
+    def _stops_again(self, tid: int, waiting: list[int]) -> bool:
+        """Wait for a resumed thread to stop; return False if it exited.
+
+        Intercepted signals are appended to ``waiting``.
+        """
+        _, status = os.waitpid(tid, WALL)
+        if not os.WIFSTOPPED(status):
+            del self._kept[tid]
+            self._over.add(tid)
+            self._answer(tid, status)
+            return False
+        self._kept[tid] = status
+        if status >> 16 == 0 and os.WSTOPSIG(status) != signal.SIGTRAP:
+            waiting.append(os.WSTOPSIG(status))
+        return True
+
+
+def _restart_interrupted_call(tid: int) -> None:
+    """Restart a system call that failed with EINTR because the thread blocked just before its stop.
+
+    The call restarts with its full timeout. It is not restarted if a signal is pending, because the signal
+    would have interrupted it anyway.
+    """
+    now = registers(tid)
+    if not _has_pending_signals(tid) and current_architecture().again(tid, now):
+        set_register_set(tid, _GENERAL, now)
+
+
+def _has_pending_signals(tid: int) -> bool:
+    pending = int(status_field(tid, "SigPnd") or "0", 16) | int(status_field(tid, "ShdPnd") or "0", 16)
+    return bool(pending & ~int(status_field(tid, "SigBlk") or "0", 16))
+
+
+def seize(tid: int) -> bool:
+    """Attach to a thread with PTRACE_SEIZE, without stopping it; return False if it has exited.
+
+    Raises Refusal if permission is denied or the thread has another tracer, which the message names.
+    """
+    try:
+        ptrace(SEIZE, tid, 0, FOLLOW)
+        return True
+    except OSError as e:
+        if e.errno == errno.ESRCH or status_field(tid, "State")[:1] in ("", "Z", "X"):
+            return False
+        other = status_field(tid, "TracerPid")
+        if other == str(threading.get_native_id()):  # auto-attached; its first stop is not yet handled
+            return True
+        if other not in ("", "0"):
+            name = status_field(int(other), "Name") or "unknown"
+            raise Refusal(f"it is already being traced by process {other} ({name})") from None
+        raise Refusal(
+            f"ptrace was denied ({e.strerror}); run as the same user, or with CAP_SYS_PTRACE"
+        ) from None

@@ -1,0 +1,289 @@
+"""Patching and restoring the vDSO in one address space.
+
+The caller must ensure that no thread is executing the bytes that change (see ptrace_stops.py). All access
+goes through /proc/PID/mem, whose descriptor is bound to the address space that existed when it was opened.
+After an exec or exit, reads and writes raise ``ProcessGone`` and never reach another program.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import functools
+import os
+import struct
+import time
+from collections.abc import Mapping
+from dataclasses import dataclass
+
+from faults.agent.clock import vdso
+from faults.agent.clock.architecture import WORD, HookLayout, Patch
+from faults.agent.clock.errors import ProcessGone, Refusal
+from faults.agent.clock.skew_parameters import BLOCK, SECOND, Line
+from faults.agent.clock.supported_architectures import current_architecture
+
+MAGIC = b"SEATRIAL"
+RING = 4
+_SAVED = struct.Struct("<II8s")
+
+
+@dataclass(frozen=True)
+class PatchPlan:
+    """The blob and patches for this kernel's vDSO. Offsets are relative to the vDSO image.
+
+    ``inside`` maps each instruction boundary within the overwritten bytes to the relocated instruction in the
+    blob. None means that a thread at that offset must run past it before patching.
+    """
+
+    image: bytes
+    cave: int
+    blob: bytes
+    symbols: Mapping[str, int]
+    patches: tuple[Patch, ...]
+    inside: dict[int, int | None]
+
+
+@functools.cache
+def patch_plan() -> PatchPlan:
+    """Compute the patch from this process's vDSO, which every target's must equal.
+
+    Raises Refusal.
+    """
+    machine = current_architecture()
+    _, image = vdso.own_vdso()
+    facts = vdso.parse(image)
+    cave = -(-facts.end // 64) * 64
+    if cave + len(machine.code) > len(image):
+        free = max(0, len(image) - cave)
+        raise Refusal(f"this kernel's vDSO has {free} free bytes, but clock skew needs {len(machine.code)}")
+    blob, symbols = bytearray(machine.code), machine.symbols
+    patches: list[Patch] = []
+    inside: dict[int, int | None] = {}
+    for i, function in enumerate(machine.functions):
+        if function.name not in facts.functions:
+            raise Refusal(f"this kernel's vDSO has no {function.name}, so clock skew is unavailable")
+        stub, place = symbols[f"stub_{function.part}"], symbols[f"original_{function.part}"]
+        entry, size = facts.functions[function.name]
+        made = machine.enter(image, HookLayout(entry, size, cave + stub, cave + place, function.call))
+        inside.update(made.inside)
+        blob[place : place + len(made.trampoline)] = made.trampoline
+        blob[stub : stub + len(made.first)] = made.first
+        patches.append(made.patch)
+        _SAVED.pack_into(blob, symbols["saved"] + i * _SAVED.size, made.patch.at, 0, made.patch.original)
+    return PatchPlan(image, cave, bytes(blob), symbols, tuple(patches), inside)
+
+
+def _tai_ahead() -> int:
+    """Return CLOCK_TAI - CLOCK_REALTIME in ns, rounded to whole seconds."""
+    ahead = time.clock_gettime_ns(time.CLOCK_TAI) - time.clock_gettime_ns(time.CLOCK_REALTIME)
+    return round(ahead / SECOND) * SECOND
+
+
+def _auxv(pid: int) -> bytes:
+    """Read the auxiliary vector of a process; empty if it is no longer readable."""
+    try:
+        with open(f"/proc/{pid}/auxv", "rb") as file:
+            return file.read()
+    except OSError:
+        return b""
+
+
+class Target:
+    """The current address space of process ``pid``. Close it, or use it as a context manager.
+
+    Raises Refusal for a 32-bit process, a missing vDSO or denied access, and Gone if the process has exited.
+    """
+
+    def __init__(self, pid: int) -> None:
+        self.pid = pid
+        try:
+            self._memory = os.open(f"/proc/{pid}/mem", os.O_RDWR | os.O_CLOEXEC)
+        except (FileNotFoundError, ProcessLookupError):
+            raise ProcessGone from None
+        except PermissionError:
+            raise Refusal(
+                "its memory is not writable; run as the same user, or with CAP_SYS_PTRACE and "
+                "CAP_DAC_OVERRIDE"
+            ) from None
+        except OSError as e:
+            raise Refusal(f"its memory cannot be opened ({e.strerror})") from None
+        try:
+            self.base = self._find()
+        except BaseException:
+            self.close()
+            raise
+
+    def _find(self) -> int:
+        auxv = _auxv(self.pid)
+        if not any(auxv[:16]):  # exited, or in an exec that has not yet written the first entry
+            raise ProcessGone
+        base = vdso.address_in(auxv)
+        if not base:
+            raise Refusal("the process has no vDSO")
+        return base
+
+    def __enter__(self) -> Target:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    def close(self) -> None:
+        """Close /proc/PID/mem, leaving the memory unchanged."""
+        if self._memory >= 0:
+            os.close(self._memory)
+            self._memory = -1
+
+    # -- memory access
+
+    def peek(self, address: int, size: int) -> bytes:
+        """Read up to ``size`` bytes at an absolute address; empty if it is unmapped."""
+        try:
+            return os.pread(self._memory, size, address)
+        except OSError:
+            return b""
+
+    def read(self, offset: int, size: int) -> bytes:
+        """Read ``size`` bytes of the vDSO. Raises Gone, or Refusal if the vDSO is unmapped."""
+        data = self.peek(self.base + offset, size)
+        if len(data) == size:
+            return data
+        if not _auxv(self.pid):  # an exiting process loses its memory before its pid disappears
+            raise ProcessGone
+        try:
+            if os.pread(self._memory, size, self.base + offset) == b"":
+                raise ProcessGone
+        except OSError:
+            pass
+        raise Refusal("it has unmapped or moved its vDSO")
+
+    def write(self, offset: int, data: bytes) -> None:
+        """Write into the vDSO. Raises Gone, Refusal."""
+        try:
+            if os.pwrite(self._memory, data, self.base + offset) != len(data):
+                raise ProcessGone
+        except OSError as e:
+            raise Refusal(f"its vDSO cannot be written ({e.strerror})") from None
+
+    def image(self) -> bytes:
+        """Read the whole vDSO."""
+        return self.read(0, len(patch_plan().image))
+
+    # -- patch state
+
+    def patched(self) -> bool:
+        """Return whether the blob is installed. The jumps may be missing if a tracer died midway."""
+        return self.read(patch_plan().cave, len(MAGIC)) == MAGIC
+
+    def check(self) -> bool:
+        """Return whether the vDSO is patched. Raises Refusal if it has any other modification."""
+        want = patch_plan()
+        image = self.image()
+        if image == want.image:
+            return False
+        ours = image[want.cave : want.cave + len(MAGIC)] == MAGIC
+        if ours:
+            image = self._undone(image)
+        if image != want.image:
+            at = next(i for i, (a, b) in enumerate(zip(image, want.image)) if a != b)
+            raise Refusal(
+                f"its vDSO differs from the kernel's at {at:#x}: a debugger or another tool has modified it"
+            )
+        return ours
+
+    def _header(self, image: bytes) -> tuple[int, list[tuple[int, bytes]]]:
+        """Return the blob's length and the original words that the jumps overwrote.
+
+        Every blob version stores these at the same offsets.
+        """
+        cave, start = patch_plan().cave, patch_plan().cave + patch_plan().symbols["saved"]
+        length = struct.unpack_from("<I", image, cave + 12)[0]
+        saved = image[start : start + len(patch_plan().patches) * _SAVED.size]
+        words = [(at, word) for at, _, word in _SAVED.iter_unpack(saved)]
+        if length > len(image) - cave or any(at > len(image) - WORD for at, _ in words):
+            raise Refusal("Seatrial's patch in its vDSO is corrupt")
+        return length, words
+
+    def _undone(self, image: bytes) -> bytes:
+        cave = patch_plan().cave
+        length, words = self._header(image)
+        clean = bytearray(image)
+        for at, word in words:
+            clean[at : at + WORD] = word
+        clean[cave : cave + length] = patch_plan().image[cave : cave + length]
+        return bytes(clean)
+
+    def extent(self) -> tuple[int, int]:
+        """Return the absolute start and end addresses of the blob."""
+        start = self.base + patch_plan().cave
+        return start, start + struct.unpack("<I", self.read(patch_plan().cave + 12, 4))[0]
+
+    def has_jumps(self) -> bool:
+        """Return whether all function entries jump to the blob."""
+        return all(self.read(p.at, WORD) == p.jumping for p in patch_plan().patches)
+
+    def untouched(self) -> bool:
+        """Return whether the vDSO is identical to the kernel's original."""
+        return self.image() == patch_plan().image
+
+    def line(self) -> Line:
+        """Read the active skew parameters. Valid only if ``patched`` is true."""
+        return Line.unpack(self._block(self._index()))
+
+    def _index(self) -> int:
+        return self.read(patch_plan().cave + patch_plan().symbols["index"], 1)[0] % RING
+
+    def _block(self, index: int) -> bytes:
+        return self.read(patch_plan().cave + patch_plan().symbols["ring"] + index * BLOCK.size, BLOCK.size)
+
+    # -- changes
+
+    def write_blob(self, line: Line) -> None:
+        """Write the blob with ``line`` as its skew, without redirecting any function to it yet."""
+        blob = bytearray(patch_plan().blob)
+        ring = patch_plan().symbols["ring"]
+        blob[ring : ring + BLOCK.size] = line.pack(_tai_ahead())
+        self.write(patch_plan().cave, bytes(blob))
+
+    def update(self, line: Line) -> bool:
+        """Switch all threads to ``line`` atomically; return False if it was already active."""
+        index, block = self._index(), line.pack(_tai_ahead())
+        if self._block(index) == block:
+            return False
+        index = (index + 1) % RING
+        self.write(patch_plan().cave + patch_plan().symbols["ring"] + index * BLOCK.size, block)
+        self.write(patch_plan().cave + patch_plan().symbols["index"], bytes([index]))
+        return True
+
+    def install_jumps(self) -> None:
+        """Make the entries jump to the blob."""
+        for patch in patch_plan().patches:
+            self.write(patch.at, patch.jumping)
+
+    def remove_jumps(self) -> None:
+        """Restore the function entries. The blob stays for threads that are still executing it."""
+        for at, word in self._header(self.image())[1]:
+            self.write(at, word)
+
+    def wipe(self) -> None:
+        """Erase the blob. The magic marker goes last, so a partly erased blob is still recognized."""
+        cave = patch_plan().cave
+        start, stop = self.extent()
+        clean = patch_plan().image[cave : cave + stop - start]
+        self.write(cave + len(MAGIC), clean[len(MAGIC) :])
+        self.write(cave, clean[: len(MAGIC)])
+
+
+def available() -> tuple[bool, str]:
+    """Return whether this host supports clock skew and, if not, a reason for the user."""
+    try:
+        patch_plan()
+        with contextlib.suppress(FileNotFoundError), open("/proc/sys/kernel/yama/ptrace_scope") as scope:
+            if scope.read().strip() == "3":
+                raise Refusal(
+                    "kernel.yama.ptrace_scope is 3: this machine forbids ptrace until it is rebooted"
+                )
+        with Target(os.getpid()) as self:
+            self.write(0, self.read(0, 1))
+    except (Refusal, ProcessGone, OSError) as e:
+        return False, str(e)
+    return True, ""

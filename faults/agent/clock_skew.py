@@ -1,0 +1,312 @@
+"""Clock skew: the active formula (``SkewFormula``) of each node, applied through the clock tracer.
+
+The clock tracer (``faults.agent.clock``) is a dedicated process for all ptrace calls. It takes about a
+millisecond per traced process, so a worker thread calls it to avoid blocking the event loop. If the tracer
+fails to start, every clock condition reports a problem and the rest of the agent still works.
+"""
+
+from __future__ import annotations
+
+import os
+import queue
+import threading
+import time
+from collections import deque
+from collections.abc import Callable, Mapping, Sequence
+from functools import partial
+from typing import Any, Optional, Protocol
+
+from faults.agent.clock.offset_check import offset_matches
+from faults.agent.clock.undo import undo
+from faults.agent.event_loop import Loop, now
+from faults.agent.kernel import scheduling_priority
+from faults.agent.node_state import Emit, Node
+from faults.agent.processes.members import is_alive
+from faults.agent.skew_formula import SkewFormula, compile_skew, offset_at
+from faults.agent.undo import UndoLog
+
+_NS = 1_000_000_000
+
+KIND = "clock"
+
+Done = Callable[[Any, Optional[Exception]], None]
+
+
+class ClockTracer(Protocol):
+    """The interface of the clock tracer, ``faults.agent.clock.Keeper``. All methods block."""
+
+    pid: int
+
+    def set(
+        self, node: str, netns_inode: int, line: Any, pids: Sequence[int] | None = None
+    ) -> dict[str, Any]:
+        """Apply the line to every process of the node. None restores the true clock."""
+
+    def adopt(self, node: str, pid: int, line: Any) -> dict[str, Any]:
+        """Trace a process that is waiting before exec, in order to patch it at exec."""
+
+    def measure(
+        self, node: str, netns_inode: int = 0, pids: Sequence[int] | None = None
+    ) -> list[dict[str, Any]]:
+        """Measure the current clock offset of each of the node's processes."""
+
+    def close(self) -> Any:
+        """Stop the clock tracer."""
+
+
+def start_clock_tracer() -> tuple[ClockTracer | None, str]:
+    """Fork the clock tracer. Return (None, reason) if this host does not support clock skew."""
+    try:
+        from faults.agent.clock import Keeper as Made
+        from faults.agent.clock import available
+
+        can, why = available()
+        return (Made(), "") if can else (None, why)
+    except Exception as problem:
+        return None, f"clock skew is unavailable on this host: {problem}"
+
+
+class Clocks:
+    """The active clock skew of each node."""
+
+    def __init__(
+        self, loop: Loop, keeper: ClockTracer | None, why_not: str, emit: Emit, undo: UndoLog
+    ) -> None:
+        self._keeper = keeper
+        self._why_not = why_not
+        self._emit = emit
+        self._undo = undo
+        self._noted: dict[str, dict[int, int]] = {}
+        """Undo record numbers by node and namespace inode."""
+        self._conditions: dict[str, Mapping[str, Any]] = {}
+        self._lines: dict[str, SkewFormula] = {}
+        self._seen: dict[str, float] = {}
+        """The time at which each node's clock was last set or verified."""
+        self._worker = _Worker(loop) if keeper else None
+        self.pids_of: Callable[[Node], Sequence[int] | None] = _by_namespace
+        """Lookup of the PIDs of a node in a shared namespace. It returns None for other nodes."""
+
+    def holds(self, node: str) -> bool:
+        """Return whether new processes of this node must wait for the clock tracer before exec."""
+        return node in self._lines
+
+    def adopt(self, node: str, pid: int, then: Callable[[], None]) -> None:
+        """Attach the clock tracer to a process, then call ``then``. Emit ``problem`` on failure."""
+        assert self._keeper
+        assert self._worker
+
+        def adopted(result: Any, error: Exception | None) -> None:
+            problems = [str(error)] if error else result.get("problems") or []
+            if problems and is_alive(pid):
+                text = f"clock skew was not applied to a new process of {node}: {'; '.join(problems)}"
+                self._emit("problem", text=text, node=node, pid=pid)
+            then()
+
+        self._worker.ask(partial(self._keeper.adopt, node, pid, dict(self._lines[node])), adopted)
+
+    def reconcile(
+        self,
+        conditions: Mapping[str, Mapping[str, Any]],
+        nodes: Mapping[str, Node],
+        done: Callable[[list[str]], None],
+    ) -> None:
+        """Apply these conditions, restore all other clocks, and pass error messages to ``done``."""
+        changed = [n for n in nodes.values() if conditions.get(n.name) != self._conditions.get(n.name)]
+        problems: list[str] = []
+        if not changed:
+            done(problems)
+            return
+        left = len(changed)
+
+        def one(problem: str | None) -> None:
+            nonlocal left
+            left -= 1
+            if problem:
+                problems.append(problem)
+            if not left:
+                done(problems)
+
+        ahead = time.clock_gettime_ns(time.CLOCK_REALTIME) - time.clock_gettime_ns(time.CLOCK_MONOTONIC)
+        for node in changed:
+            self._set(node, conditions.get(node.name), ahead, one)
+
+    def _set(
+        self,
+        node: Node,
+        condition: Mapping[str, Any] | None,
+        ahead: int,
+        one: Callable[[str | None], None],
+    ) -> None:
+        try:
+            line = compile_skew(condition, ahead) if condition else None
+        except ValueError as problem:
+            one(f"the clock of {node.name}: {problem}")
+            return
+        if self._keeper is None or self._worker is None:
+            one(f"the clock of {node.name}: {self._why_not}")
+            return
+        try:
+            if line is not None:
+                self._record_undo(node)
+        except OSError as problem:
+            one(f"the clock of {node.name}: the undo record cannot be written ({problem.strerror})")
+            return
+        if condition is None:
+            self._conditions.pop(node.name, None)
+        else:
+            self._conditions[node.name] = condition
+        if line is None and node.name not in self._lines:
+            one(None)
+            return
+        if line is None:
+            del self._lines[node.name]
+        else:
+            self._lines[node.name] = line
+
+        def was_set(result: Any, error: Exception | None) -> None:
+            if error is not None:
+                one(f"the clock of {node.name}: {error}")
+                return
+            if line is None and result.get("restored"):
+                for number in self._noted.pop(node.name, {}).values():
+                    self._undo.done(number)
+            self._report(node.name, condition, result)
+            one(None)
+
+        self._worker.ask(self._job(node, line), was_set)
+
+    def _job(self, node: Node, line: SkewFormula | None) -> Callable[[], dict[str, Any]]:
+        """Return the clock tracer call that sets or restores a node's clock."""
+        assert self._keeper
+        where, pids = (node.name, node.place.inode), self.pids_of(node)
+        if line is None:
+            return partial(self._restore, self._keeper, *where, pids)
+        return partial(self._keeper.set, *where, dict(line), pids)
+
+    def follow(self, node: Node, done: Callable[[], None]) -> None:
+        """Apply a node's active skew to its new processes, then call ``done``."""
+        line = self._lines.get(node.name)
+        if line is None or self._worker is None:
+            done()
+            return
+
+        def was_set(result: Any, error: Exception | None) -> None:
+            if error is not None:
+                self._emit("problem", text=f"the clock of {node.name}: {error}", node=node.name)
+            else:
+                self._report(node.name, self._conditions.get(node.name), result)
+            done()
+
+        try:
+            self._record_undo(node)
+        except OSError as problem:
+            was_set(None, problem)
+            return
+        self._worker.ask(self._job(node, line), was_set)
+
+    def leave(self, node: Node) -> None:
+        """Restore the clocks of processes that leave a node. Keep the skew for its future processes."""
+        if node.name not in self._lines or self._worker is None:
+            return
+
+        def was_set(result: Any, error: Exception | None) -> None:
+            if error is None and result.get("restored"):
+                for number in noted.values():
+                    self._undo.done(number)
+
+        noted = self._noted.pop(node.name, {})
+        self._worker.ask(self._job(node, None), was_set)
+
+    def _record_undo(self, node: Node) -> None:
+        """Write the undo record for clock skew in the node's namespace. Raises OSError."""
+        assert self._keeper
+        noted, inode = self._noted.setdefault(node.name, {}), node.place.inode
+        if inode not in noted:
+            noted[inode] = self._undo.record_undo(KIND, node=node.name, inode=inode, keeper=self._keeper.pid)
+
+    def _restore(
+        self, keeper: ClockTracer, node: str, inode: int, pids: Sequence[int] | None
+    ) -> dict[str, Any]:
+        """Restore a node's clock through the clock tracer, or directly if the tracer has died."""
+        try:
+            return keeper.set(node, inode, None, pids)
+        except Exception:
+            why = undo({"node": node, "inode": inode, "keeper": keeper.pid})
+            return {"restored": why is None, "problems": [why] if why else []}
+
+    def _report(self, node: str, condition: Mapping[str, Any] | None, result: Mapping[str, Any]) -> None:
+        if put_back := result.get("put_back"):
+            detail = (
+                f"another program removed the clock skew of {', '.join(f'process {p}' for p in put_back)}"
+            )
+            since = {"from": self._seen.get(node, now()), "to": now()}
+            self._emit("lapsed", what=KIND, node=node, **since, detail=detail)
+        self._seen[node] = now()
+        expected = round(offset_at(condition, now()) * _NS) if condition else 0
+        self._emit(
+            "clock",
+            node=node,
+            pids=result.get("pids") or [],
+            offset_ns=result.get("offset_ns") or [],
+            expected_ns=expected,
+            restored=condition is None and bool(result.get("restored")),
+            problems=result.get("problems") or [],
+        )
+
+    def measure(self, nodes: list[Node], done: Done) -> None:
+        """Measure each process's clock. Call ``done({name: rows}, None)`` or ``done(None, error)``."""
+        if self._keeper is None or self._worker is None:
+            done(None, RuntimeError(self._why_not))
+            return
+        keeper = self._keeper
+        places = [(n.name, n.place.inode, self.pids_of(n)) for n in nodes]
+
+        def measured(rows: Any, error: Exception | None) -> None:
+            for node, found in (rows or {}).items():
+                if found and all(map(offset_matches, found)):
+                    self._seen[node] = now()
+            done(rows, error)
+
+        self._worker.ask(lambda: {place[0]: keeper.measure(*place) for place in places}, measured)
+
+    def close(self) -> None:
+        """Stop the clock tracer, which restores all remaining clocks."""
+        if self._keeper is not None:
+            self._keeper.close()
+
+
+def _by_namespace(node: Node) -> None:
+    """Return None: each lab node has its own namespace, which identifies its processes."""
+
+
+class _Worker:
+    """A thread that calls the clock tracer serially and delivers the results on the event loop."""
+
+    def __init__(self, loop: Loop) -> None:
+        self._jobs: queue.SimpleQueue[tuple[Callable[[], Any], Done]] = queue.SimpleQueue()
+        self._answers: deque[tuple[Done, Any, Exception | None]] = deque()
+        self._wake, self._woken = os.pipe2(os.O_CLOEXEC | os.O_NONBLOCK)
+        loop.when_readable(self._wake, self._deliver)
+        self._thread: threading.Thread | None = None
+
+    def ask(self, job: Callable[[], Any], done: Done) -> None:
+        self._jobs.put((job, done))
+        if self._thread is None:  # started lazily, because only clock faults need it
+            self._thread = threading.Thread(target=self._run, daemon=True)
+            self._thread.start()
+
+    def _run(self) -> None:
+        scheduling_priority.raise_priority()
+        while True:
+            job, done = self._jobs.get()
+            try:
+                self._answers.append((done, job(), None))
+            except Exception as problem:
+                self._answers.append((done, None, problem))
+            os.write(self._woken, b"w")
+
+    def _deliver(self) -> None:
+        os.read(self._wake, 4096)
+        while self._answers:
+            done, result, error = self._answers.popleft()
+            done(result, error)

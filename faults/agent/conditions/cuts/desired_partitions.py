@@ -1,0 +1,65 @@
+"""The full and port-specific partitions that a STATE requests. No I/O."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any, NamedTuple, Protocol
+
+from faults.agent.ports import Port, Ports, read_port_references
+
+PARTS = ("cuts", "port_cuts")
+"""The STATE keys that describe partitions."""
+Blocks = Sequence[Sequence[str]]
+
+
+class DesiredPartitions(NamedTuple):
+    """Blocks of nodes and the directed cuts between them.
+
+    ``cut`` holds (from, to) indices into ``blocks``; ``port_cut`` holds (from, to, ports) for
+    ``port_blocks``.
+    """
+
+    blocks: Blocks = ()
+    cut: Sequence[Sequence[int]] = ()
+    port_blocks: Blocks = ()
+    port_cut: Sequence[tuple[int, int, tuple[Port, ...]]] = ()
+
+    def __bool__(self) -> bool:
+        """Return whether any link is cut."""
+        return bool(self.cut or self.port_cut)
+
+    def names(self) -> Iterator[str]:
+        """Yield the node names of all blocks."""
+        for blocks in (self.blocks, self.port_blocks):
+            for block in blocks:
+                yield from block
+
+
+class HasPorts(Protocol):
+    """A node location that has declared ports."""
+
+    @property
+    def ports(self) -> Ports:
+        """The port numbers by name."""
+
+
+def read(state: Mapping[str, Any]) -> DesiredPartitions:
+    """Parse ``cuts`` and ``port_cuts`` of a STATE. Raises ValueError."""
+    cuts, by_port = (state.get(part) or {} for part in PARTS)
+    port_cut = [(int(i), int(j), read_port_references(ports)) for i, j, ports in by_port.get("cut") or ()]
+    wanted = DesiredPartitions(
+        cuts.get("blocks") or (), cuts.get("cut") or (), by_port.get("blocks") or (), port_cut
+    )
+    for blocks, cut in ((wanted.blocks, wanted.cut), (wanted.port_blocks, port_cut)):
+        if any(not 0 <= i < len(blocks) for pair in cut for i in pair[:2]):
+            raise ValueError("a partition refers to a node group that is not in 'blocks'")
+    return wanted
+
+
+def refuse_unknown(wanted: DesiredPartitions, places: Mapping[str, HasPorts]) -> None:
+    """Raise ValueError for a port name that no node on either side of its cut declares."""
+    for i, j, asked in wanted.port_cut:
+        names = [*wanted.port_blocks[i], *wanted.port_blocks[j]]
+        for port in asked:
+            if isinstance(port, str) and not any(port in places[name].ports for name in names):
+                raise ValueError(f"none of {', '.join(names[:5])} has a port {port!r}")

@@ -1,0 +1,240 @@
+"""Partitions enforced in each receiver's network namespace, whether private or shared.
+
+Each namespace that must drop packets gets one nftables table (``ruleset``) early in the prerouting hook. The
+table is created when a partition is scheduled and removed when none remains. At the scheduled time, only the
+set contents (``elements``) are replaced.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Mapping
+
+from faults.agent.conditions.cuts.desired_partitions import DesiredPartitions
+from faults.agent.conditions.cuts.ruleset import SETS, TABLE, batch, owner_comment, ruleset
+from faults.agent.conditions.cuts.set_elements import Sets, wanted_sets
+from faults.agent.discovery.location import NodeLocation
+from faults.agent.kernel import nft
+from faults.agent.kernel.leased_table import FAMILY, LeasedTable
+from faults.agent.undo import UndoLog
+
+
+class ForeignTableError(ValueError):
+    """A namespace has a table with Seatrial's table name that does not belong to this run."""
+
+
+class ReceiverTable(LeasedTable):
+    """The partition table in one network namespace. ``held`` is the current contents of its sets."""
+
+    def __init__(self, run: str, undo: UndoLog, place: NodeLocation, spare: tuple[str, int] | None) -> None:
+        super().__init__(
+            TABLE, owner_comment(run), place, place.name, rules="for partitions", kept="the partitions"
+        )
+        self._run = run
+        self._spare = spare if place.shared else None
+        self._undo = undo
+        self._number = 0
+        self.held: Sets = {}
+
+    def install(self, left_s: float) -> None:
+        """Recreate the table with empty sets and ``left_s`` seconds of lease.
+
+        Raises OSError, or OthersTable if another run's table exists.
+        """
+        if whose := self.foreign_owner():
+            raise ForeignTableError(
+                f"{self.where} already has an nftables table {TABLE!r} ({whose}); stop that run, or remove "
+                "the table"
+            )
+        if not self._number:
+            self._number = self._undo.record_undo("table", inode=self.inode, run=self._run)
+        self.make(ruleset(self._spare), left_s)
+        self.held = {}
+
+    def fill(self, made: bytes, sets: Sets) -> None:
+        """Commit a prepared transaction. The table must exist."""
+        self.replace(made)
+        self.held = sets
+
+    def _changed(self) -> str | None:
+        for name in SETS:
+            if self.nft.contents(TABLE, name, family=FAMILY).keys() != self.held.get(name, frozenset()):
+                return f"the nftables set of partitions was changed by another program in {self.where}"
+        return None
+
+    def remove(self) -> None:
+        """Delete the table if it exists and belongs to this run, and release the namespace."""
+        super().remove()
+        self._undo.done(self._number)
+
+
+class PreparedSets:
+    """Precomputed sets by namespace inode. ``view`` is the version of the node locations used."""
+
+    __slots__ = ("batches", "sets", "view", "wanted")
+
+    def __init__(self, wanted: DesiredPartitions, view: int, sets: Mapping[int, Sets]) -> None:
+        self.wanted = wanted
+        self.view = view
+        self.sets = sets
+        self.batches = {inode: batch(one) for inode, one in sets.items()}
+
+
+class ReceiverPartitions:
+    """The partition tables of all namespaces, with the interface of ``switch_table.SwitchPartitions``.
+
+    ``spare`` is the agent's control connection, which is never blocked: (client address, server port).
+    """
+
+    def __init__(self, run: str, undo: UndoLog, spare: tuple[str, int] | None = None) -> None:
+        self._run = run
+        self._undo = undo
+        self._spare = spare
+        self._ends: dict[int, ReceiverTable] = {}
+        self._places: Mapping[str, NodeLocation] = {}
+        self._held = PreparedSets(DesiredPartitions(), 0, {})
+        self._view = 0
+        self._alive_until = 0.0
+
+    @staticmethod
+    def works() -> bool:
+        """Return whether the kernel supports nftables."""
+        try:
+            table = nft.Nft()
+        except OSError:
+            return False
+        try:
+            return table.generation() >= 0
+        except OSError:
+            return False
+        finally:
+            table.close()
+
+    @property
+    def cutting(self) -> bool:
+        """Whether a partition is active, even if none of the affected nodes is present."""
+        return bool(self._held.wanted)
+
+    def prepare(
+        self, wanted: DesiredPartitions, places: Mapping[str, NodeLocation], now: float
+    ) -> PreparedSets:
+        """Precompute the sets for ``wanted`` and create the table in each namespace that needs it.
+
+        Raises ValueError (indistinguishable nodes, an undeclared port, another run's table), KeyError for a
+        node that is not in ``places``, or OSError.
+        """
+        self._places = places
+        prepared = PreparedSets(wanted, self._view, wanted_sets(wanted, places))
+        for name in sorted(set(wanted.names())):
+            place = places[name]
+            if place.inode in prepared.sets and place.inode not in self._ends:
+                self._open(place, now)
+        return prepared
+
+    def _open(self, place: NodeLocation, now: float) -> None:
+        end = ReceiverTable(self._run, self._undo, place, self._spare)
+        end.install(self._alive_until - now)
+        self._ends[place.inode] = end
+
+    def commit(self, prepared: PreparedSets, now: float) -> None:
+        """Apply prepared sets, one namespace at a time, skipping namespaces that are unchanged.
+
+        Because this is a new request, modified or missing tables are reinstalled first. If some namespaces
+        fail, the rest are still updated and OSError lists the failures.
+        """
+        if prepared.view != self._view:  # a node has moved since the sets were prepared
+            prepared = self.prepare(prepared.wanted, self._places, now)
+        self._held = prepared
+        problems = []
+        for inode, end in self._ends.items():
+            sets = prepared.sets.get(inode, {})
+            if sets == end.held and not end.damaged:
+                continue
+            try:
+                self._replace(end, prepared.batches.get(inode) or batch({}), sets, now)
+            except (OSError, ForeignTableError) as problem:
+                problems.append(f"{end.where}: {problem}")
+        for inode in prepared.sets.keys() - self._ends.keys():
+            where = ", ".join(n for n, p in self._places.items() if p.inode == inode)
+            problems.append(f"the network namespace of {where or 'a node'} is gone")
+        if problems:
+            raise OSError("; ".join(problems))
+
+    def _replace(self, end: ReceiverTable, made: bytes, sets: Sets, now: float) -> None:
+        if not end.damaged:
+            try:
+                end.fill(made, sets)
+                return
+            except FileNotFoundError:
+                pass
+        if sets:
+            end.install(self._alive_until - now)
+            end.fill(made, sets)
+        else:
+            end.held, end.damaged = {}, None
+
+    def follow(self, places: Mapping[str, NodeLocation], now: float) -> None:
+        """Reapply the active partitions after nodes changed namespace or address.
+
+        The table is removed from namespaces that no longer contain a node. Scheduled changes are recomputed
+        when they are committed. Raises as ``prepare``.
+        """
+        self._view += 1
+        self._places = places
+        inodes = {p.inode for p in self._places.values()}
+        for inode in [i for i in self._ends if i not in inodes]:
+            self._ends.pop(inode).remove()
+        if self.cutting:
+            self.commit(self.prepare(self._held.wanted, self._places, now), now)
+
+    def renew(self, seconds: float, now: float) -> float | None:
+        """Extend the lease of the partitions to ``seconds`` from ``now``.
+
+        Returns the time at which the previous lease expired, or None if it had not. A missing table is left
+        for ``check`` to report. Raises OSError.
+        """
+        lapsed = self._alive_until if self._alive_until and self._alive_until < now else None
+        self._alive_until = now + seconds
+        for end in self._ends.values():
+            try:
+                end.renew(seconds)
+            except FileNotFoundError:
+                continue
+        return lapsed
+
+    def check(self) -> str | None:
+        """Describe how the tables differ from what was installed, or return None.
+
+        Cheap unless another process has changed the ruleset.
+        """
+        found = [end.check(bool(self._alive_until)) for i, end in self._ends.items() if i in self._held.sets]
+        return "; ".join(text for text in found if text) or None
+
+    def rest(self) -> None:
+        """Remove the tables once no partition is active or scheduled. Raises OSError."""
+        problems = []
+        for inode in list(self._ends):
+            try:
+                self._ends.pop(inode).remove()
+            except OSError as problem:
+                problems.append(str(problem))
+        if problems:
+            raise OSError("; ".join(problems))
+
+    def remove(self) -> None:
+        """Delete the tables if they still exist."""
+        self.rest()
+
+    def close(self) -> None:
+        """Do nothing: removing the tables has already released all resources."""
+
+
+def ssh_connection() -> tuple[str, int] | None:
+    """Return (client address, server port) of the agent's SSH connection, or None without SSH.
+
+    The client port is omitted because it changes on every reconnect.
+    """
+    words = os.environ.get("SSH_CONNECTION", "").split()
+    if len(words) != 4 or not (words[1].isdecimal() and words[3].isdecimal()):
+        return None
+    return words[0], int(words[3])

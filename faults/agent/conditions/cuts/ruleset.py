@@ -1,0 +1,131 @@
+"""The nftables table for partitions in one namespace: encoding, ownership tag and removal.
+
+::
+
+    table inet seatrial {                           # its comment names the owning run
+        set alive { type nf_proto; flags timeout; }             # renewed with the lease
+        set any4  { type ipv4_addr; }                           # fully blocked sources
+        set to4   { type ipv4_addr . ipv4_addr . inet_service; }    # from, to, port of the node
+        set from4 { type ipv4_addr . ipv4_addr . inet_service; }    # from, to, port of the peer
+        (the same for IPv6)
+        chain ingress { type filter hook prerouting priority -350;
+            meta nfproto != @alive accept           # lease expired: heal without the agent
+            meta l4proto != icmp ip saddr . ip daddr . th dport @to4 drop
+            meta l4proto != icmp ip saddr . ip daddr . th sport @from4 drop
+            iif lo accept
+            icmpv6 type 133-137 accept              # neighbor discovery, IPv6's equivalent of ARP
+            ip saddr @any4 drop
+        }
+    }
+"""
+
+from __future__ import annotations
+
+import socket
+import struct
+from collections.abc import Mapping
+from typing import Any
+
+from faults.agent.conditions.cuts.set_elements import Sets
+from faults.agent.discovery.location import pack_address
+from faults.agent.kernel import nft
+from faults.agent.kernel.leased_table import FAMILY, alive_set, remove_from, unless_alive
+
+TABLE = "seatrial"
+_CHAIN = "ingress"
+_PRIORITY = -350
+_ROUTER_SOLICITATION, _REDIRECT = 133, 137
+_KINDS = ("any", "to", "from")
+SETS = {f"{kind}{v}": 2 + i for i, (kind, v) in enumerate((k, v) for v in "46" for k in _KINDS)}
+_LOOPBACK = struct.pack("=I", 1)
+"""The index of ``lo``, the same in every namespace."""
+
+
+def owner_comment(run: str) -> str:
+    """Return the table comment that identifies the owning run."""
+    return f"run {run}"
+
+
+def undo_table(record: Mapping[str, Any]) -> str | None:
+    """Undo a ``table`` record: remove the run's table if it and its namespace still exist."""
+    remove_from(int(record["inode"]), TABLE, owner_comment(str(record["run"])))
+    return None
+
+
+def batch(sets: Sets) -> bytes:
+    """Build the transaction that replaces the contents of all sets with ``sets``."""
+    commands = [nft.flush(TABLE, name, family=FAMILY) for name in SETS]
+    for name, elements in sets.items():
+        commands += nft.elements(TABLE, name, sorted(elements), family=FAMILY)
+    return nft.prepare(commands)
+
+
+def ruleset(spare: tuple[str, int] | None) -> list[bytes]:
+    """Build the commands that create the sets, chain and rules.
+
+    ``spare`` is a (client address, server port) pair that is never blocked.
+    """
+    first = nft.REG32_00
+    made = [alive_set(TABLE)]
+    for version, kind, size in (("4", nft.TYPE_IPV4, 4), ("6", nft.TYPE_IPV6, 16)):
+        triple = (kind << 12 | kind << 6 | nft.TYPE_PORT, 2 * size + 4)
+        keys = {"any": (kind, size), "to": triple, "from": triple}
+        made += [nft.new_set(TABLE, n + version, SETS[n + version], keys[n], family=FAMILY) for n in _KINDS]
+    made.append(nft.chain(TABLE, _CHAIN, nft.HOOK_PREROUTING, _PRIORITY, family=FAMILY))
+    accept, drop = nft.verdict(nft.ACCEPT), nft.verdict(nft.DROP)
+    rules = [unless_alive()]
+    if spare:
+        rules.append([*_match_client(*spare), accept])
+    rules += [[*_match_set(kind, version), drop] for version in "46" for kind in ("to", "from")]
+    rules.append([nft.load_meta(nft.META_IIF, first), nft.same(first, _LOOPBACK), accept])
+    rules.append([*_neighbours(), accept])
+    rules += [[*_match_set("any", version), drop] for version in "46"]
+    return [*made, *(nft.rule(TABLE, _CHAIN, *one, family=FAMILY) for one in rules)]
+
+
+def _neighbours() -> list[bytes]:
+    """Build expressions that match IPv6 neighbor and router discovery."""
+    first = nft.REG32_00
+    return [
+        nft.load_protocol(first),
+        nft.same(first, bytes([nft.NFPROTO_IPV6])),
+        nft.load_meta(nft.META_L4PROTO, first),
+        nft.same(first, bytes([socket.IPPROTO_ICMPV6])),
+        nft.load_transport(0, 1, first),
+        nft.between(first, bytes([_ROUTER_SOLICITATION]), bytes([_REDIRECT])),
+    ]
+
+
+def _match_client(client: str, port: int) -> list[bytes]:
+    """Build expressions that match packets from ``client`` to the local ``port``."""
+    first = nft.REG32_00
+    protocol, at, size = (nft.NFPROTO_IPV6, 8, 16) if ":" in client else (nft.NFPROTO_IPV4, 12, 4)
+    return [
+        nft.load_protocol(first),
+        nft.same(first, bytes([protocol])),
+        nft.load_network(at, size, first),
+        nft.same(first, pack_address(client)),
+        nft.load_transport(2, 2, first),
+        nft.same(first, struct.pack(">H", port)),
+    ]
+
+
+def _match_set(kind: str, version: str) -> list[bytes]:
+    """Build expressions that match packets of this IP version against the set ``kind``."""
+    first = nft.REG32_00
+    protocol, source, size = (nft.NFPROTO_IPV4, 12, 4) if version == "4" else (nft.NFPROTO_IPV6, 8, 16)
+    icmp = socket.IPPROTO_ICMP if version == "4" else socket.IPPROTO_ICMPV6
+    # Use the same expression order as nft(8), so that a saved and restored table compares equal.
+    found = [
+        *(nft.unless_icmp(first, icmp) if kind != "any" else ()),
+        nft.load_protocol(first),
+        nft.same(first, bytes([protocol])),
+        nft.load_network(source, size, first),
+    ]
+    if kind != "any":
+        words = size // 4
+        port = 2 if kind == "to" else 0
+        found.append(nft.load_network(source + size, size, first + words))
+        found.append(nft.load_transport(port, 2, first + 2 * words))
+    name = kind + version
+    return [*found, nft.lookup(name, SETS[name], first)]

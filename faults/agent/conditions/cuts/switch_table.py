@@ -1,0 +1,283 @@
+"""Partitions in a lab: one nftables table in the switch, updated in a single transaction.
+
+The rules are fixed; only the set contents change. A block is a group of nodes that are cut alike::
+
+    set alive { type nf_proto; flags timeout; }     # one element, renewed with the lease
+    map block { type ipv4_addr : mark; }            # the block of each node
+    set cut   { type mark . ipv4_addr; }            # a block, and a node that it must not reach
+    map port_block { type ipv4_addr : mark; }       # blocks for port-specific partitions
+    set to    { type mark . ipv4_addr . inet_service; }     # source block, destination, destination port
+    set from  { type mark . ipv4_addr . inet_service; }     # source block, destination, source port
+    chain forward {
+        meta nfproto != @alive accept               # lease expired: heal without the agent
+        meta mark set ip saddr map @block
+        meta mark . ip daddr @cut drop
+        meta mark set ip saddr map @port_block
+        meta l4proto != icmp meta mark . ip daddr . th dport @to drop
+        meta l4proto != icmp meta mark . ip daddr . th sport @from drop
+    }
+
+Splitting 1,000 nodes in half therefore takes 2,000 elements. A transaction replaces all sets atomically, but
+a packet traversing the chain may look up its block before the commit and the cut after it. Each change uses
+fresh block numbers, so that such a packet matches nothing. For port-specific partitions, nodes of one block
+get different numbers if they declare different ports.
+"""
+
+from __future__ import annotations
+
+import socket
+import struct
+from collections.abc import Iterable, Mapping
+
+from faults.agent.conditions.cuts.desired_partitions import DesiredPartitions, refuse_unknown
+from faults.agent.kernel import nft
+from faults.agent.lab_network import LabLocation
+from faults.agent.ports import Ports, numbers
+
+TABLE = "seatrial"
+_ALIVE, _BLOCK, _CUT = ("alive", 1), ("block", 2), ("cut", 3)
+_PORT_BLOCK, _TO, _FROM = ("port_block", 4), ("to", 5), ("from", 6)
+_HELD = {
+    _CUT[0]: "the nftables set of partitions",
+    _BLOCK[0]: "the nftables map of partition groups",
+    _PORT_BLOCK[0]: "the nftables map of port partition groups",
+    _TO[0]: "the nftables set of blocked ports",
+    _FROM[0]: "the nftables set of blocked ports",
+}
+"""The sets and maps that a change replaces, with their descriptions for messages."""
+_PROTOCOL = bytes([nft.NFPROTO_IPV4])
+_SOURCE, _TARGET = 12, 16
+_LAST_BLOCK = 0x7FFF_0000
+
+
+Contents = Mapping[str, Mapping[bytes, bytes]]
+"""The elements (key → value) of each set and map, by name. Values in a set are empty."""
+
+
+class PreparedTransaction:
+    """A precomputed transaction and the set contents that committing it produces."""
+
+    __slots__ = ("batch", "cuts", "held")
+
+    def __init__(self, batch: bytes, held: Contents, cuts: bool) -> None:
+        self.batch = batch
+        self.held = held
+        self.cuts = cuts
+
+
+_NOTHING = PreparedTransaction(b"", {name: {} for name in _HELD}, False)
+
+
+class SwitchPartitions:
+    """The partition table in the network namespace in which this object was created."""
+
+    def __init__(self) -> None:
+        self._nft = nft.Nft()
+        self._next_block = 1
+        self._held = _NOTHING
+        self._rules: list[bytes] = []
+        self._generation = -1
+        self._alive_until = 0.0
+        self._damaged: str | None = None
+        self._install(0.0)
+
+    @property
+    def cutting(self) -> bool:
+        """Whether a partition is active."""
+        return self._held.cuts
+
+    def _install(self, now: float) -> None:
+        """Recreate the table, empty except for the remaining lease."""
+        left = self._alive_until - now
+        life = nft.elements(TABLE, _ALIVE[0], [_PROTOCOL], timeout_ms=int(left * 1000)) if left > 0 else []
+        self._nft.commit([nft.table(TABLE), nft.delete_table(TABLE), *_ruleset(), *life])
+        self._rules = self._nft.rules(TABLE)
+        self._generation = self._nft.generation()
+        self._held = _NOTHING
+        self._damaged = None
+
+    def prepare(
+        self, wanted: DesiredPartitions, places: Mapping[str, LabLocation], now: float
+    ) -> PreparedTransaction:
+        """Build the transaction that replaces all partitions.
+
+        Raises KeyError for a node that is not in ``places`` and ValueError for an undeclared port.
+        """
+        refuse_unknown(wanted, places)
+        if self._next_block + len(places) + len(wanted.blocks) > _LAST_BLOCK:
+            self._next_block = 1
+        held = {**self._whole(wanted, places), **self._by_port(wanted, places)}
+        commands = [nft.flush(TABLE, name) for name in _HELD]
+        for name, elements in held.items():
+            is_map = name in (_BLOCK[0], _PORT_BLOCK[0])
+            commands += nft.elements(TABLE, name, elements if is_map else sorted(elements))
+        return PreparedTransaction(nft.prepare(commands), held, bool(wanted))
+
+    def _marks(self, count: int) -> list[bytes]:
+        """Allocate ``count`` new block numbers, encoded as packet marks."""
+        first, self._next_block = self._next_block, self._next_block + count
+        return [struct.pack("=I", first + i) for i in range(count)]
+
+    def _whole(self, wanted: DesiredPartitions, places: Mapping[str, LabLocation]) -> Contents:
+        senders = sorted({i for i, _ in wanted.cut})
+        marks = dict(zip(senders, self._marks(len(senders))))
+        place = {
+            i: [socket.inet_aton(places[name].address) for name in wanted.blocks[i]]
+            for i in {i for pair in wanted.cut for i in pair}
+        }
+        return {
+            _BLOCK[0]: {address: mark for i, mark in marks.items() for address in place[i]},
+            _CUT[0]: dict.fromkeys((marks[i] + to for i, j in wanted.cut for to in place[j]), b""),
+        }
+
+    def _by_port(self, wanted: DesiredPartitions, places: Mapping[str, LabLocation]) -> Contents:
+        alike: dict[int, list[tuple[Ports, list[LabLocation]]]] = {}
+        for i in {i for i, _, _ in wanted.port_cut}:
+            alike[i] = _group_by_ports(places[name] for name in wanted.port_blocks[i])
+        marks = iter(self._marks(sum(map(len, alike.values()))))
+        senders = {i: [(ports, nodes, next(marks)) for ports, nodes in parts] for i, parts in alike.items()}
+        to: dict[bytes, bytes] = {}
+        out_of: dict[bytes, bytes] = {}
+        for i, j, asked in wanted.port_cut:
+            for receiver in (places[name] for name in wanted.port_blocks[j]):
+                address, there = socket.inet_aton(receiver.address), numbers(receiver.ports, asked)
+                for ports, _, mark in senders[i]:
+                    to |= dict.fromkeys((mark + address + _port(n) for n in there), b"")
+                    out_of |= dict.fromkeys((mark + address + _port(n) for n in numbers(ports, asked)), b"")
+        members = {
+            socket.inet_aton(node.address): mark
+            for parts in senders.values()
+            for _, nodes, mark in parts
+            for node in nodes
+        }
+        return {_PORT_BLOCK[0]: members, _TO[0]: to, _FROM[0]: out_of}
+
+    def commit(self, prepared: PreparedTransaction, now: float) -> None:
+        """Apply a prepared transaction. ``now`` is the agent's monotonic time in seconds.
+
+        Because this is a new request, a modified or missing table is reinstalled first. Raises OSError; a
+        failed transaction changes nothing.
+        """
+        if self._damaged:
+            self._install(now)
+        try:
+            self._nft.commit_prepared(prepared.batch)
+        except FileNotFoundError:
+            self._install(now)
+            self._nft.commit_prepared(prepared.batch)
+        self._generation += 1
+        self._held = prepared
+
+    def renew(self, seconds: float, now: float) -> float | None:
+        """Extend the lease of the partitions to ``seconds`` from ``now``.
+
+        Returns the time at which the previous lease expired, or None if it had not. Raises OSError
+        (FileNotFoundError if the table is missing, which ``check`` reports).
+        """
+        lapsed = self._alive_until if self._alive_until and self._alive_until < now else None
+        life = nft.elements(TABLE, _ALIVE[0], [_PROTOCOL], timeout_ms=max(1, int(seconds * 1000)))
+        self._nft.commit([nft.flush(TABLE, _ALIVE[0]), *life])
+        self._generation += 1
+        self._alive_until = now + seconds
+        return lapsed
+
+    def check(self) -> str | None:
+        """Describe how the table differs from what was installed, or return None.
+
+        Cheap unless another process has changed the ruleset.
+        """
+        generation = self._nft.generation()
+        if generation == self._generation:
+            return self._damaged
+        self._damaged = self._missing()
+        if not self._damaged:
+            self._generation = generation
+        return self._damaged
+
+    def _missing(self) -> str | None:
+        if not self._nft.has_table(TABLE):
+            return f"the nftables table {TABLE} is gone from the switch"
+        if self._nft.rules(TABLE) != self._rules:
+            return "the nftables rules for partitions were changed by another program"
+        try:
+            for name, what in _HELD.items():
+                if self._nft.contents(TABLE, name) != self._held.held[name]:
+                    return f"{what} was changed by another program"
+            if self._alive_until and not self._nft.contents(TABLE, _ALIVE[0]):
+                return "the nftables lease element for the partitions is gone"
+        except FileNotFoundError:
+            return "one of Seatrial's nftables sets is gone"
+        return None
+
+    def follow(self, places: Mapping[str, LabLocation], now: float) -> None:
+        """Do nothing: lab nodes never change namespace or address."""
+
+    def rest(self) -> None:
+        """Keep the table, because only Seatrial uses the switch namespace."""
+
+    def remove(self) -> None:
+        """Delete the table if it exists."""
+        self._nft.commit([nft.table(TABLE), nft.delete_table(TABLE)])
+
+    def close(self) -> None:
+        """Close the netlink socket. Active partitions last until the lease expires."""
+        self._nft.close()
+
+
+def _group_by_ports(nodes: Iterable[LabLocation]) -> list[tuple[Ports, list[LabLocation]]]:
+    """Group nodes by their declared ports."""
+    found: dict[frozenset[tuple[str, int]], list[LabLocation]] = {}
+    for node in nodes:
+        found.setdefault(frozenset(node.ports.items()), []).append(node)
+    return [(dict(ports), members) for ports, members in found.items()]
+
+
+def _port(number: int) -> bytes:
+    return struct.pack(">Hxx", number)
+
+
+def _ruleset() -> list[bytes]:
+    mark = (nft.TYPE_MARK, 4)
+    at_port = (nft.TYPE_MARK << 12 | nft.TYPE_IPV4 << 6 | nft.TYPE_PORT, 12)
+    first = nft.REG32_00
+    nobody_renews = (
+        nft.load_protocol(first), nft.lookup(*_ALIVE, first, missing=True), nft.verdict(nft.ACCEPT)
+    )  # fmt: skip
+    rules = (
+        nobody_renews,
+        _mark_expressions(_BLOCK),
+        _drop_expressions(_CUT),
+        _mark_expressions(_PORT_BLOCK),
+    )
+    by_port = (_drop_expressions(_TO, port_at=2), _drop_expressions(_FROM, port_at=0))
+    return [
+        nft.table(TABLE),
+        nft.new_set(TABLE, *_ALIVE, (nft.TYPE_NFPROTO, 1), flags=nft.SET_TIMEOUT),
+        nft.new_set(TABLE, *_BLOCK, (nft.TYPE_IPV4, 4), data=mark),
+        nft.new_set(TABLE, *_CUT, (nft.TYPE_MARK << 6 | nft.TYPE_IPV4, 8)),
+        nft.new_set(TABLE, *_PORT_BLOCK, (nft.TYPE_IPV4, 4), data=mark),
+        nft.new_set(TABLE, *_TO, at_port),
+        nft.new_set(TABLE, *_FROM, at_port),
+        nft.forward_chain(TABLE, "forward"),
+        *(nft.rule(TABLE, "forward", *one) for one in (*rules, *by_port)),
+    ]
+
+
+def _mark_expressions(blocks: tuple[str, int]) -> list[bytes]:
+    """Build expressions that mark a packet with its sender's block."""
+    first = nft.REG32_00
+    return [
+        nft.load_network(_SOURCE, 4, first), nft.lookup(*blocks, first, into=first), nft.set_mark(first)
+    ]  # fmt: skip
+
+
+def _drop_expressions(cut: tuple[str, int], port_at: int | None = None) -> list[bytes]:
+    """Build expressions that drop a packet whose mark and destination are in the set ``cut``.
+
+    With ``port_at``, the key also includes the port at that offset in the transport header.
+    """
+    first, second, third = nft.REG32_00, nft.REG32_01, nft.REG32_02
+    with_port = [] if port_at is None else [nft.load_transport(port_at, 2, third)]
+    has_ports = [] if port_at is None else nft.unless_icmp(first, socket.IPPROTO_ICMP)
+    key = [nft.load_mark(first), nft.load_network(_TARGET, 4, second), *with_port]
+    return [*has_ports, *key, nft.lookup(*cut, first), nft.verdict(nft.DROP)]

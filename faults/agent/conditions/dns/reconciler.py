@@ -1,0 +1,263 @@
+"""DNS failures: nftables drops the responses for selected host names in the node's namespace.
+
+Dropping outgoing queries would return EPERM to the program, which no real outage does. Dropping incoming
+responses causes a timeout, as an unreachable server would. It works alike in labs and existing networks, and
+for a resolver on the node's loopback. Each namespace has one table::
+
+    table inet seatrial_dns {                       # its comment names the owning agent
+        set alive { type nf_proto; flags timeout; }             # renewed with the lease
+        chain input { type filter hook input priority -10;
+            meta nfproto != @alive accept
+            meta l4proto 17 th sport 53 goto names
+            meta l4proto 6 th sport 53 goto names
+        }
+        chain names { … @ih … drop }                # one rule per name and offset
+    }
+
+A response repeats the question section. The queried name starts at a fixed offset, but subdomains must fail
+too, so there is a rule for each offset at which the blocked suffix could start. Matching is case-insensitive.
+Hosts files, DNS over TLS or HTTPS, and multicast DNS are not affected.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+from collections.abc import Iterable, Mapping
+from typing import Any, ClassVar
+
+from faults.agent.conditions.kind import Done
+from faults.agent.conditions.limits.cgroups import Owner
+from faults.agent.kernel import nft
+from faults.agent.kernel.leased_table import FAMILY, LeasedTable, alive_set, remove_from, unless_alive
+from faults.agent.kernel.syscalls import CLONE_NEWNET, unshare
+from faults.agent.node_state import Emit, Node
+from faults.agent.processes.reconciler import Nodes
+from faults.agent.undo import UndoLog
+
+TABLE = "seatrial_dns"
+_CHAIN, _NAMES = "input", "names"
+_PRIORITY = -10
+_TCP, _UDP, _PORT = 6, 17, b"\0\x35"
+_HEAD = 12
+"""Size of the DNS header in bytes. TCP adds a two-byte length prefix."""
+_MOST = 255
+_AFTER, _AFTER_MASK = bytes([0, 0, 0, 1]), bytes([0xFE, 0, 0x7F, 0xFF])
+"""Pattern after the queried name: QTYPE below 512 and QCLASS IN, ignoring the unicast bit."""
+_PIECE = 16
+
+
+def encode_name(host: str) -> tuple[bytes, bytes]:
+    """Return a host name in upper-case DNS wire format, and a mask that upper-cases its letters.
+
+    Raises ValueError for an invalid host name.
+    """
+    try:
+        plain = host.rstrip(".").encode("ascii" if host.isascii() else "idna")
+    except UnicodeError:
+        plain = b""
+    labels = plain.split(b".")
+    if not all(1 <= len(label) <= 63 for label in labels) or len(plain) > 253 or b" " in plain:
+        raise ValueError(f"{host!r} is not a valid host name")
+    name = b"".join(bytes([len(label)]) + label.upper() for label in labels) + b"\0"
+    # A label length is at most 63, so it is never mistaken for a letter.
+    mask = bytes(0xDF if 0x41 <= byte <= 0x5A else 0xFF for byte in name)
+    return name, mask
+
+
+class DnsDropTable(LeasedTable):
+    """The DNS failure table in one network namespace. Raises OSError."""
+
+    def __init__(self, node: Node, undo: UndoLog) -> None:
+        note = _mark(Owner.name)
+        super().__init__(TABLE, note, node.place, node.name, rules=f"of {TABLE}", kept=TABLE)
+        self._undo = undo
+        self._number = 0
+
+    def install(self, hosts: Iterable[str], left_s: float) -> None:
+        """Create or replace the table for these host names, with ``left_s`` seconds of lease."""
+        if whose := self.foreign_owner():
+            raise OSError(f"{self.where} already has an nftables table {TABLE} ({whose})")
+        self._number = self._number or self._undo.record_undo("names", inode=self.inode, agent=Owner.name)
+        self.make(_ruleset(hosts), left_s)
+
+    def remove(self) -> None:
+        """Delete the table if it exists and belongs to this agent, and release the namespace."""
+        super().remove()
+        self._undo.done(self._number)
+
+
+class DnsReconciler:
+    """The holder of a STATE's ``dns``: node → host names that fail, including their subdomains."""
+
+    part: ClassVar[str] = "dns"
+
+    def __init__(self, emit: Emit, nodes: Nodes, undo: UndoLog) -> None:
+        self._emit = emit
+        self._nodes = nodes
+        self._undo = undo
+        self._wanted: dict[str, list[str]] = {}
+        self._silences: dict[str, DnsDropTable] = {}
+        self._alive_until = 0.0
+        self._now = 0.0
+
+    def prepare(self, wanted: Any) -> dict[str, list[str]]:
+        """Validate the request. Raises LookupError for an unknown node, otherwise ValueError."""
+        read: dict[str, list[str]] = {}
+        for name, hosts in (wanted or {}).items():
+            if name not in self._nodes.all:
+                raise LookupError(f"there is no node {name!r}")
+            if self._nodes[name].place.shared:
+                raise ValueError(
+                    f"{name}: its network namespace is shared, so a DNS failure would also affect other "
+                    "processes"
+                )
+            for host in hosts:
+                encode_name(host)
+            read[name] = sorted(set(hosts))
+        return {name: hosts for name, hosts in read.items() if hosts}
+
+    def hold(self, wanted: Any, prepared: Any, since: float, done: Done) -> None:
+        """Make exactly these host names fail."""
+        before, self._wanted = self._wanted, dict(prepared)
+        self._now = max(self._now, since)
+        problems: list[str] = []
+        for name in {**before, **self._wanted}:
+            if before.get(name) != self._wanted.get(name) or self._is_damaged(name):
+                problems += self._reconcile(name)
+        done(problems)
+
+    def _is_damaged(self, name: str) -> bool:
+        silence = self._silences.get(name)
+        return silence is not None and silence.check(False) is not None
+
+    def _reconcile(self, name: str) -> list[str]:
+        """Reconcile a node's table with the desired state and return any problems."""
+        node, hosts = self._nodes[name], self._wanted.get(name)
+        silence = self._silences.get(name)
+        try:
+            if silence and (not hosts or silence.inode != node.place.inode):
+                del self._silences[name]
+                silence.remove()
+            if hosts and node.place.inode:
+                if name not in self._silences:
+                    self._silences[name] = DnsDropTable(node, self._undo)
+                self._silences[name].install(hosts, self._alive_until - self._now)
+        except OSError as problem:
+            return [f"{name}: the DNS failure cannot be injected: {problem.strerror or problem}"]
+        return []
+
+    def follow(self, node: Node) -> None:
+        """Reinstall the table if the node has a new network namespace."""
+        silence = self._silences.get(node.name)
+        if node.name in self._wanted and (silence is None or silence.inode != node.place.inode):
+            for text in self._reconcile(node.name):
+                self._emit("problem", text=text, node=node.name)
+
+    def follow_peers(self) -> None:
+        """Do nothing: DNS failures do not depend on peer addresses."""
+
+    def find_drift(self, now: float) -> Mapping[str | None, str]:
+        """Report missing or modified tables, by node."""
+        self._now = now
+        found: dict[str | None, str] = {}
+        for name, silence in self._silences.items():
+            try:
+                why = silence.check(bool(self._alive_until))
+            except OSError as problem:
+                why = f"the DNS failure rules cannot be read back: {problem}"
+            if why:
+                found[name] = why
+        return found
+
+    def renew(self, seconds: float, now: float) -> None:
+        """Extend the lease to ``seconds`` from ``now``, after which the kernel ends the fault."""
+        self._now, self._alive_until = now, now + seconds
+        for name, silence in self._silences.items():
+            try:
+                silence.renew(seconds)
+            except FileNotFoundError:
+                continue  # a missing table is not recreated
+            except OSError as problem:
+                self._emit(
+                    "problem",
+                    text=f"{name}: the lease of the nftables table {TABLE} cannot be renewed: {problem}",
+                    node=name,
+                )
+
+    def capabilities(self) -> Mapping[str, Any]:
+        """Report whether this host supports DNS failures."""
+        return {"dns": works() or True}
+
+    def close(self) -> None:
+        """Remove all tables."""
+        self._wanted = {}
+        for name in list(self._silences):
+            for text in self._reconcile(name):
+                self._emit("problem", text=text, node=name)
+
+
+def works() -> str | None:
+    """Try the rules in a temporary namespace; return None on success, otherwise the reason."""
+    told, tell = os.pipe2(os.O_CLOEXEC)
+    pid = os.fork()
+    if pid == 0:
+        why = "support for DNS failures could not be tested"
+        with contextlib.suppress(BaseException):
+            try:
+                unshare(CLONE_NEWNET)
+                nft.Nft().commit([nft.table(TABLE, family=FAMILY), *_ruleset(["a"])])
+                why = ""
+            except OSError as problem:
+                why = f"this kernel's nf_tables cannot match DNS responses by host name: {problem}"
+        os.write(tell, why.encode())
+        os._exit(0)
+    os.close(tell)
+    with open(told) as file:
+        why = file.read()
+    os.waitpid(pid, 0)
+    return why or None
+
+
+def undo_dns(record: Mapping[str, Any]) -> str | None:
+    """Undo a ``names`` record, which has the namespace's ``inode`` and the owning ``agent``."""
+    remove_from(int(record["inode"]), TABLE, _mark(str(record["agent"])))
+    return None
+
+
+def _mark(owner: str) -> str:
+    return f"agent {owner}"
+
+
+def _ruleset(hosts: Iterable[str]) -> list[bytes]:
+    register = nft.REG32_00
+    rules = [
+        alive_set(TABLE),
+        nft.plain_chain(TABLE, _NAMES, family=FAMILY),
+        nft.chain(TABLE, _CHAIN, nft.HOOK_INPUT, _PRIORITY, family=FAMILY),
+        _rule(_CHAIN, *unless_alive()),
+    ]
+    for protocol in (_UDP, _TCP):
+        kind = (nft.load_meta(nft.META_L4PROTO, register), nft.same(register, bytes([protocol])))
+        port = (nft.load_transport(0, 2, register), nft.same(register, _PORT))
+        rules.append(_rule(_CHAIN, *kind, *port, nft.go_to(_NAMES)))
+    for host in hosts:
+        name, mask = encode_name(host)
+        for offset in range(_HEAD, _HEAD + 2 + _MOST - len(name) + 1):
+            rules.append(_rule(_NAMES, *_match(offset, name + _AFTER, mask + _AFTER_MASK)))
+    return rules
+
+
+def _match(offset: int, value: bytes, mask: bytes) -> list[bytes]:
+    """Build expressions that drop a packet whose masked payload has ``value`` at ``offset``."""
+    found = []
+    for at in range(0, len(value), _PIECE):
+        piece, bits = value[at : at + _PIECE], mask[at : at + _PIECE]
+        register = nft.REG32_00
+        found += [nft.load_payload(offset + at, len(piece), register), nft.masked(register, bits)]
+        found.append(nft.same(register, piece))
+    return [*found, nft.verdict(nft.DROP)]
+
+
+def _rule(chain: str, *expressions: bytes) -> bytes:
+    return nft.rule(TABLE, chain, *expressions, family=FAMILY)

@@ -1,0 +1,333 @@
+"""The life cycle of a node's cgroup in one hierarchy: creation, membership, limits and removal.
+
+The cgroup is named ``seatrial.OWNER.NODE`` and is created below the node's original cgroup, so existing
+limits still apply. In cgroup v2, a cgroup that contains processes cannot enable controllers for its children.
+If the original cgroup contains unrelated processes, the new one is therefore created higher up and gets the
+stricter of the two limits; otherwise the node's processes are moved first. Controllers enabled in ancestors
+are recorded in an xattr and disabled when the last Seatrial cgroup that needs them is removed.
+
+OWNER is ``PID-STARTED`` of the agent (in a lab, its outermost process), so an orphaned cgroup can be
+recognized by its name. On an existing host, the original cgroups are also stored in an undo record.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import errno
+import json
+import os
+import re
+import time
+from collections import Counter
+from collections.abc import Callable, Collection, Iterable, Mapping
+from typing import Any
+
+from faults.agent.conditions.limits.cgroup_hierarchies import (
+    IO,
+    Hierarchy,
+    find,
+    processes,
+    read,
+    with_controller,
+    write,
+)
+from faults.agent.undo import start_ticks
+
+PREFIX = "seatrial."
+_ENABLED = "user.seatrial"
+_PASSES = 50
+"""Maximum passes when moving processes. Each pass catches those forked during the previous one."""
+_PATIENCE_S = 2.0
+_PAUSE_S = 0.01
+Note = Callable[[Mapping[str, Any]], None]
+"""A callback that writes a cgroup's undo record, replacing the previous one. Raises OSError."""
+
+
+class CgroupError(Exception):
+    """A cgroup operation failed. The message is shown to the user."""
+
+
+class Owner:
+    """The owner tag of the cgroups: ``PID-STARTED`` of a process that lives while they are needed."""
+
+    name = ""
+
+    @classmethod
+    def claim(cls) -> str:
+        """Make this process the owner and return the tag, which children keep across PID namespaces."""
+        cls.name = f"{os.getpid()}-{start_ticks(os.getpid())}"
+        return cls.name
+
+
+def missing_controller(controller: str) -> str | None:
+    """Return an error message if no mounted hierarchy has the controller, otherwise None."""
+    if with_controller(find(), controller) is not None:
+        return None
+    old = (
+        " in cgroup v1 (cgroup v2 does not throttle files that were written earlier)"
+        if controller == IO
+        else ""
+    )
+    return f"this machine has no cgroup controller {controller}{old}"
+
+
+def works(controller: str) -> str | None:
+    """Try the controller on a temporary process; return None on success, otherwise the reason."""
+    tree = with_controller(find(), controller)
+    if tree is None:
+        return missing_controller(controller)
+    waits, gate = os.pipe2(os.O_CLOEXEC)
+    pid = os.fork()
+    if pid == 0:
+        os.close(gate)
+        os.read(waits, 1)
+        os._exit(0)
+    os.close(waits)
+    group: Cgroup | None = None
+    try:
+        group = Cgroup(tree, Owner.name, "probe", [pid], lambda record: None)
+        group.enable(controller)
+        return None
+    except (CgroupError, OSError) as problem:
+        return str(problem)
+    finally:
+        if group:
+            restore_and_remove(group.record, patience_s=_PATIENCE_S)
+        os.close(gate)
+        os.waitpid(pid, 0)
+
+
+class Cgroup:
+    """A node's cgroup in one hierarchy. Raises GroupError if it cannot be created or joined."""
+
+    def __init__(self, tree: Hierarchy, owner: str, node: str, pids: Collection[int], note: Note) -> None:
+        self.tree = tree
+        self.was = {pid: (start_ticks(pid), group) for pid in pids if (group := tree.group_of(pid))}
+        """Pid → (start time, original cgroup)."""
+        if not self.was:
+            raise CgroupError(f"{node} has no process to limit")
+        formers = Counter(group for _, group in self.was.values())
+        self.home = formers.most_common(1)[0][0]
+        self._note = note
+        self._above = _find_parent(tree, os.path.commonpath(list(formers)), set(self.was))
+        self.folder = os.path.join(self._above, PREFIX + owner + "." + re.sub(r"[^\w-]", "_", node))
+        self._note(self.record)
+        try:
+            with contextlib.suppress(FileExistsError):
+                os.mkdir(self.folder)
+        except OSError as problem:
+            raise CgroupError(f"cannot create a cgroup in {self._above}: {problem.strerror}") from None
+        try:
+            for pid in self.was:
+                self._move(pid)
+        except CgroupError:
+            self.leave()
+            raise
+
+    @property
+    def record(self) -> dict[str, Any]:
+        """The undo record."""
+        was = {str(pid): former for pid, former in self.was.items()}
+        return {"folder": self.folder, "home": self.home, "was": was}
+
+    def enter(self, find_pids: Callable[[], Iterable[int]]) -> list[int]:
+        """Move processes in until no new ones appear; return the pids that were found outside."""
+        met: list[int] = []
+        for _ in range(_PASSES):
+            outside = {p: g for p in find_pids() if (g := self.tree.group_of(p)) not in (None, self.folder)}
+            if not outside:
+                break
+            new = {pid: (start_ticks(pid), group) for pid, group in outside.items() if pid not in met}
+            if any(group != self.home and pid not in self.was for pid, (_, group) in new.items()):
+                self.was |= new
+                self._note(self.record)
+            for pid in outside:
+                self._move(pid)
+            met += list(new)
+        return met
+
+    def _move(self, pid: int) -> None:
+        try:
+            _move(pid, self.folder)
+        except OSError as problem:
+            raise CgroupError(f"process {pid} cannot be moved to {self.folder}: {problem.strerror}") from None
+
+    def admit(self, pid: int) -> None:
+        """Move in a helper process of the agent, which stays until it exits. Raises OSError."""
+        _move(pid, self.folder)
+
+    def enable(self, controller: str) -> None:
+        """Enable the controller in ``cgroup.subtree_control`` of all ancestors (cgroup v2 only)."""
+        if self.tree.version == 1:
+            return
+        way = [self.tree.mount]
+        for part in os.path.relpath(self._above, self.tree.mount).split("/"):
+            way += [os.path.join(way[-1], part)] if part != "." else []
+        lacking = [f for f in way if controller not in read(f + "/cgroup.subtree_control").split()]
+        # This cgroup may depend on a controller that was enabled for another Seatrial cgroup.
+        shared = [f for g in _owned_in(way) for f, c in _enabled(g) if c == controller]
+        try:
+            _remember(self.folder, [[f, controller] for f in way if f in lacking or f in shared])
+            for folder in lacking:
+                write(folder + "/cgroup.subtree_control", "+" + controller)
+        except OSError as problem:
+            raise CgroupError(
+                f"the cgroup controller {controller} is not delegated to {self._above} and cannot be enabled"
+                f" in {problem.filename}: {problem.strerror}"
+            ) from None
+
+    def put(self, file: str, value: str) -> None:
+        """Write a cgroup control file. Raises GroupError."""
+        try:
+            write(f"{self.folder}/{file}", value)
+        except OSError as problem:
+            text = f"{self.folder}/{file} cannot be set to {value!r}: {problem.strerror}"
+            raise CgroupError(text) from None
+
+    def get(self, file: str) -> str:
+        """Read a cgroup control file; empty if it does not exist."""
+        return read(f"{self.folder}/{file}")
+
+    def original_cgroups(self) -> set[str]:
+        """Return the processes' original cgroups and all their ancestors."""
+        found: set[str] = set()
+        for folder in {self.home, *(group for _, group in self.was.values())}:
+            while folder not in found and folder.startswith(self.tree.mount):
+                found.add(folder)
+                folder = os.path.dirname(folder)
+        return found
+
+    def leave(self) -> str | None:
+        """Move all processes back and remove the cgroup, in one attempt; return an error or None."""
+        return restore_and_remove(self.record, patience_s=0.0)
+
+
+def restore_and_remove(record: Mapping[str, Any], *, patience_s: float) -> str | None:
+    """Move a cgroup's processes back to their original cgroups and remove it.
+
+    Retries for ``patience_s`` seconds. Returns an error message or None.
+    """
+    folder, home = str(record["folder"]), str(record["home"])
+    if not os.path.basename(folder).startswith(PREFIX):
+        return f"{folder} is not one of Seatrial's cgroups"
+    deadline = time.monotonic() + patience_s
+    why: str | None = None
+    while os.path.isdir(folder):
+        try:
+            _disable(folder)
+            for pid, (began, group) in record["was"].items():
+                if start_ticks(int(pid)) == began and int(pid) in processes(folder):
+                    _move(int(pid), _existing(group))
+            for _ in range(_PASSES):
+                held = processes(folder)
+                for pid in held:
+                    _move(pid, _existing(home))
+                if not held:
+                    break
+            os.rmdir(folder)
+            return None
+        except FileNotFoundError:
+            return None
+        except OSError as problem:
+            why = f"the cgroup {folder} could not be removed: {problem.strerror}"
+        if time.monotonic() >= deadline:
+            return why
+        time.sleep(_PAUSE_S)
+    return None
+
+
+def undo_group(record: Mapping[str, Any]) -> str | None:
+    """Undo a ``group`` record: ``folder``, ``home``, ``was`` (pid → [started, original cgroup])."""
+    return restore_and_remove(record, patience_s=_PATIENCE_S)
+
+
+def own_ancestors() -> list[str]:
+    """List this process's cgroups and their ancestors, in which its lab may create cgroups."""
+    found = []
+    for tree in find():
+        folder = tree.group_of("self")
+        while folder and folder.startswith(tree.mount):
+            found.append(folder)
+            folder = os.path.dirname(folder)
+    return found
+
+
+def remove_owned(owner: str, folders: Iterable[str]) -> list[str]:
+    """Remove a finished lab's cgroups from these folders and return any errors."""
+    groups = _owned_in(folders, f"{PREFIX}{owner}.")
+    return [why for group in groups if (why := remove_leftover(group))]
+
+
+def leftovers() -> list[str]:
+    """List the paths of all empty Seatrial cgroups on this host whose agent has exited."""
+    found = [group for tree in find() for group in _owned_below(tree.mount)]
+    return [group for group in found if _dead(os.path.basename(group)) and not processes(group)]
+
+
+def remove_leftover(folder: str) -> str | None:
+    """Remove a cgroup listed by ``leftovers``; return an error message or None."""
+    record = {"folder": folder, "home": os.path.dirname(folder), "was": {}}
+    return restore_and_remove(record, patience_s=_PATIENCE_S)
+
+
+def _dead(name: str) -> bool:
+    lab = re.match(r"(\d+)-(\d+)\.", name.removeprefix(PREFIX))
+    return lab is not None and start_ticks(int(lab[1])) != int(lab[2])
+
+
+def _find_parent(tree: Hierarchy, group: str, pids: set[int]) -> str:
+    """Find the nearest cgroup, from ``group`` upward, that can enable controllers for a child."""
+    while tree.version == 2 and group != tree.mount and set(processes(group)) - pids:
+        group = os.path.dirname(group)
+    return group
+
+
+def _move(pid: int, folder: str) -> None:
+    """Move a process and all its threads to a cgroup, unless the process has exited."""
+    try:
+        write(folder + "/cgroup.procs", str(pid))
+    except OSError as problem:
+        if problem.errno != errno.ESRCH:
+            raise
+
+
+def _existing(group: str) -> str:
+    while not os.path.isdir(group):
+        group = os.path.dirname(group)
+    return group
+
+
+def _owned_in(folders: Iterable[str], prefix: str = PREFIX) -> list[str]:
+    found = []
+    for folder in folders:
+        with contextlib.suppress(OSError):
+            found += [os.path.join(folder, one) for one in os.listdir(folder) if one.startswith(prefix)]
+    return found
+
+
+def _enabled(folder: str) -> list[list[str]]:
+    """Read the [ancestor path, controller] pairs that were enabled for a Seatrial cgroup."""
+    try:
+        found: list[list[str]] = json.loads(os.getxattr(folder, _ENABLED))
+    except (OSError, ValueError):
+        return []
+    return found
+
+
+def _remember(folder: str, enabled: list[list[str]]) -> None:
+    if enabled:
+        known = _enabled(folder)
+        both = known + [one for one in enabled if one not in known]
+        os.setxattr(folder, _ENABLED, json.dumps(both).encode())
+
+
+def _disable(folder: str) -> None:
+    """Disable, bottom up, the controllers enabled for this cgroup that no other one still needs."""
+    for above, controller in reversed(_enabled(folder)):
+        resting = [g for g in _owned_below(above) if g != folder and [above, controller] in _enabled(g)]
+        if not resting and controller in read(above + "/cgroup.subtree_control").split():
+            write(above + "/cgroup.subtree_control", "-" + controller)
+
+
+def _owned_below(folder: str) -> list[str]:
+    return [os.path.join(f, d) for f, folders, _ in os.walk(folder) for d in folders if d.startswith(PREFIX)]

@@ -1,0 +1,154 @@
+"""Disk-full faults: the file system itself returns ENOSPC, to any program.
+
+A tmpfs that Seatrial mounted is shrunk to its used size. Any other file system gets a ballast file that
+occupies all free space; the undo record is written before the file. Space that the node frees is filled
+again.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import errno
+import os
+import signal
+from collections.abc import Callable, Mapping
+from typing import Any, Optional
+
+from faults.agent.conditions.limits.volumes import Volume
+from faults.agent.event_loop import Loop
+from faults.agent.kernel import syscalls
+from faults.agent.kernel.syscalls import reconfigure
+
+BALLAST = ".seatrial-ballast-"
+_TRIES = 20
+Done = Callable[[Optional[str]], None]
+"""A completion callback that receives an error message or None."""
+
+
+class TmpfsShrinker:
+    """A tmpfs volume that is made full by shrinking it."""
+
+    def __init__(self, volume: Volume) -> None:
+        self._volume = volume
+
+    def fill(self, done: Done) -> None:
+        """Shrink the volume to its used size and call ``done`` synchronously."""
+        for _ in range(_TRIES):
+            at = os.statvfs(self._volume.folder)
+            if not at.f_bfree:
+                done(None)
+                return
+            try:
+                reconfigure(self._volume.folder, size=str((at.f_blocks - at.f_bfree) * at.f_frsize))
+            except OSError as problem:
+                if problem.errno != errno.EINVAL:  # EINVAL: usage grew meanwhile, so retry
+                    done(f"{self._volume.folder} cannot be shrunk: {problem.strerror}")
+                    return
+        done(f"{self._volume.folder} grows faster than it can be filled")
+
+    def full(self) -> bool:
+        """Return whether the volume has no free blocks."""
+        return not os.statvfs(self._volume.folder).f_bfree
+
+    def free(self) -> str | None:
+        """Restore the volume's size; return an error message or None."""
+        try:
+            reconfigure(self._volume.folder, size=str(self._volume.size))
+        except OSError as problem:
+            return f"{self._volume.folder} cannot be restored to its original size: {problem.strerror}"
+        return None
+
+
+class Ballast:
+    """A file that occupies all free space of a folder's file system. A child process writes it."""
+
+    def __init__(self, loop: Loop, folder: str, owner: str) -> None:
+        self._loop = loop
+        self._folder = folder
+        self.path = os.path.join(folder, BALLAST + owner)
+        self._child = 0
+        self._pidfd = -1
+
+    def fill(self, done: Done) -> None:
+        """Allocate all free space. If a fill is already running, call ``done`` immediately."""
+        if self._child:
+            done(None)
+            return
+        told, tell = os.pipe2(os.O_CLOEXEC)
+        self._child = os.fork()
+        if self._child == 0:
+            said = "the ballast file that fills the disk could not be written"
+            with contextlib.suppress(BaseException):
+                said = _allocate_all(self.path) or ""
+            os.write(tell, said.encode())
+            os._exit(0)
+        os.close(tell)
+        self._pidfd = syscalls.pidfd_open(self._child)
+
+        def ended() -> None:
+            self._reap()
+            with open(told, "rb") as file:
+                done(file.read().decode() or None)
+
+        self._loop.when_readable(self._pidfd, ended)
+
+    def full(self) -> bool:
+        """Return whether the file system has no available blocks."""
+        return not os.statvfs(self._folder).f_bavail
+
+    def free(self) -> str | None:
+        """Stop any running fill and delete the file; return an error message or None."""
+        if self._child:
+            syscalls.pidfd_send_signal(self._pidfd, signal.SIGKILL)
+            self._reap()
+        return undo_ballast({"path": self.path})
+
+    def _reap(self) -> None:
+        self._loop.forget(self._pidfd)
+        os.close(self._pidfd)
+        os.waitpid(self._child, 0)
+        self._child = 0
+
+
+def can_fill() -> bool:
+    """Return whether posix_fallocate works here, by trying it on a memfd."""
+    handle = syscalls.memfd_create("seatrial")
+    try:
+        os.posix_fallocate(handle, 0, 1)
+        return True
+    except OSError:
+        return False
+    finally:
+        os.close(handle)
+
+
+def undo_ballast(record: Mapping[str, Any]) -> str | None:
+    """Undo a ``ballast`` record by deleting its ``path``; return an error message or None."""
+    path = str(record["path"])
+    if not os.path.basename(path).startswith(BALLAST):
+        return f"{path} is not one of Seatrial's ballast files"
+    try:
+        os.unlink(path)
+    except FileNotFoundError:
+        return None
+    except OSError as problem:
+        return f"{path} could not be removed: {problem.strerror}"
+    return None
+
+
+def _allocate_all(path: str) -> str | None:
+    """Allocate all free blocks to the file, halving the chunk size after each ENOSPC."""
+    handle = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_NOFOLLOW | os.O_CLOEXEC, 0o600)
+    try:
+        at = os.fstatvfs(handle)
+        piece = max(at.f_bfree, 1) * at.f_frsize
+        while piece >= at.f_frsize:
+            try:
+                os.posix_fallocate(handle, os.fstat(handle).st_size, piece)
+            except OSError as problem:
+                if problem.errno != errno.ENOSPC:
+                    return f"{path}: {problem.strerror}"
+                piece //= 2
+        return None
+    finally:
+        os.close(handle)

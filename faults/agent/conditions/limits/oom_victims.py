@@ -1,0 +1,47 @@
+"""Memory accounting and OOM victim selection for processes that already exceed a limit.
+
+The kernel's OOM killer acts only on new allocations. Memory that a process allocated before joining a cgroup
+stays charged to its previous cgroup, and cgroup v1 rejects a limit below the current usage.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from faults.agent.conditions.limits.cgroup_hierarchies import read
+
+SLACK = 1.05
+"""Tolerated ratio of usage to limit, because shared memory cannot be attributed exactly."""
+
+
+def memory_of(pid: int) -> int:
+    """Return a process's anonymous and shmem memory in bytes, as proportional set size (PSS)."""
+    rollup = _table(f"/proc/{pid}/smaps_rollup")
+    return sum(rollup.get(n, 0) for n in ("Pss_Anon", "Pss_Shmem")) if rollup else _memory_upper_bound(pid)
+
+
+def choose_victims(pids: Iterable[int], size: int) -> list[int]:
+    """Choose pids to kill, largest first, until the rest fit in ``size`` bytes (times ``SLACK``)."""
+    pids = list(pids)
+    if sum(map(_memory_upper_bound, pids)) <= size * SLACK:  # RSS is cheaper to read than PSS
+        return []
+    held = {pid: memory_of(pid) for pid in pids}
+    ended: list[int] = []
+    for pid in sorted(held, key=lambda p: held[p], reverse=True):
+        if sum(held.values()) <= size * SLACK:
+            break
+        del held[pid]
+        ended.append(pid)
+    return ended
+
+
+def _memory_upper_bound(pid: int) -> int:
+    """Return an upper bound for ``memory_of`` that counts shared pages in full (RSS)."""
+    status = _table(f"/proc/{pid}/status")
+    return status.get("RssAnon", 0) + status.get("RssShmem", 0)
+
+
+def _table(path: str) -> dict[str, int]:
+    """Parse a file of ``Name: 12 kB`` lines into sizes in bytes."""
+    words = (line.split() for line in read(path).splitlines())
+    return {w[0].rstrip(":"): int(w[1]) << 10 for w in words if len(w) == 3 and w[2] == "kB"}

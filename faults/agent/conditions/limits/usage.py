@@ -1,0 +1,135 @@
+"""Measurement of nodes' CPU time and memory use, and a test write to their data folders.
+
+Values come from the node's cgroups where available, otherwise from its processes in /proc.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable, Mapping
+from functools import partial
+from typing import Any
+
+from faults.agent.conditions.limits.cgroup_hierarchies import ACCOUNT, CPU, IO, MEMORY, table
+from faults.agent.conditions.limits.cgroups import Cgroup
+from faults.agent.conditions.limits.node_limits import NO_LIMITS
+from faults.agent.conditions.limits.oom_victims import memory_of
+from faults.agent.conditions.limits.reconciler import LimitsReconciler
+from faults.agent.conditions.limits.write_probe import WriteProbe
+from faults.agent.event_loop import Loop, now
+from faults.agent.node_state import Node
+from faults.agent.processes.reconciler import Nodes
+
+_TRIES = 3
+_TICKS = os.sysconf("SC_CLK_TCK")
+
+
+class Usage:
+    """The handler of the ``usage`` request."""
+
+    def __init__(self, loop: Loop, nodes: Nodes, limits: LimitsReconciler) -> None:
+        self._loop = loop
+        self._nodes = nodes
+        self._limits = limits
+
+    def measure(
+        self, names: list[str], speeds: Mapping[str, int], answer: Callable[[dict[str, Any]], None]
+    ) -> None:
+        """Measure the nodes, and call ``answer`` when every test write has finished or timed out.
+
+        ``speeds`` maps each node whose disk speed is to be measured to the limit to verify, in bytes/s. A
+        node whose limits change meanwhile is measured again, so that each result describes one state. If they
+        keep changing, its ``disk`` result is None.
+        """
+        result: dict[str, Any] = {}
+        left = dict.fromkeys(names, _TRIES)
+
+        def written(name: str, before: Mapping[str, Any] | None, disk: dict[str, Any] | None) -> None:
+            same = before == self._limits.wanted(name)
+            left[name] -= 1
+            if not same and left[name]:
+                one(name, self._pids([name])[name])
+                return
+            result[name]["disk"] = disk if same else None
+            del left[name]
+            if not left:
+                answer(result)
+
+        def one(name: str, pids: list[int]) -> None:
+            result[name] = self._read(name, pids)
+            self._write(
+                self._nodes[name], speeds.get(name), partial(written, name, self._limits.wanted(name))
+            )
+
+        for name, pids in self._pids(names).items():
+            one(name, pids)
+        if not names:
+            answer(result)
+
+    def _pids(self, names: list[str]) -> dict[str, list[int]]:
+        found = self._nodes.members(self._nodes[n] for n in names)
+        return {name: [m.pid for m in found[name]] for name in names}
+
+    def _read(self, name: str, pids: list[int]) -> dict[str, Any]:
+        starved = self._limits.node_limits(name)
+        cpu, memory = (starved.group(c) if starved else None for c in (CPU, MEMORY))
+        account = starved.group(ACCOUNT) if starved else None
+        return {
+            "at": round(now(), 6),
+            **_cpu(cpu, account, pids),
+            "memory": sum(memory_of(pid) for pid in pids),
+            **_memory(memory),
+            **(starved.limits() if starved else NO_LIMITS),
+        }
+
+    def _write(self, node: Node, speed: int | None, done: Callable[[dict[str, Any] | None], None]) -> None:
+        folder = node.spec.data
+        if folder is None:
+            done(None)
+            return
+        starved = self._limits.node_limits(node.name)
+        WriteProbe(self._loop, folder, starved.group(IO) if starved else None, speed, done)
+
+
+def _cpu(group: Cgroup | None, account: Cgroup | None, pids: list[int]) -> dict[str, Any]:
+    """Return the CPU seconds used and the cgroup's throttling statistics."""
+    throttled = periods = None
+    used = None
+    if group:
+        stat = table(f"{group.folder}/cpu.stat")
+        periods = stat.get("nr_periods")
+        throttled = stat["throttled_usec"] / 1e6 if "throttled_usec" in stat else None
+        throttled = stat["throttled_time"] / 1e9 if "throttled_time" in stat else throttled
+        used = stat["usage_usec"] / 1e6 if "usage_usec" in stat else None
+    if account and used is None and account.get("cpuacct.usage"):
+        used = int(account.get("cpuacct.usage")) / 1e9
+    by = "processes" if used is None else "group"
+    if used is None:
+        used = sum(_time_of(pid) for pid in pids)
+    return {"cpu_s": used, "cpu_of": by, "cpu_throttled_s": throttled, "cpu_periods": periods}
+
+
+def _memory(group: Cgroup | None) -> dict[str, Any]:
+    """Return the cgroup's peak memory use and its count of limit hits and OOM events."""
+    peak: str = ""
+    failures = None
+    if group and group.tree.version == 2:
+        peak = group.get("memory.peak")
+        events = table(f"{group.folder}/memory.events")
+        failures = events.get("max", 0) + events.get("oom", 0)
+    elif group:
+        peak = group.get("memory.max_usage_in_bytes")
+        # failcnt counts limit hits, but a nested cgroup may report only oom_kill.
+        failures = int(group.get("memory.failcnt") or 0)
+        failures += table(f"{group.folder}/memory.oom_control").get("oom_kill", 0)
+    return {"memory_peak": int(peak) if peak else None, "memory_failures": failures}
+
+
+def _time_of(pid: int) -> float:
+    """Return the CPU time of a process, in seconds."""
+    try:
+        with open(f"/proc/{pid}/stat", "rb", buffering=0) as file:
+            fields = file.read(1024).rpartition(b")")[2].split()
+    except OSError:
+        return 0.0
+    return (int(fields[11]) + int(fields[12])) / _TICKS

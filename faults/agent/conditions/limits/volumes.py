@@ -1,0 +1,161 @@
+"""Private file systems for lab nodes' data folders, so that a disk fault affects only one node.
+
+A volume is mounted over the folder, in the agent's mount namespace, before the node starts. It is a tmpfs if
+it only needs to be filled, which needs no privileges, or ext4 on a loop device if it is to be throttled,
+which needs root. The loop device is auto-cleared and its image is unlinked, so nothing outlives the agent.
+The folder's contents are copied in at the start and back out at the end.
+"""
+
+from __future__ import annotations
+
+import errno
+import fcntl
+import os
+import struct
+from collections.abc import Mapping
+from typing import Any
+
+from faults.agent.data_folder import copy, wipe
+from faults.agent.kernel.syscalls import MS_NODEV, MS_NOSUID, mount
+
+_LOOP_CONFIGURE, _LOOP_GET_FREE = 0x4C0A, 0x4C82
+_AUTOCLEAR = 4
+_CONFIG = struct.Struct("=II 5Q 4I 64s 64s 32s 2Q 8Q")
+_TRIES = 20
+_LEAST = 1 << 20
+
+
+class Volume:
+    """A mounted data folder. ``on`` is ``tmpfs`` or ``ext4``."""
+
+    def __init__(self, name: str, folder: str, size: int, slow: bool) -> None:
+        self.folder = folder
+        self.size = size
+        self.on = "ext4" if slow else "tmpfs"
+        os.makedirs(folder, exist_ok=True)
+        self._beneath = os.open(folder, os.O_PATH | os.O_DIRECTORY | os.O_CLOEXEC)
+        quiet = MS_NOSUID | MS_NODEV
+        if slow:
+            device = _loop_device(name, folder, size)
+            try:
+                mount(f"/proc/self/fd/{device}", folder, "ext4", quiet)
+            finally:
+                os.close(device)
+            os.chmod(folder, os.stat(self._beneath).st_mode & 0o7777)
+            os.rmdir(os.path.join(folder, "lost+found"))
+        else:
+            mode = f"mode={os.stat(self._beneath).st_mode & 0o7777:o}"
+            mount("seatrial", folder, "tmpfs", quiet, f"size={size},{mode}")
+            # A tmpfs cannot be shrunk to size 0, so keep one block in use.
+            self._something = os.open(folder, os.O_TMPFILE | os.O_WRONLY | os.O_CLOEXEC, 0o600)
+            os.write(self._something, b"1")
+        copy(self.beneath, folder)
+
+    @property
+    def beneath(self) -> str:
+        """The folder that the mount hides, as a path of this process."""
+        return f"/proc/self/fd/{self._beneath}"
+
+    def keep(self) -> None:
+        """Replace the hidden folder's contents with those of the volume. Raises OSError."""
+        wipe(f"{self.beneath}/.")
+        copy(self.folder, self.beneath)
+
+
+class Volumes:
+    """The volumes of a lab's nodes, by name."""
+
+    def __init__(self) -> None:
+        self._all: dict[str, Volume] = {}
+
+    def __getitem__(self, name: str) -> Volume:
+        return self._all[name]
+
+    def __contains__(self, name: object) -> bool:
+        return name in self._all
+
+    def mount(self, name: str, data: str | None, disk: Mapping[str, Any] | None) -> None:
+        """Mount the volume that a NODE's ``disk`` specifies, if not yet mounted. Raises OSError."""
+        if disk is not None and data is not None and name not in self._all:
+            self._all[name] = Volume(name, data, int(disk["bytes"]), bool(disk.get("slow")))
+
+    def keep(self) -> list[str]:
+        """Copy the contents of all volumes to the folders that they hide; return any errors."""
+        problems = []
+        for name, volume in self._all.items():
+            try:
+                volume.keep()
+            except OSError as problem:
+                problems.append(
+                    f"the data of {name} could not be copied from its volume: {problem.strerror or problem}"
+                )
+        return problems
+
+
+def read_disk(raw: Any) -> dict[str, Any] | None:
+    """Parse a NODE's ``disk``: ``bytes``, and ``slow`` to allow throttling. Raises ValueError."""
+    if raw is None:
+        return None
+    size = raw.get("bytes") if isinstance(raw, dict) else None
+    if not isinstance(size, int) or size < _LEAST:
+        raise ValueError(f"a disk needs 'bytes' of at least {_LEAST}, not {raw!r}")
+    return {"bytes": size, "slow": bool(raw.get("slow"))}
+
+
+def _loop_device(name: str, folder: str, size: int) -> int:
+    """Attach a new ext4 image to a loop device and return its descriptor. Raises OSError."""
+    image = _image(os.path.dirname(folder))
+    try:
+        os.ftruncate(image, size)
+        _format(image)
+        return _attach(image, name)
+    finally:
+        os.close(image)
+
+
+def _image(folder: str) -> int:
+    try:
+        return os.open(folder, os.O_TMPFILE | os.O_RDWR | os.O_CLOEXEC, 0o600)
+    except OSError:
+        path = os.path.join(folder, f".image-{os.getpid()}")
+        handle = os.open(path, os.O_RDWR | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o600)
+        os.unlink(path)
+        return handle
+
+
+def _format(image: int) -> None:
+    import subprocess  # imported lazily to speed up the agent's start
+
+    # -FF: an earlier volume appears in the mount table under the same name, /proc/self/fd/N.
+    words = ["mkfs.ext4", "-q", "-FF", "-m", "0", "-E", "nodiscard", f"/proc/self/fd/{image}"]
+    search = os.pathsep.join(["/usr/sbin", "/sbin", os.environ.get("PATH", os.defpath)])
+    try:
+        done = subprocess.run(
+            words, pass_fds=[image], env={"PATH": search}, capture_output=True, text=True, check=False
+        )
+    except FileNotFoundError:
+        raise OSError(errno.ENOENT, "a slow disk needs mkfs.ext4 (package e2fsprogs)") from None
+    if done.returncode:
+        raise OSError(errno.EIO, f"mkfs.ext4: {done.stderr.strip()}")
+
+
+def _attach(image: int, name: str) -> int:
+    """Attach the image to a free loop device, which detaches when neither open nor mounted."""
+    control = os.open("/dev/loop-control", os.O_RDWR | os.O_CLOEXEC)
+    try:
+        for _ in range(_TRIES):
+            number = fcntl.ioctl(control, _LOOP_GET_FREE)
+            device = os.open(f"/dev/loop{number}", os.O_RDWR | os.O_CLOEXEC)
+            try:
+                label = f"seatrial {name}".encode()[:63]
+                numbers = (0, 0, 0, 0, 0, 0, 0, 0, _AUTOCLEAR)
+                config = _CONFIG.pack(image, 0, *numbers, label, b"", b"", 0, 0, *(0,) * 8)
+                fcntl.ioctl(device, _LOOP_CONFIGURE, config)
+                return device
+            except OSError as problem:
+                os.close(device)
+                if problem.errno != errno.EBUSY:
+                    raise
+    finally:
+        os.close(control)
+    raise OSError(errno.EBUSY, "no loop device is free")

@@ -1,0 +1,164 @@
+"""A test write to a node's data folder, to check that it is writable and measure sustained speed.
+
+A child process writes an unlinked file from inside the node's cgroup, so it is throttled like the node. The
+size is bounded by one second at the requested speed, by ``MOST``, and by a quarter of the free space.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import errno
+import json
+import os
+import signal
+from collections.abc import Callable
+from typing import Any
+
+from faults.agent.conditions.limits.cgroups import Cgroup
+from faults.agent.event_loop import Loop, Timer, now
+from faults.agent.kernel import syscalls
+
+WITHIN_S = 4.0
+MOST = 32 << 20
+FASTEST = 128 << 20
+"""Highest measurable limit in bytes/s. Above it, the 0.1 s burst hides the limit in ``MOST`` bytes."""
+_BLOCK, _TRY = 4 << 10, 16 << 10
+_FIRST = 4
+"""The first 1/_FIRST of the data uses up the burst allowance and is not timed."""
+Done = Callable[[dict[str, Any]], None]
+"""A callback that receives the result. Unknown values are None.
+
+The keys are ``free`` (bytes), ``written``, ``why`` (the reason for a failed write or an unknown speed) and
+three rates in bytes/s: ``accepts_bytes_s`` (until write returns), ``bytes_s`` (until fsync returns) and,
+after a timeout, ``most_bytes_s`` (an upper bound on ``accepts_bytes_s``).
+"""
+
+
+class WriteProbe:
+    """One test write in a child process, sized to verify a limit of ``speed`` bytes/s if given."""
+
+    def __init__(self, loop: Loop, folder: str, group: Cgroup | None, speed: int | None, done: Done) -> None:
+        self._loop = loop
+        self._done = done
+        self._free = _free(folder)
+        self._first, self._rest, self._why = _sizes(speed, self._free)
+        self._told, tell = os.pipe2(os.O_CLOEXEC | os.O_NONBLOCK)
+        self._began = now()
+        self._child = os.fork()
+        if self._child == 0:
+            _write_and_report(folder, self._first, self._rest, group, tell)
+        os.close(tell)
+        self._pidfd = syscalls.pidfd_open(self._child)
+        self._timer: Timer | None = loop.after(WITHIN_S, self._on_timeout)
+        loop.when_readable(self._pidfd, self._ended)
+
+    def _on_timeout(self) -> None:
+        """Handle a timeout: kill the child and report now, as it may stay blocked in the kernel."""
+        self._timer = None
+        with contextlib.suppress(ProcessLookupError):
+            syscalls.pidfd_send_signal(self._pidfd, signal.SIGKILL)
+        self._report(f"the test write took more than {WITHIN_S:g} s")
+
+    def _ended(self) -> None:
+        if self._timer:
+            self._timer.cancel()
+            self._report("the process of the test write was killed")
+        self._loop.forget(self._pidfd)
+        os.close(self._pidfd)
+        os.close(self._told)
+        os.waitpid(self._child, 0)
+
+    def _report(self, unfinished: str) -> None:
+        """Report the child's timings. ``unfinished`` is the reason to give if they are incomplete."""
+        told: list[dict[str, Any]] = []
+        with contextlib.suppress(BlockingIOError):
+            told = [json.loads(line) for line in os.read(self._told, 1 << 16).splitlines()]
+        times = [float(one["at"]) for one in told if one["why"] is None]
+        whole = 3 if self._rest else 1
+        failed = next((str(one["why"]) for one in told if one["why"]), None)
+        why = failed or (unfinished if len(times) < whole else self._why)
+        most = None
+        if self._rest and not failed and len(times) < 2 and self._timer is None:
+            size, since = (self._rest, times[0]) if times else (self._first, self._began)
+            most = _speed(size, since, now())
+        self._done(
+            {
+                "free": self._free,
+                "written": bool(times),
+                "why": why,
+                "bytes_s": _speed(self._rest, times[0], times[2]) if len(times) == 3 else None,
+                "accepts_bytes_s": _speed(self._rest, times[0], times[1]) if len(times) > 1 else None,
+                "most_bytes_s": most,
+            }
+        )
+
+
+def _sizes(speed: int | None, free: int | None) -> tuple[int, int, str | None]:
+    """Return the untimed bytes, the timed bytes, and the reason if ``speed`` cannot be measured."""
+    if speed is None:
+        return _TRY, 0, None
+    size = max(min(speed, MOST), 3 * _BLOCK)
+    if speed > FASTEST:
+        return _TRY, 0, f"a disk speed above {FASTEST >> 20} MiB/s is not measured"
+    if free is not None and size > free // 4:
+        return (
+            _BLOCK,
+            0,
+            f"too little free space to measure the disk speed: the test needs {size} of {free} bytes",
+        )
+    first = max(size // _FIRST, _BLOCK)
+    return first, size - first, None
+
+
+def _speed(size: int, since: float, until: float) -> int:
+    return max(1, round(size / max(until - since, 1e-6)))
+
+
+def _write_and_report(folder: str, first: int, rest: int, group: Cgroup | None, tell: int) -> None:
+    """Write the data; send a timestamp after the first fsync, the second write and its fsync."""
+
+    def say(why: str | None) -> None:
+        os.write(tell, json.dumps({"at": now(), "why": why}).encode() + b"\n")
+
+    try:
+        if group:
+            group.admit(os.getpid())
+        handle, parts = _open_anonymous(folder), (os.urandom(first), os.urandom(rest))
+        _write_all(handle, parts[0])
+        os.fsync(handle)
+        say(None)
+        if rest:
+            _write_all(handle, parts[1])
+            say(None)
+            os.fsync(handle)
+            say(None)
+    except OSError as problem:
+        say(problem.strerror or str(problem))
+    finally:
+        os._exit(0)
+
+
+def _write_all(handle: int, data: bytes) -> None:
+    left = memoryview(data)
+    while left:
+        left = left[os.write(handle, left) :]
+
+
+def _open_anonymous(folder: str) -> int:
+    try:
+        return os.open(folder, os.O_TMPFILE | os.O_WRONLY, 0o600)
+    except OSError as problem:
+        if problem.errno not in (errno.EOPNOTSUPP, errno.EISDIR):
+            raise
+    path = os.path.join(folder, f".seatrial-{os.getpid()}")
+    handle = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
+    os.unlink(path)
+    return handle
+
+
+def _free(folder: str) -> int | None:
+    try:
+        at = os.statvfs(folder)
+    except OSError:
+        return None
+    return at.f_bavail * at.f_frsize

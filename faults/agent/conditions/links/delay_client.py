@@ -1,0 +1,125 @@
+"""The agent's client for the delay engine, which sends commands and detects the engine's exit."""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import os
+import socket
+from collections.abc import Callable, Collection, Mapping
+from typing import Any, Optional
+
+from faults.agent.conditions.links import delay_engine
+from faults.agent.conditions.links.impairments import Impairment
+from faults.agent.event_loop import Loop
+from faults.agent.kernel import syscalls
+
+_AT_ONCE = 500
+"""Maximum number of traffic classes per message."""
+_PATIENCE_S = 1.0
+
+Opened = Callable[[Optional[str]], None]
+"""A callback that is called once, with an error message or None."""
+
+
+class DelayEngineClient:
+    """Handle of a delay engine process, which the constructor forks."""
+
+    def __init__(self, loop: Loop) -> None:
+        self._loop = loop
+        self.pid, self._socket = delay_engine.start()
+        self._pidfd = syscalls.pidfd_open(self.pid)
+        self._socket.setblocking(False)
+        self._opening: dict[str, Opened] = {}
+        self._asked: float | None = None
+        self._deaf = False
+        self.ended = False
+        self.lost = 0
+        """Packets that the kernel dropped because the engine fell behind, since the last reset."""
+        loop.when_readable(self._socket.fileno(), self._receive)
+        loop.when_readable(self._pidfd, self._died)
+
+    def open(self, key: str, namespace: int, opened: Opened) -> None:
+        """Serve the queues of a network namespace (an open descriptor)."""
+        self._opening[key] = opened
+        self._send({"open": key}, [namespace])
+
+    def shut(self, key: str) -> None:
+        """Stop serving a namespace and release its queued packets immediately."""
+        self._send({"shut": key})
+
+    def classes(self, new: Mapping[int, Impairment]) -> None:
+        """Register traffic classes before their packets arrive."""
+        pairs = list(new.items())
+        for at in range(0, len(pairs), _AT_ONCE):
+            self._send({"classes": pairs[at : at + _AT_ONCE]})
+
+    def forget(self, numbers: Collection[int]) -> None:
+        """Unregister traffic classes that no longer receive packets."""
+        gone = sorted(numbers)
+        for at in range(0, len(gone), _AT_ONCE):
+            self._send({"forget": gone[at : at + _AT_ONCE]})
+
+    def check(self, now: float) -> str | None:
+        """Describe any failure of the engine, and send a ping whose reply a later call checks."""
+        if self.ended:
+            return "the delay engine has exited: link faults no longer affect packets"
+        if self._deaf or (self._asked is not None and now - self._asked > _PATIENCE_S):
+            return "the delay engine does not respond"
+        if self._asked is None:
+            self._asked = now
+            self._send({"ping": 1})
+        if self.lost:
+            lost, self.lost = self.lost, 0
+            return f"{lost} packets were lost: the delay engine did not keep up"
+        return None
+
+    def close(self) -> None:
+        """Stop the engine, which releases all queued packets."""
+        if not self.ended:
+            self._loop.forget(self._pidfd)
+            self._loop.forget(self._socket.fileno())
+            self._socket.close()
+            with contextlib.suppress(ChildProcessError):
+                os.waitpid(self.pid, 0)
+            os.close(self._pidfd)
+            self.ended = True
+
+    def _send(self, what: dict[str, Any], fds: list[int] | None = None) -> None:
+        if self.ended:
+            return
+        data = json.dumps(what).encode()
+        try:
+            socket.send_fds(self._socket, [data], fds or [])
+        except BlockingIOError:
+            self._deaf = True
+        except (BrokenPipeError, ConnectionResetError):
+            return  # the pidfd reports the engine's exit
+
+    def _receive(self) -> None:
+        while True:
+            try:
+                data = self._socket.recv(delay_engine.LARGEST)
+            except (BlockingIOError, ConnectionResetError):
+                return
+            if not data:
+                self._loop.forget(self._socket.fileno())
+                return
+            said = json.loads(data)
+            if "lost" in said:
+                self.lost += said["lost"]
+            elif "pong" in said:
+                self._asked = None
+            elif opened := self._opening.pop(said["open"], None):
+                opened(said["error"])
+
+    def _died(self) -> None:
+        self._loop.forget(self._pidfd)
+        self._loop.forget(self._socket.fileno())
+        os.waitpid(self.pid, 0)
+        os.close(self._pidfd)
+        self._socket.close()
+        self.ended = True
+        waiting, self._opening = self._opening, {}
+        for opened in waiting.values():
+            opened("the delay engine has exited")

@@ -1,0 +1,88 @@
+"""Attachment points for traffic shaping: a lab's switch, or the namespaces of existing nodes."""
+
+from __future__ import annotations
+
+import socket
+from typing import NamedTuple, Protocol
+
+from faults.agent.conditions.links.classifier import NetfilterHook
+from faults.agent.discovery.location import in_namespace
+from faults.agent.kernel import nft
+from faults.agent.kernel.syscalls import net_namespace
+from faults.agent.lab_network import LabLocation
+from faults.agent.node_state import Node
+
+_LOOPBACK = 1
+_RAW, _MANGLE = -300, -150
+"""Standard netfilter chain priorities."""
+
+
+class LinkEnd(NamedTuple):
+    """A network interface: a borrowed descriptor of its namespace, and its interface index."""
+
+    namespace: int
+    link: int
+
+
+class InterfaceSource(Protocol):
+    """The interfaces on which nodes' traffic is shaped.
+
+    If ``central``, all traffic between nodes crosses one namespace, and ``ends`` returns that namespace's
+    egress interfaces toward a node. Otherwise it returns the node's own interfaces, except loopback.
+    ``family`` is the nftables address family that sees the packets.
+    """
+
+    central: bool
+    family: int
+
+    def ends(self, node: Node) -> list[LinkEnd]:
+        """Return a node's interfaces. Raises OSError or LookupError if there are none."""
+
+
+class LabInterfaces:
+    """A lab, where node i is on switch interface ``v{i}``. Construct it in the switch namespace."""
+
+    central = True
+    family = nft.NFPROTO_INET
+
+    def __init__(self) -> None:
+        self._switch = net_namespace()
+        self._links: dict[int, int] = {}
+
+    def ends(self, node: Node) -> list[LinkEnd]:
+        """Return the switch interface that leads to the node."""
+        assert isinstance(node.place, LabLocation)
+        index = node.place.index
+        if index not in self._links:
+            self._links = {
+                int(n[1:]): i for i, n in socket.if_nameindex() if n[0] == "v" and n[1:].isdecimal()
+            }
+        return [LinkEnd(self._switch, self._links[index])]
+
+
+class AttachedInterfaces:
+    """An existing network, whose namespaces Seatrial did not create."""
+
+    central = False
+    family = nft.NFPROTO_INET
+
+    def ends(self, node: Node) -> list[LinkEnd]:
+        """Return the node's interfaces except loopback; empty while it has no namespace."""
+        namespace = node.place.namespace
+        if namespace < 0:
+            return []
+        with in_namespace(namespace):
+            return [LinkEnd(namespace, index) for index, _ in socket.if_nameindex() if index != _LOOPBACK]
+
+
+def choose_hook(ground: InterfaceSource, *, netem: bool, queue: str, note: str) -> NetfilterHook:
+    """Choose the netfilter hook for the classification table.
+
+    A switch uses forward, after the partition rules. A node's namespace uses postrouting for netem and
+    prerouting for NFQUEUE.
+    """
+    if ground.central:
+        return NetfilterHook(ground.family, nft.HOOK_FORWARD, 1, queue, True, note)
+    if netem:
+        return NetfilterHook(ground.family, nft.HOOK_POSTROUTING, _MANGLE, "", False, note)
+    return NetfilterHook(ground.family, nft.HOOK_PREROUTING, _RAW - 10, queue, False, note)

@@ -1,0 +1,130 @@
+"""Detection of the host's traffic shaping support, by probing in a temporary network namespace.
+
+Each host uses one mechanism: netem with HTB if available, otherwise the NFQUEUE delay engine.
+"""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Callable
+from functools import cache
+from typing import NamedTuple
+
+from faults.agent.conditions.links.classifier import BULK, NetfilterHook, Rules
+from faults.agent.conditions.links.impairments import Impairment, Layout
+from faults.agent.conditions.links.nfqueue import Queue, Sender
+from faults.agent.conditions.links.qdiscs import QdiscTrees, can_mix_duplication
+from faults.agent.kernel import nft
+from faults.agent.kernel.syscalls import CLONE_NEWNET, unshare
+
+NETEM, NFQUEUE, NOTHING = "netem", "nfqueue", ""
+_LOOPBACK = 1
+
+
+class ShapingSupport(NamedTuple):
+    """Probe results. ``netem``, ``htb`` and ``nfqueue`` are empty if usable, otherwise the error.
+
+    ``queue`` is the kind of queue rule that works ("native" or "target"). ``mixes`` is whether a duplicating
+    netem may share an interface with other netem qdiscs.
+    """
+
+    netem: str
+    htb: str
+    nfqueue: str
+    queue: str
+    mixes: bool = True
+
+    @property
+    def mechanism(self) -> str:
+        """The selected mechanism: NETEM, NFQUEUE or NOTHING."""
+        if not self.netem and not self.htb:
+            return NETEM
+        return NOTHING if self.nfqueue else NFQUEUE
+
+    @property
+    def unsupported_message(self) -> str:
+        """The error message for a host on which no mechanism works."""
+        return (
+            f"this kernel does not support traffic shaping: netem: {self.netem or self.htb}; nfqueue: "
+            f"{self.nfqueue} (as root: modprobe sch_netem, on Debian and Ubuntu in the package "
+            "linux-modules-extra; or modprobe nfnetlink_queue)"
+        )
+
+
+class _ProbeThread(threading.Thread):
+    """A thread that runs all probes in a network namespace that ends with the thread."""
+
+    def run(self) -> None:
+        try:
+            unshare(CLONE_NEWNET)
+        except OSError as problem:
+            why = f"cannot create a network namespace: {problem}"
+            self.found = ShapingSupport(why, why, why, "")
+        else:
+            self.found = _try_all()
+
+
+@cache
+def _probe_thread() -> _ProbeThread:
+    trial = _ProbeThread()
+    trial.start()
+    return trial
+
+
+def start_probe() -> None:
+    """Start probing in a thread, because loading kernel modules takes several milliseconds."""
+    _probe_thread()
+
+
+def shaping_support() -> ShapingSupport:
+    """Wait for the probe and return its result. Needs permission to create network namespaces."""
+    trial = _probe_thread()
+    trial.join()
+    return trial.found
+
+
+def _try_all() -> ShapingSupport:
+    queue, why = "", ""
+    for kind in ("native", "target"):
+        why = _probe_error(lambda kind=kind: _queue(kind))  # type: ignore[misc]
+        if not why:
+            queue = kind
+            break
+    netem, htb = _probe_error(_netem), _probe_error(_htb)
+    return ShapingSupport(netem, htb, why, queue, not netem and not htb and can_mix_duplication())
+
+
+def _probe_error(attempt: Callable[[], None]) -> str:
+    try:
+        attempt()
+    except OSError as problem:
+        return str(problem.strerror or problem).removeprefix(f"netem on interface {_LOOPBACK}: ")
+    return ""
+
+
+def _netem() -> None:
+    _tree(Impairment(delay_s=0.001, corrupt=0.01))
+
+
+def _htb() -> None:
+    _tree(Impairment(rate_bit_s=1e6))
+
+
+def _tree(condition: Impairment) -> None:
+    trees = QdiscTrees()
+    try:
+        for _ in trees.add({_LOOPBACK: {1: condition}}):
+            pass
+    finally:
+        trees.remove()
+        trees.close()
+
+
+def _queue(kind: str) -> None:
+    rules = Rules(NetfilterHook(nft.NFPROTO_INET, nft.HOOK_FORWARD, 1, kind, True))
+    try:
+        rules.commit(Layout({}, {}), frozenset(), 0.0)
+        Queue(BULK).close()
+        Sender().close()
+    finally:
+        rules.close()

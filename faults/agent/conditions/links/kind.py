@@ -1,0 +1,17 @@
+"""Registration of link impairments as a condition kind."""
+
+from __future__ import annotations
+
+from faults.agent.conditions.cuts.ruleset import owner_comment
+from faults.agent.conditions.kind import ConditionKind, Host
+from faults.agent.conditions.links.interfaces import AttachedInterfaces
+from faults.agent.conditions.links.reconciler import LinksReconciler
+from faults.agent.conditions.links.undo import undo_shape
+
+
+def _make(host: Host) -> LinksReconciler:
+    ground, note = (AttachedInterfaces(), owner_comment(host.run)) if host.run else (None, "")
+    return LinksReconciler(host.loop, host.nodes, ground, undo=host.undo, note=note)
+
+
+KIND = ConditionKind(_make, {"shape": undo_shape})

@@ -1,0 +1,74 @@
+"""Per-packet decisions on a shaped link: loss, corruption, duplication and release time. No I/O.
+
+The order follows netem: loss and duplication, then rate, then delay. The rate limit models a link that
+transmits one packet at a time, and drops packets that would exceed the backlog.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from random import Random
+
+from faults.agent.conditions.links.impairments import Impairment
+
+RandomSource = Callable[[], float]
+"""A source of uniform random numbers between 0 and 1."""
+
+
+class PacketModel:
+    """The impairment model of one traffic class. ``chance`` is called once per random decision."""
+
+    __slots__ = (
+        "_backlog_s", "_chance", "_corrupt", "_delay_s", "_duplicate", "_free", "_jitter_s", "_loss", "_rate",
+        "_reorder", "timed",
+    )  # fmt: skip
+
+    def __init__(self, condition: Impairment, chance: RandomSource) -> None:
+        self._chance = chance
+        self._delay_s, self._jitter_s, self._loss, self._duplicate = condition[:4]
+        self._reorder, self._corrupt, self._rate = condition[4:]
+        self._backlog_s = condition.backlog_bytes * 8 / self._rate if self._rate else 0.0
+        self._free: dict[bytes, float] = {}
+        self.timed = bool(self._rate)
+        """Whether the release time depends on a packet's link and size."""
+
+    def copies(self) -> int:
+        """Choose how many copies of a packet to deliver: 0 (lost), 1 or 2."""
+        copies = 1
+        if self._duplicate and self._chance() < self._duplicate:
+            copies += 1
+        if self._loss and self._chance() < self._loss:
+            copies -= 1
+        return copies
+
+    def corrupts(self) -> bool:
+        """Decide whether to flip a bit in a packet."""
+        return self._corrupt > 0 and self._chance() < self._corrupt
+
+    def due(self, now: float, link: bytes, size: int) -> float | None:
+        """Return a packet's release time in seconds, on the clock of ``now``; None if the link is full.
+
+        ``link`` identifies the link within the class. It and ``size`` (bytes) matter only with a rate limit.
+        """
+        at = now
+        if self._rate:
+            at = max(now, self._free.get(link, 0.0))
+            if at - now > self._backlog_s:
+                return None
+            at += size * 8 / self._rate
+            self._free[link] = at
+        if self._reorder and self._chance() < self._reorder:
+            return at
+        if self._jitter_s:
+            return at + max(0.0, self._delay_s + self._jitter_s * (2 * self._chance() - 1))
+        return at + self._delay_s
+
+
+def flip_bit(packet: bytes, random: Random) -> bytes:
+    """Flip one random bit after the IP header, in the part that transport checksums cover."""
+    head = 40 if packet[0] >> 4 == 6 else (packet[0] & 15) * 4
+    if head >= len(packet):
+        return packet
+    bent = bytearray(packet)
+    bent[random.randrange(head, len(packet))] ^= 1 << random.randrange(8)
+    return bytes(bent)

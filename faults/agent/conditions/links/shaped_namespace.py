@@ -1,0 +1,128 @@
+"""The traffic shaping state of one network namespace: its nftables table and, with netem, qdiscs."""
+
+from __future__ import annotations
+
+import contextlib
+import errno
+import os
+from collections.abc import Collection, Iterator, Mapping
+from typing import Any, Protocol
+
+from faults.agent.conditions.links.classifier import NetfilterHook, Rules
+from faults.agent.conditions.links.impairments import Impairment, Layout
+from faults.agent.conditions.links.qdiscs import QdiscTrees, class_of
+from faults.agent.discovery.location import in_namespace
+
+
+class UndoRecorder(Protocol):
+    """Undo records (``undo.Undo``)."""
+
+    def record_undo(self, what: str, **fields: Any) -> int:
+        """Write an undo record before making a change. Raises OSError."""
+
+    def done(self, number: int) -> None:
+        """Discard an undo record that is no longer needed."""
+
+
+class ShapedNamespace:
+    """One network namespace; ``namespace`` is its descriptor, which is not kept."""
+
+    def __init__(
+        self, namespace: int, spot: NetfilterHook, *, netem: bool, undo: UndoRecorder | None
+    ) -> None:
+        self.inode = os.fstat(namespace).st_ino
+        self.layout = Layout({}, {})
+        self.names: list[str] = []
+        self._spot = spot
+        self._undo = undo
+        self._noted: dict[int, set[int]] = {}
+        with in_namespace(namespace):
+            self.rules = Rules(spot)
+            self.trees = QdiscTrees() if netem else None
+
+    @property
+    def idle(self) -> bool:
+        """Whether the namespace has no traffic classes and no Seatrial qdiscs."""
+        return not self.layout.classes and not (self.trees and self.trees.links)
+
+    def note(self, links: Collection[int]) -> None:
+        """Write an undo record for the table and these interfaces' root qdiscs. Raises OSError."""
+        if self._undo is None:
+            return
+        new = set(links) - set().union(*self._noted.values())
+        if new or not self._noted:
+            number = self._undo.record_undo(
+                "shape", netns=self.inode, note=self._spot.note, family=self._spot.family, links=sorted(new)
+            )
+            self._noted[number] = new
+
+    def add_classes(self, wanted: Mapping[int, Mapping[int, Impairment]]) -> Iterator[None]:
+        """Create missing classes (by interface and number), yielding between batches. Raises OSError."""
+        if self.trees is None:
+            return
+        damaged = self.trees.check()
+        if damaged:
+            self.trees.remove(damaged)
+        try:
+            yield from self.trees.add(wanted)
+        except OSError as problem:
+            # If the kernel allows no other netem beside a duplicating one, delete the old classes first.
+            old = {n for link in wanted for n in self.trees.classes(link) if n not in wanted[link]}
+            if problem.errno != errno.EINVAL or not old:
+                raise
+            self.trees.drop(old)
+            yield from self.trees.add(wanted)
+
+    def commit(self, layout: Layout, classes: Mapping[int, Impairment], now: float) -> None:
+        """Switch the table to ``layout``, whose classes are given in ``classes``. Raises OSError.
+
+        An empty layout keeps the table, because removing a namespace's last rule would make the kernel drop
+        all packets waiting in NFQUEUE.
+        """
+        if not layout.classes and not self.rules.is_installed:
+            self.layout = layout
+            return
+        if self.trees is not None:
+            handles = {key: class_of(n) for key, n in layout.classes.items()}
+            self.rules.commit(Layout(layout.groups, handles), frozenset(), now)
+        else:
+            whole = frozenset(n for n, c in classes.items() if c.per_packet)
+            self.rules.commit(layout, whole, now)
+        self.layout = layout
+        if self.trees is not None:
+            self.trees.snapshot()
+
+    def check(self, now: float) -> str | None:
+        """Describe how the table or qdiscs differ from what was installed, or return None."""
+        found = self.rules.check(now)
+        if found is None and self.trees is not None:
+            found = "; ".join(self.trees.check().values()) or None
+        return found
+
+    def drop(self, numbers: Collection[int]) -> None:
+        """Delete these drained classes, and any root qdisc that has no class left."""
+        if self.trees is not None:
+            with contextlib.suppress(OSError):  # the undo record still covers it
+                self.trees.drop(numbers)
+                self.trees.remove([link for link in self.trees.links if not self.trees.classes(link)])
+
+    def remove_if_idle(self) -> None:
+        """Remove the table once no link is shaped and all queues have drained."""
+        with contextlib.suppress(OSError):
+            self.rules.remove()
+
+    def clear(self) -> None:
+        """Remove the table and all qdiscs. Raises OSError."""
+        self.rules.remove()
+        self.layout = Layout({}, {})
+        if self.trees is not None:
+            self.trees.remove()
+
+    def close(self) -> None:
+        """Discard the undo records and release the namespace. Call only after ``clear``."""
+        if self._undo is not None:
+            for number in self._noted:
+                self._undo.done(number)
+        self.rules.close()
+        if self.trees is not None:
+            self.trees.close()

@@ -1,0 +1,41 @@
+"""Removal of a dead agent's traffic shaping from a namespace, using only its undo record."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Mapping
+from typing import Any
+
+from faults.agent.conditions.links.classifier import TABLE
+from faults.agent.conditions.links.qdiscs import delete_root
+from faults.agent.discovery.location import in_namespace, namespace_of
+from faults.agent.kernel import nft
+from faults.agent.kernel.netlink import Netlink
+
+
+def undo_shape(record: Mapping[str, Any]) -> str | None:
+    """Undo a ``shape`` record: ``netns`` (inode), ``note``, ``family``, ``links`` (indices).
+
+    Returns None on success, otherwise a description of what remains. Namespace inodes are reused, so if the
+    table has another owner's comment, the root qdiscs are treated as that owner's too.
+    """
+    namespace = namespace_of(int(record["netns"]))
+    if namespace is None:
+        return None  # its tables and qdiscs were destroyed with it
+    try:
+        with in_namespace(namespace):
+            rules, links = nft.Nft(), Netlink(buffer=1 << 20)
+    finally:
+        os.close(namespace)
+    family = int(record["family"])
+    try:
+        whose = rules.table_comment(TABLE, family=family)
+        if whose not in (None, record["note"]):
+            return None
+        if whose is not None:
+            rules.commit([nft.delete_table(TABLE, family=family)])
+        left = [delete_root(links, int(link)) for link in record["links"]]
+    finally:
+        rules.close()
+        links.close()
+    return "; ".join(one for one in left if one) or None

@@ -1,0 +1,74 @@
+"""Populating, wiping and restoring a node's data directory, without touching anything outside it."""
+
+from __future__ import annotations
+
+import contextlib
+import errno
+import os
+from collections.abc import Mapping
+
+
+def write_files(data: str | None, files: Mapping[str, str]) -> None:
+    """Write files (relative path → text) into a node's data directory. Raises OSError."""
+    for name, text in files.items():
+        path = os.path.join(data or "", name)
+        os.makedirs(os.path.dirname(path), exist_ok=True)
+        with open(path, "w", encoding="utf-8") as file:
+            file.write(text)
+
+
+def wipe(data: str | None) -> None:
+    """Remove everything inside the folder, but not the folder.
+
+    Links are removed, not followed. Raises OSError.
+    """
+    if not data or os.path.realpath(data) == "/":
+        return
+    import shutil
+
+    folder = os.open(data, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
+    try:
+        with os.scandir(folder) as entries:
+            found = [(e.name, e.is_dir(follow_symlinks=False)) for e in entries]
+        for name, is_folder in found:
+            # Use the descriptor, in case the directory is concurrently replaced by a symlink.
+            if is_folder:
+                shutil.rmtree(f"/proc/self/fd/{folder}/{name}")
+            else:
+                os.unlink(name, dir_fd=folder)
+    finally:
+        os.close(folder)
+
+
+def copy(source: str, target: str) -> None:
+    """Copy a directory's contents, preserving ownership where permitted. Raises OSError.
+
+    Existing files are kept. Special files, such as sockets and FIFOs, are skipped.
+    """
+    import shutil  # imported lazily, to shorten the agent's start-up
+
+    def one(path: str, to: str) -> str:
+        if not os.path.lexists(to):
+            shutil.copy2(path, to, follow_symlinks=False)
+            _copy_owner(path, to)
+        return to
+
+    def special(folder: str, names: list[str]) -> list[str]:
+        paths = {name: os.path.join(folder, name) for name in names}
+        return [
+            n for n, p in paths.items() if not (os.path.islink(p) or os.path.isfile(p) or os.path.isdir(p))
+        ]
+
+    try:
+        shutil.copytree(source, target, symlinks=True, ignore=special, copy_function=one, dirs_exist_ok=True)
+        for folder, _, _ in os.walk(source):
+            _copy_owner(folder, os.path.join(target, os.path.relpath(folder, source)))
+    except shutil.Error as problems:
+        raise OSError(errno.EIO, str(problems.args[0][0][-1])) from None
+
+
+def _copy_owner(path: str, to: str) -> None:
+    found = os.lstat(path)
+    if os.geteuid() == 0 and (found.st_uid, found.st_gid) != (0, 0):
+        with contextlib.suppress(OSError):  # the IDs may be unmapped in this user namespace
+            os.chown(to, found.st_uid, found.st_gid, follow_symlinks=False)

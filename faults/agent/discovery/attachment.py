@@ -1,0 +1,223 @@
+"""Attachment to existing nodes. ``attach`` discovers all requested nodes or attaches none."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from typing import Any
+
+from faults.agent.discovery.container_cgroups import CONTAINER
+from faults.agent.discovery.container_engines import is_name, look_up, stop_start_commands
+from faults.agent.discovery.location import NodeLocation, pack_address
+from faults.agent.discovery.lookup import FoundProcesses, NotFound, find, read_description
+from faults.agent.discovery.restart_records import RestartRecord
+from faults.agent.node_state import Node, read_spec
+from faults.agent.processes.members import ExcludedProcesses
+from faults.agent.processes.reconciler import Nodes
+from faults.agent.undo import UndoLog
+
+_LOOKS_TO_BELIEVE = 4
+
+
+class NodesMissing(LookupError):
+    """Some nodes were not found. The message lists each with what was searched for."""
+
+
+class AttachedNodes:
+    """The registrar of discovered nodes, which also tracks which of them share a namespace."""
+
+    def __init__(self, nodes: Nodes, foreign: ExcludedProcesses, undo: UndoLog) -> None:
+        self._nodes = nodes
+        self._foreign = foreign
+        self._undo = undo
+        self._home = _own_namespaces()
+
+    def attach(
+        self,
+        described: Sequence[Mapping[str, Any]],
+        claim: Callable[[Iterable[NodeLocation]], None] | None = None,
+    ) -> list[Node]:
+        """Discover and register these nodes without modifying them. ``claim`` may veto by raising.
+
+        Raises NodesMissing, ValueError, KeyError or OSError, in which case no node is attached.
+        """
+        fresh: list[Node] = []
+        missing: list[str] = []
+        try:
+            for raw in described:
+                node = self._read(raw, {*self._nodes.all, *(n.name for n in fresh)})
+                fresh.append(node)
+                try:
+                    self._settle(node)
+                except NotFound as problem:
+                    missing.append(f"{node.name}: {problem}")
+            if missing:
+                raise NodesMissing("; ".join(missing))
+            self._share([*self._nodes.all.values(), *fresh])
+            self._reject_duplicates([*self._nodes.all.values(), *fresh])
+            if claim:
+                claim([*self.places(), *map(_location, fresh)])
+        except BaseException:
+            for node in fresh:
+                _location(node).leave()
+            self.update_sharing()
+            raise
+        for node in fresh:
+            self._nodes.all[node.name] = node
+        return fresh
+
+    def places(self) -> list[NodeLocation]:
+        """Return the locations of all discovered nodes."""
+        return [_location(n) for n in self._nodes.all.values() if n.place.found]
+
+    def in_host_namespace(self, place: NodeLocation) -> bool:
+        """Return whether a node is in the agent's or host's network namespace, which outlives it."""
+        return place.inode in self._home
+
+    def rediscover(self, place: NodeLocation) -> FoundProcesses | None:
+        """Rediscover a node; return None if it is absent. Raises ValueError if it is ambiguous.
+
+        A new process often starts in the host's namespace and enters its own shortly afterward. A move into
+        the host's namespace is therefore accepted only after several consecutive polls.
+        """
+        found = place.discover(self._foreign)
+        if found is None or place.inode in self._home:
+            return found
+        try:
+            at_home = os.stat(found.namespace).st_ino in self._home
+        except OSError:
+            return None  # it has ended meanwhile
+        place.doubts = place.doubts + 1 if at_home else 0
+        return None if 0 < place.doubts < _LOOKS_TO_BELIEVE else found
+
+    def renew(self, node: Node) -> None:
+        """Update the log path after the node's container was recreated under the same name."""
+        place = _location(node)
+        former = os.path.basename(place.group or "").rpartition("-")[2].partition(".")[0]
+        if former and former in (node.spec.log or ""):
+            with contextlib.suppress(LookupError):
+                node.spec = node.spec._replace(log=look_up(place.what.value).log)
+
+    def update_sharing(self) -> bool:
+        """Recompute which nodes share a namespace and return whether that changed."""
+        return self._share(self._nodes.all.values())
+
+    def _share(self, nodes: Iterable[Node]) -> bool:
+        places = [_location(n) for n in nodes if n.place.found]
+        count: dict[int, int] = {}
+        for place in places:
+            count[place.inode] = count.get(place.inode, 0) + 1
+        changed = False
+        for place in places:
+            shared = place.inode in self._home or count[place.inode] > 1
+            changed = changed or (shared != place.shared and not place.away)
+            place.shared = shared and not place.away
+        return changed
+
+    def _read(self, raw: Mapping[str, Any], known: set[str]) -> Node:
+        spec = read_spec(
+            {**raw, **_container_settings(raw), "restarts": "never", "spawner": None, "files": {}}
+        )
+        if spec.name in known:
+            raise ValueError(f"there are two nodes named {spec.name!r}")
+        place = NodeLocation(
+            spec.name,
+            read_description(raw["find"]),
+            ports=spec.ports,
+            addresses=[_address(spec.name, a) for a in raw.get("addresses") or ()],
+        )
+        node = Node(spec, place)
+        node.begun = True
+        if bool(spec.run) + bool(spec.back) + spec.supervised > 1:
+            raise ValueError(
+                f"{spec.name}: 'run', 'back' and 'supervised' are mutually exclusive; specify only one"
+            )
+        if spec.back:
+            node.revival = RestartRecord(self._undo, place, {"back": list(spec.back)})
+        elif spec.run:
+            how = {"argv": list(spec.run), "env": dict(spec.env), "cwd": spec.cwd, "log": spec.log}
+            node.revival = RestartRecord(self._undo, place, how)
+        return node
+
+    def _settle(self, node: Node) -> None:
+        place = _location(node)
+        try:
+            place.update(find(place.what, self._foreign))
+        except ValueError as problem:
+            raise ValueError(f"{node.name}: {problem}") from None
+        except FileNotFoundError:
+            raise NotFound("its process exited during discovery") from None
+        except OSError as problem:
+            raise ValueError(f"{node.name}: {problem.strerror or problem} ({place.what.value})") from None
+        place.refresh_addresses()
+        if not place.addresses:
+            raise ValueError(
+                f"{node.name}: its network namespace has only loopback addresses; specify 'addresses'"
+            )
+
+    def _reject_duplicates(self, nodes: Sequence[Node]) -> None:
+        """Raise ValueError if two nodes have the same processes, or a node's cannot be identified."""
+        owner: dict[Any, str] = {}
+        for node in nodes:
+            place = _location(node)
+            if place.shared and place.main is None:
+                raise ValueError(
+                    f"{node.name}: its network namespace is shared, so 'netns' does not identify its "
+                    "processes; find it by pidfile, cgroup, unit or command"
+                )
+            key = place.group or (place.main.pid if place.main else place.inode)
+            if key in owner:
+                raise ValueError(f"{owner[key]} and {node.name} are the same processes")
+            owner[key] = node.name
+        self._reject_shared_processes([node for node in nodes if _location(node).shared])
+
+    def _reject_shared_processes(self, nodes: Sequence[Node]) -> None:
+        """Raise ValueError if nodes have a process in common, as when one descends from another."""
+        owner: dict[int, str] = {}
+        for name, members in (self._nodes.members(nodes) if len(nodes) > 1 else {}).items():
+            for member in members:
+                if member.pid in owner:
+                    who = f"{owner[member.pid]} and {name} have process {member.pid} ({member.comm})"
+                    raise ValueError(f"{who} in common: find each by a process or cgroup of its own")
+                owner[member.pid] = name
+
+
+def _container_settings(raw: Mapping[str, Any]) -> Mapping[str, Any]:
+    """Return a named container's stop and restart commands and its log path.
+
+    Raises ValueError for a container started with ``--rm``.
+    """
+    name = raw["find"].get(CONTAINER)
+    if not isinstance(name, str) or not is_name(name):
+        return {}
+    try:
+        found = look_up(name)
+    except LookupError:
+        return {}  # reported later, together with the other missing nodes
+    if found.passing:
+        why = f"the container {name} is removed when it exits, so it cannot be restarted"
+        raise ValueError(f"{raw['name']}: {why}: start it without --rm")
+    return {**stop_start_commands(found, name), "log": raw.get("log") or found.log}
+
+
+def _location(node: Node) -> NodeLocation:
+    assert isinstance(node.place, NodeLocation)
+    return node.place
+
+
+def _own_namespaces() -> set[int]:
+    """Return the inodes of the agent's and the host's network namespaces, if accessible."""
+    found = set()
+    for path in ("/proc/self/ns/net", "/proc/1/ns/net"):
+        with contextlib.suppress(OSError):
+            found.add(os.stat(path).st_ino)
+    return found
+
+
+def _address(name: str, value: Any) -> str:
+    try:
+        pack_address(str(value))
+    except OSError:
+        raise ValueError(f"{name}: {value!r} is not an IP address") from None
+    return str(value)

@@ -1,0 +1,72 @@
+"""Lookup of containers and pods by the cgroup names that Docker, containerd and CRI-O give them.
+
+Both cgroup drivers, ``cgroupfs`` and ``systemd``, are supported, at any depth::
+
+    …/docker/ID                     …/docker-ID.scope                               a container
+    …/podUID/ID                     …/…-podU_I_D.slice/cri-containerd-ID.scope      a pod's container
+
+A pod's sandbox (pause) process only holds its namespaces open and is not part of the node.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+from typing import NamedTuple
+
+from faults.agent.monitor.cgroup_pids import RUNTIME_INIT_PREFIX, pids_in
+from faults.agent.processes.members import ExcludedProcesses, Member, read
+
+CONTAINER, POD = "container", "pod"
+_GROUPS = "/sys/fs/cgroup"
+_TREES = ("pids", "memory")
+"""Cgroup v1 hierarchies in which every container has its own cgroup."""
+_SANDBOX = ("pause", "pod")
+"""Process names of the sandbox: usually ``pause``, but ``pod`` on OpenShift."""
+
+
+class ContainerProcesses(NamedTuple):
+    """The processes of a container or pod, oldest first. ``members`` excludes the ``sandbox``."""
+
+    members: list[Member]
+    sandbox: Member | None
+
+
+def cgroup_path(way: str, name: str) -> str | None:
+    """Return the cgroup path of a container (by full ID) or pod (by UID), or None.
+
+    This walks the whole hierarchy, so call it only once per container.
+    """
+    shape = _shape(way, name)
+    for folder, below, _ in os.walk(_tree()):
+        for one in below:
+            if shape.fullmatch(one) and "conmon" not in one:
+                return os.path.join(folder, one)
+    return None
+
+
+def _shape(way: str, name: str) -> re.Pattern[str]:
+    if way == CONTAINER:
+        return re.compile(rf"(.*[-:])?{re.escape(name)}(\.scope)?")
+    return re.compile(rf"(.*-)?pod({re.escape(name)}|{re.escape(name.replace('-', '_'))})(\.slice)?")
+
+
+def _tree() -> str:
+    if not os.path.exists(os.path.join(_GROUPS, "cgroup.controllers")):
+        for name in _TREES:
+            if os.path.exists(os.path.join(_GROUPS, name, "cgroup.procs")):
+                return os.path.join(_GROUPS, name)
+    return _GROUPS
+
+
+def container_processes(way: str, folder: str, foreign: ExcludedProcesses) -> ContainerProcesses:
+    """List the processes in a container's or pod's cgroup, except the runtime's set-up processes."""
+    found = [
+        m
+        for pid in pids_in(folder)
+        if (m := read(pid, foreign)) and not m.comm.startswith(RUNTIME_INIT_PREFIX)
+    ]
+    found.sort(key=lambda m: (m.started, m.pid))
+    if way == POD and found and found[0].comm in _SANDBOX:
+        return ContainerProcesses(found[1:], found[0])
+    return ContainerProcesses(found, None)

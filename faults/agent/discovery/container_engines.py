@@ -1,0 +1,79 @@
+"""Lookup of containers by name, through the host's Docker or Podman CLI.
+
+The engine is used only to resolve names and to stop and restart containers. Their processes are found through
+cgroups (``containers``).
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+import subprocess
+from collections.abc import Mapping, Sequence
+from typing import Any, NamedTuple
+
+ENGINES = ("docker", "podman")
+_ID = re.compile(r"[0-9a-f]{64}")
+_WITHIN_S = 5.0
+
+
+class ContainerInfo(NamedTuple):
+    """An inspected container. ``client`` is the argv prefix of its engine's CLI."""
+
+    id: str
+    client: Sequence[str]
+    log: str | None
+    """The path of its log file, if it has one."""
+    passing: bool
+    """Whether it is removed when it ends (``--rm``)."""
+
+
+def is_name(text: str) -> bool:
+    """Return whether ``text`` is a container name rather than a full ID."""
+    return not _ID.fullmatch(text)
+
+
+def look_up(name: str) -> ContainerInfo:
+    """Inspect the container that now has this name. Raises LookupError with the engines' errors."""
+    said = []
+    for engine in ENGINES:
+        client = [engine, *_endpoint(engine)]
+        try:
+            done = subprocess.run(
+                [*client, "container", "inspect", name],
+                stdin=subprocess.DEVNULL,
+                capture_output=True,
+                timeout=_WITHIN_S,
+                check=False,
+            )
+            if done.returncode == 0:
+                return _read(json.loads(done.stdout)[0], client)
+            said.append(f"{engine}: {_last(done.stderr)}")
+        except FileNotFoundError:
+            continue
+        except (OSError, subprocess.TimeoutExpired, ValueError, LookupError) as problem:
+            said.append(f"{engine}: {problem}")
+    raise LookupError(f"no container {name}: {'; '.join(said) or 'there is neither Docker nor Podman here'}")
+
+
+def stop_start_commands(container: ContainerInfo, name: str) -> dict[str, list[str]]:
+    """Return the commands that stop a container, despite its restart policy, and restart it."""
+    down, back = ([*container.client, do, "--time", "0", name] for do in ("stop", "restart"))
+    return {"down": down, "back": back}
+
+
+def _endpoint(engine: str) -> list[str]:
+    """Return DOCKER_HOST as CLI arguments, since a later undo runs with a different environment."""
+    host = os.environ.get("DOCKER_HOST")
+    return ["-H", host] if engine == "docker" and host else []
+
+
+def _read(raw: Mapping[str, Any], client: Sequence[str]) -> ContainerInfo:
+    config = raw.get("HostConfig") or {}
+    log = raw.get("LogPath") or (config.get("LogConfig") or {}).get("Path")
+    return ContainerInfo(str(raw["Id"]), client, log or None, bool(config.get("AutoRemove")))
+
+
+def _last(said: bytes) -> str:
+    return (said.decode(errors="replace").strip().splitlines() or ["no output"])[-1]

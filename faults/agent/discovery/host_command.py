@@ -1,0 +1,75 @@
+"""Execution of commands on the host, even if the agent runs in a container on that host."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import select
+import signal
+from collections.abc import Sequence
+
+from faults.agent.kernel import syscalls
+from faults.agent.processes.spawn import result_of, spawn
+
+_ENV = {"PATH": "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", "HOME": "/root"}
+_MOST_SAID = 4096
+
+
+class CommandRun:
+    """A running host command. Raises OSError if it cannot be forked.
+
+    ``pidfd`` becomes readable when the command exits; then call ``failure`` exactly once.
+    """
+
+    def __init__(self, argv: Sequence[str]) -> None:
+        self._argv = argv
+        self._said = syscalls.memfd_create("said")
+        above = host_ancestor()
+        outputs = (self._said, self._said)
+        self._child = spawn(argv, env=_ENV, cwd="/", stdio=outputs, namespace=None, host=above)
+        self.pidfd = self._child.pidfd
+
+    def end(self) -> None:
+        """Send SIGKILL to the command's process group."""
+        with contextlib.suppress(ProcessLookupError):
+            os.killpg(self._child.pid, signal.SIGKILL)
+
+    def failure(self) -> str | None:
+        """Reap the command and return an error message, or None if it succeeded."""
+        code = os.waitstatus_to_exitcode(os.waitpid(self._child.pid, 0)[1])
+        os.close(self.pidfd)
+        error = result_of(self._child.status)
+        os.close(self._child.status)
+        said = os.pread(self._said, _MOST_SAID, 0).decode(errors="replace").strip().splitlines()
+        os.close(self._said)
+        if error or not code:
+            return error
+        return f"{' '.join(self._argv)}: {said[-1] if said else f'it ended with code {code}'}"
+
+
+def run(argv: Sequence[str], within_s: float) -> str | None:
+    """Run a command, killing it after ``within_s``; return an error or None. Raises OSError."""
+    running = CommandRun(argv)
+    poll = select.poll()
+    poll.register(running.pidfd, select.POLLIN)
+    if not poll.poll(within_s * 1000):
+        running.end()
+    return running.failure()
+
+
+def host_ancestor() -> int | None:
+    """Return the nearest ancestor process in another mount namespace, taken to be the host's.
+
+    Returns None if there is none, which means that the agent runs directly on the host.
+    """
+    ours = os.stat("/proc/self/ns/mnt").st_ino
+    pid = os.getppid()
+    while pid > 0:
+        try:
+            if os.stat(f"/proc/{pid}/ns/mnt").st_ino != ours:
+                return pid
+            with open(f"/proc/{pid}/stat", "rb", buffering=0) as file:
+                pid = int(file.read(1024).rpartition(b")")[2].split()[1])
+        except OSError:
+            return None
+    return None

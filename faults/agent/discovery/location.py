@@ -1,0 +1,312 @@
+"""A discovered node's location: its network namespace, addresses, declared ports and processes.
+
+The agent releases a namespace that nothing else references, so that it does not delay the teardown of the
+namespace's interfaces.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import re
+import socket
+import struct
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from time import monotonic
+from types import MappingProxyType
+
+from faults.agent.discovery.container_cgroups import CONTAINER
+from faults.agent.discovery.container_cgroups import container_processes as inside_of
+from faults.agent.discovery.container_engines import is_name
+from faults.agent.discovery.lookup import (
+    CONTAINER_METHODS,
+    Description,
+    FoundProcesses,
+    NotFound,
+    find,
+    find_in,
+)
+from faults.agent.kernel.netlink import DUMP, Netlink, each
+from faults.agent.kernel.syscalls import net_namespace, setns
+from faults.agent.monitor.cgroup_pids import pids_in
+from faults.agent.ports import Ports
+from faults.agent.processes.members import ExcludedProcesses, Member, read
+from faults.agent.undo import start_ticks
+
+_RTM_GETADDR = 22
+_ADDRESS, _LOCAL = 1, 2
+_SCOPE_GLOBAL, _SCOPE_LINK = 0, 253
+_SCOPES = {socket.AF_INET: (_SCOPE_GLOBAL,), socket.AF_INET6: (_SCOPE_GLOBAL, _SCOPE_LINK)}
+_NOWHERE = -1
+_ASK_EVERY_S = 2.0
+_NONE: Ports = MappingProxyType({})
+
+
+@contextlib.contextmanager
+def in_namespace(namespace: int) -> Iterator[None]:
+    """Enter a network namespace, given by descriptor, for the ``with`` block. Raises OSError."""
+    home = net_namespace()
+    try:
+        setns(namespace)
+        try:
+            yield
+        finally:
+            setns(home)
+    finally:
+        os.close(home)
+
+
+class NodeLocation:
+    """The location of a discovered node. ``update`` updates it from a discovery result.
+
+    ``namespace`` is an open descriptor of its network namespace and ``inode`` identifies it; they are -1 and
+    0 while the node has none. ``addresses`` are its last known addresses, IPv4 first. ``shared`` means that
+    the host, the agent or another node uses the same namespace.
+    """
+
+    found = True
+
+    def __init__(
+        self, name: str, what: Description, *, ports: Ports = _NONE, addresses: Sequence[str] = ()
+    ) -> None:
+        self.name = name
+        self.what = what
+        self.nothing = False
+        """Whether the node was removed externally and has no replacement yet."""
+        self.ports = ports
+        self.given = tuple(addresses)
+        self.namespace = _NOWHERE
+        self.inode = 0
+        self.addresses: tuple[str, ...] = self.given
+        self.beside: tuple[str, ...] = ()
+        """Link-local IPv6 addresses. They are not reported, but partitions cover them."""
+        self.undeclared: tuple[str, ...] = ()
+        """Namespace addresses other than the configured ones. They are monitored but not partitioned."""
+        self.shared = False
+        self.main: Member | None = None
+        self.group: str | None = None
+        self.sandbox: Member | None = None
+        """A pod's pause process, which holds its namespaces open."""
+        self._kin: dict[int, int] = {}
+        self.doubts = 0
+        """Number of consecutive polls that unexpectedly found the node in the host's namespace."""
+        self._ask_again_at = 0.0
+        self._links: Netlink | None = None
+
+    @property
+    def own(self) -> bool:
+        """Whether the namespace is private, so that all processes in it belong to the node."""
+        return not self.shared
+
+    @property
+    def contained(self) -> bool:
+        """Whether the node is a container or pod, whose cgroup defines its processes."""
+        return self.what.way in CONTAINER_METHODS
+
+    @property
+    def named(self) -> bool:
+        """Whether the node is found by container name, which may later refer to a new container."""
+        return self.what.way == CONTAINER and is_name(self.what.value)
+
+    @property
+    def cgroup_and_sandbox(self) -> Mapping[str, object]:
+        """The node's cgroup and sandbox pid, with which the monitor process finds its processes."""
+        if self.group is None:
+            return {}
+        return {"group": self.group, "sandbox": self.sandbox.pid if self.sandbox else 0}
+
+    @property
+    def away(self) -> bool:
+        """Whether the node has no namespace now."""
+        return self.namespace == _NOWHERE
+
+    @property
+    def address(self) -> str:
+        """The node's primary address; empty if it never had one."""
+        return self.addresses[0] if self.addresses else ""
+
+    @property
+    def others(self) -> tuple[str, ...]:
+        """The other source addresses that the node may use."""
+        return (*self.addresses[1:], *self.beside, *(self.undeclared if self.own else ()))
+
+    def reset(self, what: Description | None) -> None:
+        """Reset the location and set a new description for ``discover``. None suspends discovery."""
+        self.leave()
+        self.nothing = what is None
+        self.what = what or self.what
+        self.main = self.group = self.sandbox = None
+        self._kin, self.doubts = {}, 0
+
+    def discover(self, foreign: ExcludedProcesses) -> FoundProcesses | None:
+        """Discover the node; return None if it is absent. Raises ValueError as ``find`` does."""
+        if self.nothing:
+            return None
+        alive = self._running_main(foreign)
+        if alive and self.what.way == "command":
+            return alive  # keep the matched process for as long as it runs
+        try:
+            return self._find(foreign)
+        except NotFound:
+            return alive
+
+    def _running_main(self, foreign: ExcludedProcesses) -> FoundProcesses | None:
+        """Return the last known main process, if it is still running."""
+        if self.main is None:
+            return None
+        now = read(self.main.pid, foreign)
+        if now is None or now.started != self.main.started:
+            return None
+        return FoundProcesses(now, f"/proc/{now.pid}/ns/net", self.group)
+
+    def _find(self, foreign: ExcludedProcesses) -> FoundProcesses:
+        """Discover the node like ``find``, but reuse its known cgroup.
+
+        systemd or the container engine is queried only if that cgroup is empty, at most every
+        ``_ASK_EVERY_S``.
+        """
+        if self.group is None:
+            return find(self.what, foreign)
+        try:
+            if self.contained:
+                return find_in(self.what.way, self.group, foreign)
+            if self.what.way == "unit":
+                return find(Description("cgroup", self.group), foreign)
+        except NotFound:
+            if not (self.named or self.what.way == "unit") or monotonic() < self._ask_again_at:
+                raise
+            self._ask_again_at = monotonic() + _ASK_EVERY_S
+        return find(self.what, foreign)
+
+    def record_start(self, pid: int) -> None:
+        """Record a process that the agent has started as the node's main process."""
+        began = start_ticks(pid)  # read() would skip it while it is still in the agent's session
+        self.main = Member(pid, "R", "", began, os.getpid())
+        self._kin[pid] = began
+
+    def update(self, found: FoundProcesses) -> bool:
+        """Update the location from ``found``; return whether the namespace changed. Raises OSError."""
+        self.main = found.main
+        self.group, self.sandbox = found.group or self.group, found.sandbox
+        if found.main:
+            self._kin[found.main.pid] = found.main.started
+        inode = os.stat(found.namespace).st_ino
+        if inode == self.inode:
+            return False
+        fd = os.open(found.namespace, os.O_RDONLY | os.O_NONBLOCK | os.O_CLOEXEC)
+        try:
+            if os.fstat(fd).st_dev != os.stat("/proc/self/ns/net").st_dev:
+                raise OSError(f"{found.namespace} is not a network namespace")
+            with in_namespace(fd):
+                links = Netlink(buffer=1 << 16)
+        except BaseException:
+            os.close(fd)
+            raise
+        self.leave()
+        self.namespace, self.inode, self._links = fd, os.fstat(fd).st_ino, links
+        return True
+
+    def refresh_addresses(self) -> bool:
+        """Refresh the addresses and return whether they changed. If none is left, keep the last."""
+        if self._links is None:
+            return False
+        now, beside = _addresses(self._links)
+        if self.given:
+            self.undeclared = tuple(a for a in (*now, *beside) if a not in self.given)
+            return False
+        if (not now and not beside) or (now, beside) == (self.addresses, self.beside):
+            return False
+        self.addresses, self.beside = now or self.addresses, beside
+        return True
+
+    def leave(self) -> None:
+        """Close all references to the namespace."""
+        if self._links is not None:
+            self._links.close()
+            self._links = None
+        if self.namespace != _NOWHERE:
+            os.close(self.namespace)
+        self.namespace, self.inode = _NOWHERE, 0
+
+    def members(
+        self, foreign: ExcludedProcesses, everybody: Callable[[], Mapping[int, Member]]
+    ) -> list[Member]:
+        """List the processes of a node that its namespace does not identify.
+
+        They are the members of its cgroup if it has one. Otherwise they are its main process and all known
+        descendants, taken from the process table ``everybody``.
+        """
+        if self.contained:
+            return inside_of(self.what.way, self.group, foreign).members if self.group else []
+        if self.group is not None:
+            return [member for pid in pids_in(self.group) if (member := read(pid, foreign))]
+        known = everybody()
+        kin = {pid: began for pid, began in self._kin.items() if pid in known and known[pid].started == began}
+        grown = True
+        while grown:
+            new = {m.pid: m.started for m in known.values() if m.parent in kin and m.pid not in kin}
+            kin.update(new)
+            grown = bool(new)
+        self._kin = kin
+        return [known[pid] for pid in kin]
+
+    def is_bind_mounted(self) -> bool:
+        """Return whether the namespace is bind-mounted, and so persists without processes."""
+        try:
+            return bool(_names_of(self.inode))
+        except OSError:
+            return True
+
+
+def _addresses(links: Netlink) -> tuple[tuple[str, ...], tuple[str, ...]]:
+    """Return a namespace's distinct global addresses, IPv4 first, and its link-local IPv6 ones."""
+    found: dict[int, dict[str, None]] = {_SCOPE_GLOBAL: {}, _SCOPE_LINK: {}}
+    for body in links.ask(_RTM_GETADDR, DUMP, struct.pack("=BBBBi", 0, 0, 0, 0, 0)):
+        family, _, _, scope = struct.unpack_from("=BBBB", body)
+        if family not in _SCOPES or scope not in _SCOPES[family]:
+            continue
+        held = dict(each(body[8:]))
+        raw = held.get(_LOCAL) or held.get(_ADDRESS)
+        if raw:
+            found[scope][socket.inet_ntop(family, raw)] = None
+    in_order = sorted(found[_SCOPE_GLOBAL], key=lambda a: ":" in a)
+    return tuple(in_order), tuple(found[_SCOPE_LINK])
+
+
+def pack_address(address: str) -> bytes:
+    """Pack an IP address into 4 or 16 bytes. Raises OSError if it is invalid."""
+    return socket.inet_pton(socket.AF_INET6 if ":" in address else socket.AF_INET, address)
+
+
+def namespace_of(inode: int) -> int | None:
+    """Open the network namespace with this inode, through a member process or a bind mount.
+
+    Returns the descriptor, or None if the namespace no longer exists.
+    """
+    for pid in (p for p in os.listdir("/proc") if p.isdecimal()):
+        try:
+            if os.stat(f"/proc/{pid}/ns/net").st_ino == inode:
+                return os.open(f"/proc/{pid}/ns/net", os.O_RDONLY | os.O_CLOEXEC)
+        except OSError:
+            continue
+    for name in _names_of(inode):
+        with contextlib.suppress(OSError):
+            return os.open(name, os.O_RDONLY | os.O_CLOEXEC)
+    return None
+
+
+def _names_of(inode: int) -> list[str]:
+    """List a network namespace's bind mounts, in this container or on the host. Raises OSError."""
+    found = []
+    for root in ("/proc/self/root", "/proc/1/root"):
+        with open(f"{os.path.dirname(root)}/mountinfo") as file:
+            for line in file:
+                fields = line.split()
+                if fields[3] == f"net:[{inode}]":
+                    found.append(root + _unescaped(fields[4]))
+    return found
+
+
+def _unescaped(path: str) -> str:
+    """Decode the octal escapes in a mountinfo path."""
+    return re.sub(r"\\([0-7]{3})", lambda m: chr(int(m[1], 8)), path)

@@ -1,0 +1,252 @@
+"""Read-only node discovery.
+
+A node is identified by a pid file, cgroup, systemd unit, command line, network namespace, container or pod.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import re
+import signal
+import subprocess
+from collections.abc import Callable, Iterator, Mapping
+from functools import partial
+from typing import Any, NamedTuple
+
+from faults.agent.discovery import container_engines
+from faults.agent.discovery.container_cgroups import CONTAINER, POD, cgroup_path, container_processes
+from faults.agent.monitor.cgroup_pids import pids_in
+from faults.agent.processes.members import ExcludedProcesses, Member, all_processes, read
+
+METHODS = ("pidfile", "cgroup", "unit", "command", "netns", CONTAINER, POD)
+CONTAINER_METHODS = (CONTAINER, POD)
+"""Discovery methods for which the cgroup, not the network namespace, defines a node's processes."""
+_NAMED = "/run/netns"
+_SYSTEMD = "/run/systemd/system"
+_GROUPS = "/sys/fs/cgroup"
+_MOST = 1 << 16
+_MOST_DIGITS = 9
+_SEARCH_S = 2.0
+"""CPU time limit for matching one regular expression against all command lines."""
+
+
+class NotFound(LookupError):
+    """The node is not on this host now. The message says what was searched for."""
+
+
+class FoundProcesses(NamedTuple):
+    """The result of discovering a node.
+
+    It holds the main process (None if there is none), the network namespace path, the cgroup path if a cgroup
+    identified the node, and a pod's sandbox, which does not count as a process of the node.
+    """
+
+    main: Member | None
+    namespace: str
+    group: str | None = None
+    sandbox: Member | None = None
+
+
+class Description(NamedTuple):
+    """The protocol's ``find``: a discovery method and its argument."""
+
+    way: str
+    value: str
+
+
+def read_description(raw: Mapping[str, Any]) -> Description:
+    """Parse ``{"pidfile": path}``, or the same with another key of ``METHODS``. Raises ValueError."""
+    if len(raw) != 1 or next(iter(raw)) not in METHODS:
+        raise ValueError(
+            f"node discovery needs exactly one of {', '.join(METHODS)}; got {sorted(raw) or 'nothing'}"
+        )
+    way, value = next(iter(raw.items()))
+    if not isinstance(value, str) or not value or "\0" in value:
+        raise ValueError(f"{way}: {value!r} is not a valid value for node discovery")
+    if way == "command":
+        try:
+            re.compile(value)
+        except re.error as problem:
+            raise ValueError(f"command: {value!r} is not a valid regular expression: {problem}") from None
+    return Description(way, value)
+
+
+def find(what: Description, foreign: ExcludedProcesses) -> FoundProcesses:
+    """Discover a node. Raises NotFound, or ValueError if the description is invalid or ambiguous."""
+    return _FINDERS[what.way](what.value, foreign)
+
+
+def _pidfile(path: str, foreign: ExcludedProcesses) -> FoundProcesses:
+    try:
+        with open(path, encoding="ascii", errors="replace", opener=_open_nonblocking) as file:
+            text = file.read(64).strip()
+    except OSError as problem:
+        raise NotFound(f"the pid file {path} cannot be read: {problem.strerror}") from None
+    number = text.split()[0] if text else ""
+    if not number.isdecimal() or len(number) > _MOST_DIGITS:
+        raise NotFound(f"the pid file {path} contains no process ID")
+    return _process(int(number), foreign, f"the pid file {path}")
+
+
+def _open_nonblocking(path: str, flags: int) -> int:
+    """Open with O_NONBLOCK, so that a FIFO without a writer reads as empty instead of blocking."""
+    return os.open(path, flags | os.O_NONBLOCK | os.O_CLOEXEC)
+
+
+def _process(pid: int, foreign: ExcludedProcesses, named_by: str) -> FoundProcesses:
+    member = read(pid, foreign)
+    if member is None:
+        raise NotFound(f"{named_by} names process {pid}, which is not running or belongs to Seatrial")
+    return FoundProcesses(member, f"/proc/{pid}/ns/net")
+
+
+def _command(pattern: str, foreign: ExcludedProcesses) -> FoundProcesses:
+    known = all_processes(foreign)
+    wanted = re.compile(pattern)
+    lines = {pid: line for pid in known if (line := command_line(pid))}
+    try:
+        with _cpu_time_limit(_SEARCH_S):
+            fits = {pid for pid, line in lines.items() if wanted.search(line)}
+    except TimeoutError:
+        raise ValueError(
+            f"command: matching {pattern!r} takes more than {_SEARCH_S:g} s; simplify the pattern"
+        ) from None
+    roots = sorted(pid for pid in fits if not _has_ancestor(pid, fits, known))
+    if not roots:
+        raise NotFound(f"no process has a command line that matches {pattern!r}")
+    if len(roots) > 1:
+        who = ", ".join(f"{pid} ({known[pid].comm})" for pid in roots[:8])
+        raise ValueError(
+            f"{pattern!r} matches {len(roots)} processes: {who}; make the pattern match only one"
+        )
+    return FoundProcesses(known[roots[0]], f"/proc/{roots[0]}/ns/net")
+
+
+@contextlib.contextmanager
+def _cpu_time_limit(seconds: float) -> Iterator[None]:
+    """Raise TimeoutError in the block after ``seconds`` of CPU time. Main thread only."""
+
+    def over(*_: object) -> None:
+        raise TimeoutError
+
+    before = signal.signal(signal.SIGVTALRM, over)
+    signal.setitimer(signal.ITIMER_VIRTUAL, seconds)
+    try:
+        yield
+    finally:
+        signal.setitimer(signal.ITIMER_VIRTUAL, 0)
+        signal.signal(signal.SIGVTALRM, before)
+
+
+def command_line(pid: int) -> str:
+    """Return a process's arguments joined by spaces; empty if they are unavailable."""
+    try:
+        with open(f"/proc/{pid}/cmdline", "rb") as file:
+            return file.read(_MOST).rstrip(b"\0").replace(b"\0", b" ").decode(errors="replace")
+    except OSError:
+        return ""
+
+
+def _has_ancestor(pid: int, among: set[int], known: Mapping[int, Member]) -> bool:
+    seen = {pid}
+    while (member := known.get(pid)) and member.parent not in seen:
+        pid = member.parent
+        if pid in among:
+            return True
+        seen.add(pid)
+    return False
+
+
+def _netns(name: str, foreign: ExcludedProcesses) -> FoundProcesses:
+    path = name if name.startswith("/") else os.path.join(_NAMED, name)
+    if not name.startswith("/") and ("/" in name or name in (".", "..")):
+        raise ValueError(f"netns: {name!r} is not a valid network namespace name")
+    if not os.path.exists(path):
+        raise NotFound(f"there is no network namespace {path}")
+    return FoundProcesses(None, path)
+
+
+def _cgroup(name: str, foreign: ExcludedProcesses) -> FoundProcesses:
+    folder = _group_folder(name)
+    if folder is None:
+        raise NotFound(f"there is no cgroup {name}")
+    if os.path.ismount(folder):
+        raise ValueError(
+            f"cgroup: {name!r} is the root of a hierarchy and contains every process; specify the node's own"
+            " cgroup"
+        )
+    there = [member for pid in pids_in(folder) if (member := read(pid, foreign))]
+    if not there:
+        raise NotFound(f"no process is in the cgroup {folder}")
+    first = min(there, key=lambda m: (m.started, m.pid))
+    return FoundProcesses(first, f"/proc/{first.pid}/ns/net", folder)
+
+
+def _group_folder(name: str) -> str | None:
+    """Resolve a cgroup, given as a full path or relative to any mounted hierarchy."""
+    if name.startswith(_GROUPS + "/"):
+        candidates = [name]
+    else:
+        below = name.strip("/")
+        mounts = (
+            [_GROUPS, *(e.path for e in os.scandir(_GROUPS) if e.is_dir())] if os.path.isdir(_GROUPS) else []
+        )
+        candidates = [os.path.join(mount, below) for mount in mounts if below]
+    for folder in candidates:
+        if ".." not in folder.split("/") and os.path.exists(os.path.join(folder, "cgroup.procs")):
+            return folder
+    return None
+
+
+def _container_or_pod(way: str, name: str, foreign: ExcludedProcesses) -> FoundProcesses:
+    one = name
+    if way == CONTAINER and container_engines.is_name(name):
+        try:
+            one = container_engines.look_up(name).id
+        except LookupError as problem:
+            raise NotFound(str(problem)) from None
+    folder = cgroup_path(way, one)
+    if folder is None:
+        raise NotFound(f"no {way} {name} runs on this host")
+    return find_in(way, folder, foreign)
+
+
+def find_in(way: str, folder: str, foreign: ExcludedProcesses) -> FoundProcesses:
+    """Rediscover a container or pod from its known cgroup. Raises NotFound if that is empty."""
+    members, sandbox = container_processes(way, folder, foreign)
+    if not members and not sandbox:
+        raise NotFound(f"no process runs in the {way} of {folder}")
+    main = members[0] if members else None
+    keeper = sandbox or members[0]
+    return FoundProcesses(main, f"/proc/{keeper.pid}/ns/net", folder, sandbox)
+
+
+def _unit(name: str, foreign: ExcludedProcesses) -> FoundProcesses:
+    if not os.path.isdir(_SYSTEMD):
+        raise NotFound(f"the unit {name} cannot be looked up: systemd is not running on this host")
+    try:
+        said = subprocess.run(
+            ["systemctl", "show", "--property=ControlGroup", "--value", "--", name],
+            capture_output=True,
+            text=True,
+            timeout=5,
+            check=False,
+        )
+    except (OSError, subprocess.TimeoutExpired) as problem:
+        raise NotFound(f"the unit {name} cannot be looked up: {problem}") from None
+    group = said.stdout.strip()
+    if not group:
+        raise NotFound(f"the systemd unit {name} is not running: {said.stderr.strip() or 'it has no cgroup'}")
+    return _cgroup(group, foreign)
+
+
+_FINDERS: Mapping[str, Callable[[str, ExcludedProcesses], FoundProcesses]] = {
+    "pidfile": _pidfile,
+    "command": _command,
+    "netns": _netns,
+    "cgroup": _cgroup,
+    "unit": _unit,
+    CONTAINER: partial(_container_or_pod, CONTAINER),
+    POD: partial(_container_or_pod, POD),
+}

@@ -1,0 +1,123 @@
+"""Restarting discovered nodes through a host command or their own supervisor.
+
+A node's ``awaited`` callback receives the new pid when ``Nodes.watch_main`` sees the process, or the reason
+why it did not start. Another command stops a supervisor from restarting a node that must stay down. Commands
+for one node run in sequence, and those that have become obsolete are skipped.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import partial
+
+from faults.agent.discovery.host_command import CommandRun
+from faults.agent.event_loop import Loop, now
+from faults.agent.node_state import DOWN, Awaited, Node, QueuedCommand
+
+_DONE_WITHIN_S, _SEEN_WITHIN_S = 30.0, 20.0
+"""Timeouts for a command, and for the node's process to appear after a restart command."""
+_LATER = ("systemctl",)
+"""Commands that are retried on failure: systemd's start rate limit lasts a few seconds."""
+_SUPERVISOR_S, _ONCE_MORE_S = 1.0, 1.0
+
+
+def run_restart_command(loop: Loop, node: Node, awaited: Awaited) -> None:
+    """Restart a node by running its ``back`` command on the host."""
+
+    def over(why: str) -> None:
+        if node.awaited is awaited:
+            node.awaited = None
+            awaited(None, f"{node.name} was not restarted: {why}")
+
+    def ended(why: str | None) -> None:
+        if why and node.spec.back[0] in _LATER and now() < last:
+            loop.after(_ONCE_MORE_S, order)
+        elif why:
+            over(why)
+        else:
+            loop.after(_SEEN_WITHIN_S, partial(over, "none of its processes appeared"))
+
+    def order() -> None:
+        _enqueue(loop, node, QueuedCommand(node.spec.back, lambda: node.awaited is awaited, ended))
+
+    last = now() + _SEEN_WITHIN_S
+    node.awaited = awaited
+    order()
+
+
+def run_stop_command(loop: Loop, node: Node, complain: Callable[[str], None]) -> None:
+    """Run the node's ``down`` command, if any, so that its supervisor does not restart it."""
+
+    def ended(why: str | None) -> None:
+        if why:
+            complain(
+                f"{node.name} might be restarted by its supervisor, because its stop command failed: {why}"
+            )
+
+    if node.spec.down:
+        _enqueue(loop, node, QueuedCommand(node.spec.down, lambda: node.want.status == DOWN, ended))
+
+
+def await_supervisor(loop: Loop, node: Node, seen: Awaited, otherwise: Callable[[], None]) -> None:
+    """Wait for the node's supervisor to restart it; call ``otherwise`` on timeout.
+
+    A late restart is better than two instances. To allow for backoff, the timeout is 1 s plus twice the
+    supervisor's last delay, up to ``_SEEN_WITHIN_S``.
+    """
+
+    def over() -> None:
+        if node.awaited is seen:
+            node.awaited = None
+            otherwise()
+
+    node.awaited = seen
+    loop.after(min(_SUPERVISOR_S + 2 * (node.supervisor_s or 0.0), _SEEN_WITHIN_S), over)
+
+
+def _enqueue(loop: Loop, node: Node, order: QueuedCommand) -> None:
+    node.orders.append(order)
+    if len(node.orders) == 1:
+        _run_next(loop, node)
+
+
+def _run_next(loop: Loop, node: Node) -> None:
+    """Start the node's first queued command that is still needed."""
+    while node.orders and not node.orders[0].wanted():
+        node.orders.pop(0)
+    if not node.orders:
+        return
+    order = node.orders[0]
+
+    def ended() -> None:
+        loop.forget(running.pidfd)
+        late.cancel()
+        over(running.failure())
+
+    def over(why: str | None) -> None:
+        node.orders.pop(0)
+        order.ended(why)
+        _run_next(loop, node)
+
+    try:
+        running = CommandRun(order.argv)
+    except OSError as problem:
+        over(str(problem.strerror))
+        return
+    late = loop.after(_DONE_WITHIN_S, running.end)
+    loop.when_readable(running.pidfd, ended)
+
+
+def is_stopping(node: Node) -> bool:
+    """Return whether the node's ``down`` command is running, and so will stop any new process."""
+    return bool(node.spec.down and node.orders and node.orders[0].argv == node.spec.down)
+
+
+def finish_wait(node: Node, pid: int | None) -> None:
+    """Complete the wait for a node with its new pid, or with None to cancel the wait.
+
+    A process is ignored while the ``down`` command is running: that command will stop it, and the node would
+    stay down permanently.
+    """
+    if node.awaited and (pid is None or not is_stopping(node)):
+        awaited, node.awaited = node.awaited, None
+        awaited(pid, None)

@@ -1,0 +1,136 @@
+"""Restarting a discovered node that the agent has killed.
+
+The node is restarted with its original namespace, user and cgroups, or by a host command. An undo record is
+written before the kill, so that the node can be restarted even if the agent dies.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Mapping
+from typing import Any
+
+from faults.agent.discovery import host_command
+from faults.agent.discovery.location import NodeLocation, namespace_of
+from faults.agent.discovery.lookup import Description, NotFound, find
+from faults.agent.processes.members import ExcludedProcesses, Member, members
+from faults.agent.processes.spawn import Identity, Stdio, result_of, spawn
+from faults.agent.undo import UndoLog
+
+_BACK_WITHIN_S = 30.0
+
+
+class RestartRecord:
+    """The restart settings of one node.
+
+    ``how`` has either ``argv``, ``env``, ``cwd`` and ``log``, or the host command ``back``. ``identity``
+    holds the user, groups and cgroups last seen for the node.
+    """
+
+    def __init__(self, undo: UndoLog, place: NodeLocation, how: Mapping[str, Any]) -> None:
+        self._undo = undo
+        self._place = place
+        self._how = how
+        self._number: int | None = None
+        self.identity: Identity | None = None
+
+    def capture_identity(self, process: Member) -> None:
+        """Record the user, groups and cgroups of the node's process."""
+        try:
+            self.identity = identity_of(process.pid)
+        except OSError:
+            return  # it has ended meanwhile
+
+    def record_undo(self) -> None:
+        """Write the undo record before the node is killed. Raises OSError."""
+        if self._number is None:
+            who = self.identity._asdict() if self.identity else None
+            place = {
+                "inode": self._place.inode,
+                "shared": self._place.shared,
+                "find": list(self._place.what),
+            }
+            fields: dict[str, Any] = {**self._how, **place, "identity": who}
+            self._number = self._undo.record_undo("down", node=self._place.name, **fields)
+
+    def follow(self) -> None:
+        """Rewrite an open undo record after the node's description changed. Raises OSError."""
+        if (former := self._number) is not None:
+            self._number = None
+            self.record_undo()
+            self._undo.done(former)
+
+    def done(self) -> None:
+        """Discard the undo record once the node no longer needs a restart."""
+        if self._number is not None:
+            self._undo.done(self._number)
+            self._number = None
+
+
+def identity_of(pid: int) -> Identity:
+    """Read a process's effective user, groups and cgroup paths. Raises OSError."""
+    status: dict[str, str] = {}
+    with open(f"/proc/{pid}/status") as file:
+        for line in file:
+            name, _, value = line.partition(":")
+            status[name] = value.strip()
+    folders = []
+    with open(f"/proc/{pid}/cgroup") as file:
+        for line in file:
+            _, controllers, path = line.rstrip("\n").split(":", 2)
+            folders += _folders(controllers, path)
+    groups = [int(g) for g in status.get("Groups", "").split()]
+    return Identity(int(status["Uid"].split()[1]), int(status["Gid"].split()[1]), groups, folders)
+
+
+def _folders(controllers: str, path: str) -> list[str]:
+    if path == "/":
+        return []
+    mounts = ["/sys/fs/cgroup", "/sys/fs/cgroup/unified"]
+    if controllers:
+        mounts = [f"/sys/fs/cgroup/{c.removeprefix('name=')}" for c in (controllers, *controllers.split(","))]
+    for mount in mounts:
+        folder = mount + path
+        if os.path.exists(os.path.join(folder, "cgroup.procs")):
+            return [folder]
+    return []
+
+
+def undo_kill(record: Mapping[str, Any]) -> str | None:
+    """Undo a ``down`` record by restarting the node; return an error message or None.
+
+    Does nothing if the node is already running or its private namespace contains any process.
+    """
+    if "back" in record:
+        return None if _is_found(record) else host_command.run(record["back"], _BACK_WITHIN_S)
+    inode = int(record["inode"])
+    namespace = namespace_of(inode)
+    if namespace is None:
+        return f"{record['node']} cannot be started again: its network namespace is gone"
+    try:
+        if _is_found(record):
+            return None
+        if not record["shared"] and members([inode], ExcludedProcesses())[inode]:
+            return None
+        who = record.get("identity")
+        child = spawn(
+            record["argv"],
+            env=record["env"],
+            cwd=record["cwd"],
+            stdio=Stdio(None, record["log"], record["log"]),
+            namespace=namespace,
+            identity=Identity(**who) if who else None,
+        )
+    finally:
+        os.close(namespace)
+    os.close(child.pidfd)
+    error = result_of(child.status)
+    os.close(child.status)
+    return f"{record['node']} could not be started again: {error}" if error else None
+
+
+def _is_found(record: Mapping[str, Any]) -> bool:
+    try:
+        return find(Description(*record["find"]), ExcludedProcesses()).main is not None
+    except (NotFound, ValueError):
+        return False

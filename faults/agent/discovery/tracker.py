@@ -1,0 +1,320 @@
+"""Tracking of discovered nodes whose processes, namespaces or addresses change externally.
+
+Active faults must be reapplied within a second. Nodes are polled cheaply a few times per second, and a
+``place`` event reports each change and how long the node ran without its faults (``leaked_s``).
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import signal
+import time
+from collections.abc import Callable, Mapping, Sequence
+from functools import partial
+
+from faults.agent.clock_skew import Clocks
+from faults.agent.discovery.attachment import AttachedNodes
+from faults.agent.discovery.location import NodeLocation
+from faults.agent.discovery.lookup import Description, command_line
+from faults.agent.discovery.remote_nodes import peer
+from faults.agent.event_loop import Loop, now
+from faults.agent.node_state import DOWN, PAUSED, Emit, Node
+from faults.agent.processes.members import Member, start_time
+from faults.agent.processes.reconciler import Nodes
+from faults.agent.timeline import Timeline
+
+_EVERY_S, _WHILE_DOWN_S = 0.15, 0.03
+_SHARE = 0.05
+"""Maximum fraction of a core spent on polling, except that the interval never exceeds 0.5 s."""
+_LEAST_OFTEN_S = 0.5
+_AHEAD_S = 0.03
+_SLOW_S = 5.0
+"""Restart delay assumed for a supervisor that took longer than the fault lasted."""
+
+
+class NodeTracker:
+    """The poller for all discovered nodes."""
+
+    def __init__(
+        self,
+        loop: Loop,
+        emit: Emit,
+        nodes: Nodes,
+        ground: AttachedNodes,
+        clocks: Clocks,
+        timeline: Timeline,
+    ) -> None:
+        self._loop = loop
+        self._emit = emit
+        self._nodes = nodes
+        self._ground = ground
+        self._clocks = clocks
+        self._timeline = timeline
+        self.moved: Callable[[], None] = _ignore_move
+        """Callback for changes of node locations or addresses."""
+        self._us = os.getpid()
+        self._looked_at: dict[str, float] = {}
+        self._complained: dict[str, str] = {}
+        loop.after(_EVERY_S, self._tick)
+
+    def register(self, node: Node) -> None:
+        """Record the initial processes of a newly attached node."""
+        place = _location(node)
+        members = self._nodes.members([node])[node.name]
+        node.known = {m.pid: m.started for m in members}
+        self._looked_at[node.name] = now()
+        self._update_main(node, place.main or _first(members))
+
+    def rediscover(self, wanted: Mapping[str, Description | None]) -> None:
+        """Give nodes new discovery descriptions (None: no replacement yet).
+
+        Their previous processes and namespaces are restored and released.
+        """
+        left = []
+        for name, what in wanted.items():
+            node, place = self._nodes[name], _location(self._nodes[name])
+            if what == (None if place.nothing else place.what):
+                continue
+            self._clocks.leave(node)
+            self._nodes.leave(node)
+            left += [] if place.away else [node]
+            place.reset(what)
+            node.known = {}
+            self._looked_at.pop(name, None)
+            if node.revival:
+                node.revival.follow()
+        self.poll()
+        gone = [node for node in left if node.place.away]
+        if gone:
+            self._timeline.follow_locations()
+            self.moved()
+        for node in gone:
+            self._apply(node, [], "it is gone", moved=True, held=False)
+
+    def leave(self, names: Sequence[str], done: Callable[[list[str]], None]) -> None:
+        """Hand these nodes over to another host, removing all their local faults.
+
+        They become peers and keep their old addresses until new ones are reported. ``done`` receives any
+        error messages.
+        """
+        nodes = [self._nodes[name] for name in names]
+        for node in nodes:
+            node.begun = False  # a stopped node is restarted on its new host
+            if node.revival:
+                node.revival.done()
+
+        def left(problems: list[str]) -> None:
+            for node in nodes:
+                place = _location(node)
+                self._nodes.leave(node)
+                del self._nodes.all[node.name]
+                self._nodes.peers[node.name] = peer(node.name, place.addresses, place.ports)
+                place.leave()
+            self._timeline.follow_peers()
+            self.moved()
+            done(problems)
+
+        self._timeline.exclude_nodes(names, lambda problems: self._nodes.when_quiet(partial(left, problems)))
+
+    def _tick(self) -> None:
+        began = now()
+        coming = self._timeline.next_at
+        if coming is not None and 0 < coming - began < _AHEAD_S:
+            self._loop.at(coming + _AHEAD_S, self._tick)  # polling must not delay a scheduled change
+            return
+        before = time.thread_time()  # CPU time, so that other load does not lengthen the interval
+        self.poll()
+        took = time.thread_time() - before
+        every = _WHILE_DOWN_S if self._any_down() else _EVERY_S
+        self._loop.after(min(max(every, took / _SHARE), _LEAST_OFTEN_S), self._tick)
+
+    def _any_down(self) -> bool:
+        """Return whether any node must stay down, in which case its supervisor may restart it."""
+        return any(n.place.found and n.want.status == DOWN for n in self._nodes.all.values())
+
+    def poll(self) -> None:
+        """Poll every discovered node once."""
+        nodes = [n for n in self._nodes.all.values() if n.place.found]
+        changes = {n.name: why for n in nodes if (why := self._check_location(n))}
+        if self._ground.update_sharing() or any("process" not in why for why in changes.values()):
+            self._timeline.follow_locations()
+            self.moved()
+        found = self._nodes.members(nodes)
+        mixed = self._shared_namespace_members(nodes)
+        for node in nodes:
+            self._check_processes(node, found[node.name], changes.get(node.name))
+            self._looked_at[node.name] = now()
+        if self._shared_namespace_members(nodes) != mixed:
+            self.moved()
+
+    @staticmethod
+    def _shared_namespace_members(nodes: Sequence[Node]) -> list[Mapping[int, int]]:
+        """Return the processes of nodes in shared namespaces, where pids attribute connections."""
+        return [node.known for node in nodes if node.place.shared]
+
+    # --- namespaces and addresses
+
+    def _check_location(self, node: Node) -> str | None:
+        """Refresh the node's location and return a description of the change, or None."""
+        place = _location(node)
+        before = place.main
+        if node.starting:
+            return None  # the agent is starting it, and it may not be in its namespace yet
+        try:
+            found = self._ground.rediscover(place)
+            if found and found.group != place.group and place.named:
+                self._ground.renew(node)
+            moved = place.update(found) if found else self._release_namespace(node)
+        except (FileNotFoundError, ProcessLookupError):
+            return None  # its process exited during the poll
+        except (ValueError, OSError) as problem:
+            self._report_problem(node, str(problem))
+            return None
+        self._complained.pop(node.name, None)
+        readdressed = place.refresh_addresses()
+        if moved:
+            return "it has left its network namespace" if place.away else "it is in another network namespace"
+        if readdressed:
+            return "its addresses have changed"
+        if place.main and (
+            not before or (before.pid, before.started) != (place.main.pid, place.main.started)
+        ):
+            return "its process was replaced by another process"
+        return None
+
+    def _release_namespace(self, node: Node) -> bool:
+        """Release a vanished node's namespace if only the agent keeps it alive; return True if so."""
+        place = _location(node)
+        if place.away or node.forked or self._nodes.members([node])[node.name]:
+            return False
+        if self._ground.in_host_namespace(place) or place.is_bind_mounted():
+            return False
+        place.leave()
+        return True
+
+    def _report_problem(self, node: Node, text: str) -> None:
+        if self._complained.get(node.name) != text:
+            self._complained[node.name] = text
+            self._emit(
+                "problem", text=f"the processes of {node.name} cannot be tracked: {text}", node=node.name
+            )
+
+    # --- processes
+
+    def _check_processes(self, node: Node, members: list[Member], why: str | None) -> None:
+        fresh = [m for m in members if self._nodes.is_new(node, m)]
+        strangers = [m for m in fresh if m.parent not in (*node.known, self._us)]
+        first = not node.known
+        node.known = {m.pid: m.started for m in members}
+        self._detect_supervisor(node, strangers, members)
+        self._update_main(node, _location(node).main if why else _first(members))
+        if not why and not strangers:
+            return
+        moved = why is not None and "process" not in why
+        if node.forked and node.pid is not None and not strangers and not moved:
+            return  # the agent just started this process, with its faults already applied
+        held = self._timeline.concerns(node.name, moved=moved) and bool(members)
+        if why is None and not held and not first and node.ended_at is None:
+            return
+        self._apply(node, strangers, why or "a new process appeared", moved=moved, held=held)
+
+    def _update_main(self, node: Node, main: Member | None) -> None:
+        if main is not None:
+            self._nodes.watch_main(node.name, main.pid)
+            if main.parent not in (0, 1, self._us) and main.pid == node.pid and not node.unwanted:
+                node.supervisor, node.command = main.parent, command_line(main.pid)
+            if node.revival and not node.unwanted:
+                node.revival.capture_identity(main)
+
+    def _detect_supervisor(self, node: Node, strangers: list[Member], members: list[Member]) -> None:
+        """Detect a supervisor that restarts a killed node, even one that the agent also restarts."""
+        if not strangers or not node.forked:
+            return
+        began = min(map(start_time, strangers))
+        if node.unwanted or node.ended_at is not None:
+            node.supervisor_s = max(0.0, began - (node.ended_at or began))
+        elif any(m.parent == node.supervisor and command_line(m.pid) == node.command for m in strangers):
+            # The supervisor restarted the node after the agent did. Two instances would harm the node and the
+            # supervisor would keep retrying, so kill the agent's instance. The command line is compared
+            # because the supervisor may also run unrelated programs.
+            node.supervisor_s = _SLOW_S
+            for ours in (m.pid for m in members if (m.pid, m.parent) == (node.pid, self._us)):
+                node.expected, node.released_at = True, now()
+                with contextlib.suppress(ProcessLookupError):
+                    os.killpg(ours, signal.SIGKILL)
+
+    def _apply(self, node: Node, strangers: list[Member], why: str, *, moved: bool, held: bool) -> None:
+        """Apply the active faults to new processes or namespaces, then emit a ``place`` event."""
+        looked = self._looked_at.get(node.name)
+        born = [start_time(m) for m in strangers]
+        since = min(born, default=looked or now())
+        if moved and looked:  # without an earlier poll, the leak counts from the start of the process
+            since = max(looked, since)
+        left = 1
+
+        def done(_: object = None) -> None:
+            nonlocal left
+            left -= 1
+            if not left:
+                self._emit_location(node, why, max(0.0, now() - since) if held else 0.0)
+
+        if node.want.status in (DOWN, PAUSED) and strangers and node.task is None and not node.starting:
+            left += 1
+            self._nodes.reapply_status(node, since, done)
+        if self._clocks.holds(node.name) and strangers:
+            left += 1
+            self._clocks.follow(node, done)
+        if moved or strangers:
+            self._timeline.follow(node.name)
+        done()
+
+    def _emit_location(self, node: Node, why: str, leaked_s: float) -> None:
+        place = _location(node)
+        pids = sorted(m.pid for m in self._nodes.members([node])[node.name])
+        if pids:
+            node.ended_at = None
+        self._emit(
+            "place",
+            node=node.name,
+            addresses=list(place.addresses),
+            pids=pids,
+            netns=place.inode,
+            why=why,
+            leaked_s=round(leaked_s, 6),
+            **_log(node),
+        )
+
+
+def describe(nodes: Nodes, chosen: list[Node]) -> Mapping[str, object]:
+    """Return the nodes' locations and processes for the reply to ``attach``."""
+    found = nodes.members(chosen)
+    return {
+        n.name: {
+            "addresses": list(n.place.addresses),
+            "pids": sorted(m.pid for m in found[n.name]),
+            "netns": n.place.inode,
+            **_log(n),
+            "shared": n.place.shared,
+            "since": min((round(start_time(m), 6) for m in found[n.name]), default=None),
+        }
+        for n in chosen
+    }
+
+
+def _log(node: Node) -> Mapping[str, object]:
+    """Return the ``log`` field for a named container, whose log path comes from its engine."""
+    return {"log": node.spec.log} if _location(node).named else {}
+
+
+def _ignore_move() -> None:
+    """Ignore a move; the default for ``NodeTracker.moved``."""
+
+
+def _location(node: Node) -> NodeLocation:
+    assert isinstance(node.place, NodeLocation)
+    return node.place
+
+
+def _first(members: list[Member]) -> Member | None:
+    return min(members, key=lambda m: (m.started, m.pid), default=None)

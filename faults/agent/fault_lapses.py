@@ -1,0 +1,65 @@
+"""Lapses: periods in which an active fault was not in effect. They are reported, never repaired."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping
+from typing import NamedTuple
+
+from faults.agent.node_state import Emit
+
+
+class _Lapse(NamedTuple):
+    since: float
+    detail: str
+
+
+class Lapses:
+    """The lapses of one fault kind (``what``), per node or host-wide (node None)."""
+
+    def __init__(self, what: str, emit: Emit) -> None:
+        self._what = what
+        self._emit = emit
+        self._open: dict[str | None, _Lapse] = {}
+        self._good: float | None = None
+
+    def record_check(
+        self, gone: Mapping[str | None, str], now: float, floor: Mapping[str | None, float] | None = None
+    ) -> None:
+        """Record a check at ``now``. ``gone`` describes the missing state of each affected node.
+
+        A new lapse is dated from the previous check, but not before the node's ``floor``, the time at which
+        the fault was applied.
+        """
+        for node in [n for n in self._open if n not in gone]:
+            self.end(node, now)
+        for node, detail in gone.items():
+            if node not in self._open:
+                since = max(self._good if self._good is not None else now, (floor or {}).get(node, 0.0))
+                self._open[node] = _Lapse(since, detail)
+                self._emit_lapse(node, None)
+        self._good = now
+
+    def mark_applied(self, now: float) -> None:
+        """Record that the state was applied at ``now``, so that no new lapse is dated earlier."""
+        self._good = now
+
+    def end(self, node: str | None, now: float) -> None:
+        """End a lapse, because the fault is in effect again or is no longer required."""
+        if node in self._open:
+            self._emit_lapse(node, now)
+            del self._open[node]
+
+    def end_all(self, now: float, *, but: Collection[str | None] = ()) -> None:
+        """End all lapses except those of the nodes in ``but``."""
+        for node in [n for n in self._open if n not in but]:
+            self.end(node, now)
+
+    def report(self, detail: str, since: float, until: float) -> None:
+        """Report a lapse that was detected only after it had ended."""
+        self._emit("lapsed", what=self._what, detail=detail, **{"from": since, "to": until})
+
+    def _emit_lapse(self, node: str | None, until: float | None) -> None:
+        lapse = self._open[node]
+        named = {"node": node} if node is not None else {}
+        times = {"from": lapse.since, "to": until}
+        self._emit("lapsed", what=self._what, **named, **times, detail=lapse.detail)

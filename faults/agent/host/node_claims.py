@@ -1,0 +1,91 @@
+"""Node claims, published in each daemon's lock file so that two runs never control the same node.
+
+Runs that discover the same nodes in the same way share a state folder and its lock. A run that discovers some
+of them differently uses a sibling folder, so the overlap must be detected here.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import os
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from typing import Any
+
+from faults.agent.discovery.location import NodeLocation
+from faults.agent.host.clients import lock_message
+from faults.agent.host.state_folder import LOCK, StateFolder
+from faults.agent.undo import same_process
+
+_MOST = 1 << 22
+_FLAGS = os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK | os.O_CLOEXEC
+Row = Mapping[str, Any]
+
+
+class ClaimConflict(Exception):
+    """Another run has claimed one of the nodes. The message names the node and the run."""
+
+
+class Claims:
+    """One daemon's node claims. ``tell`` publishes them for other daemons to read."""
+
+    def __init__(self, folder: StateFolder, tell: Callable[[Sequence[Row]], None]) -> None:
+        self._folder = folder
+        self._tell = tell
+        self._told: list[Row] = []
+
+    def take(self, places: Iterable[NodeLocation]) -> None:
+        """Claim exactly these nodes. On a conflict, restore the previous claims and raise Taken.
+
+        Claims are published before checking, so two concurrent daemons cannot both miss a conflict.
+        """
+        before, rows = self._told, [_row(p) for p in places]
+        self._publish(rows)
+        for holder in self._others():
+            for mine in rows:
+                if any(_conflicts(mine, theirs) for theirs in holder["nodes"]):
+                    self._publish(before)
+                    raise ClaimConflict(f"{mine['name']} is in use by another run: {lock_message(holder)}")
+
+    def follow(self, places: Iterable[NodeLocation]) -> None:
+        """Update the claims after nodes have moved."""
+        self._publish([_row(p) for p in places])
+
+    def _publish(self, rows: list[Row]) -> None:
+        if rows != self._told:
+            self._told = rows
+            self._tell(rows)
+
+    def _others(self) -> Iterator[Mapping[str, Any]]:
+        """Yield the lock file contents of other live daemons in sibling folders that claim nodes."""
+        above = os.path.dirname(self._folder.name)
+        for name in os.listdir(above):
+            with contextlib.suppress(OSError, ValueError, KeyError, TypeError):
+                fd = os.open(os.path.join(above, name, LOCK), _FLAGS)
+                with open(fd, "rb") as file:
+                    holder = json.loads(file.read(_MOST))
+                if holder["nodes"] and holder["pid"] != os.getpid() and same_process(holder):
+                    yield holder
+
+
+def _row(place: NodeLocation) -> Row:
+    main = place.main
+    return {
+        "name": place.name,
+        "netns": place.inode,
+        "shared": place.shared,
+        "process": [main.pid, main.started] if main else None,
+        "group": place.group,
+    }
+
+
+def _conflicts(one: Row, other: Row) -> bool:
+    """Return whether two claims conflict.
+
+    They do if they name the same namespace, unless it is shared and their processes and cgroups differ.
+    """
+    if one["netns"] != other["netns"] or not one["netns"]:
+        return False
+    if not (one["shared"] and other["shared"]):
+        return True
+    return any(one[key] and one[key] == other[key] for key in ("process", "group"))

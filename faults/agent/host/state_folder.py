@@ -1,0 +1,230 @@
+"""An agent's private state folder, locked by one process at a time.
+
+A process must hold a flock on the file ``lock`` while it applies or undoes faults; the file's contents
+identify that process. Files are opened through the folder's descriptor, so replacing the folder's path cannot
+redirect them.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import fcntl
+import json
+import os
+import stat
+import time
+from collections.abc import Mapping
+from typing import Any
+
+from faults.agent.undo import FILE, NEW, start_ticks
+
+LOCK, SOCKET, LOG = "lock", "socket", "daemon.log"
+UNDONE, EVENTS = "undone.jsonl", "events.jsonl"
+FILES = {LOCK, SOCKET, LOG, UNDONE, EVENTS, FILE, FILE + NEW}
+"""Every file name that an agent may create in the folder."""
+
+LAB = "lab"
+"""The run ID in the lock file of a local lab agent, whose client is its parent process."""
+
+_kept: set[int] = set()
+"""Descriptors of the locks that this process holds. Forked children close them."""
+
+
+class FolderError(Exception):
+    """The folder cannot be used; the message says why and what to do."""
+
+
+class FolderLocked(Exception):
+    """Another process has locked the folder."""
+
+
+class StateFolder:
+    """An open state folder.
+
+    Raises FolderError if it cannot be opened or belongs to another user, and FileNotFoundError if it is
+    missing and ``make`` is false.
+    """
+
+    def __init__(self, path: str, *, make: bool = True) -> None:
+        self.name = os.path.abspath(path)
+        try:
+            self.fd = self._opened(make)
+        except FileNotFoundError:
+            raise
+        except OSError as problem:
+            text = (
+                f"{self.name} is not a usable state folder ({problem.strerror}); remove it, or use another "
+                "--state"
+            )
+            raise FolderError(text) from None
+        try:
+            self._claim()
+        except BaseException:
+            os.close(self.fd)
+            raise
+
+    def _opened(self, make: bool) -> int:
+        flags = os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC
+        while make:  # an exiting daemon may remove the folder between mkdir and open
+            try:
+                os.makedirs(os.path.dirname(self.name), mode=0o755, exist_ok=True)
+                with contextlib.suppress(FileExistsError):
+                    os.mkdir(self.name, 0o700)
+            except OSError as problem:
+                raise FolderError(
+                    f"{self.name} cannot be created ({problem.strerror}); use another --state"
+                ) from None
+            with contextlib.suppress(FileNotFoundError):
+                return os.open(self.name, flags)
+        return os.open(self.name, flags)
+
+    def _claim(self) -> None:
+        found = os.fstat(self.fd)
+        if found.st_uid != os.geteuid():
+            raise FolderError(
+                f"{self.name} belongs to user {found.st_uid}, but the agent runs as user {os.geteuid()}; run"
+                " as the owner, or use another --state"
+            )
+        if stat.S_IMODE(found.st_mode) != 0o700:
+            os.fchmod(self.fd, 0o700)
+
+    @property
+    def path(self) -> str:
+        """A path through the descriptor, valid while it is open even if the folder is replaced."""
+        return f"/proc/self/fd/{self.fd}"
+
+    def file(self, name: str) -> str:
+        """Return the path of a file in the folder."""
+        return f"{self.path}/{name}"
+
+    def append(self, name: str, rows: list[dict[str, Any]]) -> None:
+        """Add JSON lines to a file. Raises OSError."""
+        self._write(name, rows, os.O_APPEND)
+
+    def write(self, name: str, rows: list[dict[str, Any]]) -> None:
+        """Overwrite a file with JSON lines. Raises OSError."""
+        self._write(name, rows, os.O_TRUNC)
+
+    def _write(self, name: str, rows: list[dict[str, Any]], how: int) -> None:
+        flags = os.O_WRONLY | os.O_CREAT | os.O_NOFOLLOW | os.O_CLOEXEC | how
+        fd = os.open(self.file(name), flags, 0o600)
+        with open(fd, "wb") as file:
+            file.write(b"".join(json.dumps(row).encode() + b"\n" for row in rows))
+
+    def rows(self, name: str) -> list[dict[str, Any]]:
+        """Read a file of JSON lines, skipping partial or invalid lines; empty if it is unreadable."""
+        try:
+            with open(self.file(name), "rb") as file:
+                lines = file.read().split(b"\n")[:-1]
+        except OSError:
+            return []
+        found = []
+        for line in lines:
+            with contextlib.suppress(ValueError):
+                row = json.loads(line)
+                if isinstance(row, dict):
+                    found.append(row)
+        return found
+
+    def remove(self, name: str) -> None:
+        """Remove a file, ignoring errors."""
+        with contextlib.suppress(OSError):
+            os.unlink(self.file(name))
+
+    def holder(self) -> dict[str, Any] | None:
+        """Return the lock holder (run, owner, pid, started, since), or None if it has exited."""
+        rows = self.rows(LOCK)
+        if not rows or not rows[0].get("pid") or start_ticks(int(rows[0]["pid"])) != rows[0].get("started"):
+            return None
+        return rows[0]
+
+    def lock(self, holder: Mapping[str, Any]) -> Lock:
+        """Lock the folder without blocking. Raises FolderHeld if it is locked, or OSError."""
+        try:
+            fd = os.open(self.file(LOCK), os.O_RDWR | os.O_CREAT | os.O_NOFOLLOW | os.O_CLOEXEC, 0o600)
+        except FileNotFoundError:  # the folder itself is removed
+            raise FolderLocked from None
+        try:
+            fcntl.flock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            if os.fstat(fd).st_ino != os.stat(self.file(LOCK)).st_ino:
+                raise BlockingIOError  # the previous holder unlinked the lock file meanwhile
+        except (BlockingIOError, FileNotFoundError):
+            os.close(fd)
+            raise FolderLocked from None
+        held = Lock(self, fd)
+        held.write_holder(holder)
+        return held
+
+    @property
+    def removed(self) -> bool:
+        """Whether the folder was removed after it was opened."""
+        return not os.fstat(self.fd).st_nlink
+
+    def reopen(self) -> None:
+        """Reopen the folder's path under the same descriptor, creating the folder if necessary."""
+        fresh = StateFolder(self.name)
+        os.dup2(fresh.fd, self.fd, inheritable=False)
+        fresh.close()
+
+    def close(self) -> None:
+        """Close the folder's descriptor."""
+        os.close(self.fd)
+
+
+class Lock:
+    """A folder's lock. It ends with this process, because forked children do not keep it."""
+
+    def __init__(self, folder: StateFolder, fd: int) -> None:
+        self._folder = folder
+        self._fd = fd
+        _kept.add(fd)
+
+    def write_holder(self, holder: Mapping[str, Any]) -> None:
+        """Write ``holder``, with pid and start time, to the lock file.
+
+        Write errors are ignored, so that a full disk does not prevent locking.
+        """
+        row = {**holder, "pid": os.getpid(), "started": start_ticks(os.getpid())}
+        with contextlib.suppress(OSError):
+            self._folder.write(LOCK, [row])
+
+    def release(self) -> None:
+        """Release the lock, and remove the folder if it contains nothing else."""
+        if self._fd >= 0:
+            with contextlib.suppress(OSError):
+                if not os.path.getsize(self._folder.file(LOG)):
+                    self._folder.remove(LOG)
+            if set(os.listdir(self._folder.path)) <= {LOCK}:
+                self._folder.remove(LOCK)
+                with contextlib.suppress(OSError):
+                    os.rmdir(self._folder.name)
+            else:
+                with contextlib.suppress(OSError):
+                    self._folder.write(LOCK, [])
+            _kept.discard(self._fd)
+            os.close(self._fd)
+            self._fd = -1
+
+
+def utc_timestamp() -> str:
+    """Return the current UTC time in RFC 3339 format."""
+    return time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime())
+
+
+def boot_id() -> str:
+    """Return the kernel's boot ID; empty if it is unavailable."""
+    try:
+        with open("/proc/sys/kernel/random/boot_id") as file:
+            return file.read().strip()
+    except OSError:
+        return ""
+
+
+def _release() -> None:
+    for fd in _kept:
+        with contextlib.suppress(OSError):
+            os.close(fd)
+    _kept.clear()
+
+
+os.register_at_fork(after_in_child=_release)

@@ -1,0 +1,33 @@
+"""The host's capabilities, as reported by ``hello`` and ``seatrial doctor``."""
+
+from __future__ import annotations
+
+import platform
+from collections.abc import Iterable
+from typing import Any
+
+from faults.agent import tcp_resets
+from faults.agent.conditions.kind import Reconciler
+
+
+def machine_facts(holders: Iterable[Reconciler]) -> dict[str, Any]:
+    """Return the agent's capabilities by name: a boolean, a reason for absence, or a text value.
+
+    Probing takes up to 0.1 s, so callers should cache the result.
+    """
+    return {
+        "ptrace": _first("/proc/sys/kernel/yama/ptrace_scope", "0") != "3",
+        "user_namespaces": _first("/proc/sys/user/max_user_namespaces", "0") != "0",
+        "diag_destroy": tcp_resets.supported(),
+        **{name: fact for holder in holders for name, fact in holder.capabilities().items()},
+        "kernel": platform.release(),
+        "machine": platform.machine(),
+    }
+
+
+def _first(path: str, default: str) -> str:
+    try:
+        with open(path) as file:
+            return file.read().strip()
+    except OSError:
+        return default

@@ -1,0 +1,111 @@
+"""Non-blocking JSON Lines I/O on file descriptors. Lines are never interleaved or truncated."""
+
+from __future__ import annotations
+
+import json
+import os
+import select
+from collections import deque
+from collections.abc import Callable
+from typing import Any
+
+from faults.agent.event_loop import Loop, now
+
+_BLOCK = 1 << 18
+_MOST_WAITING = 64 << 20
+
+
+def encode(value: dict[str, Any]) -> bytes:
+    """Encode a value as a JSON line."""
+    return json.dumps(value, ensure_ascii=False).encode("utf-8", "replace") + b"\n"
+
+
+class LineReader:
+    """Calls ``line`` for each complete line of ``fd``, without the newline, and ``end`` once at EOF."""
+
+    def __init__(self, loop: Loop, fd: int, line: Callable[[bytes], None], end: Callable[[], None]) -> None:
+        self._loop = loop
+        self._fd = fd
+        self._line = line
+        self._end = end
+        self._rest: list[bytes] = []
+        os.set_blocking(fd, False)
+        loop.when_readable(fd, self._read)
+
+    def _read(self) -> None:
+        try:
+            block = os.read(self._fd, _BLOCK)
+        except BlockingIOError:
+            return
+        except OSError:
+            block = b""
+        if not block:
+            self._loop.forget(self._fd)
+            self._end()
+            return
+        first, *more = block.split(b"\n")
+        self._rest.append(first)
+        for part in more:
+            whole = b"".join(self._rest)
+            self._rest = [part]
+            if whole.strip():
+                self._line(whole)
+
+
+class LineWriter:
+    """Writes complete lines to ``fd`` in order, buffering them if the reader is slow.
+
+    ``broken`` is called once if the reader disconnects or the buffer overflows.
+    """
+
+    def __init__(self, loop: Loop, fd: int, broken: Callable[[], None]) -> None:
+        self._loop = loop
+        self._fd = fd
+        self._broken = broken
+        self._queue: deque[bytes] = deque()
+        self._waiting = 0
+        self._gone = False
+        os.set_blocking(fd, False)
+
+    def write(self, line: bytes) -> None:
+        """Send a line, adding the newline if it is missing."""
+        if self._gone:
+            return
+        self._queue.append(line if line.endswith(b"\n") else line + b"\n")
+        self._waiting += len(line)
+        if self._waiting > _MOST_WAITING:
+            self._lost()  # treat a stalled reader as disconnected
+        elif len(self._queue) == 1:
+            self._flush()
+
+    def _flush(self) -> None:
+        try:
+            while self._queue:
+                line = self._queue[0]
+                sent = os.write(self._fd, line)
+                self._waiting -= sent
+                if sent < len(line):
+                    self._queue[0] = line[sent:]
+                    break
+                self._queue.popleft()
+        except BlockingIOError:
+            pass
+        except OSError:
+            self._lost()
+            return
+        self._loop.when_writable(self._fd, self._flush if self._queue else None)
+
+    def _lost(self) -> None:
+        self._gone = True
+        self._queue.clear()
+        self._loop.forget(self._fd)
+        self._broken()
+
+    def drain(self, within: float = 3600.0) -> None:
+        """Flush the buffer at shutdown, blocking for at most ``within`` seconds."""
+        until = now() + within
+        poll = select.poll()
+        poll.register(self._fd, select.POLLOUT)
+        while self._queue and not self._gone and (left := until - now()) > 0:
+            poll.poll(left * 1000)
+            self._flush()

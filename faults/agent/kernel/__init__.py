@@ -1,0 +1,1 @@
+"""Linux interfaces: system calls, netlink, nftables and scheduling priority."""

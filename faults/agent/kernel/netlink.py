@@ -1,0 +1,272 @@
+"""Netlink encoding, a netlink socket, and the rtnetlink messages that the agent uses.
+
+Callers such as ``lab`` decide which objects to create in which namespace. Failures raise OSError, with the
+kernel's extended ACK message if there is one.
+"""
+
+from __future__ import annotations
+
+import os
+import socket
+import struct
+from collections.abc import Iterable, Iterator
+from typing import NamedTuple
+
+REQUEST, ACK, CREATE, EXCL, DUMP = 0x1, 0x4, 0x400, 0x200, 0x300
+NLMSG_ERROR, NLMSG_DONE = 2, 3
+NEW = REQUEST | ACK | CREATE | EXCL
+
+RTM_NEWLINK, RTM_DELLINK, RTM_NEWADDR, RTM_NEWROUTE, RTM_NEWNEIGH = 16, 17, 20, 24, 28
+RTM_NEWQDISC, RTM_DELQDISC, RTM_GETQDISC, RTM_NEWTCLASS, RTM_DELTCLASS = 36, 37, 38, 40, 41
+TC_ROOT = 0xFFFF_FFFF
+IFF_UP = 1
+_IFLA_ADDRESS, _IFLA_IFNAME, _IFLA_LINKINFO, _IFLA_GROUP, _IFLA_NET_NS_FD = 1, 3, 18, 27, 28
+_IFLA_NUM_TX_QUEUES, _IFLA_NUM_RX_QUEUES = 31, 32
+_NESTED = 0x8000
+_NUD_PERMANENT = 0x80
+SCOPE_UNIVERSE, SCOPE_LINK = 0, 253
+
+_SOL_NETLINK, _NETLINK_CAP_ACK, _NETLINK_EXT_ACK = 270, 10, 11
+_SO_SNDBUFFORCE, _SO_RCVBUFFORCE = 32, 33
+_CHUNK = 48_000
+"""Maximum bytes per send. This fits the default send buffer, which unprivileged users cannot exceed."""
+
+
+def attr(kind: int, data: bytes = b"") -> bytes:
+    """Encode an attribute, padded to four bytes."""
+    size = len(data) + 4
+    return struct.pack("=HH", size, kind) + data + b"\0" * (-size % 4)
+
+
+def nest(kind: int, *parts: bytes) -> bytes:
+    """Encode a nested attribute."""
+    return attr(kind | _NESTED, b"".join(parts))
+
+
+def u32(value: int) -> bytes:
+    """Encode a 32-bit unsigned integer in host byte order."""
+    return struct.pack("=I", value)
+
+
+def text(value: str) -> bytes:
+    """Encode a NUL-terminated string."""
+    return value.encode() + b"\0"
+
+
+def message(kind: int, flags: int, body: bytes, sequence: int = 0) -> bytes:
+    """Encode a netlink message with its header."""
+    return struct.pack("=IHHII", 16 + len(body), kind, flags, sequence, 0) + body
+
+
+def attributes(data: bytes) -> dict[int, bytes]:
+    """Decode attributes by type. If a type repeats, the last value wins."""
+    return dict(each(data))
+
+
+def each(data: bytes) -> Iterator[tuple[int, bytes]]:
+    """Yield each attribute in ``data`` as (type, payload)."""
+    at = 0
+    while at + 4 <= len(data):
+        size, kind = struct.unpack_from("=HH", data, at)
+        if size < 4:
+            return
+        yield kind & 0x3FFF, data[at + 4 : at + size]
+        at += (size + 3) & ~3
+
+
+class Netlink:
+    """A netlink socket, permanently bound to the network namespace in which it was opened."""
+
+    def __init__(self, protocol: int = socket.NETLINK_ROUTE, buffer: int = 4 << 20) -> None:
+        kind = socket.SOCK_RAW | socket.SOCK_CLOEXEC
+        self.socket = socket.socket(socket.AF_NETLINK, kind, protocol)
+        for force, plain in ((_SO_RCVBUFFORCE, socket.SO_RCVBUF), (_SO_SNDBUFFORCE, socket.SO_SNDBUF)):
+            try:
+                self.socket.setsockopt(socket.SOL_SOCKET, force, buffer)
+            except PermissionError:  # unprivileged: the size is capped at the system maximum
+                self.socket.setsockopt(socket.SOL_SOCKET, plain, buffer)
+        self.socket.setsockopt(_SOL_NETLINK, _NETLINK_CAP_ACK, 1)
+        self.socket.setsockopt(_SOL_NETLINK, _NETLINK_EXT_ACK, 1)
+        self.socket.bind((0, 0))
+        self._sequence = 0
+
+    def close(self) -> None:
+        """Close the socket."""
+        self.socket.close()
+
+    def send(self, messages: Iterable[bytes]) -> int:
+        """Send messages in one call and return their count. Each message must request an ACK."""
+        batch = list(messages)
+        self.socket.send(b"".join(batch))
+        return len(batch)
+
+    def acknowledged(self, count: int) -> None:
+        """Read ``count`` ACKs, then raise the first error among them."""
+        problem: OSError | None = None
+        while count:
+            for kind, _, _, body in split(self.socket.recv(1 << 16)):
+                if kind == NLMSG_ERROR:
+                    count -= 1
+                    problem = problem or error_of(body)
+        if problem:
+            raise problem
+
+    def transact(self, messages: Iterable[bytes]) -> None:
+        """Send all messages in as few calls as possible and wait for every acknowledgement."""
+        batch: list[bytes] = []
+        size = 0
+        for one in messages:
+            if batch and size + len(one) > _CHUNK:
+                self.acknowledged(self.send(batch))
+                batch, size = [], 0
+            batch.append(one)
+            size += len(one)
+        if batch:
+            self.acknowledged(self.send(batch))
+
+    def ask(self, kind: int, flags: int, body: bytes) -> list[bytes]:
+        """Send a request and return the response bodies (all parts, if ``flags`` has ``DUMP``)."""
+        self._sequence += 1
+        self.socket.send(message(kind, REQUEST | flags, body, self._sequence))
+        found: list[bytes] = []
+        while True:
+            for answer, _, sequence, data in split(self.socket.recv(1 << 18)):
+                if sequence != self._sequence:
+                    continue  # left over from an interrupted exchange
+                if answer == NLMSG_DONE:
+                    return found
+                if answer == NLMSG_ERROR:
+                    problem = error_of(data)
+                    if problem:
+                        raise problem
+                    return found
+                found.append(data)
+                if flags & DUMP != DUMP:
+                    return found
+
+
+def split(data: bytes) -> Iterator[tuple[int, int, int, bytes]]:
+    """Yield the messages in a received buffer as (type, flags, sequence, body)."""
+    at = 0
+    while at + 16 <= len(data):
+        size, kind, flags, sequence = struct.unpack_from("=IHHI", data, at)
+        yield kind, flags, sequence, data[at + 16 : at + size]
+        at += (size + 3) & ~3
+
+
+def error_of(body: bytes) -> OSError | None:
+    """Return an ACK's error, including any extended ACK message, or None for success."""
+    code = -struct.unpack_from("=i", body)[0]
+    if not code:
+        return None
+    said = attributes(body[20:]).get(1, b"").rstrip(b"\0").decode(errors="replace")
+    return OSError(code, os.strerror(code) + (f" ({said})" if said else ""))
+
+
+def _link_header(index: int = 0, flags: int = 0, change: int = 0) -> bytes:
+    return struct.pack("=BxHiII", 0, 0, index, flags, change)
+
+
+def veth(name: str, address: bytes, peer: str, peer_address: bytes, peer_namespace: int, group: int) -> bytes:
+    """Build a request that creates a veth pair.
+
+    ``name`` is in the socket's namespace, up and in ``group``. ``peer`` is in ``peer_namespace`` and down.
+    """
+    queues = attr(_IFLA_NUM_TX_QUEUES, u32(1)) + attr(_IFLA_NUM_RX_QUEUES, u32(1))
+    other = (
+        _link_header()
+        + attr(_IFLA_IFNAME, text(peer))
+        + attr(_IFLA_ADDRESS, peer_address)
+        + attr(_IFLA_NET_NS_FD, u32(peer_namespace))
+        + queues
+    )
+    body = (
+        _link_header(flags=IFF_UP, change=IFF_UP)
+        + attr(_IFLA_IFNAME, text(name))
+        + attr(_IFLA_ADDRESS, address)
+        + attr(_IFLA_GROUP, u32(group))
+        + queues
+        + nest(_IFLA_LINKINFO, attr(1, b"veth\0"), nest(2, attr(1, other)))
+    )
+    return message(RTM_NEWLINK, NEW, body)
+
+
+def link_up(index: int) -> bytes:
+    """Set a link up."""
+    return message(RTM_NEWLINK, REQUEST | ACK, _link_header(index, IFF_UP, IFF_UP))
+
+
+def delete_group(group: int) -> bytes:
+    """Delete every link of a group."""
+    return message(RTM_DELLINK, REQUEST | ACK, _link_header() + attr(_IFLA_GROUP, u32(group)))
+
+
+def address(index: int, ip: bytes, prefix: int) -> bytes:
+    """Give a link an IPv4 address."""
+    body = struct.pack("=BBBBi", socket.AF_INET, prefix, 0, 0, index) + attr(2, ip) + attr(1, ip)
+    return message(RTM_NEWADDR, NEW, body)
+
+
+def route(to: bytes | None, link: int, *, via: bytes | None = None) -> bytes:
+    """Add a main-table route to one IPv4 address, optionally ``via`` a gateway.
+
+    If ``to`` is None, add the default route.
+    """
+    scope = SCOPE_UNIVERSE if via else SCOPE_LINK
+    body = struct.pack("=BBBBBBBBI", socket.AF_INET, 32 if to else 0, 0, 0, 254, 4, scope, 1, 0)
+    body += (attr(1, to) if to else b"") + (attr(5, via) if via else b"") + attr(4, u32(link))
+    return message(RTM_NEWROUTE, NEW, body)
+
+
+def neighbour(link: int, ip: bytes, hardware: bytes) -> bytes:
+    """Add a permanent neighbour entry, which avoids ARP requests."""
+    body = struct.pack("=BxxxiHBB", socket.AF_INET, link, _NUD_PERMANENT, 0, 0)
+    return message(RTM_NEWNEIGH, NEW, body + attr(1, ip) + attr(2, hardware))
+
+
+def _traffic_header(link: int, handle: int, parent: int) -> bytes:
+    return struct.pack("=BxxxiIII", 0, link, handle, parent, 0)
+
+
+def add_qdisc(link: int, kind: str, options: bytes, *, parent: int = TC_ROOT, handle: int = 0) -> bytes:
+    """Add a qdisc to a link. The request fails with EEXIST if the parent already has a qdisc."""
+    body = _traffic_header(link, handle, parent) + attr(1, text(kind)) + attr(2, options)
+    return message(RTM_NEWQDISC, NEW, body)
+
+
+def delete_qdisc(link: int, *, parent: int = TC_ROOT, handle: int = 0) -> bytes:
+    """Delete a qdisc and its descendants."""
+    return message(RTM_DELQDISC, REQUEST | ACK, _traffic_header(link, handle, parent))
+
+
+def traffic_class(link: int, number: int, parent: int, kind: str, options: bytes) -> bytes:
+    """Create a class of a queueing discipline of this kind."""
+    body = _traffic_header(link, number, parent) + attr(1, text(kind)) + attr(2, options)
+    return message(RTM_NEWTCLASS, NEW, body)
+
+
+def delete_class(link: int, number: int) -> bytes:
+    """Delete a class and its leaf qdisc. The request fails while the class has child classes."""
+    return message(RTM_DELTCLASS, REQUEST | ACK, _traffic_header(link, number, 0))
+
+
+class Qdisc(NamedTuple):
+    """A queueing discipline as the kernel describes it."""
+
+    link: int
+    handle: int
+    parent: int
+    kind: str
+    options: bytes
+
+
+def list_qdiscs(socket_: Netlink, link: int = 0) -> list[Qdisc]:
+    """List the qdiscs of the socket's namespace, or of one link."""
+    found = []
+    for body in socket_.ask(RTM_GETQDISC, DUMP, _traffic_header(0, 0, 0)):
+        index, handle, parent = struct.unpack_from("=iII", body, 4)
+        if link in (0, index):
+            held = attributes(body[20:])
+            kind = held.get(1, b"").rstrip(b"\0").decode()
+            found.append(Qdisc(index, handle, parent, kind, held.get(2, b"")))
+    return found

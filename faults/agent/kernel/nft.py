@@ -1,0 +1,347 @@
+"""nftables over raw netlink: encoding of batches, sets, maps, chains and rules.
+
+``holds`` decides which rules to install. A batch is an atomic transaction.
+"""
+
+from __future__ import annotations
+
+import struct
+from collections.abc import Iterable, Mapping, Sequence
+
+from faults.agent.kernel.netlink import (
+    ACK,
+    CREATE,
+    DUMP,
+    NLMSG_ERROR,
+    REQUEST,
+    Netlink,
+    attr,
+    attributes,
+    each,
+    error_of,
+    message,
+    nest,
+    split,
+    text,
+)
+
+NFPROTO_INET, NFPROTO_IPV4, NFPROTO_BRIDGE, NFPROTO_IPV6 = 1, 2, 7, 10
+HOOK_PREROUTING, HOOK_INPUT, HOOK_FORWARD, HOOK_POSTROUTING = 0, 1, 2, 4
+ACCEPT, DROP = 1, 0
+_GOTO = -4
+REG_VERDICT, REG32_00, REG32_01, REG32_02 = 0, 8, 9, 10
+SET_MAP, SET_TIMEOUT = 0x8, 0x10
+TYPE_IPV4, TYPE_IPV6, TYPE_PORT, TYPE_MARK, TYPE_NFPROTO = 7, 8, 13, 19, 2
+"""Data type IDs of the ``nft`` program. The kernel ignores them, but ``nft list`` needs them."""
+
+_SUBSYSTEM = 10 << 8
+_BATCH_BEGIN, _BATCH_END = 16, 17
+(_NEWTABLE, _GETTABLE, _DELTABLE, _NEWCHAIN, _GETCHAIN) = range(5)
+(_NEWRULE, _GETRULE) = (6, 7)
+_NEWSET, _NEWSETELEM, _GETSETELEM, _DELSETELEM, _GETGEN = 9, 12, 13, 14, 16
+_ELEMENTS_PER_MESSAGE = 400
+META_PROTOCOL, META_PRIORITY, META_MARK, META_IIF, META_OIF = 1, 2, 3, 4, 5
+META_NFPROTO, META_L4PROTO = 15, 16
+_NETLINK_NETFILTER = 12
+
+
+def _be32(value: int) -> bytes:
+    return struct.pack(">I", value)
+
+
+def _be64(value: int) -> bytes:
+    return struct.pack(">Q", value)
+
+
+def _generic(family: int, resource: int = 0) -> bytes:
+    return struct.pack(">BBH", family, 0, resource)
+
+
+def _command(kind: int, flags: int, body: bytes, family: int = NFPROTO_IPV4) -> bytes:
+    return message(_SUBSYSTEM | kind, REQUEST | flags, _generic(family) + body)
+
+
+def table(name: str, *, family: int = NFPROTO_IPV4, note: str = "") -> bytes:
+    """Create a table unless it exists. ``note`` becomes its comment."""
+    # The nft program's user data format: type (0 for a comment), length, NUL-terminated text.
+    comment = note.encode() + b"\0"
+    data = attr(6, bytes([0, len(comment)]) + comment) if note else b""
+    return _command(_NEWTABLE, CREATE, attr(1, text(name)) + data, family)
+
+
+def delete_table(name: str, *, family: int = NFPROTO_IPV4) -> bytes:
+    """Delete a table and its contents. The command fails if the table does not exist."""
+    return _command(_DELTABLE, 0, attr(1, text(name)), family)
+
+
+def forward_chain(of: str, name: str, priority: int = 0) -> bytes:
+    """Create a base chain at the forward hook, with policy accept."""
+    return chain(of, name, HOOK_FORWARD, priority)
+
+
+def chain(of: str, name: str, hook: int, priority: int, *, family: int = NFPROTO_IPV4) -> bytes:
+    """Create a base chain at a hook, with policy accept."""
+    where = nest(4, attr(1, _be32(hook)), attr(2, struct.pack(">i", priority)))
+    body = attr(1, text(of)) + attr(3, text(name)) + where + attr(5, _be32(ACCEPT)) + attr(7, text("filter"))
+    return _command(_NEWCHAIN, CREATE, body, family)
+
+
+def plain_chain(of: str, name: str, *, family: int = NFPROTO_IPV4) -> bytes:
+    """Create a regular chain, as a target for ``goto``."""
+    return _command(_NEWCHAIN, CREATE, attr(1, text(of)) + attr(3, text(name)), family)
+
+
+def new_set(
+    of: str,
+    name: str,
+    number: int,
+    key: tuple[int, int],
+    *,
+    data: tuple[int, int] | None = None,
+    flags: int = 0,
+    family: int = NFPROTO_IPV4,
+) -> bytes:
+    """Create a set, or a map where ``data`` is given; ``key`` and ``data`` are (type, length in bytes)."""
+    body = attr(1, text(of)) + attr(2, text(name)) + attr(10, _be32(number))
+    body += attr(3, _be32(flags | (SET_MAP if data else 0))) + attr(4, _be32(key[0])) + attr(5, _be32(key[1]))
+    if data:
+        body += attr(6, _be32(data[0])) + attr(7, _be32(data[1]))
+    return _command(_NEWSET, CREATE, body, family)
+
+
+def rule(of: str, chain: str, *expressions: bytes, family: int = NFPROTO_IPV4) -> bytes:
+    """Append a rule."""
+    body = attr(1, text(of)) + attr(2, text(chain)) + nest(4, *expressions)
+    return _command(_NEWRULE, CREATE | 0x800, body, family)
+
+
+def _expression(name: str, *parts: bytes) -> bytes:
+    return nest(1, attr(1, text(name)), nest(2, *parts))
+
+
+def load_protocol(register: int) -> bytes:
+    """Load the packet's network protocol number (one byte)."""
+    return load_meta(META_NFPROTO, register)
+
+
+def load_meta(what: int, register: int) -> bytes:
+    """Load a packet's ``META_`` field. Numbers are in host byte order."""
+    return _expression("meta", attr(2, _be32(what)), attr(1, _be32(register)))
+
+
+def set_meta(what: int, register: int) -> bytes:
+    """Set the packet's mark or its priority from a register."""
+    return _expression("meta", attr(2, _be32(what)), attr(3, _be32(register)))
+
+
+def same(register: int, value: bytes) -> bytes:
+    """Match if the register equals ``value``."""
+    return _expression("cmp", attr(1, _be32(register)), attr(2, _be32(0)), nest(3, attr(1, value)))
+
+
+def differs(register: int, value: bytes) -> bytes:
+    """Match if the register differs from ``value``."""
+    return _expression("cmp", attr(1, _be32(register)), attr(2, _be32(1)), nest(3, attr(1, value)))
+
+
+def unless_icmp(register: int, protocol: int) -> list[bytes]:
+    """Match unless the packet is ICMP (protocol number ``protocol``), whose header has no ports."""
+    return [load_meta(META_L4PROTO, register), differs(register, bytes([protocol]))]
+
+
+def between(register: int, low: bytes, high: bytes) -> bytes:
+    """Match if the register is between ``low`` and ``high`` inclusive, compared bytewise."""
+    bounds = ((5, low), (3, high))  # greater or equal, less or equal
+    return b"".join(
+        _expression("cmp", attr(1, _be32(register)), attr(2, _be32(op)), nest(3, attr(1, value)))
+        for op, value in bounds
+    )
+
+
+def load_mark(register: int) -> bytes:
+    """Load the packet's mark (four bytes)."""
+    return load_meta(META_MARK, register)
+
+
+def set_mark(register: int) -> bytes:
+    """Set the packet's mark from a register."""
+    return set_meta(META_MARK, register)
+
+
+def load_network(offset: int, length: int, register: int) -> bytes:
+    """Load bytes of the network header."""
+    parts = (attr(1, _be32(register)), attr(2, _be32(1)), attr(3, _be32(offset)), attr(4, _be32(length)))
+    return _expression("payload", *parts)
+
+
+def load_transport(offset: int, length: int, register: int) -> bytes:
+    """Load bytes of the transport header. The rule does not match packets without that header."""
+    parts = (attr(1, _be32(register)), attr(2, _be32(2)), attr(3, _be32(offset)), attr(4, _be32(length)))
+    return _expression("payload", *parts)
+
+
+def load_payload(offset: int, length: int, register: int) -> bytes:
+    """Load bytes of the TCP or UDP payload (Linux 6.0). The rule does not match shorter packets."""
+    parts = (attr(1, _be32(register)), attr(2, _be32(3)), attr(3, _be32(offset)), attr(4, _be32(length)))
+    return _expression("payload", *parts)
+
+
+def masked(register: int, mask: bytes) -> bytes:
+    """Keep only the bits of ``mask`` in a register."""
+    parts = (attr(1, _be32(register)), attr(2, _be32(register)), attr(3, _be32(len(mask))))
+    zero = nest(5, attr(1, bytes(len(mask))))
+    return _expression("bitwise", *parts, nest(4, attr(1, mask)), zero)
+
+
+def lookup(name: str, number: int, register: int, *, into: int | None = None, missing: bool = False) -> bytes:
+    """Match if the register's value is in the set or, with ``missing``, is not in the set.
+
+    For a map, load the mapped value into register ``into``.
+    """
+    body = [attr(1, text(name)), attr(2, _be32(register)), attr(4, _be32(number))]
+    if into is not None:
+        body.append(attr(3, _be32(into)))
+    if missing:
+        body.append(attr(5, _be32(1)))
+    return _expression("lookup", *body)
+
+
+def verdict(code: int) -> bytes:
+    """End with a verdict: ACCEPT or DROP."""
+    return _expression("immediate", attr(1, _be32(REG_VERDICT)), nest(2, nest(2, attr(1, _be32(code)))))
+
+
+def go_to(chain: str) -> bytes:
+    """Continue in another chain without returning (``goto``)."""
+    code = attr(1, struct.pack(">i", _GOTO)) + attr(2, text(chain))
+    return _expression("immediate", attr(1, _be32(REG_VERDICT)), nest(2, nest(2, code)))
+
+
+def queue(number: int, *, native: bool) -> bytes:
+    """Send the packet to a userspace queue, or accept it if the queue has no listener.
+
+    ``native`` selects the nftables ``queue`` expression instead of the iptables NFQUEUE target.
+    """
+    if native:
+        return _expression(
+            "queue", *(attr(i, struct.pack(">H", v)) for i, v in ((1, number), (2, 1), (3, 1)))
+        )
+    info = struct.pack("=HHHxx", number, 1, 1)
+    return _expression("target", attr(1, text("NFQUEUE")), attr(2, _be32(3)), attr(3, info))
+
+
+def flush(of: str, name: str, *, family: int = NFPROTO_IPV4) -> bytes:
+    """Empty a set."""
+    return _command(_DELSETELEM, 0, attr(1, text(of)) + attr(2, text(name)), family)
+
+
+def elements(
+    of: str,
+    name: str,
+    what: Iterable[bytes] | Mapping[bytes, bytes],
+    *,
+    timeout_ms: int = 0,
+    family: int = NFPROTO_IPV4,
+) -> list[bytes]:
+    """Add elements to a set or pairs to a map. They expire after ``timeout_ms`` unless it is 0."""
+    items: list[bytes] = []
+    life = attr(4, _be64(timeout_ms)) if timeout_ms else b""
+    if isinstance(what, Mapping):
+        for key, value in what.items():
+            items.append(nest(1, nest(1, attr(1, key)), nest(2, attr(1, value)), life))
+    else:
+        items.extend(nest(1, nest(1, attr(1, key)), life) for key in what)
+    head = attr(1, text(of)) + attr(2, text(name))
+    step = _ELEMENTS_PER_MESSAGE
+    return [
+        _command(_NEWSETELEM, CREATE, head + nest(3, *items[i : i + step]), family)
+        for i in range(0, len(items), step)
+    ]
+
+
+class Nft(Netlink):
+    """A socket to nf_tables of the network namespace it was opened in."""
+
+    def __init__(self) -> None:
+        super().__init__(_NETLINK_NETFILTER, 8 << 20)
+
+    def commit(self, commands: Sequence[bytes]) -> None:
+        """Commit commands as one transaction. On failure, change nothing and raise the first error."""
+        self.commit_prepared(prepare(commands))
+
+    def commit_prepared(self, batch: bytes) -> None:
+        """Commit a transaction that ``prepare`` encoded in advance."""
+        self._sequence += 1
+        raw = bytearray(batch)
+        struct.pack_into("=I", raw, 8, self._sequence)
+        last = struct.unpack_from("=I", raw, len(raw) - 4)[0]
+        struct.pack_into("=I", raw, last + 8, self._sequence)
+        self.socket.send(raw[:-4])
+        problem: OSError | None = None
+        while True:
+            for kind, _, sequence, body in split(self.socket.recv(1 << 18)):
+                if kind != NLMSG_ERROR:
+                    continue
+                problem = problem or error_of(body)
+                # Only the last command requests an ACK. Errors of earlier commands have sequence 0.
+                if sequence == self._sequence:
+                    if problem:
+                        raise problem
+                    return
+
+    def generation(self) -> int:
+        """Return the ruleset generation, which any transaction in this namespace increments."""
+        answer = self.ask(_SUBSYSTEM | _GETGEN, 0, _generic(0))[0]
+        return int(struct.unpack(">I", attributes(answer[4:])[1])[0])
+
+    def has_table(self, name: str, *, family: int = NFPROTO_IPV4) -> bool:
+        """Return whether the table exists and is not dormant."""
+        try:
+            answer = self.ask(_SUBSYSTEM | _GETTABLE, 0, _generic(family) + attr(1, text(name)))
+        except FileNotFoundError:
+            return False
+        return attributes(answer[0][4:]).get(2, _be32(0)) == _be32(0)
+
+    def table_comment(self, name: str, *, family: int = NFPROTO_IPV4) -> str | None:
+        """Return a table's comment (possibly empty), or None if the table does not exist."""
+        try:
+            answer = self.ask(_SUBSYSTEM | _GETTABLE, 0, _generic(family) + attr(1, text(name)))
+        except FileNotFoundError:
+            return None
+        data = attributes(answer[0][4:]).get(6, b"")
+        while len(data) >= 2:
+            kind, size = data[0], data[1]
+            if kind == 0:
+                return data[2 : 2 + size].rstrip(b"\0").decode(errors="replace")
+            data = data[2 + size :]
+        return ""
+
+    def rules(self, of: str, *, family: int = NFPROTO_IPV4) -> list[bytes]:
+        """Dump a table's rules as raw bytes, for comparison with an earlier dump."""
+        body = _generic(family) + attr(1, text(of))
+        return [r[4:] for r in self.ask(_SUBSYSTEM | _GETRULE, DUMP, body) if _of(r) == of]
+
+    def contents(self, of: str, name: str, *, family: int = NFPROTO_IPV4) -> dict[bytes, bytes]:
+        """Return a set's keys and values (empty unless it is a map). Raises FileNotFoundError."""
+        body = _generic(family) + attr(1, text(of)) + attr(2, text(name))
+        found: dict[bytes, bytes] = {}
+        for part in self.ask(_SUBSYSTEM | _GETSETELEM, DUMP, body):
+            for _, one in each(attributes(part[4:]).get(3, b"")):
+                held = attributes(one)
+                data = attributes(held[2]).get(1, b"") if 2 in held else b""
+                found[attributes(held[1])[1]] = data
+        return found
+
+
+def _of(answer: bytes) -> str:
+    return attributes(answer[4:]).get(1, b"").rstrip(b"\0").decode()
+
+
+def prepare(commands: Sequence[bytes]) -> bytes:
+    """Encode a transaction, followed by the offset of its last command, which requests the ACK."""
+    begin = message(_BATCH_BEGIN, REQUEST, _generic(0, 10))
+    end = message(_BATCH_END, REQUEST, _generic(0, 10))
+    head = begin + b"".join(commands[:-1])
+    last = bytearray(commands[-1])
+    struct.pack_into("=H", last, 6, struct.unpack_from("=H", last, 6)[0] | ACK)
+    return head + bytes(last) + end + struct.pack("=I", len(head))

@@ -1,0 +1,177 @@
+"""The lab: one network namespace per node, connected through the *switch*, the agent's namespace.
+
+The network is routed, not bridged. Each node has a /32 address, a veth interface, a loopback, and a default
+route to a gateway with a permanent neighbour entry. The switch has a route and a neighbour entry per node. So
+there are no ARP packets to lose and no bridge port limit, and the switch's partition rules see each packet
+between nodes once. IPv6 is disabled, because it could bypass a partition. Namespaces are held by file
+descriptor, so they leave nothing on disk and disappear with the last process that holds them.
+"""
+
+from __future__ import annotations
+
+import os
+import socket
+import struct
+from collections.abc import Mapping, Sequence
+from types import MappingProxyType
+
+from faults.agent.kernel import netlink
+from faults.agent.kernel.netlink import Netlink
+from faults.agent.kernel.syscalls import CLONE_NEWNET, net_namespace, setns, unshare
+from faults.agent.ports import Ports
+
+_PER_NET = 254
+_MOST = _PER_NET * 256
+_GATEWAY = socket.inet_aton("169.254.1.1")
+_GATEWAY_HARDWARE = bytes.fromhex("02fe00000001")
+_GROUP = 7
+_INSIDE = 2
+"""The index of a node's interface. The only other interface is the loopback, with index 1."""
+_AT_ONCE = 200
+"""Batch size for creating nodes. Each node in a batch holds a netlink socket."""
+
+
+def address(index: int) -> str:
+    """Return the IPv4 address for a 1-based node index: from 10.77.0.1, skipping .0 and .255.
+
+    Raises ValueError beyond 65024 nodes.
+    """
+    if not 1 <= index <= _MOST:
+        raise ValueError(
+            f"a local network supports 1 to {_MOST} nodes; there is no address for node number {index}"
+        )
+    net, host = divmod(index - 1, _PER_NET)
+    return f"10.77.{net}.{host + 1}"
+
+
+class LabLocation:
+    """A lab node's index, address and network namespace (open descriptor and inode)."""
+
+    __slots__ = ("address", "index", "inode", "namespace", "ports")
+    found = False
+    shared = False
+    away = False
+    cgroup_and_sandbox: Mapping[str, object] = MappingProxyType({})
+    others = ()
+
+    def __init__(self, index: int, namespace: int) -> None:
+        self.index = index
+        self.address = address(index)
+        self.namespace = namespace
+        self.inode = os.fstat(namespace).st_ino
+        self.ports: Ports = {}
+        """The ports that the node declares."""
+
+    @property
+    def addresses(self) -> tuple[str, ...]:
+        """The node's addresses. A lab node has exactly one."""
+        return (self.address,)
+
+
+class Lab:
+    """The switch and the node namespaces connected to it.
+
+    Create it in the agent's main thread, whose network namespace becomes the switch.
+    """
+
+    def __init__(self) -> None:
+        self.switch = net_namespace()
+        self.places: list[LabLocation] = []
+        self._netlink = Netlink()
+        _sysctl("ipv6/conf/all/disable_ipv6", "1")
+        _sysctl("ipv6/conf/default/disable_ipv6", "1")
+        # Give new namespaces their own small TCP hash table, which makes socket dumps ten times faster.
+        _sysctl("ipv4/tcp_child_ehash_entries", "64")
+        _sysctl("ipv4/ip_forward", "1")
+        # The switch's own address lets it reach nodes during partitions, which affect only forwarded packets.
+        self._netlink.transact([netlink.link_up(1), netlink.address(1, _GATEWAY, 32)])
+
+    def add(self, count: int) -> list[LabLocation]:
+        """Create ``count`` namespaces with their links, addresses and routes.
+
+        Raises OSError or ValueError.
+        """
+        first = len(self.places) + 1
+        address(first + count - 1)
+        added: list[LabLocation] = []
+        for start in range(first, first + count, _AT_ONCE):
+            added += self._add(range(start, min(start + _AT_ONCE, first + count)))
+        return added
+
+    def _add(self, numbers: Sequence[int]) -> list[LabLocation]:
+        made: list[tuple[LabLocation, Netlink]] = []
+        try:
+            try:
+                for number in numbers:
+                    made.append(self._namespace(number))
+            finally:
+                setns(self.switch)
+            self._join([place for place, _ in made])
+            for place, inside in made:
+                inside.send(_namespace_requests(place))
+            for _, inside in made:
+                inside.acknowledged(6)
+        finally:
+            for _, inside in made:
+                inside.close()
+        places = [place for place, _ in made]
+        self.places += places
+        return places
+
+    def _namespace(self, number: int) -> tuple[LabLocation, Netlink]:
+        setns(self.switch)  # a new namespace inherits defaults from its creator's namespace
+        unshare(CLONE_NEWNET)
+        _sysctl("ipv6/conf/all/disable_ipv6", "1")
+        _sysctl("ipv6/conf/default/disable_ipv6", "1")
+        return LabLocation(number, net_namespace()), Netlink(buffer=1 << 16)
+
+    def _join(self, places: Sequence[LabLocation]) -> None:
+        pairs = [
+            netlink.veth(f"v{p.index}", _GATEWAY_HARDWARE, "eth0", _mac_address(p.index), p.namespace, _GROUP)
+            for p in places
+        ]
+        self._netlink.transact(pairs)
+        links = {name: index for index, name in socket.if_nameindex()}
+        ways: list[bytes] = []
+        for p in places:
+            link, ip = links[f"v{p.index}"], socket.inet_aton(p.address)
+            ways += [netlink.route(ip, link), netlink.neighbour(link, ip, _mac_address(p.index))]
+        self._netlink.transact(ways)
+
+    def close(self) -> None:
+        """Delete all links and close the namespaces, which persist while they contain a process."""
+        if self.places:
+            self._netlink.transact([netlink.delete_group(_GROUP)])
+        for place in self.places:
+            os.close(place.namespace)
+        self.places = []
+        self._netlink.close()
+        os.close(self.switch)
+
+
+def _namespace_requests(place: LabLocation) -> list[bytes]:
+    """Return the six netlink requests that configure a node's namespace."""
+    return [
+        netlink.link_up(1),
+        netlink.link_up(_INSIDE),
+        netlink.address(_INSIDE, socket.inet_aton(place.address), 32),
+        netlink.neighbour(_INSIDE, _GATEWAY, _GATEWAY_HARDWARE),
+        netlink.route(_GATEWAY, _INSIDE),
+        netlink.route(None, _INSIDE, via=_GATEWAY),
+    ]
+
+
+def _mac_address(index: int) -> bytes:
+    return b"\x02\x00" + struct.pack(">I", index)
+
+
+def _sysctl(name: str, value: str) -> None:
+    """Set a sysctl in the calling thread's network namespace, unless the kernel lacks it."""
+    try:
+        handle = os.open(f"/proc/sys/net/{name}", os.O_WRONLY | os.O_CLOEXEC)
+    except FileNotFoundError:
+        return
+    try:
+        os.write(handle, value.encode())
+    finally:
+        os.close(handle)

@@ -1,0 +1,234 @@
+"""Start-up of the local agent in a PID namespace, so that no process can outlive it.
+
+There are three processes. The *outer* process, started by the runner, creates the namespaces and waits. *PID
+1* of the new namespace only reaps children. It exits when the agent or the outer process exits, or when the
+runner closes stdin and the agent does not react. The kernel then kills all processes in the namespace, which
+destroys the network namespaces, links and rules. The *agent* is a child of PID 1 in its own session, so that
+Ctrl-C reaches only the runner.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import errno
+import os
+import select
+import signal
+import sys
+import time
+from collections.abc import Callable
+from functools import partial
+from typing import NoReturn
+
+from faults.agent.conditions.limits.cgroups import Owner, own_ancestors, remove_owned
+from faults.agent.host.state_folder import LAB, UNDONE, FolderLocked, Lock, StateFolder, utc_timestamp
+from faults.agent.host.watchdog import undo_open
+from faults.agent.kernel import syscalls
+from faults.agent.kernel.syscalls import CLONE_NEWNET, CLONE_NEWNS, CLONE_NEWPID, CLONE_NEWUSER
+from faults.agent.undo import FILE, UndoLog
+
+FORBIDDEN = 69
+"""Exit code if the host does not permit the namespaces that a lab needs."""
+
+_ALL = CLONE_NEWPID | CLONE_NEWNS | CLONE_NEWNET
+# How long PID 1 waits for the agent to exit after EOF on stdin.
+_PATIENCE_S = 1.0
+_LOCK_S, _AGAIN_S = 2.0, 0.02
+"""Timeout and retry interval for locking the state directory."""
+
+
+class NamespacesForbidden(Exception):
+    """The host does not permit creating namespaces. The message gives the cause and a remedy."""
+
+
+def boot(agent: Callable[[bool], int], folder: StateFolder | None = None) -> NoReturn:
+    """Run ``agent(rootless)`` inside new namespaces and exit with its result.
+
+    ``folder`` holds the undo records of changes that outlive the namespaces. Records that are still open
+    after PID 1 has exited are applied here. If the host does not permit the namespaces, print one line to
+    stderr and exit with ``FORBIDDEN``.
+    """
+    with contextlib.suppress(OSError):
+        os.setsid()
+    owner, groups = Owner.claim(), own_ancestors()
+    try:
+        lock = _lock_folder(folder) if folder else None
+        rootless = _enter()
+    except NamespacesForbidden as why:
+        _refuse(str(why))
+    except FolderLocked:
+        _refuse(f"{folder.name if folder else ''} is in use by another agent; use another --state")
+    alive, ours = os.pipe2(os.O_CLOEXEC)
+    first = os.fork()
+    if first == 0:
+        os.close(ours)
+        _run_init(partial(agent, rootless), alive)
+    os.close(alive)
+    # Only PID 1 and the agent may hold the runner's pipes: the runner detects the agent's exit by EOF.
+    null = os.open(os.devnull, os.O_RDWR)
+    os.dup2(null, 0)
+    os.dup2(null, 1)
+    code = _exit_code(os.waitpid(first, 0)[1])
+    for left in remove_owned(owner, groups):
+        sys.stderr.write(f"seatrial: {left}\n")
+    if folder and lock:
+        _undo(folder, lock)
+    os._exit(code)
+
+
+def _lock_folder(folder: StateFolder) -> Lock:
+    """Lock the state directory. Raises FolderHeld.
+
+    Retry, because a concurrent ``heal`` may hold the lock briefly or remove the empty directory.
+    """
+    until = time.monotonic() + _LOCK_S
+    while True:
+        try:
+            return folder.lock({"run": LAB, "owner": "", "since": utc_timestamp()})
+        except FolderLocked:
+            if time.monotonic() > until:
+                raise
+            if folder.removed:
+                folder.reopen()
+            else:
+                time.sleep(_AGAIN_S)
+
+
+def _refuse(text: str) -> NoReturn:
+    sys.stderr.write(f"seatrial: {text}\n")
+    sys.stderr.flush()
+    os._exit(FORBIDDEN)
+
+
+def _undo(folder: StateFolder, lock: Lock) -> None:
+    """Undo the changes that outlived the namespaces. Keep the records that fail for ``heal``."""
+    try:
+        undo = UndoLog(folder.path)
+        for record in undo_open(folder, undo, "agent"):
+            sys.stderr.write(f"seatrial: could not undo: {record}\n")
+        if not undo.open():
+            folder.remove(FILE)
+        folder.remove(UNDONE)  # no client will read it
+    except OSError as problem:
+        sys.stderr.write(f"seatrial: the undo records in {folder.name} cannot be used: {problem}\n")
+    lock.release()
+
+
+def _enter() -> bool:
+    """Create the namespaces and return whether a user namespace was needed. Raises Forbidden."""
+    uid, gid = os.geteuid(), os.getegid()
+    if uid == 0:
+        try:
+            syscalls.unshare(_ALL)
+            return False
+        except OSError as problem:
+            if problem.errno != errno.EPERM:
+                raise NamespacesForbidden(remedy(problem)) from None
+    try:
+        syscalls.unshare(CLONE_NEWUSER | _ALL)
+        _write("/proc/self/setgroups", "deny")
+        _write("/proc/self/uid_map", f"0 {uid} 1")
+        _write("/proc/self/gid_map", f"0 {gid} 1")
+    except OSError as problem:
+        raise NamespacesForbidden(remedy(problem)) from None
+    return True
+
+
+def remedy(problem: OSError) -> str:
+    """Return one line that explains why the host refuses namespaces and how to fix that."""
+    if _read("/proc/sys/kernel/apparmor_restrict_unprivileged_userns") == "1":
+        return (
+            "AppArmor forbids ordinary users to create user namespaces; run as root, or: sudo sysctl "
+            "kernel.apparmor_restrict_unprivileged_userns=0"
+        )
+    if _read("/proc/sys/kernel/unprivileged_userns_clone") == "0":
+        return (
+            "this kernel forbids ordinary users to create user namespaces; run as root, or: sudo sysctl "
+            "kernel.unprivileged_userns_clone=1"
+        )
+    if problem.errno == errno.ENOSPC or _read("/proc/sys/user/max_user_namespaces") == "0":
+        return (
+            "no more user namespaces are allowed here; run as root, or: "
+            "sudo sysctl user.max_user_namespaces=10000"
+        )
+    return (
+        f"namespaces cannot be created on this host ({problem.strerror or problem}); start a container with "
+        "--privileged (or --cap-add SYS_ADMIN --security-opt seccomp=unconfined); outside a container, run "
+        "as root"
+    )
+
+
+def _run_init(agent: Callable[[], int], alive: int) -> NoReturn:
+    """Run as PID 1: start the agent and reap until the agent, outer process or runner exits."""
+    syscalls.die_with_parent(signal.SIGKILL)
+    hung_up = select.poll()
+    hung_up.register(alive, 0)
+    if hung_up.poll(0):
+        os._exit(1)  # the outer process exited before PR_SET_PDEATHSIG took effect
+    try:
+        syscalls.unshare(CLONE_NEWNS)  # the outer process keeps its original /proc
+        syscalls.mount("none", "/", "none", syscalls.MS_REC | syscalls.MS_PRIVATE)
+        quiet = syscalls.MS_NOSUID | syscalls.MS_NODEV | syscalls.MS_NOEXEC
+        syscalls.mount("proc", "/proc", "proc", quiet)
+    except OSError as problem:
+        sys.stderr.write(f"seatrial: {remedy(problem)}\n")
+        os._exit(FORBIDDEN)
+    wake, woken = os.pipe2(os.O_CLOEXEC | os.O_NONBLOCK)
+    signal.set_wakeup_fd(woken, warn_on_full_buffer=False)
+    signal.signal(signal.SIGCHLD, lambda *_: None)
+    child = os.fork()
+    if child == 0:
+        signal.set_wakeup_fd(-1)
+        signal.signal(signal.SIGCHLD, signal.SIG_DFL)
+        os.close(wake)
+        os.close(woken)
+        os.setsid()
+        os._exit(agent())
+    os._exit(_reap(child, wake, alive))
+
+
+def _reap(child: int, wake: int, alive: int) -> int:
+    poll = select.poll()
+    poll.register(wake, select.POLLIN)
+    poll.register(alive, 0)
+    poll.register(0, select.POLLRDHUP)
+    deadline_ms: int | None = None
+    while True:
+        ready = dict(poll.poll(deadline_ms))
+        while True:
+            try:
+                pid, status = os.waitpid(-1, os.WNOHANG)
+            except ChildProcessError:
+                return 1
+            if pid == child:
+                return _exit_code(status)
+            if pid == 0:
+                break
+        if alive in ready or (not ready and deadline_ms is not None):
+            return 1
+        if 0 in ready:
+            poll.unregister(0)
+            deadline_ms = int(_PATIENCE_S * 1000)
+        with contextlib.suppress(BlockingIOError):
+            os.read(wake, 4096)
+
+
+def _exit_code(status: int) -> int:
+    code = os.waitstatus_to_exitcode(status)
+    return code if code >= 0 else 128 - code
+
+
+def _write(path: str, value: str) -> None:
+    handle = os.open(path, os.O_WRONLY)
+    try:
+        os.write(handle, value.encode())
+    finally:
+        os.close(handle)
+
+
+def _read(path: str) -> str:
+    try:
+        with open(path) as file:
+            return file.read().strip()
+    except OSError:
+        return ""

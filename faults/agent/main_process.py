@@ -1,0 +1,91 @@
+"""The agent's main process: fork the child processes, raise the limits, then run the server.
+
+The children are forked first so that they inherit none of the later state.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import gc
+import os
+import resource
+import signal
+import socket
+import sys
+import traceback
+
+from faults.agent.clock_skew import start_clock_tracer
+from faults.agent.kernel import scheduling_priority
+from faults.agent.processes.spawn import OriginalLimits
+
+_BROKEN = 70
+LASTING = ("group", "ballast")
+"""Kinds of records that outlive the namespaces of a lab."""
+
+
+def serve(rootless: bool, folder: str | None = None) -> int:
+    """Run a local agent and return its exit code.
+
+    ``folder`` holds the undo records of changes that outlive the namespaces. None disables recording.
+    """
+    signal.signal(signal.SIGINT, signal.SIG_IGN)
+    keeper, no_keeper = start_clock_tracer()
+    eye, no_eye = start_monitor()
+    raise_limits()
+    scheduling_priority.set_realtime()
+    from faults.agent.event_loop import Loop
+    from faults.agent.host.channel import StdioChannel
+    from faults.agent.server import Server
+    from faults.agent.undo import UndoLog
+
+    try:
+        loop = Loop()
+        server = Server(
+            loop,
+            StdioChannel(loop),
+            rootless=rootless,
+            undo=UndoLog(folder, LASTING),
+            keeper=keeper,
+            no_keeper=no_keeper,
+            eye=eye,
+            no_eye=no_eye,
+        )
+        gc.collect()
+        gc.freeze()
+        server.run()
+    except Exception:
+        traceback.print_exc(file=sys.stderr)
+        sys.stderr.flush()
+        return _BROKEN
+    return 0
+
+
+def start_monitor() -> tuple[int | None, str]:
+    """Fork the monitor process. Return (socket descriptor, "") or (None, reason)."""
+    try:
+        from faults.agent import monitor
+    except ImportError as problem:
+        return None, str(problem)
+    ours, theirs = socket.socketpair()
+    try:
+        monitor.start(theirs)
+    except Exception as problem:
+        ours.close()
+        return None, str(problem)
+    finally:
+        theirs.close()
+    return ours.detach(), ""
+
+
+def raise_limits() -> None:
+    """Raise the open-file limit (each namespace takes a descriptor) and the scheduling priority.
+
+    Nodes are started with the original values.
+    """
+    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    OriginalLimits.files = (soft, hard)
+    with contextlib.suppress(OSError, ValueError):
+        resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
+    with contextlib.suppress(OSError):
+        OriginalLimits.nice = os.getpriority(os.PRIO_PROCESS, 0)
+    scheduling_priority.raise_priority()

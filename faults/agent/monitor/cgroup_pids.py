@@ -1,0 +1,23 @@
+"""The processes in a container's or pod's cgroup, for both the agent and the monitor process."""
+
+from __future__ import annotations
+
+import os
+
+_MONITOR = "-conmon-"
+"""Part of the cgroup name of CRI-O's conmon processes, which do not belong to their container."""
+RUNTIME_INIT_PREFIX = "runc:["
+"""The name prefix of a runc process that has not yet executed the container's program."""
+
+
+def pids_in(folder: str) -> list[int]:
+    """Return the PIDs in a cgroup and its descendants. A missing cgroup has none."""
+    found: list[int] = []
+    for inside, _, files in os.walk(folder):
+        if "cgroup.procs" in files and _MONITOR not in os.path.basename(inside):
+            try:
+                with open(os.path.join(inside, "cgroup.procs")) as file:
+                    found += [int(line) for line in file]
+            except OSError:
+                continue
+    return found

@@ -1,0 +1,1 @@
+"""Connections between nodes, read from the kernel's socket tables."""

@@ -1,0 +1,380 @@
+"""The peer graph and the byte counts of connections, from the kernel's socket tables.
+
+The monitor process's own connections are excluded. One netlink socket per namespace stays open, and the
+tables are read in time slices.
+"""
+
+from __future__ import annotations
+
+import socket
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from time import monotonic
+from typing import Any, TypeVar
+
+from faults.agent.monitor.connections.nat_matching import UnmatchedEndpoint, relayed_pairs
+from faults.agent.monitor.connections.socket_owners import (
+    AmbiguousEndpoints,
+    Owners,
+    ambiguous_endpoints,
+    endpoints_of,
+    open_socket_inodes,
+    processes_of,
+)
+from faults.agent.monitor.connections.tcp_diag import (
+    SHIFT,
+    End,
+    address_ids,
+    address_position,
+    dump,
+    node_of,
+    open_diag_socket,
+    rows,
+)
+from faults.agent.monitor.connections.unix_diag import connected
+from faults.agent.monitor.event_loop import SLICE_S, Task
+from faults.agent.monitor.node_registry import WatchedNode, WatchedNodes
+from faults.agent.ports import Port, Ports, read_port_references
+from faults.agent.ports import numbers as numbers_of
+from faults.agent.reply import Refused
+
+R = TypeVar("R")
+FRESH_MS = 3000
+"""An edge counts as alive if it received an ACK within this time."""
+
+
+@dataclass(frozen=True)
+class Table:
+    """A snapshot of the socket tables of some nodes.
+
+    ``ends`` maps each established endpoint to (ms since its last ACK, bytes acknowledged). ``listening`` maps
+    names to sorted ports. ``nodes`` holds the inspected nodes and ``far`` the names of remote nodes, both by
+    index. ``strays`` are endpoints with an unknown peer.
+    """
+
+    at: float
+    nodes: Mapping[int, WatchedNode]
+    ends: Mapping[End, tuple[int, int]]
+    listening: Mapping[str, list[int]]
+    far: Mapping[int, str] = field(default_factory=dict)
+    strays: Sequence[UnmatchedEndpoint] = ()
+
+    def graph(self, since: float | None = None) -> dict[str, Any]:
+        """Return the protocol's ``sockets``. With ``since``, keep only edges with a later ACK.
+
+        An edge's idle time is the minimum over its connections. A connection's idle time is the maximum of
+        its two endpoints, because in a one-way partition one endpoint still receives retransmissions. Bytes
+        are summed over connections and directions. For a connection to another host only the local endpoint
+        is visible, and it is reported separately in ``far``.
+        """
+        edges: dict[tuple[int, int], list[int]] = {}
+        half: set[tuple[int, int]] = set()
+        rewritten = self._nat_endpoints()
+        for (here, port, there, peer_port), (last, acked) in self.ends.items():
+            other = self.ends.get((there, peer_port, here, port))
+            if other is not None and here > there:
+                continue  # counted at the other endpoint
+            a, b = here >> SHIFT, there >> SHIFT
+            if other is None and (stray := rewritten.get((b, peer_port))):
+                other = stray.last_ms, stray.acked
+                a, b = min(a, b), max(a, b)
+            if other is None:
+                if b in self.nodes:
+                    half.add((a, b) if a < b else (b, a))
+            else:
+                edge = edges.get((a, b))
+                last = max(last, other[0])
+                if edge is None:
+                    edges[a, b] = [last, acked + other[1]]
+                else:
+                    edge[0] = min(edge[0], last)
+                    edge[1] += acked + other[1]
+        oldest = None if since is None else (self.at - since) * 1000
+        peers = set(self.far.values())
+        far = [
+            [*key, *seen]
+            for *key, seen in (self._streams() if peers else ())
+            if key[1] in peers and (oldest is None or seen[0] <= oldest)
+        ]
+        name = {i: n.name for i, n in self.nodes.items()}
+        return {
+            "at": self.at,
+            "edges": [
+                [name[a], name[b], *edge]
+                for (a, b), edge in sorted(edges.items())
+                if oldest is None or edge[0] <= oldest
+            ],
+            "half": [[name[a], name[b]] for a, b in sorted(half - edges.keys())],
+            **({"far": sorted(far)} if self.far else {}),
+            "listening": self.listening,
+        }
+
+    def fresh(self) -> dict[End, bool] | None:
+        """Return whether each endpoint is alive, as a cheap check for a change of the graph's edges.
+
+        Return None if the graph also depends on unknown or remote peers.
+        """
+        if self.strays or self.far:
+            return None
+        return {end: last < FRESH_MS for end, (last, _) in self.ends.items()}
+
+    def streams(self, crossing: set[tuple[str, str]]) -> list[list[Any]]:
+        """Return ``[a, b, key, bytes]`` for each endpoint of the pairs in ``crossing`` (either order).
+
+        The bytes were sent by a and acknowledged by b. The key is a stable ID of the connection and
+        direction.
+        """
+        return sorted(
+            [a, b, key, acked]
+            for a, b, key, (_, acked) in self._streams()
+            if (a, b) in crossing or (b, a) in crossing
+        )
+
+    def _nat_endpoints(self) -> dict[tuple[int, bytes], UnmatchedEndpoint]:
+        """Index the endpoints that may be behind NAT by node and local port, which their peer sees."""
+        return {(s.node, s.port): s for s in self.strays}
+
+    def relayed(self, crossing: set[tuple[str, str]]) -> list[list[Any]]:
+        """Return rows like ``streams``, for connections through a proxy between the two nodes."""
+        listening = {i: self.listening.get(n.name, ()) for i, n in self.nodes.items()}
+        found = []
+        for end, other in relayed_pairs(self.strays, listening):
+            a, b = self.nodes[end.node].name, self.nodes[other.node].name
+            if (a, b) in crossing or (b, a) in crossing:
+                ports = (int.from_bytes(p, "big") for p in (end.port, other.port))
+                found.append([a, b, ">".join(map(str, ports)) + " passed on", end.acked + end.received])
+        return sorted(found)
+
+    def _streams(self) -> Iterator[tuple[str, str, str, tuple[int, int]]]:
+        """Yield each endpoint's node, peer, port key and value in ``ends``."""
+        rewritten = self._nat_endpoints()
+        for (here, port, there, peer_port), seen in self.ends.items():
+            b = node_of(there)
+            peer = self.nodes[b].name if b in self.nodes else self.far.get(b)
+            if peer is not None:
+                name, key = self.nodes[node_of(here)].name, f"{_port(here, port)}>{_port(there, peer_port)}"
+                yield name, peer, key, seen
+                stray = rewritten.get((b, peer_port))
+                if stray is not None and (there, peer_port, here, port) not in self.ends:
+                    yield (
+                        peer,
+                        name,
+                        f"{_port(there, peer_port)}>{_port(here, port)}",
+                        (stray.last_ms, stray.acked),
+                    )
+
+
+def _port(address: int, port: bytes) -> str:
+    """Format a port, with the address's position as a suffix if it is a secondary address."""
+    further = address_position(address)
+    return f"{int.from_bytes(port, 'big')}" + (f".{further}" if further else "")
+
+
+def shape(graph: Mapping[str, Any]) -> tuple[Any, ...]:
+    """Return the parts of ``Table.graph`` that count as a change.
+
+    These are the edges and whether they are alive, half-open connections, and listening ports.
+    """
+    return (
+        [(a, b, last < FRESH_MS) for a, b, last, _ in graph["edges"]],
+        graph["half"],
+        [(a, b, key, last < FRESH_MS) for a, b, key, last, _ in graph.get("far", ())],
+        graph["listening"],
+    )
+
+
+def crossing(blocks: list[list[str]], cut: Iterable[tuple[int, int]]) -> set[tuple[str, str]]:
+    """Expand cut blocks into ordered node pairs. Raises Refused for an invalid block index."""
+    try:
+        return {(a, b) for i, j in cut for a in blocks[i] for b in blocks[j] if a != b}
+    except (IndexError, TypeError, ValueError):
+        raise Refused("'cut' must contain pairs of indexes into 'blocks'") from None
+
+
+def ports_between(blocks: list[list[str]], cut: Iterable[Sequence[Any]]) -> dict[tuple[str, str], set[Port]]:
+    """Return the blocked ports of each pair that has a port-specific cut. Raises ValueError."""
+    found: dict[tuple[str, str], set[Port]] = {}
+    for i, j, *ports in cut:
+        for a, b in crossing(blocks, [(i, j)]) if ports else ():
+            found.setdefault((a, b), set()).update(read_port_references(ports[0]))
+    return found
+
+
+def at_ports(
+    streams: list[list[Any]], cut: Mapping[tuple[str, str], set[Port]], declared: Mapping[str, Ports]
+) -> list[list[Any]]:
+    """Filter the rows of ``Table.streams`` to connections with a blocked port at either end."""
+    found = []
+    for stream in streams:
+        a, b, key, _ = stream
+        asked = cut.get((a, b), set()) | cut.get((b, a), set())
+        here, there = (int(end.partition(" ")[0].partition(".")[0]) for end in key.split(">"))
+        if here in numbers_of(declared.get(a, {}), asked) or there in numbers_of(declared.get(b, {}), asked):
+            found.append(stream)
+    return found
+
+
+@dataclass
+class _Shared:
+    """The nodes and the listening ports of a shared network namespace."""
+
+    nodes: list[WatchedNode] = field(default_factory=list)
+    ports: set[int] = field(default_factory=set)
+
+
+class Sockets:
+    """Reads socket tables."""
+
+    def __init__(self, nodes: WatchedNodes) -> None:
+        self._nodes = nodes
+        self._kept: dict[str, socket.socket] = {}
+        self._buffer = bytearray(1 << 18)
+        self._listening: dict[str, tuple[float, set[int]]] = {}
+        """Node → (time of the last read, listening ports)."""
+        self._owners: dict[tuple[int, int], Owners] = {}
+        """The socket owners of each shared namespace."""
+        nodes.on_change(self._replaced)
+
+    def _replaced(self, names: frozenset[str]) -> None:
+        for name in names & self._kept.keys():
+            self._kept.pop(name).close()
+        for name in names & self._listening.keys():
+            del self._listening[name]
+
+    def close(self) -> None:
+        """Close all netlink sockets."""
+        self._replaced(frozenset(self._kept))
+
+    def table(self, names: Iterable[str] | None, *, listened_s: float = 0.0) -> Task[Table]:
+        """Read the tables of these nodes (None: all) in time slices. Raises Refused.
+
+        ``listened_s`` is the maximum age of cached listening ports.
+        """
+        chosen = self._nodes.select(names)
+        everybody = [*self._nodes.far.values(), *self._nodes]
+        index = address_ids(everybody)
+        at = monotonic()
+        ends: dict[End, tuple[int, int]] = {}
+        listening: dict[str, list[int]] = {}
+        strays: list[UnmatchedEndpoint] = []
+        until = at + SLICE_S
+        together = self._group_by_namespace()
+        strange, told = self._read_shared(together, index, strays)
+        wanted = {n.index for n in chosen}
+        ends |= {end: seen for end, seen in told.items() if node_of(end[0]) in wanted}
+        for node in chosen:
+            ports: set[int] = set()
+            if node.identity in together:
+                ports = together[node.identity].ports
+            elif not node.lacks_namespace:
+                ports = self._dump(node, index, ends, strange, strays, at - listened_s)
+            listening[node.name] = sorted(ports)
+            if monotonic() >= until:
+                yield None
+                until = monotonic() + SLICE_S
+        self._exclude_own(ends)
+        far = {n.index: n.name for n in self._nodes.far.values()}
+        strays = [s for s in strays if s.node in wanted]
+        return Table(at, {n.index: n for n in chosen}, ends, listening, far, strays)
+
+    def unfiltered_pairs(self, pairs: set[tuple[str, str]]) -> Task[dict[str, list[list[str]]]]:
+        """Find the pairs that could bypass a packet filter. Raises Refused.
+
+        They are connected by a Unix socket (``unix``) or share a network namespace (``together``).
+        """
+        chosen = [n for n in self._nodes if any(n.name in pair for pair in pairs) and not n.lacks_namespace]
+        peers: dict[int, int] = {}
+        until = monotonic() + SLICE_S
+        for node in chosen:
+            peers |= self._query(node, lambda sock: connected(sock, self._buffer))
+            if monotonic() >= until:
+                yield None
+                until = monotonic() + SLICE_S
+        holder: dict[int, str] = {}
+        for name, pid in processes_of(chosen) if peers else ():
+            holder |= dict.fromkeys(open_socket_inodes((pid,)), name)
+            if monotonic() >= until:
+                yield None
+                until = monotonic() + SLICE_S
+        by_unix = {(holder.get(one), holder.get(other)) for one, other in peers.items()}
+        place = {n.name: n.identity for n in chosen}
+        shared = {(a, b) for a, b in pairs if a in place and place[a] == place.get(b)}
+        ordered = {tuple(sorted(pair)) for pair in pairs}
+        return {
+            "unix": sorted([a, b] for a, b in ordered if (a, b) in by_unix or (b, a) in by_unix),
+            "together": sorted([a, b] for a, b in ordered if (a, b) in shared or (b, a) in shared),
+        }
+
+    def _group_by_namespace(self) -> dict[tuple[int, int], _Shared]:
+        """Group the nodes that have an explicit PID list by namespace."""
+        found: dict[tuple[int, int], _Shared] = {}
+        for node in self._nodes:
+            if node.pids and not node.lacks_namespace:
+                found.setdefault(node.identity, _Shared()).nodes.append(node)
+        self._owners = {identity: self._owners.get(identity, Owners()) for identity in found}
+        return found
+
+    def _read_shared(
+        self,
+        together: Mapping[tuple[int, int], _Shared],
+        index: Mapping[bytes, int],
+        strays: list[UnmatchedEndpoint],
+    ) -> tuple[AmbiguousEndpoints, dict[End, tuple[int, int]]]:
+        """Read the shared namespaces. Return their ambiguous endpoints, and all their endpoints."""
+        foreign: AmbiguousEndpoints = {}
+        owned = []
+        for identity, shared in together.items():
+            found = self._query(shared.nodes[0], lambda sock, s=shared: rows(sock, self._buffer, s.ports))  # type: ignore[misc]
+            owner = self._owners[identity].of(shared.nodes, {row.inode for row in found})
+            foreign |= ambiguous_endpoints(found, owner, index)
+            owned.append((found, owner))
+        ends: dict[End, tuple[int, int]] = {}
+        for found, owner in owned:
+            ends |= endpoints_of(found, owner, index, foreign, strays)
+        return foreign, ends
+
+    def _dump(
+        self,
+        node: WatchedNode,
+        index: Mapping[bytes, int],
+        ends: dict[End, tuple[int, int]],
+        strange: AmbiguousEndpoints,
+        strays: list[UnmatchedEndpoint],
+        since: float,
+    ) -> set[int]:
+        """Read a node's connections, and return its listening ports as of ``since`` or later."""
+        asked, ports = self._listening.get(node.name, (since - 1, set[int]()))
+        known = asked >= since
+        if not known:
+            asked, ports = monotonic(), set()
+        self._query(
+            node,
+            lambda sock: dump(
+                sock, self._buffer, node.index, index, ends, ports, strange, strays, connections_only=known
+            ),
+        )
+        self._listening[node.name] = asked, ports
+        return ports
+
+    def _query(self, node: WatchedNode, ask: Callable[[socket.socket], R]) -> R:
+        """Run a sock_diag query in the node's namespace. Raises Refused."""
+        current = self._nodes.get(node.name)  # the node may have been replaced
+        if node.name not in self._kept:
+            self._kept[node.name] = open_diag_socket(self._nodes, current)
+        try:
+            return ask(self._kept[node.name])
+        except Refused:
+            self._kept.pop(node.name).close()  # it may hold a partial response
+            raise
+
+    def _exclude_own(self, ends: dict[End, tuple[int, int]]) -> None:
+        if self._nodes.own:
+            index = {n.name: n.index for n in self._nodes}
+            own = {(index[name], port.to_bytes(2, "big")) for name, port in self._nodes.own if name in index}
+            ours = [
+                (here, port, there, peer_port)
+                for here, port, there, peer_port in ends
+                if (node_of(here), port) in own or (node_of(there), peer_port) in own
+            ]
+            for end in ours:
+                del ends[end]

@@ -1,0 +1,1 @@
+"""Following and searching nodes' logs."""

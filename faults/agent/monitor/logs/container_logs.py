@@ -1,0 +1,135 @@
+"""Locating container runtime log files, and parsing their CRI and Docker JSON entries."""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+from datetime import datetime
+from glob import glob
+from typing import NamedTuple
+
+DOCKER_PIECE = 1 << 14
+"""The size in bytes at which Docker splits long lines."""
+_MOST_LINKS = 40
+_CRI = re.compile(rb"\d{4}-\d\d-\d\dT\S+ (stdout|stderr) ([PF])(?::\S*)? ")
+_STAMP = re.compile(r"(.{19})(\.\d+)?(Z|[+-]\d\d:\d\d)")
+_ESCAPE = re.compile(rb"\x1b(?:\[[0-?]*[ -/]*[@-~]|\][^\x07\x1b\n]*(?:\x07|\x1b\\)|[ -/]*[0-~])")
+_ROOT = re.compile(r"(/proc/\d+/root)(/.*)")
+
+
+class Entry(NamedTuple):
+    """A fragment of a log line, and whether it ends the line.
+
+    The fragments of a line share a ``stream``, and may be interleaved with those of another stream.
+    """
+
+    stream: str
+    text: bytes
+    ends: bool
+    stamp: str = ""
+
+
+def strip_escapes(text: bytes) -> bytes:
+    """Remove terminal escape sequences, such as colour codes, and carriage returns at the ends of lines."""
+    if b"\x1b" in text:
+        text = _ESCAPE.sub(b"", text)
+    return text.replace(b"\r\n", b"\n").rstrip(b"\r") if b"\r" in text else text
+
+
+def may_be_framed(lines: bytes) -> bool:
+    """Check cheaply whether any of these lines could be an entry of a container runtime."""
+    return b" stdout " in lines or b" stderr " in lines or b'{"log":"' in lines
+
+
+def parse_timestamp(stamp: str) -> float | None:
+    """Convert an entry's RFC 3339 timestamp to Unix time; return None if it is not valid."""
+    parts = _STAMP.fullmatch(stamp)
+    if parts is None:
+        return None
+    try:
+        whole = datetime.fromisoformat(parts[1] + parts[3].replace("Z", "+00:00"))
+    except ValueError:
+        return None
+    return whole.timestamp() + float(parts[2] or 0)
+
+
+def read(line: bytes) -> Entry:
+    """Parse a CRI or Docker log entry. Return any other line unchanged, as a complete entry.
+
+    The CRI format is ``TIME stdout|stderr TAGS TEXT``. The first tag is P for a partial line or F for the
+    final fragment; further tags may follow after a colon. containerd also writes P if a program exits without
+    a final newline.
+
+    Docker writes ``{"log": …, "stream": …, "time": …}``, and a partial line has no newline in ``log``. A
+    program's last output may lack the newline too, and the next start appends to the same file. So a fragment
+    shorter than ``DOCKER_PIECE`` also ends its line.
+    """
+    cri = _CRI.match(line)
+    if cri:
+        return Entry(
+            cri[1].decode(), line[cri.end() :], cri[2] == b"F", line[: cri.start(1) - 1].decode("latin-1")
+        )
+    if line.startswith(b'{"log":"') and b'","stream":"std' in line:
+        try:
+            kept = json.loads(line)
+            text = str(kept["log"]).encode("utf-8", "replace")
+        except ValueError:
+            return Entry("", line, True)
+        ends = text.endswith(b"\n") or len(text) < DOCKER_PIECE
+        return Entry(str(kept.get("stream", "")), text.rstrip(b"\n"), ends, str(kept.get("time", "")))
+    return Entry("", line, True)
+
+
+def resolve_symlinks(path: str) -> str:
+    """Resolve the symlinks of a ``/proc/PID/root/…`` path within that process's root.
+
+    The kernel would resolve absolute symlinks against the agent's root. cri-dockerd links each pod's log to
+    Docker's file, and hosts may link ``/var/log`` or ``/var/lib/docker`` to another disk.
+    """
+    below = _ROOT.fullmatch(path)
+    if below is None:
+        return path
+    root, todo, done = below[1], below[2].split("/")[::-1], ""
+    links = 0
+    while todo:
+        name = todo.pop()
+        if name in ("", "."):
+            continue
+        if name == "..":
+            done = os.path.dirname(done).rstrip("/")
+            continue
+        try:
+            target = os.readlink(f"{root}{done}/{name}")
+        except OSError:
+            done += f"/{name}"
+            continue
+        links += 1
+        if links > _MOST_LINKS:
+            return path
+        done = "" if target.startswith("/") else done
+        todo += target.split("/")[::-1]
+    return root + done
+
+
+def files(path: str) -> list[str]:
+    """Return the resolved files that match a glob, oldest first by the runtime's numbering."""
+    if "*" not in path:
+        return [resolve_symlinks(path)]
+    folder, _, _ = path.partition("*")
+    folder = folder.rpartition("/")[0]
+    found = glob(resolve_symlinks(folder) + path[len(folder) :])
+    return [resolve_symlinks(one) for one in sorted(found, key=lambda name: (len(name), name))]
+
+
+def size(path: str) -> int:
+    """Return the total size in bytes of the files that match a glob."""
+    return sum(map(size_of, files(path)))
+
+
+def size_of(file: str) -> int:
+    """Return a file's size in bytes, or 0 if it is inaccessible."""
+    try:
+        return os.stat(file).st_size
+    except OSError:
+        return 0

@@ -1,0 +1,199 @@
+"""Splitting log bytes into lines and matching patterns against them."""
+
+from __future__ import annotations
+
+import re
+import signal
+import threading
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager, nullcontext
+from typing import Any, NamedTuple
+
+from faults.agent.excerpt import excerpt
+from faults.agent.monitor.logs import container_logs
+from faults.agent.reply import Refused
+
+MAX_LINE = 1 << 22
+"""Longer lines are searched in overlapping parts."""
+_OVERLAP = 1 << 16
+_CUT = b"\0"
+"""Marks where a long line was cut, so that ``^`` and ``$`` do not match there."""
+_SEARCH_CPU_S = 0.5
+_EXCERPT = 500
+_LITERAL = re.compile(r"(?:[^\\.^$*+?{}\[\]|()]|\\\W)*")
+_SINGLE_LINE_ONLY = re.compile(r"\\[AZzWD]|\[\^|\(\?(?!:|P<|i\))|[*+?}]\+")
+"""Constructs that make a search of many lines at once wrong (anchors, lookarounds) or slow."""
+_LEADING_WILDCARD = re.compile(r"^(\(\?[a-z]+\))?\.\*\??(?![+?])")
+
+
+class Interval(NamedTuple):
+    """The time in which something was written, in monotonic seconds."""
+
+    start: float
+    end: float
+
+
+class Block(NamedTuple):
+    """Lines that were written in one interval, joined by line feeds."""
+
+    text: bytes
+    written: Interval
+    matched: set[str]
+    """Patterns that were already reported for this text; the searcher adds to it."""
+    stamp: str = ""
+    """The container runtime's timestamp."""
+    cut: bool = False
+    """Whether this is a part of a line longer than ``MAX_LINE``."""
+
+
+class Pattern:
+    """A compiled pattern. ``facts``: its groups are facts, so only the latest values matter."""
+
+    def __init__(self, source: str, *, facts: bool = False) -> None:
+        self.facts = facts
+        self.regex = re.compile(source)
+        if not facts:  # a leading .* matches the same lines, in quadratic time
+            self.regex = re.compile(_LEADING_WILDCARD.sub(r"\1", source))
+        self._any_line = None if _SINGLE_LINE_ONLY.search(source) else re.compile(self.regex.pattern, re.M)
+        self.literal = re.sub(r"\\(\W)", r"\1", source) if _LITERAL.fullmatch(source) else None
+        self.raw = bool(re.search(r"\x1b|\\(x1b|033|u001b|r)|\\\[[\d;]+m", source, re.IGNORECASE))
+        """Whether the pattern itself contains colour codes or a carriage return."""
+
+    def lines(self, text: str) -> list[str]:
+        """Return the matching lines. Raises TimeoutError if the expression backtracks for too long."""
+        literal = self.literal
+        if literal is not None:
+            return [line for line in text.split("\n") if literal in line] if literal in text else []
+        if self._any_line and not self._any_line.search(text):
+            return []
+        return list(filter(self.regex.search, text.split("\n")))
+
+    def excerpt(self, line: str) -> str:
+        """Shorten a matching line. Facts keep the whole match, because the runner extracts the groups."""
+        match = self.regex.search(line) if self.facts and len(line) > _EXCERPT else None
+        return excerpt(line, _EXCERPT + (min(match.end(), _OVERLAP) if match else 0))
+
+
+def compile_patterns(described: Mapping[str, Any]) -> dict[str, Pattern]:
+    """Compile ``{id: {"text": …} | {"match": …} | "regex"}``. Raises Refused for anything else."""
+    out = {}
+    for name, pattern in described.items():
+        if isinstance(pattern, str):
+            pattern = {"match": pattern}
+        try:
+            source = re.escape(str(pattern["text"])) if "text" in pattern else str(pattern["match"])
+            out[name] = Pattern(source, facts=bool(pattern.get("facts")))
+        except (KeyError, TypeError):
+            raise Refused(f"pattern {name}: give a 'text' or a 'match'") from None
+        except re.error as error:
+            raise Refused(f"pattern {name}: not a regular expression: {error}") from None
+    return out
+
+
+def search(block: Block, patterns: Mapping[str, Pattern]) -> Iterator[tuple[str, Sequence[str] | None]]:
+    """Yield each pattern that matches, with its lines; with None if the block could not be searched."""
+    text = container_logs.strip_escapes(block.text).decode("utf-8", "replace")
+    for name, pattern in patterns.items():
+        if name in block.matched:
+            continue
+        try:
+            with _cpu_limit() if pattern.literal is None else nullcontext():
+                lines = pattern.lines(text)
+                if pattern.raw and not lines:
+                    lines = pattern.lines(block.text.decode("utf-8", "replace"))
+        except TimeoutError:
+            yield name, None
+            continue
+        if lines:
+            block.matched.add(name)
+            yield name, lines
+        elif block.cut and pattern.literal is None:
+            yield name, None
+
+
+@contextmanager
+def _cpu_limit() -> Iterator[None]:
+    """Interrupt a search with TimeoutError: heartbeats and samples share this thread."""
+    if threading.current_thread() is not threading.main_thread():
+        yield
+        return
+
+    def expired(*_: object) -> None:
+        raise TimeoutError
+
+    signal.signal(signal.SIGVTALRM, expired)
+    signal.setitimer(signal.ITIMER_VIRTUAL, _SEARCH_CPU_S)
+    try:
+        yield
+    finally:
+        signal.setitimer(signal.ITIMER_VIRTUAL, 0)
+
+
+class _Partial:
+    """A line whose end has not been read yet."""
+
+    def __init__(self) -> None:
+        self.text = b""
+        self.unsearched: Interval | None = None
+        self.matched: set[str] = set()
+
+    def add(self, text: bytes, written: Interval) -> Interval:
+        self.text += text
+        self.unsearched = Interval((self.unsearched or written).start, written.end)
+        return self.unsearched
+
+
+class Splitter:
+    """Turns the bytes of one file into blocks of lines, without a container runtime's framing."""
+
+    def __init__(self) -> None:
+        self._rest = _Partial()
+        self._streams: dict[str, _Partial] = {}
+        """Lines that the runtime continues in a later entry."""
+
+    def feed(self, data: bytes, written: Interval) -> Iterator[Block]:
+        """Yield the lines that ``data`` completes."""
+        if self._rest.text and b"\n" in data:
+            end, _, data = data.partition(b"\n")
+            first, self._rest = self._rest, _Partial()
+            whole = first.add(end, written)
+            yield from self._entry(first.text, whole, first.matched)
+        lines, newline, rest = data.rpartition(b"\n")
+        if container_logs.may_be_framed(lines):
+            for line in lines.split(b"\n"):
+                yield from self._entry(line, written, set())
+        elif newline:
+            yield Block(lines, written, set())
+        if rest:
+            yield from _extend(self._rest, rest, written)
+
+    def _entry(self, line: bytes, written: Interval, matched: set[str]) -> Iterator[Block]:
+        entry = container_logs.read(line)
+        if not entry.ends:
+            yield from _extend(self._streams.setdefault(entry.stream, _Partial()), entry.text, written)
+        elif begun := self._streams.pop(entry.stream, None):
+            whole = begun.add(entry.text, written)
+            yield Block(begun.text, whole, begun.matched | matched)
+        else:
+            yield Block(entry.text, written, matched, entry.stamp)
+
+    def unsearched_since(self) -> float:
+        """Return the earliest time at which an unsearched partial line may have been written."""
+        waiting = (p.unsearched for p in (self._rest, *self._streams.values()))
+        return min((written.start for written in waiting if written), default=float("inf"))
+
+    def flush(self, before: float) -> Iterator[Block]:
+        """Yield partial lines begun before a time: a program that dies does not finish its last line."""
+        for partial in (self._rest, *self._streams.values()):
+            written = partial.unsearched
+            if written and written.start <= before:
+                partial.unsearched = None
+                text = container_logs.read(partial.text).text if partial is self._rest else partial.text
+                yield Block(text, written, partial.matched)
+
+
+def _extend(partial: _Partial, text: bytes, written: Interval) -> Iterator[Block]:
+    whole = partial.add(text, written)
+    if len(partial.text) > MAX_LINE:
+        yield Block(partial.text + _CUT, whole, partial.matched, cut=True)
+        partial.text, partial.unsearched = _CUT + partial.text[-_OVERLAP:], written

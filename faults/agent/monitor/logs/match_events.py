@@ -1,0 +1,88 @@
+"""Turning matching lines into a bounded number of ``line`` and ``log_gap`` events."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+from typing import Any
+
+from faults.agent.monitor.logs.line_matching import Interval, Pattern
+
+BURST = 10
+"""Lines of one node and pattern that are reported one by one, before batching starts."""
+_BATCH_S = 1.0
+
+
+@dataclass
+class _Batch:
+    text: str
+    first: Interval
+    last: Interval
+    count: int = 0
+
+
+class Matches:
+    """Rate-limits each node and pattern separately, so that one flood hides no other match."""
+
+    def __init__(self, emit: Callable[[dict[str, Any]], None]) -> None:
+        self._emit = emit
+        self._sent: Counter[tuple[str, str]] = Counter()
+        self._batches: dict[tuple[str, str], _Batch] = {}
+        self._facts: dict[tuple[str, str, tuple[bool, ...]], tuple[str, Interval]] = {}
+        self._gaps: dict[tuple[str, str, str | None], Interval] = {}
+
+    def add(self, node: str, name: str, pattern: Pattern, lines: Sequence[str], written: Interval) -> None:
+        """Report or batch the lines that match one pattern."""
+        if pattern.facts:
+            for match in filter(None, map(pattern.regex.search, lines)):
+                groups = node, name, tuple(group is None for group in match.groups())
+                self._facts.pop(groups, None)  # keep the order of writing
+                self._facts[groups] = pattern.excerpt(match.string), written
+            return
+        key = node, name
+        single = lines[: BURST - self._sent[key]]
+        self._sent[key] += len(single)
+        for line in single:
+            self._line(node, name, pattern.excerpt(line), written)
+        if len(lines) == len(single):
+            return
+        if key in self._batches and written.start - self._batches[key].first.end > _BATCH_S:
+            self._send_batch(key)
+        if key not in self._batches:
+            self._batches[key] = _Batch(pattern.excerpt(lines[len(single)]), written, written)
+        batch = self._batches[key]
+        batch.first, batch.last = min(batch.first, written), max(batch.last, written)
+        batch.count += len(lines) - len(single)
+
+    def gap(self, node: str, written: Interval, cause: str, pattern: str | None = None) -> None:
+        """Record that lines may have been missed, for one pattern or for all."""
+        known = self._gaps.get((node, cause, pattern), written)
+        self._gaps[node, cause, pattern] = Interval(min(known[0], written[0]), max(known[1], written[1]))
+
+    def flush_facts(self) -> None:
+        """Send the latest line for each combination of facts."""
+        for (node, name, _), (text, written) in self._facts.items():
+            self._line(node, name, text, written)
+        self._facts.clear()
+
+    def flush(self) -> None:
+        """Send everything that was held back."""
+        self.flush_facts()
+        self._sent -= Counter(self._sent.keys() - self._batches.keys())
+        for key in list(self._batches):
+            self._send_batch(key)
+        for (node, cause, pattern), (start, end) in self._gaps.items():
+            gap = {"event": "log_gap", "from": start, "at": end, "node": node, "cause": cause}
+            self._emit(gap if pattern is None else {**gap, "pattern": pattern})
+        self._gaps.clear()
+
+    def _send_batch(self, key: tuple[str, str]) -> None:
+        batch = self._batches.pop(key)
+        first, last = batch.first, batch.last
+        widths = {"first_s": round(first.end - first.start, 6), "last_s": round(last.end - last.start, 6)}
+        self._line(key[0], key[1], batch.text, Interval(first.start, last.end), count=batch.count, **widths)
+
+    def _line(self, node: str, name: str, text: str, written: Interval, **batch: float) -> None:
+        when = {"from": written.start, "at": written.end}
+        self._emit({"event": "line", **when, "node": node, "pattern": name, "text": text, **batch})

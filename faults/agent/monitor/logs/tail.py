@@ -1,0 +1,159 @@
+"""Following the nodes' logs for declared patterns, and reporting how far each log has been read."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Iterable, Mapping
+from functools import partial
+from typing import Any
+
+from faults.agent.monitor.event_loop import MonitorLoop, Task
+from faults.agent.monitor.logs import container_logs
+from faults.agent.monitor.logs.line_matching import Block, Interval, Pattern, compile_patterns, search
+from faults.agent.monitor.logs.match_events import Matches
+from faults.agent.monitor.logs.rotation import NodeLog
+
+POLL_S, SLOWEST_POLL_S = 0.05, 0.2
+REPORT_S = 1.0
+UNENDED_S = 1.0
+"""How long to wait for the end of a line before searching it."""
+_POLL_PER_LOG_S = 0.002
+_SLICE_S = 0.003
+"""Shorter than other slices: under a flood, every step of every request waits for one."""
+_STAMP_AGE_S = 30.0
+"""A container's new log file may be linked this long after its first lines were written."""
+
+
+class Tail:
+    """Follows files and emits ``line``, ``log_gap`` and ``log_read`` events."""
+
+    def __init__(
+        self,
+        loop: MonitorLoop,
+        emit: Callable[[dict[str, Any]], None],
+        clock: Callable[[], float] = time.monotonic,
+    ) -> None:
+        self._loop, self._emit, self._clock = loop, emit, clock
+        self._logs: dict[str, NodeLog] = {}
+        self._paths: set[str] = set()
+        self._patterns: dict[str, Pattern] = {}
+        self._matches = Matches(emit)
+        self._running = False
+        self._slice_ends = 0.0
+
+    def follow(
+        self, files: Mapping[str, str], patterns: Mapping[str, Any], *, existing: str = ""
+    ) -> list[str]:
+        """Follow exactly ``{node: path}``, and return the nodes without a readable file. Raises Refused.
+
+        A ``*`` also matches files that appear later. For ``existing``, see ``NodeLog.move``.
+        """
+        self._patterns = compile_patterns(patterns)
+        wanted = {str(node): str(path) for node, path in files.items()}
+        self._paths.clear()
+        self._paths.update(wanted.values())
+        for node in wanted:
+            if node not in self._logs:
+                self._logs[node] = NodeLog(self._clock, partial(self._matches.gap, node), self._paths)
+        for node, log in self._logs.items():
+            if log.path != wanted.get(node, ""):
+                log.move(wanted.get(node, ""), existing)
+                log.poll()
+        if self._logs and not self._running:
+            self._running = True
+            self._loop.task(self._work(), lambda _: None, self._failed)
+        return [node for node in wanted if not self._logs[node].found]
+
+    def close(self) -> None:
+        """Stop following."""
+        while self._logs:
+            self._logs.popitem()[1].close()
+
+    def _failed(self, error: Exception) -> None:
+        self._running = False
+        self.close()  # a chunk may be lost, so no more coverage must be reported
+        self._emit({"event": "problem", "at": self._clock(), "text": f"logs are no longer followed: {error}"})
+
+    def poll(self) -> None:
+        """Date everything that has been written so far, without reading it."""
+        for log in self._logs.values():
+            log.poll()
+
+    def read(self, limit_s: float = float("inf")) -> Task[float]:
+        """Search everything written so far, for at most ``limit_s``; return the time that was reached."""
+        at = self._clock()
+        self.poll()
+        yield from self._read(at, at + limit_s)
+        for node, log in self._logs.items():
+            self._search(node, log.flush(self._clock()))
+        self._report(at)
+        return min([at, *(log.read_until() for log in self._logs.values() if log.has_backlog)])
+
+    def _work(self) -> Task[None]:
+        reported = float("-inf")
+        while self._logs:
+            at = self._clock()
+            due = at + min(max(POLL_S, _POLL_PER_LOG_S * len(self._logs)), SLOWEST_POLL_S)
+            for node in list(self._logs):
+                if node in self._logs:
+                    self._logs[node].poll()
+                yield from self._yield_if_due()
+            yield from self._read(at, due)
+            self._matches.flush_facts()
+            if at - reported >= REPORT_S:
+                reported = at
+                self._report(at)
+            yield due
+        self._running = False
+
+    def _read(self, until: float, deadline: float) -> Task[None]:
+        """Read one chunk of each log in turn, so that a busy log does not hold up the others."""
+        waiting = list(self._logs.items())
+        while waiting:
+            for node, log in waiting:
+                self._search(node, log.read())
+                self._search(node, log.flush(self._clock() - UNENDED_S))
+                yield from self._yield_if_due()
+            if self._clock() >= deadline:
+                return
+            waiting = [(node, log) for node, log in waiting if log.has_backlog and log.read_until() <= until]
+
+    def _yield_if_due(self) -> Task[None]:
+        if self._clock() >= self._slice_ends:
+            yield None
+            self._slice_ends = self._clock() + _SLICE_S
+
+    def _search(self, node: str, blocks: Iterable[Block]) -> None:
+        for block in blocks:
+            for name, lines in search(block, self._patterns):
+                if lines is None:
+                    self._matches.gap(node, block.written, "unsearchable", name)
+                else:
+                    self._matches.add(node, name, self._patterns[name], lines, self._write_time(block))
+
+    def _write_time(self, block: Block) -> Interval:
+        """Prefer the container runtime's timestamp, if it is plausible."""
+        wall = container_logs.parse_timestamp(block.stamp)
+        if wall is not None:
+            at = wall - time.clock_gettime(time.CLOCK_REALTIME) + self._clock()
+            if block.written.start - _STAMP_AGE_S <= at <= block.written.end:
+                return Interval(at, at)
+        return block.written
+
+    def _report(self, at: float) -> None:
+        for node, log in list(self._logs.items()):
+            if not log.path and not log.has_backlog:
+                self._logs.pop(node).close()
+                self._search(node, log.flush(at))
+        self._matches.flush()
+        found = {node: log for node, log in self._logs.items() if log.found}
+        lags = {node: round(at - log.read_until(), 6) for node, log in found.items()}
+        self._emit(
+            {
+                "event": "log_read",
+                "at": at,
+                "nodes": {node: log.bytes_read for node, log in found.items()},
+                "behind": {node: lag for node, lag in lags.items() if lag > 0},
+                "absent": [node for node, log in self._logs.items() if log.path and not log.found],
+            }
+        )

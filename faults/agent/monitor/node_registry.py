@@ -1,0 +1,276 @@
+"""The monitor process's node registry, and sockets in the nodes' network namespaces.
+
+A socket stays in the namespace in which it was created, so the process enters a namespace only to create it.
+The socket then communicates as the node does. It can also reach services on the node's loopback, which link
+faults do not affect.
+"""
+
+from __future__ import annotations
+
+import ctypes
+import errno
+import os
+import socket
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass, replace
+from typing import Any
+
+from faults.agent.ports import Ports
+from faults.agent.reply import Refused
+
+CLONE_NEWNET = 0x40000000
+_PORTS = (9, 19)
+_STEP = 20
+_AWAY = -1
+_libc = ctypes.CDLL(None, use_errno=True)
+
+
+def is_address(text: str) -> bool:
+    """Return whether the text is an IPv4 or IPv6 address literal."""
+    try:
+        socket.inet_pton(socket.AF_INET6 if ":" in text else socket.AF_INET, text)
+    except (OSError, ValueError):
+        return False
+    return True
+
+
+def probe_ports(alike: int) -> list[int]:
+    """Return the heartbeat and scan UDP ports of ``alike`` nodes sharing a namespace and address."""
+    return [base + _STEP * slot for slot in range(alike) for base in _PORTS]
+
+
+class AddressUnavailable(Refused):
+    """The node is unreachable because it currently lacks its namespace or its address."""
+
+
+@dataclass(frozen=True)
+class WatchedNode:
+    """A monitored node.
+
+    ``index`` is its position in the network. ``ns`` is its namespace descriptor (-1 if it has none), and
+    ``identity`` that namespace's device and inode. ``slot`` distinguishes nodes that share a namespace and an
+    address. ``group`` is a container's or pod's cgroup, and ``sandbox`` the PID of a pod's sandbox process,
+    which is not part of the node. ``others`` are secondary addresses of either family; probes use only
+    ``address``. In a shared namespace, ``pids`` attribute connections to the node.
+    """
+
+    name: str
+    index: int
+    address: str
+    ns: int
+    identity: tuple[int, int]
+    slot: int = 0
+    group: str = ""
+    sandbox: int = 0
+    others: tuple[str, ...] = ()
+    pids: tuple[int, ...] = ()
+
+    def port(self, base: int) -> int:
+        """Return the node's UDP port for heartbeats (base 9) or scans (19). 0 (any port) stays 0."""
+        return base + _STEP * self.slot if base else 0
+
+    @property
+    def lacks_namespace(self) -> bool:
+        """Whether it has no network namespace now."""
+        return self.ns == _AWAY
+
+    @property
+    def family(self) -> socket.AddressFamily:
+        """Address family of the node's address."""
+        return socket.AF_INET6 if ":" in self.address else socket.AF_INET
+
+
+def enter(ns: int) -> None:
+    """Move this thread into the network namespace behind the descriptor; raises OSError."""
+    if _libc.setns(ns, CLONE_NEWNET):
+        code = ctypes.get_errno()
+        raise OSError(code, f"cannot enter a node's network namespace: {os.strerror(code)}")
+
+
+class WatchedNodes:
+    """The nodes by name, in order, and the local ports of the monitor process's TCP connections."""
+
+    def __init__(self) -> None:
+        self._home = os.open("/proc/thread-self/ns/net", os.O_RDONLY | os.O_CLOEXEC)
+        self.home = os.fstat(self._home).st_ino
+        """The inode of the monitor process's own network namespace."""
+        self._nodes: dict[str, WatchedNode] = {}
+        self._listeners: list[Callable[[frozenset[str]], None]] = []
+        self.own: set[tuple[str, int]] = set()
+        self.far: dict[str, WatchedNode] = {}
+        """Nodes on other hosts. They have negative indexes and no namespace descriptor."""
+        self.ports: Mapping[str, Ports] = {}
+        """The declared ports of all nodes, including nodes on other hosts."""
+
+    def on_change(self, call: Callable[[frozenset[str]], None]) -> None:
+        """Register a callback for the names of nodes whose namespace or address changes.
+
+        For local nodes it runs before the change. Their sockets become invalid.
+        """
+        self._listeners.append(call)
+
+    def put(self, described: Iterable[dict[str, Any]]) -> None:
+        """Atomically add nodes, replace them by name, or remove them (``"ns": null``).
+
+        Each item is ``{"name", "address", "ns": path}``; the path is opened immediately. ``"away": true``
+        marks a node that temporarily has no namespace and is unreachable. Raises Refused.
+        """
+        described = list(described)
+        fresh: dict[str, tuple[str, int, tuple[int, int]] | None] = {}
+        try:
+            for item in described:
+                fresh[str(item["name"])] = None if item["ns"] is None else self._open_node(item)
+        except BaseException:
+            for made in fresh.values():
+                if made is not None:
+                    _close(made[1])
+            raise
+        changed = frozenset(n for n, made in fresh.items() if n in self._nodes and self._differs(n, made))
+        for call in self._listeners:
+            if changed:
+                call(changed)
+        for name, made in fresh.items():
+            old = self._nodes.get(name)
+            if old is not None and name not in changed and made is not None:
+                _close(made[1])
+                continue
+            if old is not None:
+                _close(old.ns)
+            if made is None:
+                self._nodes.pop(name, None)
+            else:
+                address, ns, identity = made
+                index = old.index if old is not None else self._next_index()
+                self._nodes[name] = WatchedNode(
+                    name, index, address, ns, identity, self._slot(name, address, identity)
+                )
+        for item in described:
+            if old := self._nodes.get(str(item["name"])):
+                group, sandbox = str(item.get("group", "")), int(item.get("sandbox", 0))
+                others = tuple(map(str, item.get("others") or ()))
+                pids = tuple(map(int, item.get("pids") or ()))
+                self._nodes[old.name] = replace(old, group=group, sandbox=sandbox, others=others, pids=pids)
+
+    def put_remote(self, addresses: Mapping[str, Sequence[str]]) -> None:
+        """Replace the nodes on other hosts (name → addresses)."""
+        fresh: dict[str, WatchedNode] = {}
+        for name, (address, *others) in addresses.items():
+            slot = sum(n.address == address for n in fresh.values())
+            fresh[name] = WatchedNode(
+                name, -1 - len(fresh), address, _AWAY, (0, 0), slot, others=tuple(others)
+            )
+        before, self.far = self.far, fresh
+        changed = frozenset(n for n in before.keys() | fresh.keys() if before.get(n) != fresh.get(n))
+        for call in self._listeners:
+            if changed:
+                call(changed)
+
+    def _slot(self, name: str, address: str, identity: tuple[int, int]) -> int:
+        taken = {n.slot for n in self if n.name != name and (n.address, n.identity) == (address, identity)}
+        return next(i for i in range(len(taken) + 1) if i not in taken)
+
+    def _next_index(self) -> int:
+        return max((n.index for n in self._nodes.values()), default=-1) + 1
+
+    def _differs(self, name: str, made: tuple[str, int, tuple[int, int]] | None) -> bool:
+        old = self._nodes[name]
+        return made is None or (old.address, old.identity) != (made[0], made[2])
+
+    @staticmethod
+    def _open_node(item: dict[str, Any]) -> tuple[str, int, tuple[int, int]]:
+        name, address, path = str(item["name"]), str(item["address"]), str(item["ns"])
+        if not is_address(address):
+            raise Refused(f"node {name}: {address!r} is not an IP address")
+        if item.get("away"):
+            return address, _AWAY, (0, 0)
+        try:
+            ns = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
+        except OSError as error:
+            raise Refused(
+                f"node {name}: cannot open its network namespace {path}: {error.strerror}", "missing"
+            ) from None
+        status = os.fstat(ns)
+        return address, ns, (status.st_dev, status.st_ino)
+
+    def ports_of(self, name: str) -> Ports:
+        """Return a node's declared ports."""
+        return self.ports.get(name, {})
+
+    def describe(self) -> list[dict[str, Any]]:
+        """Return all nodes in the format of ``put``, for a child process."""
+        us = os.getpid()
+        return [
+            {"name": n.name, "address": n.address, "ns": f"/proc/{us}/fd/{n.ns}", "away": n.lacks_namespace}
+            for n in self
+        ]
+
+    def __len__(self) -> int:
+        return len(self._nodes)
+
+    def __iter__(self) -> Iterator[WatchedNode]:
+        return iter(self._nodes.values())
+
+    def get(self, name: str) -> WatchedNode:
+        """Return a node by name. Raises Refused if it is unknown."""
+        node = self._nodes.get(name)
+        if node is None:
+            raise Refused(f"no node is named {name!r}", "missing")
+        return node
+
+    def select(self, names: Iterable[str] | None) -> list[WatchedNode]:
+        """Return the named nodes (None: all) in network order. Raises Refused for an unknown name."""
+        found = list(self) if names is None else [self.get(n) for n in dict.fromkeys(names)]
+        return sorted(found, key=lambda n: n.index)
+
+    @contextmanager
+    def inside(self, node: WatchedNode) -> Iterator[None]:
+        """Enter the node's network namespace for the duration of the context. Raises Refused."""
+        if node.lacks_namespace:
+            raise AddressUnavailable(f"node {node.name} has no network namespace now", "failed")
+        try:
+            enter(node.ns)
+        except OSError as error:
+            raise Refused(f"node {node.name}: {error.strerror}", "failed") from None
+        try:
+            yield
+        finally:
+            enter(self._home)
+
+    def open(self, node: WatchedNode, family: int, kind: int, protocol: int = 0) -> socket.socket:
+        """Create a non-blocking socket in the node's namespace."""
+        with self.inside(node):
+            return socket.socket(family, kind | socket.SOCK_NONBLOCK | socket.SOCK_CLOEXEC, protocol)
+
+    def udp(self, node: WatchedNode, port: int, purpose: str) -> socket.socket:
+        """Create a UDP socket bound to the node's address and ``node.port(port)``.
+
+        Raises Refused if the port is in use, and Unaddressed if the address is missing.
+        """
+        sock = self.open(node, node.family, socket.SOCK_DGRAM)
+        try:
+            sock.bind((node.address, node.port(port)))
+        except OSError as error:
+            sock.close()
+            if error.errno == errno.EADDRNOTAVAIL:
+                raise AddressUnavailable(
+                    f"node {node.name} does not currently have the address {node.address}", "failed"
+                ) from None
+            raise Refused(
+                f"node {node.name}: UDP port {node.port(port)} is needed for {purpose} but is in use: "
+                f"{error.strerror}",
+                "failed",
+            ) from None
+        return sock
+
+    def close(self) -> None:
+        """Close all namespace descriptors."""
+        for node in self:
+            _close(node.ns)
+        self._nodes.clear()
+        os.close(self._home)
+
+
+def _close(ns: int) -> None:
+    if ns != _AWAY:
+        os.close(ns)

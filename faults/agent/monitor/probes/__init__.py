@@ -1,0 +1,1 @@
+"""Active network probes: heartbeats, reachability scans, link measurements and DNS."""

@@ -1,0 +1,218 @@
+"""DNS probes: A queries over UDP from a node's namespace, to check whether responses reach it.
+
+If no server is given, the monitor process runs a temporary server on the node's loopback. DNS faults drop its
+responses too, so no real server is needed. Any response counts, including NXDOMAIN; ``why`` gives the
+response code. Each query is sent up to three times, to tolerate packet loss.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import random
+import select
+import socket
+import struct
+from collections.abc import Callable, Iterable
+from time import monotonic
+from typing import Any
+
+from faults.agent.monitor.event_loop import MonitorLoop, MonitorTimer
+from faults.agent.monitor.node_registry import WatchedNode, WatchedNodes
+from faults.agent.reply import Refused
+
+PORT = 53
+_HEAD = struct.Struct(">HHHHHH")
+_RECURSE = 0x0100
+_ANSWER = 0x8000
+_A_IN = b"\0\1\0\1"
+_TRIES = 3
+_MOST = 64
+_CODES = {
+    0: "ok",
+    1: "format error",
+    2: "server failure",
+    3: "no such name",
+    4: "not implemented",
+    5: "refused",
+}
+
+Outcome = dict[str, Any]
+
+
+def resolve(
+    loop: MonitorLoop,
+    nodes: WatchedNodes,
+    node: WatchedNode,
+    hosts: Iterable[str],
+    server: str | None,
+    timeout: float,
+    done: Callable[[dict[str, Outcome]], Any],
+) -> None:
+    """Query ``server`` (address or address:port; None: a temporary server) for every host.
+
+    ``done`` receives ``{host: {"answered", "why"}}``. Raises Refused.
+    """
+    questions = {host: _encode_name(host) for host in dict.fromkeys(hosts)}
+    if not 1 <= len(questions) <= _MOST:
+        raise Refused(f"resolve: between 1 and {_MOST} hosts can be queried at once")
+    outcomes: dict[str, Outcome] = {}
+
+    def settled(host: str, outcome: Outcome) -> None:
+        outcomes[host] = outcome
+        if len(outcomes) == len(questions):
+            if own is not None:
+                own.close()
+            done({h: outcomes[h] for h in questions})
+
+    own = _Server(loop, nodes, node) if server is None else None
+    to = own.place if own is not None else _parse_server(server or "")
+    asked: list[_DnsQuery] = []
+    try:
+        for host, name in questions.items():
+            asked.append(_DnsQuery(loop, nodes, node, to, name, lambda o, h=host: settled(h, o)))  # type: ignore[misc]
+    except BaseException:
+        for one in asked:
+            one.close()
+        if own is not None:
+            own.close()
+        raise
+    for one in asked:
+        one.begin(timeout)
+
+
+class _Server:
+    """A DNS server on the node's loopback that always replies NOERROR, without records.
+
+    Raises Refused.
+    """
+
+    def __init__(self, loop: MonitorLoop, nodes: WatchedNodes, node: WatchedNode) -> None:
+        self._loop = loop
+        self.place = f"127.{random.randint(1, 254)}.{random.randint(1, 254)}.53", PORT
+        self._sock = nodes.open(node, socket.AF_INET, socket.SOCK_DGRAM)
+        try:
+            self._sock.bind(self.place)
+        except OSError as error:
+            self._sock.close()
+            raise Refused(
+                f"node {node.name}: cannot start a DNS server on its loopback interface: {error.strerror}",
+                "failed",
+            ) from None
+        loop.watch(self._sock.fileno(), select.EPOLLIN, lambda _: self._answer())
+
+    def _answer(self) -> None:
+        with contextlib.suppress(OSError):  # the client retries
+            data, who = self._sock.recvfrom(4096)
+            if len(data) > _HEAD.size:
+                number, *_ = _HEAD.unpack_from(data)
+                self._sock.sendto(
+                    _HEAD.pack(number, _ANSWER | _RECURSE, 1, 0, 0, 0) + data[_HEAD.size :], who
+                )
+
+    def close(self) -> None:
+        """Stop the server."""
+        self._loop.forget(self._sock.fileno())
+        self._sock.close()
+
+
+class _DnsQuery:
+    """A DNS query in flight."""
+
+    def __init__(
+        self,
+        loop: MonitorLoop,
+        nodes: WatchedNodes,
+        node: WatchedNode,
+        to: tuple[str, int],
+        name: bytes,
+        done: Callable[[Outcome], None],
+    ) -> None:
+        self._loop, self._to, self._done = loop, to, done
+        family = socket.AF_INET6 if ":" in to[0] else socket.AF_INET
+        self._number = int.from_bytes(os.urandom(2), "big")
+        self._question = name + _A_IN
+        self._timers: list[MonitorTimer] = []
+        self._why = "timeout"
+        try:
+            self._sock = nodes.open(node, family, socket.SOCK_DGRAM)
+        except OSError as error:
+            raise Refused(f"node {node.name}: {error.strerror}", "failed") from None
+
+    def begin(self, timeout: float) -> None:
+        """Send the query with retries, for at most ``timeout`` seconds."""
+        now = monotonic()
+        with contextlib.suppress(OSError):  # the send will report the failure
+            self._sock.connect(self._to)  # to receive ICMP port-unreachable errors
+        self._loop.watch(self._sock.fileno(), select.EPOLLIN, lambda _: self._ready())
+        self._timers = [
+            *(self._loop.at(now + timeout * i / _TRIES, self._send) for i in range(_TRIES)),
+            self._loop.at(now + timeout, lambda: self._end(False, self._why)),
+        ]
+
+    def _send(self) -> None:
+        head = _HEAD.pack(self._number, _RECURSE, 1, 0, 0, 0)
+        try:
+            self._sock.send(head + self._question)
+        except ConnectionRefusedError:
+            self._why = "no DNS server is listening"
+        except OSError:
+            self._why = "unreachable"
+
+    def _ready(self) -> None:
+        try:
+            data = self._sock.recv(4096)
+        except ConnectionRefusedError:
+            self._why = "no DNS server is listening"
+            return
+        except OSError:
+            return
+        if len(data) < _HEAD.size:
+            return
+        number, flags, *_ = _HEAD.unpack_from(data)
+        if number != self._number or not flags & _ANSWER:
+            return
+        self._end(True, _CODES.get(flags & 15, f"code {flags & 15}"))
+
+    def _end(self, answered: bool, why: str) -> None:
+        self.close()
+        self._done({"answered": answered, "why": why})
+
+    def close(self) -> None:
+        """Cancel the retries and close the socket."""
+        for timer in self._timers:
+            timer.cancel()
+        if self._timers:
+            self._loop.forget(self._sock.fileno())
+        self._sock.close()
+
+
+def _parse_server(server: str) -> tuple[str, int]:
+    """Parse an address and an optional port (default 53). Raises Refused."""
+    host, port = server, str(PORT)
+    if server.startswith("[") and "]" in server:
+        host, _, rest = server[1:].partition("]")
+        port = rest.lstrip(":") or port
+    elif server.count(":") == 1:
+        host, _, port = server.partition(":")
+    try:
+        socket.inet_pton(socket.AF_INET6 if ":" in host else socket.AF_INET, host)
+        if not 1 <= int(port) <= 65535:
+            raise ValueError
+    except (OSError, ValueError):
+        raise Refused(f"resolve: {server!r} is not the address of a name server") from None
+    return host, int(port)
+
+
+def _encode_name(host: str) -> bytes:
+    """Encode a host name in DNS wire format. Raises Refused."""
+    try:
+        labels = [
+            label.encode("idna") if not label.isascii() else label.encode()
+            for label in host.rstrip(".").split(".")
+        ]
+    except UnicodeError:
+        labels = [b""]
+    if not all(0 < len(label) < 64 for label in labels) or sum(map(len, labels)) + len(labels) > 254:
+        raise Refused(f"resolve: {host!r} is not a host name")
+    return b"".join(bytes([len(label)]) + label for label in labels) + b"\0"

@@ -1,0 +1,101 @@
+"""The packet format and per-pair statistics of link measurements. Callers supply timestamps."""
+
+from __future__ import annotations
+
+import struct
+import zlib
+from collections.abc import Iterable
+from dataclasses import dataclass, field
+from typing import Any
+
+HEAD = struct.Struct(">8sIId")
+"""The header: measurement ID, pair index, sequence number, send time in seconds."""
+_COPIES = 3  # header copies, so that a corrupted packet can still be identified
+_STEP = HEAD.size + 4
+LEAST = _COPIES * _STEP
+"""The smallest packet, in bytes."""
+_SKIPPED = 0.4  # initial fraction of a packet train to ignore: the token bucket may still be full
+_QUANTILES = {"min": 0.0, "median": 0.5, "p90": 0.9, "max": 1.0}
+
+
+@dataclass
+class Flow:
+    """The packets sent and received for one ordered pair. Times are monotonic seconds."""
+
+    index: int
+    a: str
+    b: str
+    sent: int = 0
+    unsent: int = 0
+    came: dict[int, int] = field(default_factory=dict)  # number → copies
+    order: list[int] = field(default_factory=list)  # sequence numbers in order of first arrival
+    delays: list[tuple[float, float]] = field(default_factory=list)  # (arrival, delay)
+    corrupted: int = 0
+    train: list[tuple[float, int]] = field(default_factory=list)  # (arrival, bytes at IP level)
+    offered: float | None = None
+
+    def record_arrival(self, data: bytes, head: bytes, number: int, sent: float, now: float) -> None:
+        """Record the arrival of a packet of the steady stream."""
+        self.came[number] = self.came.get(number, 0) + 1
+        if self.came[number] == 1:
+            self.order.append(number)
+            self.delays.append((now, now - sent))
+            self.corrupted += data != packet(head, len(data))
+
+    def statistics(self, stalls: Iterable[tuple[float, float]]) -> dict[str, Any]:
+        """Return the statistics for the reply, ignoring delays read during ``stalls`` (from, to)."""
+        believed = sorted(d for at, d in self.delays if not any(a <= at <= b for a, b in stalls))
+        late = len(believed) < len(self.delays) / 2
+        return {
+            "sent": self.sent,
+            "received": len(self.came),
+            "duplicated": sum(copies > 1 for copies in self.came.values()),
+            "reordered": self._count_reordered(),
+            "corrupted": self.corrupted,
+            "delay_s": {k: None if late else _rounded(quantile(believed, q)) for k, q in _QUANTILES.items()},
+            "rate_bit_s": _throughput(self.train),
+            "offered_bit_s": None if self.offered is None else round(self.offered),
+            "doubt": "this machine was too busy to read the probe packets in time" if late else None,
+        }
+
+    def _count_reordered(self) -> int:
+        """Count reordered packets: those that arrived before a packet sent earlier."""
+        least, found = float("inf"), 0
+        for number in reversed(self.order):
+            found += number > least
+            least = min(least, number)
+        return found
+
+
+def packet(head: bytes, size: int) -> bytes:
+    """Build a packet of ``size`` bytes whose content is determined by its header."""
+    return ((head + zlib.crc32(head).to_bytes(4, "big")) * _COPIES).ljust(size, b"\0")
+
+
+def parse_header(data: bytes) -> bytes | None:
+    """Return the first header copy with a valid CRC, or None if there is none."""
+    for start in range(0, LEAST, _STEP):
+        head, check = data[start : start + HEAD.size], data[start + HEAD.size : start + _STEP]
+        if len(check) == 4 and zlib.crc32(head) == int.from_bytes(check, "big"):
+            return head
+    return None
+
+
+def quantile(ordered: list[float], q: float) -> float | None:
+    """Return the ``q`` quantile of a sorted list, or None if the list is empty."""
+    return ordered[min(len(ordered) - 1, int(q * len(ordered)))] if ordered else None
+
+
+def _throughput(train: list[tuple[float, int]]) -> int | None:
+    """Return a packet train's throughput in bit/s, excluding the initial token bucket burst."""
+    if not train:
+        return None
+    since = train[0][0] + _SKIPPED * (train[-1][0] - train[0][0])
+    kept = [(at, size) for at, size in train if at >= since]
+    if len(kept) < 5 or kept[-1][0] <= kept[0][0]:
+        return None
+    return round(8 * sum(size for _, size in kept[1:]) / (kept[-1][0] - kept[0][0]))
+
+
+def _rounded(value: float | None) -> float | None:
+    return None if value is None else round(value, 6)

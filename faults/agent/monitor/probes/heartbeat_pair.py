@@ -1,0 +1,146 @@
+"""The pending heartbeats of one watched pair, evaluated in send order. This module does no I/O.
+
+For a sender on another host, expected heartbeats are extrapolated from the known rate and from the sequence
+numbers and send times (on the sender's clock) of received heartbeats. A missing heartbeat may then never have
+been sent. The runner resolves that with the sender's ``sending`` events.
+"""
+
+from __future__ import annotations
+
+import random
+from collections import deque
+from collections.abc import Callable, Iterator
+
+from faults.agent.monitor.probes.port_packets import Path, PortProbe
+
+LOST_AFTER_S = 0.25
+_EARLY_S = 0.005  # tolerance for tick jitter, which would otherwise postpone a timeout by a whole tick
+
+
+class Heartbeat:
+    """A heartbeat's send time (None if unknown), also in the monitor process's stall-free own time."""
+
+    __slots__ = ("arrived", "cut", "doubt", "own", "sent")
+
+    def __init__(self, sent: float | None, own: float, cut: bool = False) -> None:
+        self.sent, self.own, self.cut = sent, own, cut
+        self.arrived = self.doubt = False
+
+
+class Pair:
+    """Heartbeats from ``a`` to ``b``. With a ``way``, they probe a port of one of the nodes.
+
+    ``patience`` is (extra delay allowed in seconds, consecutive losses that mean unreachable).
+    """
+
+    __slots__ = (
+        *("a", "b", "destination", "due", "first", "key", "missing", "next_sent", "path", "row", "sequence"),
+        *("cut", "since", "slack", "through", "waiting", "way"),
+    )
+
+    def __init__(
+        self, mark: str | int, a: str, b: str, patience: tuple[float, int], way: PortProbe | None = None
+    ) -> None:
+        self.a, self.b, self.way = a, b, way
+        which = "" if way is None else f" {way.port} {way.name}"
+        self.key = random.Random(f"{mark} {a} {b}{which}").getrandbits(64)
+        """The pair's ID in heartbeats. All hosts derive the same ID from the same ``mark``."""
+        self.destination = ("", 0)
+        self.path: Path | None = None
+        self.slack, self.row = patience
+        self.cut = False
+        """Whether a fault drops these heartbeats now. Their loss is then reported whatever ``row`` is."""
+        self.missing = 0  # consecutive losses, up to the last evaluated heartbeat
+        self.since: float | None = None  # sending time of the first of them
+        self.sequence = 0  # of the next heartbeat
+        self.first = 0  # sequence number of the oldest pending heartbeat
+        self.waiting: deque[Heartbeat] = deque()
+        self.through: bool | None = None
+        self.due = 0.0  # when a remote sender's next heartbeat is due, in own time
+        self.next_sent: float | None = None  # the same, on the sender's clock
+
+    @property
+    def protocol(self) -> int:
+        """The IP protocol of a port probe, or 0 for ordinary UDP heartbeats."""
+        return 0 if self.way is None else self.way.protocol
+
+    def event_fields(self) -> dict[str, object]:
+        """Return the event fields that identify this pair."""
+        if self.way is None:
+            return {"event": "beat", "pair": [self.a, self.b]}
+        which = {"port": self.way.port, "way": self.way.name}
+        return {"event": "port_beat", "pair": [self.a, self.b], **which}
+
+    def forget(self) -> None:
+        """Discard the pending heartbeats."""
+        self.first, self.missing = self.sequence, 0
+        self.waiting.clear()
+
+    def sent(self, at: float, own: float) -> Heartbeat:
+        """Record a heartbeat sent from this host."""
+        beat = Heartbeat(at, own, self.cut)
+        self.waiting.append(beat)
+        self.sequence = (self.sequence + 1) & 0xFFFFFFFF
+        return beat
+
+    def expect(self, own: float, period: float) -> None:
+        """Add the heartbeats that a remote sender should have sent by now."""
+        while self.due <= own:
+            self.waiting.append(Heartbeat(self.next_sent, self.due, self.cut))
+            self.sequence += 1
+            self._next(self.due, self.next_sent, period)
+
+    def _next(self, own: float, sent: float | None, period: float) -> None:
+        self.due, self.next_sent = own + period, None if sent is None else sent + period
+
+    def arrive(self, number: int) -> None:
+        """Record the arrival of a heartbeat sent from this host."""
+        place = number - self.first
+        if 0 <= place < len(self.waiting):
+            self.waiting[place].arrived = True
+
+    def arrive_remote(self, number: int, sent: float, own: float, period: float) -> None:
+        """Record the arrival of a remote heartbeat and resynchronise the expected schedule."""
+        place = number - self.first
+        if self.next_sent is not None and place < 0 and sent < self.next_sent - LOST_AFTER_S - self.slack:
+            return  # too late: it was already counted as lost
+        if self.next_sent is None or place < 0:  # the first arrival, or the sender stalled
+            self.first, place = number, 0
+            self.waiting.clear()
+        newest = all(not beat.arrived for i, beat in enumerate(self.waiting) if i > place)
+        while len(self.waiting) <= place:
+            self.waiting.append(Heartbeat(sent - (place - len(self.waiting)) * period, own))
+        self.waiting[place].arrived, self.waiting[place].sent = True, sent
+        if newest:
+            while len(self.waiting) > place + 1:
+                self.waiting.pop()
+            self.sequence = number + 1
+            self._next(own, sent, period)
+
+    def judge(self, own: float, look: Callable[[], None]) -> Iterator[tuple[bool, float | None]]:
+        """Yield each reachability change as (reachable, send time of the first affected heartbeat).
+
+        ``look`` is called for each overdue heartbeat, and may mark pending heartbeats as uncertain.
+        """
+        due = own - LOST_AFTER_S - self.slack + _EARLY_S
+        while self.waiting:
+            beat = self.waiting[0]
+            if not beat.arrived:
+                if beat.own > due:
+                    return
+                look()
+            self.waiting.popleft()
+            self.first += 1
+            if beat.arrived:
+                self.missing, self.since = 0, beat.sent
+            elif beat.doubt:
+                continue
+            else:
+                self.missing += 1
+                if self.missing == 1:
+                    self.since = beat.sent
+                if self.missing < self.row and not beat.cut:
+                    continue
+            if beat.arrived is not self.through:
+                self.through = beat.arrived
+                yield beat.arrived, self.since

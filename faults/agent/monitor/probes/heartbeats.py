@@ -1,0 +1,301 @@
+"""One-way heartbeats between watched pairs of nodes, which detect changes in reachability.
+
+Small datagrams go from a to b at a fixed rate and are evaluated in send order (``pair``), so even a single
+loss is detected. A change is dated at the send time of the first affected heartbeat. Timeouts use the monitor
+process's *own time*, which excludes its stalls, so that a stall is not reported as packet loss.
+
+For a pair on two hosts, the sending host reports how long it has sent without a gap, and the receiving host
+evaluates. Node ports are probed in the same way, with crafted packets (``port_packets``).
+"""
+
+from __future__ import annotations
+
+import errno
+import os
+import socket
+import struct
+from collections.abc import Callable, Iterable
+from functools import partial
+from time import monotonic
+from typing import Any
+
+from faults.agent.monitor.event_loop import MonitorLoop, MonitorTimer
+from faults.agent.monitor.node_registry import AddressUnavailable, WatchedNodes
+from faults.agent.monitor.probes import port_packets
+from faults.agent.monitor.probes.heartbeat_pair import LOST_AFTER_S, Pair
+from faults.agent.monitor.probes.port_packets import TCP, UDP, Path, PortProbe
+from faults.agent.monitor.probes.tolerances import ProbeTolerances
+from faults.agent.ports import Port, number_of
+from faults.agent.reply import Refused
+
+PORT = 9
+BLIND_S = 1.0
+"""A longer stall is reported as a gap in observation (``blind``)."""
+REPORT_EVERY_S = 0.25
+"""The interval of ``sending`` events, which confirm heartbeats sent to other hosts."""
+_BEAT = struct.Struct(">QId")  # the pair's key, sequence number, when it was sent
+SO_MEMINFO = 55
+_DROPS = 8  # index of the count of dropped datagrams in SO_MEMINFO
+OURS = frozenset({errno.EAGAIN, errno.ENOBUFS, errno.ENOMEM})
+"""Send errors caused by local overload rather than by the network."""
+
+_NO_PATIENCE = ProbeTolerances()
+_Key = tuple[str, int]
+"""An endpoint: a node name and a protocol (``Pair.protocol``)."""
+
+
+def dropped(sock: socket.socket) -> int:
+    """Return how many datagrams the kernel dropped because this socket's buffer was full."""
+    raw = sock.getsockopt(socket.SOL_SOCKET, SO_MEMINFO, 4 * (_DROPS + 1))
+    return int(struct.unpack_from("=I", raw, 4 * _DROPS)[0]) if len(raw) >= 4 * (_DROPS + 1) else 0
+
+
+class _Endpoint:
+    """A node's heartbeat socket for one protocol, and its drop count at the last check."""
+
+    __slots__ = ("drops", "sock")
+
+    def __init__(self, sock: socket.socket) -> None:
+        self.sock = sock
+        self.drops = dropped(sock)
+
+
+class Heartbeats:
+    """Sends, receives and judges heartbeats; calls ``emit`` with ``beat`` events."""
+
+    def __init__(
+        self, loop: MonitorLoop, nodes: WatchedNodes, emit: Callable[[dict[str, Any]], None]
+    ) -> None:
+        self._loop, self._nodes, self._emit = loop, nodes, emit
+        self._ends: dict[_Key, _Endpoint] = {}
+        self._pairs: list[Pair] = []
+        self._cut: set[tuple[Any, ...]] = set()
+        self._needed = 0  # endpoint count; ``_index`` derives this and the next four fields
+        self._receivers: list[tuple[_Key, socket.socket]] = []
+        self._by_key: dict[int, Pair] = {}
+        self._sent: list[Pair] = []
+        self._judged: list[Pair] = []
+        self._stale = False
+        """Whether a node's namespace or address has changed since the last ``_index``."""
+        self._steady = 0.0
+        """The time since which all heartbeats were sent on schedule."""
+        self._told = 0.0
+        self._period = 0.05
+        self._due = 0.0
+        self._timer: MonitorTimer | None = None
+        self._own_s = 0.0
+        self._last = 0.0
+        nodes.on_change(self._replaced)
+
+    def watch(
+        self,
+        pairs: Iterable[tuple[str, str]],
+        hz: float,
+        patience: ProbeTolerances = _NO_PATIENCE,
+        mark: str | int | None = None,
+        ports: Iterable[tuple[str, str, Port]] = (),
+    ) -> int:
+        """Replace the watched ordered pairs and ports, and return their count.
+
+        Both hosts of a pair must use the same ``mark``. Each entry (from, to, port) of ``ports`` probes
+        packets to the receiver's port and from the sender's port. Raises Refused, or OSError if raw sockets
+        are unavailable; nothing changes in either case.
+        """
+        wanted = list(dict.fromkeys(pairs))
+        by_port = list(dict.fromkeys(ports))
+        if not 1 <= hz <= 100:
+            raise Refused("the heartbeat rate 'hz' must be between 1 and 100")
+        for a, b, *_ in (*wanted, *by_port):
+            if a == b:
+                raise Refused(f"a pair needs two nodes, not {a} twice")
+        mark = os.urandom(8).hex() if mark is None else mark
+        watched = [Pair(mark, a, b, patience.of(a, b)) for a, b in wanted]
+        watched += [
+            Pair(mark, a, b, patience.of(a, b), way)
+            for a, b, p in by_port
+            for way in self._port_probes(a, b, p)
+        ]
+        needed = self._local_endpoints(watched)
+        fresh: dict[_Key, _Endpoint] = {}
+        try:
+            for key in needed - self._ends.keys():
+                if end := self._open_endpoint(key):
+                    fresh[key] = end
+        except (Refused, OSError):
+            for end in fresh.values():
+                end.sock.close()
+            raise
+        self._ends.update(fresh)
+        for key in self._ends.keys() - needed:
+            self._ends.pop(key).sock.close()
+        self._pairs = watched
+        self.expect_silence(self._cut)
+        self._period = 1 / hz
+        self._rearm()
+        return len(wanted) + len(by_port)
+
+    def expect_silence(self, cut: Iterable[Iterable[Any]]) -> None:
+        """Set the pairs ``(from, to)`` and the ports ``(from, to, port)`` that faults cut from now on."""
+        self._cut = set(map(tuple, cut))
+        for pair in self._pairs:
+            port = pair.way.port if pair.way else None
+            pair.cut = (pair.a, pair.b) in self._cut or (pair.a, pair.b, port) in self._cut
+
+    def close(self) -> None:
+        """Stop all heartbeats."""
+        self.watch((), 20)
+
+    def _port_probes(self, a: str, b: str, port: Port) -> list[PortProbe]:
+        """List the TCP and UDP probes of a port, at each of the two nodes that has it. Raises Refused."""
+        theirs = [to for name, to in ((b, True), (a, False)) if number_of(self._nodes.ports_of(name), port)]
+        if not theirs:
+            raise Refused(f"neither {a} nor {b} has a port {port!r}")
+        return [PortProbe(port, protocol, to) for protocol in (TCP, UDP) for to in theirs]
+
+    def _path(self, pair: Pair, way: PortProbe) -> Path:
+        """Return a probe's endpoints: the probed port at one node, the heartbeat port at the other."""
+        here, there = (self._nodes.far.get(name) or self._nodes.get(name) for name in (pair.a, pair.b))
+        port = number_of(self._nodes.ports_of(pair.b if way.to else pair.a), way.port) or 0
+        ends = (here.port(PORT), port) if way.to else (port, there.port(PORT))
+        return Path(way.protocol, here.address, ends[0], there.address, ends[1])
+
+    def _open_endpoint(self, key: _Key) -> _Endpoint | None:
+        """Open an endpoint. Return None if the node has no address; its heartbeats count as lost."""
+        node, protocol = self._nodes.get(key[0]), key[1]
+        try:
+            if protocol:
+                return _Endpoint(port_packets.open_raw_socket(self._nodes, node, protocol))
+            return _Endpoint(self._nodes.udp(node, PORT, "heartbeats"))
+        except AddressUnavailable:
+            return None
+
+    def _destination(self, name: str) -> tuple[str, int]:
+        node = self._nodes.far.get(name) or self._nodes.get(name)
+        return node.address, node.port(PORT)
+
+    def _local_endpoints(self, pairs: Iterable[Pair]) -> set[_Key]:
+        """Return the endpoints needed on this host."""
+        return {(n, p.protocol) for p in pairs for n in (p.a, p.b) if n not in self._nodes.far}
+
+    def _rearm(self) -> None:
+        if self._timer is not None:
+            self._timer.cancel()
+        self._index()
+        if self._pairs:
+            self._due = self._last = self._steady = monotonic()
+            self._timer = self._loop.at(self._due, self._tick)
+
+    def _replaced(self, names: frozenset[str]) -> None:
+        """Close the sockets of replaced namespaces. The next tick reopens them."""
+        self._stale = True
+        for key in [key for key in self._ends if key[0] in names]:
+            self._ends.pop(key).sock.close()
+        for pair in self._pairs:
+            if pair.a in names or pair.b in names:
+                pair.forget()
+
+    def _reopen(self) -> None:
+        for key in self._local_endpoints(self._pairs) - self._ends.keys():
+            try:
+                if end := self._open_endpoint(key):
+                    self._ends[key] = end
+            except (Refused, OSError) as error:
+                gone = [p for p in self._pairs if key in ((p.a, p.protocol), (p.b, p.protocol))]
+                self._pairs = [p for p in self._pairs if p not in gone]
+                self._emit({"event": "problem", "at": monotonic(), "text": f"heartbeats: {error}"})
+        self._index()
+
+    def _index(self) -> None:
+        far = self._nodes.far
+        for pair in self._pairs:
+            pair.destination = self._destination(pair.b)
+            if pair.way:
+                pair.path, pair.destination = self._path(pair, pair.way), (pair.destination[0], 0)
+            pair.due = max(pair.due, self._own_s)
+        self._stale = False
+        self._needed = len(self._local_endpoints(self._pairs))
+        self._by_key = {p.key: p for p in self._pairs}
+        self._sent = [p for p in self._pairs if p.a not in far]
+        self._judged = [p for p in self._pairs if p.b not in far]
+        receivers = dict.fromkeys((p.b, p.protocol) for p in self._judged)
+        self._receivers = [(key, self._ends[key].sock) for key in receivers if key in self._ends]
+
+    def _tick(self) -> None:
+        now = monotonic()
+        # Any gap beyond two periods is a stall and does not count as own time.
+        self._own_s += min(now - self._last, 2 * self._period)
+        if now - self._last > LOST_AFTER_S:
+            self._steady = now
+        if now - self._last > BLIND_S:
+            self._emit({"event": "blind", "at": now, "from": self._last, "to": now})
+        self._last = now
+        if self._stale or len(self._ends) < self._needed:
+            self._reopen()
+        for pair in self._sent:
+            self._send(pair)
+        self._drain()
+        for pair in self._judged:
+            self._judge(pair)
+        if len(self._judged) < len(self._pairs) and now - self._told >= REPORT_EVERY_S:
+            self._told = now
+            self._emit({"event": "sending", "at": now, "from": self._steady})
+        self._due += self._period
+        if self._due < now:  # late by a period or more: skip the missed ticks
+            self._due = now + self._period
+        self._timer = self._loop.at(self._due, self._tick)
+
+    def _send(self, pair: Pair) -> None:
+        at, number = monotonic(), pair.sequence
+        beat = pair.sent(at, self._own_s)
+        end = self._ends.get((pair.a, pair.protocol))
+        data = _BEAT.pack(pair.key, number, at)
+        try:
+            if end:
+                end.sock.sendto(pair.path.encapsulate(data) if pair.path else data, pair.destination)
+        except OSError as error:  # counts as loss, unless local overload caused it
+            if error.errno in OURS:
+                beat.doubt, self._steady = True, at
+        if pair.b in self._nodes.far:
+            pair.forget()
+
+    def _drain(self) -> None:
+        by_key, far = self._by_key, self._nodes.far
+        for (name, protocol), sock in self._receivers:
+            while True:
+                try:
+                    data = sock.recv(port_packets.MOST)
+                except BlockingIOError:
+                    break
+                except OSError:
+                    break
+                if protocol:
+                    data = port_packets.probe_payload(protocol, sock.family, data)
+                if len(data) != _BEAT.size:
+                    continue
+                key, number, sent = _BEAT.unpack(data)
+                pair = by_key.get(key)
+                if pair is None or pair.b != name:
+                    continue  # the intended receiver is gone, and another node has its address
+                if pair.a in far:
+                    pair.arrive_remote(number, sent, self._own_s, self._period)
+                else:
+                    pair.arrive(number)
+
+    def _judge(self, pair: Pair) -> None:
+        if pair.a in self._nodes.far:
+            pair.expect(self._own_s, self._period)
+        for through, since in pair.judge(self._own_s, partial(self._check_drops, (pair.b, pair.protocol))):
+            self._emit({**pair.event_fields(), "at": monotonic(), "through": through, "since": since})
+
+    def _check_drops(self, receiver: _Key) -> None:
+        """Mark pending heartbeats as uncertain if the receiver's buffer overflowed."""
+        end = self._ends.get(receiver)
+        if end is None:
+            return
+        drops = dropped(end.sock)
+        if drops != end.drops:
+            end.drops = drops
+            for pair in self._pairs:
+                if (pair.b, pair.protocol) == receiver:
+                    for beat in pair.waiting:
+                        beat.doubt = True

@@ -1,0 +1,355 @@
+"""Link measurement: packet loss, duplication, reordering, corruption, latency and bandwidth.
+
+UDP datagrams go from one node's namespace to another's, so every figure is one-way. Both nodes are on this
+host and share a clock. Pairs are measured concurrently: first with a low-rate steady stream, then, to verify
+a bandwidth limit, with a packet train that exceeds the limit. UDP checksums are disabled, so that corruption
+does not appear as loss.
+
+Local overload is not attributed to the network: a buffer overflow sets ``doubt``, delays read during a stall
+are discarded, and the send lag is reported.
+"""
+
+from __future__ import annotations
+
+import errno
+import os
+import random
+import select
+import socket
+from collections.abc import Callable, Iterable, Mapping
+from dataclasses import dataclass
+from functools import partial
+from time import monotonic
+from typing import Any
+
+from faults.agent.monitor.event_loop import SLICE_S, MonitorLoop, Task
+from faults.agent.monitor.node_registry import WatchedNodes
+from faults.agent.monitor.probes.flow_stats import HEAD, LEAST, Flow, packet, parse_header, quantile
+from faults.agent.monitor.probes.heartbeats import OURS, dropped
+from faults.agent.reply import Refused
+
+WAIT_S = 1.0
+MAX_PAIRS = 64
+MAX_COUNT = 20_000
+_USUAL = 1000  # bytes; large, so that corruption usually hits the payload
+_IP_UDP = {socket.AF_INET: 28, socket.AF_INET6: 48}
+_BUFFER = 4 << 20
+_TICK_S = 0.02
+_STALL_S = 0.02
+"""A longer wake-up lag is a stall, and invalidates the delays read during it."""
+_SHARE = 0.5  # maximum fraction of the bandwidth limit that the steady stream uses
+_OVER = 1.5  # a train's offered rate, as a multiple of the limit
+_LEAST_PASSES = 0.25  # lowest delivery ratio for which a train compensates by sending faster
+_TRAIN_S = (0.75, 3.0)
+_TRAIN_PACKETS = 40
+_SILENT_S = 0.25  # idle time after which a train is considered complete
+_TOGETHER = 60e6  # total bit/s of concurrent trains
+_FASTEST = 300e6  # maximum bit/s of one train
+_NO_CHECK = 11  # SO_NO_CHECK
+_NO_CHECK6 = (101, 102)  # UDP_NO_CHECK6_TX, UDP_NO_CHECK6_RX
+
+
+@dataclass(frozen=True)
+class MeasurementRequest:
+    """The ordered pairs to measure, packets per pair, duration, and bandwidth to verify (bit/s).
+
+    ``wait_s`` is how long to wait for late packets after the last send.
+    """
+
+    pairs: tuple[tuple[str, str], ...]
+    count: int = 400
+    over_s: float = 2.0
+    rate: float | None = None
+    wait_s: float = WAIT_S
+
+    @classmethod
+    def read(cls, fields: Mapping[str, Any]) -> MeasurementRequest:
+        """Parse a request's fields. Raises Refused, KeyError, TypeError or ValueError."""
+        pairs = tuple(dict.fromkeys((str(a), str(b)) for a, b in fields["pairs"]))
+        rate = fields.get("rate")
+        wanted = cls(
+            pairs,
+            int(fields.get("count") or 400),
+            float(fields.get("over") or 2.0),
+            None if rate is None else float(rate),
+            WAIT_S if fields.get("wait") is None else float(fields["wait"]),
+        )
+        if not 1 <= len(pairs) <= MAX_PAIRS:
+            raise Refused(f"measure: between 1 and {MAX_PAIRS} pairs can be measured at once")
+        for a, b in pairs:
+            if a == b:
+                raise Refused(f"measure: a pair needs two nodes, not {a} twice")
+        if not 1 <= wanted.count <= MAX_COUNT:
+            raise Refused(f"measure: 'count' must be between 1 and {MAX_COUNT}")
+        if not 0.01 <= wanted.over_s <= 600 or not 0 <= wanted.wait_s <= 600:
+            raise Refused("measure: 'over' must be between 0.01 and 600 s, 'wait' at most 600 s")
+        if wanted.rate is not None and not wanted.rate >= 1000:
+            raise Refused("measure: 'rate' must be at least 1000 bits/s")
+        return wanted
+
+
+class Measurer:
+    """Runs measurements. Each has its own sockets, so they can run concurrently."""
+
+    def __init__(self, loop: MonitorLoop, nodes: WatchedNodes) -> None:
+        self._loop, self._nodes = loop, nodes
+        self._running: set[_Measurement] = set()
+        nodes.on_change(self._replaced)
+
+    def measure(
+        self,
+        wanted: MeasurementRequest,
+        done: Callable[[dict[str, Any]], Any],
+        failed: Callable[[Exception], Any],
+    ) -> None:
+        """Measure, then call ``done`` with the reply, or ``failed``. Raises Refused if set-up fails."""
+        one = _Measurement(self._loop, self._nodes, wanted)
+        self._running.add(one)
+
+        def ended(call: Callable[[Any], Any]) -> Callable[[Any], None]:
+            def then(value: Any) -> None:
+                self._running.discard(one)
+                one.close()
+                call(value)
+
+            return then
+
+        self._loop.task(one.task(), ended(done), ended(failed))
+
+    def close(self) -> None:
+        """End all measurements."""
+        for one in self._running:
+            one.close()
+        self._running.clear()
+
+    def _replaced(self, names: frozenset[str]) -> None:
+        for one in self._running:
+            if names & one.names:
+                one.broken = True
+
+
+class _Measurement:
+    """A running measurement."""
+
+    def __init__(self, loop: MonitorLoop, nodes: WatchedNodes, wanted: MeasurementRequest) -> None:
+        self._loop, self._wanted = loop, wanted
+        self.names = {n for pair in wanted.pairs for n in pair}
+        self.broken = False
+        self._flows = [Flow(i, a, b) for i, (a, b) in enumerate(wanted.pairs)]
+        self._steady, self._trains = os.urandom(8), os.urandom(8)  # IDs for the packet headers
+        self._late: list[float] = []
+        self._stalls: list[tuple[float, float]] = []
+        self._socks: dict[str, socket.socket] = {}
+        self._overhead = 28
+        self._size = _USUAL
+        try:
+            for name in sorted(self.names):
+                self._socks[name] = self._open(nodes, name)
+        except BaseException:
+            self.close()
+            raise
+        self._to = {name: sock.getsockname() for name, sock in self._socks.items()}
+        self._drops = {name: dropped(sock) for name, sock in self._socks.items()}
+
+    def _open(self, nodes: WatchedNodes, name: str) -> socket.socket:
+        node = nodes.get(name)
+        sock = nodes.udp(node, 0, "a measurement")
+        self._overhead = max(self._overhead, _IP_UDP[node.family])
+        if node.family == socket.AF_INET6:
+            for option in _NO_CHECK6:
+                sock.setsockopt(socket.IPPROTO_UDP, option, 1)
+        else:
+            sock.setsockopt(socket.SOL_SOCKET, _NO_CHECK, 1)
+        for force, plain in (
+            (33, socket.SO_RCVBUF),
+            (32, socket.SO_SNDBUF),
+        ):  # SO_RCVBUFFORCE, SO_SNDBUFFORCE
+            try:
+                sock.setsockopt(socket.SOL_SOCKET, force, _BUFFER)
+            except OSError:
+                sock.setsockopt(socket.SOL_SOCKET, plain, _BUFFER)
+        self._loop.watch(sock.fileno(), select.EPOLLIN, lambda _: self._drain(name))
+        return sock
+
+    def close(self) -> None:
+        """Close the sockets."""
+        for sock in self._socks.values():
+            self._loop.forget(sock.fileno())
+            sock.close()
+        self._socks.clear()
+
+    # -- measurement phases
+
+    def task(self) -> Task[dict[str, Any]]:
+        """Send the packets, wait for late arrivals and return the statistics."""
+        began = monotonic()
+        yield from self._stream()
+        until = monotonic()
+        yield from self._await(until + self._wanted.wait_s, self._has_arrived)
+        if self._wanted.rate is not None:
+            for batch in self._batches(self._wanted.rate):
+                yield from self._train(batch, self._wanted.rate)
+                until = monotonic()
+                yield from self._await(until + self._wanted.wait_s, partial(_is_over, batch))
+        return {
+            "at": round(began, 6),
+            "until": round(until, 6),
+            "late_s": round(quantile(sorted(self._late), 0.9) or 0.0, 6),
+            "pairs": {f"{f.a} {f.b}": self._statistics(f) for f in self._flows},
+        }
+
+    def _stream(self) -> Task[None]:
+        """Send the steady stream, with each packet at a random time within its slot."""
+        count, over = self._limit_stream()
+        start = monotonic() + 0.002
+        plan = sorted(
+            (start + over * (number + random.random()) / count, flow.index, number)
+            for flow in self._flows
+            for number in range(count)
+        )
+        asked, place = start, 0
+        while place < len(plan):
+            yield asked
+            self._stall_since(asked)
+            slice_end = monotonic() + SLICE_S
+            while place < len(plan) and plan[place][0] <= (now := monotonic()):
+                due, index, number = plan[place]
+                self._late.append(now - due)
+                self._send(self._flows[index], number)
+                place += 1
+                if now > slice_end:
+                    break
+            if place < len(plan):
+                asked = min(plan[place][0], monotonic() + _TICK_S)
+
+    def _limit_stream(self) -> tuple[int, float]:
+        """Return the packets per pair and the duration. Shrink the stream to fit a bandwidth limit."""
+        count, over, rate = self._wanted.count, self._wanted.over_s, self._wanted.rate
+        if rate is not None:
+            room = rate * _SHARE * over / 8  # bytes
+            self._size = int(max(LEAST, min(_USUAL, room / count - self._overhead)))
+            count = max(1, min(count, int(room / (self._size + self._overhead))))
+        return count, over
+
+    def _send(self, flow: Flow, number: int) -> None:
+        head = HEAD.pack(self._steady, flow.index, number, monotonic())
+        try:
+            self._socks[flow.a].sendto(packet(head, self._size), self._to[flow.b])
+        except OSError as error:
+            if error.errno in OURS:
+                flow.unsent += 1
+                return
+        flow.sent += 1  # other send errors count as packet loss
+
+    def _has_arrived(self, now: float) -> bool:
+        return all(len(f.came) >= f.sent for f in self._flows)
+
+    def _await(self, until: float, over: Callable[[float], bool]) -> Task[None]:
+        """Wait for packets in flight, extending the deadline by any stalls."""
+        while (now := monotonic()) < until and not over(now):
+            asked = min(now + _TICK_S, until)
+            yield asked
+            until += self._stall_since(asked)
+
+    def _stall_since(self, asked: float) -> float:
+        """Return the stall since wake-up time ``asked``, or 0 if negligible. Raises Refused."""
+        if self.broken:
+            raise Refused("a node's network namespace was replaced during the measurement", "failed")
+        now = monotonic()
+        if now - asked <= _STALL_S:
+            return 0.0
+        self._stalls.append((asked, now + 0.005))
+        return now - asked
+
+    # -- trains
+
+    def _batches(self, rate: float) -> list[list[Flow]]:
+        size = max(1, int(_TOGETHER / (rate * _OVER)))
+        return [self._flows[i : i + size] for i in range(0, len(self._flows), size)]
+
+    def _train(self, flows: list[Flow], rate: float) -> Task[None]:
+        payload = _train_size(rate) - self._overhead
+        bits = 8 * (payload + self._overhead)
+        length = min(max(_TRAIN_S[0], _TRAIN_PACKETS * bits / rate), _TRAIN_S[1])
+        passes = min(len(f.came) / f.sent if f.sent else 0.0 for f in flows)
+        pace = min(_OVER * rate / max(passes, _LEAST_PASSES), _FASTEST) / bits
+        data = {f.index: HEAD.pack(self._trains, f.index, 0, 0.0).ljust(payload, b"\0") for f in flows}
+        sent = dict.fromkeys(data, 0)
+        start = now = asked = monotonic()
+        while now < start + length:
+            until = now + SLICE_S
+            for flow in flows:
+                ahead = int((now - start + _TICK_S) * pace) - sent[flow.index]
+                sent[flow.index] += self._burst(flow, data[flow.index], ahead, until)
+            asked = monotonic() + 0.002
+            yield asked
+            self._stall_since(asked)
+            now = monotonic()
+        for flow in flows:
+            flow.offered = sent[flow.index] * bits / (now - start)
+
+    def _burst(self, flow: Flow, data: bytes, count: int, until: float) -> int:
+        """Send up to ``count`` packets of a train. Drops at a full queue are expected."""
+        sock, to = self._socks[flow.a], self._to[flow.b]
+        for done in range(count):
+            try:
+                sock.sendto(data, to)
+            except OSError as error:
+                if error.errno == errno.EAGAIN:
+                    return done
+            if done % 16 == 15 and monotonic() > until:
+                return done + 1
+        return max(count, 0)
+
+    # -- receiving
+
+    def _drain(self, name: str) -> None:
+        sock = self._socks.get(name)
+        if sock is None:
+            return
+        until = monotonic() + SLICE_S
+        while True:
+            try:
+                data = sock.recv(2048)
+            except OSError:
+                return
+            now = monotonic()
+            self._take(name, data, now)
+            if now > until:
+                return
+
+    def _take(self, name: str, data: bytes, now: float) -> None:
+        if data[:8] == self._trains:
+            flow = self._flows[int.from_bytes(data[8:12], "big") % len(self._flows)]
+            flow.train.append((now, len(data) + self._overhead))
+            return
+        head = parse_header(data)
+        if head is None:
+            return
+        mark, index, number, sent = HEAD.unpack(head)
+        if mark == self._steady and self._flows[index].b == name:
+            self._flows[index].record_arrival(data, head, number, sent, now)
+
+    def _statistics(self, flow: Flow) -> dict[str, Any]:
+        figures = flow.statistics(self._stalls)
+        return {**figures, "doubt": self._warning(flow) or figures["doubt"]}
+
+    def _warning(self, flow: Flow) -> str | None:
+        lost = dropped(self._socks[flow.b]) - self._drops[flow.b]
+        if lost:
+            return f"Seatrial's receive buffer at {flow.b} overflowed: {lost} probe packets were dropped"
+        if flow.unsent > flow.sent:
+            return f"this machine could not send {flow.unsent} of {flow.sent + flow.unsent} packets"
+        return None
+
+
+def _is_over(flows: Iterable[Flow], now: float) -> bool:
+    """Return whether every train has delivered packets and then been idle for ``_SILENT_S``."""
+    return all(f.train and now - f.train[-1][0] > _SILENT_S for f in flows)
+
+
+def _train_size(rate: float) -> int:
+    """Return a train's IP packet size in bytes, which is smaller at low rates."""
+    if rate >= 10e6:
+        return 1500
+    return int(min(1228, max(LEAST + 48, rate * _TRAIN_S[1] / 8 / _TRAIN_PACKETS)))

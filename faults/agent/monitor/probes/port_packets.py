@@ -1,0 +1,113 @@
+"""Crafted packets that probe a node's real ports without reaching its programs.
+
+To a packet filter they look like the node's own TCP or UDP traffic. A raw socket at the destination receives
+a copy, and the kernel discards the original: the TCP segment belongs to no connection (nor does the resulting
+RST), and the UDP datagram has a bad checksum. So a port can be probed with or without a listener.
+"""
+
+from __future__ import annotations
+
+import ctypes
+import errno
+import socket
+import struct
+from typing import NamedTuple
+
+from faults.agent.monitor.node_registry import AddressUnavailable, WatchedNode, WatchedNodes
+
+TCP, UDP = int(socket.IPPROTO_TCP), int(socket.IPPROTO_UDP)
+_NAMES = {TCP: "tcp", UDP: "udp"}
+_HEAD = {TCP: 20, UDP: 8}
+_MARK = b"SeaT"
+"""The payload prefix of probe packets."""
+_ACK = 0x10
+_ATTACH_FILTER = 26  # SO_ATTACH_FILTER
+_WRONG = 0x5A5A
+MOST = 60 + 20 + 64
+"""The maximum packet size in bytes, including headers."""
+
+
+class PortProbe(NamedTuple):
+    """A kind of port probe. ``to`` is True if ``port`` is the destination, False if the source."""
+
+    port: str | int
+    protocol: int
+    to: bool
+
+    @property
+    def name(self) -> str:
+        """The probe's name in the agent protocol."""
+        return f"{_NAMES[self.protocol]} {'to' if self.to else 'from'}"
+
+
+class Path(NamedTuple):
+    """Both ends of a packet: addresses and ports."""
+
+    protocol: int
+    here: str
+    from_port: int
+    there: str
+    to_port: int
+
+    def encapsulate(self, data: bytes) -> bytes:
+        """Prepend the transport header and the probe prefix to ``data``."""
+        data = _MARK + data
+        if self.protocol == TCP:
+            made = struct.pack(">HHIIBBHHH", self.from_port, self.to_port, 1, 1, 5 << 4, _ACK, 1024, 0, 0)
+            return made[:16] + self._checksum(made + data) + made[18:] + data
+        made = struct.pack(">HHHH", self.from_port, self.to_port, 8 + len(data), 0)
+        (right,) = struct.unpack(">H", self._checksum(made + data))
+        return made[:6] + struct.pack(">H", right ^ _WRONG or 1) + data
+
+    def _checksum(self, packet: bytes) -> bytes:
+        """Compute the TCP or UDP checksum, including the pseudo-header."""
+        family = _family(self.here)
+        ends = socket.inet_pton(family, self.here) + socket.inet_pton(family, self.there)
+        covered = ends + struct.pack(">II", self.protocol, len(packet)) + packet
+        covered += bytes(len(covered) % 2)
+        total = sum(struct.unpack(f">{len(covered) // 2}H", covered))
+        while total >> 16:
+            total = (total & 0xFFFF) + (total >> 16)
+        return struct.pack(">H", ~total & 0xFFFF)
+
+
+def probe_payload(protocol: int, family: int, packet: bytes) -> bytes:
+    """Return the payload of a probe packet, or empty bytes for any other packet."""
+    start = 4 * (packet[0] & 15) if family == socket.AF_INET and packet else 0
+    carried = packet[start + _HEAD[protocol] :]
+    return carried[len(_MARK) :] if carried.startswith(_MARK) else b""
+
+
+def open_raw_socket(nodes: WatchedNodes, node: WatchedNode, protocol: int) -> socket.socket:
+    """Open a raw socket that sends and receives probes at the node's address.
+
+    Raises Refused, or OSError if raw sockets are not permitted.
+    """
+    sock = nodes.open(node, node.family, socket.SOCK_RAW, protocol)
+    try:
+        _attach_probe_filter(sock, protocol)
+        sock.bind((node.address, 0))
+    except OSError as error:
+        sock.close()
+        if error.errno == errno.EADDRNOTAVAIL:
+            raise AddressUnavailable(
+                f"node {node.name} does not currently have the address {node.address}", "failed"
+            ) from None
+        raise
+    return sock
+
+
+def _attach_probe_filter(sock: socket.socket, protocol: int) -> None:
+    """Attach a BPF filter that accepts only probes. Raw IPv4 sockets also see the IP header."""
+    place, (mark,) = _HEAD[protocol], struct.unpack(">I", _MARK)
+    load = [(0x20, 0, 0, place)]  # ld [place]
+    if sock.family == socket.AF_INET:
+        load = [(0xB1, 0, 0, 0), (0x40, 0, 0, place)]  # ldx 4*([0]&0xf); ld [x + place]
+    program = [*load, (0x15, 0, 1, mark), (0x06, 0, 0, 0xFFFF), (0x06, 0, 0, 0)]  # jeq, ret all, ret nothing
+    code = ctypes.create_string_buffer(b"".join(struct.pack("=HBBI", *one) for one in program))
+    filled = struct.pack("@HP", len(program), ctypes.addressof(code))
+    sock.setsockopt(socket.SOL_SOCKET, _ATTACH_FILTER, filled)
+
+
+def _family(address: str) -> socket.AddressFamily:
+    return socket.AF_INET6 if ":" in address else socket.AF_INET

@@ -1,0 +1,52 @@
+"""Per-pair tolerances of reachability probes under injected latency and packet loss.
+
+With 300 ms of latency every probe misses the default timeout, and with 33% loss one missing datagram does not
+indicate a partition. So the runner specifies, for each ordered pair, the extra delay to allow and the number
+of consecutive losses that mean unreachable.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from typing import Any
+
+from faults.agent.reply import Refused
+
+_SOME = (0.0, 1)
+
+
+class ProbeTolerances:
+    """Tolerances by block: ``{"blocks": [[names]], "pairs": [[i, j, slack_s, row]]}``, or None.
+
+    (i, i) applies between the members of block i. Raises Refused for malformed input.
+    """
+
+    def __init__(self, described: Mapping[str, Any] | None = None) -> None:
+        self._block: dict[str, int] = {}
+        self._pairs: dict[tuple[int, int], tuple[float, int]] = {}
+        if described is None:
+            return
+        try:
+            blocks = described["blocks"]
+            self._block = {str(name): i for i, block in enumerate(blocks) for name in block}
+            for i, j, slack, row in described["pairs"]:
+                if not (0 <= i < len(blocks) and 0 <= j < len(blocks) and 0 <= slack <= 600 and row >= 1):
+                    raise ValueError("out of range")
+                self._pairs[i, j] = float(slack), int(row)
+        except (KeyError, TypeError, ValueError):
+            raise Refused(
+                "'patience' must contain 'blocks' of node names and 'pairs' of the form [i, j, slack_s, row]"
+            ) from None
+
+    def of(self, a: str, b: str) -> tuple[float, int]:
+        """Return the extra delay in seconds and the consecutive-loss threshold from a to b."""
+        return self._pairs.get((self._block.get(a, -1), self._block.get(b, -1)), _SOME)
+
+    def __bool__(self) -> bool:
+        """Return whether any pair has a tolerance."""
+        return bool(self._pairs)
+
+    def slack(self, names: Iterable[str]) -> float:
+        """Return the largest extra delay allowed between any of these nodes, in seconds."""
+        blocks = {self._block.get(n, -1) for n in names}
+        return max((s for (i, j), (s, _) in self._pairs.items() if i in blocks and j in blocks), default=0.0)

@@ -1,0 +1,146 @@
+"""The state and start time of nodes' processes, read from /proc independently of the agent's reports.
+
+Membership is by network namespace, or by cgroup for containers and pods. The agent's processes and auxiliary
+programs (with ``AUXILIARY`` in their environment) are excluded. Other nodes that share a namespace cannot be
+distinguished and are omitted.
+"""
+
+from __future__ import annotations
+
+import collections
+import contextlib
+import os
+import time
+from collections.abc import Iterable
+from typing import NamedTuple
+
+from faults.agent.monitor.cgroup_pids import RUNTIME_INIT_PREFIX, pids_in
+from faults.agent.monitor.node_registry import WatchedNode
+
+AUXILIARY = b"SEATRIAL_BESIDE="
+RUNNING, STOPPED, NONE = "running", "stopped", "none"
+_MAKING = f"({RUNTIME_INIT_PREFIX}".encode()
+_READ = os.O_RDONLY | os.O_CLOEXEC
+_MOST_STAT = 1024
+_TICKS = os.sysconf("SC_CLK_TCK")
+_SETTLED_S = 2.0
+"""A younger process may still have its parent's environment."""
+_ordinary: dict[str, int] = {}
+"""Processes known not to be auxiliary (PID → start in ticks), to avoid rereading the environment."""
+_PLACED_S = 2.0
+"""How long the namespace of an established process is cached."""
+
+
+class _CachedStat(NamedTuple):
+    """A cached descriptor of ``/proc/PID/stat``, because opening the file costs more than reading it."""
+
+    file: int
+    inode: int
+    until: float
+
+
+_kept: dict[str, _CachedStat] = {}
+
+
+class ProcessSummary(NamedTuple):
+    """A summary of a node's processes.
+
+    ``state`` is ``running`` (at least one is not stopped), ``stopped`` or ``none``. ``oldest`` is the
+    earliest start time in ticks since boot, or None without processes.
+    """
+
+    state: str
+    oldest: int | None
+
+    def start_time(self) -> float | None:
+        """Return the earliest start time in monotonic seconds, accurate to one tick."""
+        if self.oldest is None:
+            return None
+        slept = time.clock_gettime(time.CLOCK_BOOTTIME) - time.clock_gettime(time.CLOCK_MONOTONIC)
+        return self.oldest / _TICKS - slept
+
+
+_NOBODY = ProcessSummary(NONE, None)
+
+
+def summarize_processes(nodes: Iterable[WatchedNode], home: int) -> dict[str, ProcessSummary]:
+    """Return the current process summary of each node.
+
+    ``home`` is the inode of the monitor process's own namespace, which never identifies a node.
+    """
+    nodes = list(nodes)
+    inodes = {n.name: n.identity[1] for n in nodes}
+    shared = {i for i, count in collections.Counter(inodes.values()).items() if count > 1} | {home}
+    found = {n.identity[1]: _NOBODY for n in nodes if not n.group and n.identity[1] not in shared}
+    there = [name for name in os.listdir("/proc") if name.isdecimal()] if found else []
+    now = time.monotonic()
+    for name in there:
+        try:
+            if (kept := _kept.get(name)) is not None:
+                if now < kept.until and kept.inode in found:
+                    with contextlib.suppress(ProcessLookupError):  # the PID was reused
+                        stat = os.pread(kept.file, _MOST_STAT, 0)
+                        found[kept.inode], _ = _add_stat(found[kept.inode], stat)
+                        continue
+                _close_cached(name)
+            inode = os.stat(f"/proc/{name}/ns/net").st_ino
+            if inode in found:
+                found[inode] = _add_process(found[inode], name)
+                if name in _ordinary:
+                    _kept[name] = _CachedStat(os.open(f"/proc/{name}/stat", _READ), inode, now + _PLACED_S)
+        except OSError:
+            continue
+    for name in _kept.keys() - set(there):
+        _close_cached(name)
+    if len(_ordinary) > 2 * len(there) + 1000:  # most of them have ended
+        _ordinary.clear()
+    grouped = {n.name: _in_group(n) for n in nodes if n.group}
+    return {name: found[i] for name, i in inodes.items() if i in found and name not in grouped} | grouped
+
+
+def _in_group(node: WatchedNode) -> ProcessSummary:
+    look = _NOBODY
+    for pid in pids_in(node.group):
+        if pid != node.sandbox:
+            with contextlib.suppress(OSError):
+                look = _add_process(look, str(pid))
+    return look
+
+
+def _add_process(look: ProcessSummary, pid: str) -> ProcessSummary:
+    """Add a process to a summary, unless it is excluded. Raises OSError if it has exited."""
+    if os.getsid(int(pid)) == os.getsid(0):
+        return look
+    file = os.open(f"/proc/{pid}/stat", _READ)  # in half the time of a file object
+    try:
+        stat = os.read(file, _MOST_STAT)
+    finally:
+        os.close(file)
+    now, started = _add_stat(look, stat)
+    return look if now != look and _is_auxiliary(pid, started) else now
+
+
+def _add_stat(look: ProcessSummary, stat: bytes) -> tuple[ProcessSummary, int]:
+    """Add a ``/proc/PID/stat`` line to a summary. Also return the process's start time."""
+    fields = stat[stat.rindex(b")") + 2 :].split(None, 20)
+    letter, started = fields[0], int(fields[19])
+    if letter in b"ZX" or _MAKING in stat:
+        return look, started
+    state = STOPPED if letter in b"Tt" and look.state != RUNNING else RUNNING
+    return ProcessSummary(state, started if look.oldest is None else min(started, look.oldest)), started
+
+
+def _close_cached(pid: str) -> None:
+    os.close(_kept.pop(pid).file)
+
+
+def _is_auxiliary(pid: str, started: int) -> bool:
+    """Return whether a process is an auxiliary program. Raises OSError if it has exited."""
+    if _ordinary.get(pid) == started:
+        return False
+    with open(f"/proc/{pid}/environ", "rb", buffering=0) as file:
+        if AUXILIARY in file.read(1 << 16):
+            return True
+    if time.clock_gettime(time.CLOCK_BOOTTIME) - started / _TICKS > _SETTLED_S:
+        _ordinary[pid] = started
+    return False

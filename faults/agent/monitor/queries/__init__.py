@@ -1,0 +1,1 @@
+"""Node queries over HTTP or by command."""

@@ -1,0 +1,238 @@
+"""Command queries: programs that run in a node's network namespace and respond on stdout.
+
+Each command is PID 1 of a new PID namespace, so the kernel kills all its descendants when it exits, even
+daemons. It stays in the agent's session, which excludes it from the node's members. A start blocks the
+monitor process for some tenths of a millisecond, so starts are spread over time slices.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import ctypes
+import os
+import resource
+import select
+import subprocess
+from collections import deque
+from collections.abc import Callable, Iterator
+from functools import partial
+from time import monotonic
+
+from faults.agent.excerpt import excerpt
+from faults.agent.kernel import syscalls
+from faults.agent.monitor.event_loop import SLICE_S, MonitorLoop, MonitorTimer, Task
+from faults.agent.monitor.node_registry import WatchedNodes
+from faults.agent.monitor.queries.http_parser import MAX_BODY
+from faults.agent.monitor.queries.model import Exchange, NodeCommand, QueryResult
+from faults.agent.reply import Refused
+
+_NEW_PIDS = 0x20000000  # CLONE_NEWPID
+_BESIDE = {"SEATRIAL_BESIDE": "1"}
+ERRORS = 4096
+"""The number of trailing stderr bytes to keep."""
+_LONGEST = 200  # characters of stderr to report
+_FILES = 1024
+"""A command's open-file limit. Many programs iterate over all descriptors up to the limit."""
+_libc = ctypes.CDLL(None, use_errno=True)
+
+
+class Commands:
+    """Runs programs, any number at a time."""
+
+    def __init__(self, loop: MonitorLoop, nodes: WatchedNodes) -> None:
+        self.loop, self.nodes = loop, nodes
+        self.running: set[Run] = set()
+        self._waiting: deque[Run] = deque()
+        self._starting = False
+
+    def ask(self, command: NodeCommand, timeout: float, done: Callable[[QueryResult], None]) -> Run:
+        """Queue a command. ``done`` receives the outcome within ``timeout`` seconds of its start."""
+        run = Run(self, command, timeout, done)
+        self._waiting.append(run)
+        if not self._starting:
+            self._starting = True
+            self.loop.task(self._start(), lambda _: None, self._start_failed)
+        return run
+
+    def _start(self) -> Task[None]:
+        until = monotonic() + SLICE_S
+        while self._waiting:
+            run = self._waiting.popleft()
+            if run.done is not None:
+                run.start()
+            if monotonic() >= until:
+                yield None
+                until = monotonic() + SLICE_S
+        self._starting = False
+
+    def _start_failed(self, error: Exception) -> None:
+        self._starting = False
+        while self._waiting:
+            self._waiting.popleft().settle(QueryResult(monotonic(), why=f"cannot be run: {error}"))
+
+    def close(self) -> None:
+        """Kill all commands."""
+        self._waiting.clear()
+        for run in list(self.running):
+            run.drop()
+            run.ended(0, wait_s=1.0)
+
+
+class Run(Exchange):
+    """One execution of a command."""
+
+    def __init__(
+        self,
+        commands: Commands,
+        command: NodeCommand,
+        timeout: float,
+        done: Callable[[QueryResult], None],
+    ) -> None:
+        super().__init__(command, done)
+        self._commands, self._timeout = commands, timeout
+        self._child: subprocess.Popen[bytes] | None = None
+        self._pidfd = -1
+        self._timer: MonitorTimer | None = None
+        self._out, self._errors = bytearray(), bytearray()
+        self._pipes: dict[int, bytearray] = {}
+
+    def start(self) -> None:
+        """Start the command, or complete the query with the reason for the failure."""
+        loop, program = self._commands.loop, self.question.words[0]
+        self.asked = monotonic()
+        ends = [os.pipe2(os.O_CLOEXEC | os.O_NONBLOCK) for _ in range(2)]
+        for _, theirs in ends:
+            os.set_blocking(theirs, True)
+        try:
+            self._child = spawn(
+                self._commands.nodes, self.question, subprocess.DEVNULL, *(e for _, e in ends)
+            )
+        except (OSError, Refused) as error:
+            for ours, _ in ends:
+                os.close(ours)
+            away = isinstance(error, Refused)
+            why = "unreachable" if away else f"{program} cannot be run: {getattr(error, 'strerror', error)}"
+            self.settle(QueryResult(monotonic(), why=why))
+            return
+        finally:
+            for _, theirs in ends:
+                os.close(theirs)
+        self._commands.running.add(self)
+        self._pipes = {ends[0][0]: self._out, ends[1][0]: self._errors}
+        for fd in self._pipes:
+            loop.watch(fd, select.EPOLLIN, partial(self._on_readable, fd))
+        self._pidfd = syscalls.pidfd_open(self._child.pid)
+        loop.watch(self._pidfd, select.EPOLLIN, self.ended)
+        self._timer = loop.at(self.asked + self._timeout, self.expire)
+
+    def _on_readable(self, fd: int, _: int) -> None:
+        self._read(fd)
+
+    def _read(self, fd: int) -> bool:
+        """Read available output and return whether there may be more."""
+        into = self._pipes[fd]
+        try:
+            data = os.read(fd, 1 << 16)
+        except BlockingIOError:
+            return False
+        if not data:
+            self._commands.loop.forget(fd)
+            return False
+        into += data
+        if into is self._errors:
+            del into[:-ERRORS]
+        elif len(into) > MAX_BODY:
+            self.settle(QueryResult(monotonic(), why="too large"))
+            self._kill()
+            return False
+        return True
+
+    def ended(self, _: int, wait_s: float = 0.0) -> None:
+        """Reap the command and report its output, which is complete once its PID namespace is gone."""
+        if self not in self._commands.running or self._child is None:
+            return
+        try:
+            code = self._child.wait(wait_s)
+        except subprocess.TimeoutExpired:
+            return
+        self._commands.running.discard(self)
+        if self._timer is not None:
+            self._timer.cancel()
+        for fd in self._pipes:
+            while self._read(fd):
+                pass
+            self._commands.loop.forget(fd)
+            os.close(fd)
+        self._commands.loop.forget(self._pidfd)
+        os.close(self._pidfd)
+        if code == 0:
+            self.settle(QueryResult(monotonic(), 200, bytes(self._out), code=0))
+        else:
+            self.settle(QueryResult(monotonic(), why=describe_exit(code, self._errors), code=code))
+
+    def expire(self) -> None:
+        """Report a timeout and kill the command."""
+        super().expire()
+        self._kill()
+
+    def drop(self) -> None:
+        """Cancel the query and kill the command."""
+        super().drop()
+        self._kill()
+
+    def _kill(self) -> None:
+        if self._child is not None and self in self._commands.running:
+            self._child.kill()
+
+
+def spawn(
+    nodes: WatchedNodes, command: NodeCommand, stdin: int, stdout: int, stderr: int
+) -> subprocess.Popen[bytes]:
+    """Start a program in a node's network namespace. Raises OSError, or Refused if it has none."""
+    with nodes.inside(nodes.get(command.node)), new_pid_namespace(), default_file_limit():
+        child = subprocess.Popen(
+            command.words,
+            stdin=stdin,
+            stdout=stdout,
+            stderr=stderr,
+            env={**os.environ, **command.env, **_BESIDE},
+            cwd=command.cwd,
+            close_fds=False,  # all descriptors are close-on-exec
+        )
+    with contextlib.suppress(OSError):  # drop the inherited priority; the child may have exited
+        os.setpriority(os.PRIO_PROCESS, child.pid, 0)
+    return child
+
+
+def describe_exit(code: int, errors: bytes | bytearray) -> str:
+    """Format a program's exit status and its last line of stderr."""
+    said = excerpt(errors.decode(errors="replace").strip().rpartition("\n")[2].strip(), _LONGEST)
+    what = f"exit code {code}" if code >= 0 else f"killed by signal {-code}"
+    return f"{what}: {said}" if said else what
+
+
+@contextlib.contextmanager
+def new_pid_namespace() -> Iterator[None]:
+    """Make the process started within this context PID 1 of a new PID namespace."""
+    home = os.open("/proc/self/ns/pid", os.O_RDONLY | os.O_CLOEXEC)
+    try:
+        if _libc.unshare(_NEW_PIDS):
+            raise OSError(ctypes.get_errno(), "cannot create a PID namespace")
+        try:
+            yield
+        finally:
+            if _libc.setns(home, _NEW_PIDS):
+                raise OSError(ctypes.get_errno(), "the monitor process cannot leave a PID namespace")
+    finally:
+        os.close(home)
+
+
+@contextlib.contextmanager
+def default_file_limit() -> Iterator[None]:
+    """Lower the open-file limit to the usual default for programs started within this context."""
+    ours = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (min(_FILES, ours[0]), ours[1]))
+    try:
+        yield
+    finally:
+        resource.setrlimit(resource.RLIMIT_NOFILE, ours)

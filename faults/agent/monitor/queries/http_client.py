@@ -1,0 +1,253 @@
+"""A concurrent HTTP client with keep-alive connections inside the nodes' network namespaces.
+
+A failed request is an observation rather than an exception: ``refused``, ``timeout``, ``reset``,
+``unreachable``, or a description of the malformed response.
+"""
+
+from __future__ import annotations
+
+import errno
+import select
+import socket
+from collections.abc import Callable
+from time import monotonic
+
+from faults.agent.monitor.event_loop import MonitorLoop
+from faults.agent.monitor.node_registry import WatchedNode, WatchedNodes
+from faults.agent.monitor.queries.http_parser import MAX_BODY, MalformedResponse, Response
+from faults.agent.monitor.queries.model import Exchange, HttpQuery, QueryResult
+from faults.agent.reply import Refused
+
+STUCK_S = 5.0
+"""The age at which an abandoned request's connection is closed. Until then, a repeat is queued."""
+_MOST_CONNECTIONS = 32  # per endpoint
+_WHY = {
+    errno.ECONNREFUSED: "refused",
+    errno.ECONNRESET: "reset",
+    errno.EPIPE: "reset",
+    errno.ETIMEDOUT: "timeout",
+}
+
+
+class Connection:
+    """A connection to one endpoint, with at most one request in flight.
+
+    An identical request may be queued behind an abandoned request.
+    """
+
+    def __init__(self, fetcher: HttpClient, place: tuple[str, str, int]) -> None:
+        self._fetcher, self.place = fetcher, place
+        self.sock: socket.socket | None = None
+        self._connected = False
+        self._used = False  # whether it has delivered a response
+        self.current: Exchange | None = None
+        self.next: Exchange | None = None
+        self._out = b""
+        self._answer = Response()
+        self._port = 0
+
+    def ask(self, node: WatchedNode, exchange: Exchange) -> None:
+        """Send a request. The connection must be idle."""
+        self.current = exchange
+        self._out, self._answer = exchange.question.data, Response(exchange.question.most or MAX_BODY)
+        if self.sock is None:
+            self._connect(node)
+        else:
+            self._send()
+
+    def _connect(self, node: WatchedNode) -> None:
+        _, host, port = self.place
+        try:
+            family = socket.AF_INET6 if ":" in host else socket.AF_INET
+            sock = self.sock = self._fetcher.nodes.open(node, family, socket.SOCK_STREAM)
+            sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            code = sock.connect_ex((host, port))
+        except (OSError, Refused) as error:
+            self.fail(_WHY.get(getattr(error, "errno", None) or 0, "unreachable"))
+            return
+        if code not in (0, errno.EINPROGRESS):
+            self.fail(_WHY.get(code, "unreachable"))
+            return
+        self._port = sock.getsockname()[1]
+        if not host.startswith("127."):
+            self._fetcher.nodes.own.add((self.place[0], self._port))
+        self._fetcher.loop.watch(sock.fileno(), select.EPOLLOUT, self._ready)
+
+    def _ready(self, events: int) -> None:
+        if self.sock is None:
+            return
+        if not self._connected:
+            if not events & (select.EPOLLOUT | select.EPOLLERR | select.EPOLLHUP):
+                return
+            code = self.sock.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR)
+            if code:
+                self.fail(_WHY.get(code, "unreachable"))
+                return
+            self._connected = True
+            self._fetcher.loop.change(self.sock.fileno(), select.EPOLLIN)
+            self._send()
+        elif events & ~select.EPOLLOUT:
+            self._receive()
+        elif self._out:
+            self._send()
+
+    def _send(self) -> None:
+        if self.sock is None or not self._connected:
+            return
+        had = len(self._out)
+        try:
+            self._out = self._out[self.sock.send(self._out) :]
+        except BlockingIOError:
+            pass
+        except OSError as error:
+            self._broken(_WHY.get(error.errno or 0, "reset"))
+            return
+        if self._out or had != len(self.current.question.data if self.current else b""):
+            more = select.EPOLLOUT if self._out else 0
+            self._fetcher.loop.change(self.sock.fileno(), select.EPOLLIN | more)
+
+    def _receive(self) -> None:
+        assert self.sock is not None
+        try:
+            data = self.sock.recv(1 << 16)
+        except BlockingIOError:
+            return
+        except OSError as error:
+            self._broken(_WHY.get(error.errno or 0, "reset"))
+            return
+        exchange = self.current
+        if exchange is None:  # EOF or unsolicited data on an idle connection
+            self.close()
+            return
+        try:
+            complete = self._answer.feed(data) if data else self._answer.end()
+        except MalformedResponse as error:
+            self.fail(str(error))
+            return
+        if complete:
+            self._used, self.current = True, None
+            answer, following, self.next = self._answer, self.next, None
+            if not answer.keep or not data or self._out:
+                self.close()
+            why = f"it redirects to {answer.elsewhere}" if answer.elsewhere else ""
+            exchange.settle(QueryResult(monotonic(), answer.status, answer.body, why))
+            if following is not None:
+                self._fetcher.submit(following)
+        elif not data:
+            self._broken("reset")
+
+    def _broken(self, why: str) -> None:
+        """Handle a premature close. Retry if the connection was reused: the node may have restarted."""
+        if self._used and not self._answer.begun and self.current is not None:
+            exchange, self.current = self.current, None
+            following, self.next = self.next, None
+            self.close()
+            self._fetcher.submit(exchange)
+            if following is not None:
+                self._fetcher.submit(following)
+        else:
+            self.fail(why)
+
+    def fail(self, why: str) -> None:
+        """Close the connection, fail the current request and resubmit the queued request."""
+        exchange, self.current = self.current, None
+        following, self.next = self.next, None
+        self.close()
+        if exchange is not None:
+            exchange.settle(QueryResult(monotonic(), why=why))
+        if following is not None:
+            self._fetcher.submit(following)
+
+    def close(self) -> None:
+        """Close the connection and remove it from the pool."""
+        if self.sock is not None:
+            self._fetcher.loop.forget(self.sock.fileno())
+            self.sock.close()
+            self.sock = None
+        self._fetcher.nodes.own.discard((self.place[0], self._port))
+        self._fetcher.forget(self)
+
+    def has_abandoned_request(self, asked: HttpQuery) -> bool:
+        """Return whether an identical, abandoned request is in flight with nothing queued behind it."""
+        current = self.current
+        return (
+            current is not None
+            and current.done is None
+            and (self.next is None or self.next.done is None)
+            and self._connected
+            and current.question == asked
+        )
+
+    @property
+    def lost(self) -> bool:
+        """Whether all its requests are abandoned and the connection is stuck or not yet established."""
+        current = self.current
+        return (
+            current is not None
+            and current.done is None
+            and (self.next is None or self.next.done is None)
+            and (not self._connected or monotonic() - current.asked >= STUCK_S)
+        )
+
+
+class HttpClient:
+    """An HTTP client with a connection pool."""
+
+    def __init__(self, loop: MonitorLoop, nodes: WatchedNodes) -> None:
+        self.loop, self.nodes = loop, nodes
+        self._kept: dict[tuple[str, str, int], list[Connection]] = {}
+        nodes.on_change(self._replaced)
+
+    def ask(self, asked: HttpQuery, done: Callable[[QueryResult], None]) -> Exchange:
+        """Send a request. ``done`` receives the outcome, possibly before this returns.
+
+        The caller enforces the timeout with ``Exchange.expire``.
+        """
+        exchange = Exchange(asked, done)
+        self.submit(exchange)
+        return exchange
+
+    def submit(self, exchange: Exchange) -> None:
+        """Submit a request on a pooled connection or a new connection."""
+        if exchange.done is None:
+            return
+        try:
+            node = self.nodes.get(exchange.question.node)
+        except Refused:
+            exchange.settle(QueryResult(monotonic(), why="unreachable"))
+            return
+        place = exchange.question.endpoint
+        kept = self._kept.setdefault(place, [])
+        for connection in [c for c in kept if c.lost]:
+            connection.close()
+        for connection in kept:
+            if connection.current is None:
+                connection.ask(node, exchange)
+                return
+            if connection.has_abandoned_request(exchange.question):
+                connection.next = exchange
+                return
+        if len(kept) >= _MOST_CONNECTIONS:
+            exchange.settle(QueryResult(monotonic(), why="timeout"))
+            return
+        connection = Connection(self, place)
+        kept.append(connection)
+        connection.ask(node, exchange)
+
+    def forget(self, connection: Connection) -> None:
+        """Remove a closed connection from the pool."""
+        kept = self._kept.get(connection.place, [])
+        if connection in kept:
+            kept.remove(connection)
+
+    def _replaced(self, names: frozenset[str]) -> None:
+        for place, kept in list(self._kept.items()):
+            if place[0] in names:
+                for connection in list(kept):
+                    if connection.next is not None:
+                        connection.next.settle(QueryResult(monotonic(), why="reset"))
+                    connection.fail("reset")
+
+    def close(self) -> None:
+        """Close all connections."""
+        self._replaced(frozenset(place[0] for place in self._kept))

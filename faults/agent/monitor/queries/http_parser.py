@@ -1,0 +1,181 @@
+"""A minimal HTTP/1.1 response parser: strict, incremental, size-limited and free of I/O."""
+
+from __future__ import annotations
+
+import re
+from functools import lru_cache
+from typing import NamedTuple
+
+MAX_BODY = 1 << 20
+MAX_HEAD = 1 << 15
+_MOST_SIZE = 1024  # maximum length of a chunk-size line
+
+_STATUS = re.compile(rb"http/1\.([01]) (\d{3})(?: [^\r\n]*)?\r\n")
+_LENGTH = re.compile(rb"\r\ncontent-length:[ \t]*([0-9]{1,15})[ \t]*(?=\r\n)")
+_CODING = re.compile(rb"\r\ntransfer-encoding:[ \t]*([^\r]*?)[ \t]*(?=\r\n)")
+_CONNECTION = re.compile(rb"\r\nconnection:[ \t]*([^\r]*?)[ \t]*(?=\r\n)")
+_ENCODING = re.compile(rb"\r\ncontent-encoding:[ \t]*([^\r]*?)[ \t]*(?=\r\n)")
+_LOCATION = re.compile(rb"\r\nlocation:[ \t]*([!-~]{1,300})", re.IGNORECASE)
+_CHUNK = re.compile(rb"([0-9a-fA-F]{1,8})[ \t]*(?:;[^\r\n]*)?\r\n")
+
+
+class MalformedResponse(Exception):
+    """The response is invalid or too large."""
+
+
+class _Head(NamedTuple):
+    """The parsed status line and headers. See ``Response``."""
+
+    status: int
+    length: int | None = None
+    chunked: bool = False
+    keep: bool = False
+    elsewhere: str = ""
+
+
+@lru_cache(maxsize=1024)
+def _read_head(told: bytes) -> _Head:
+    """Parse a header block. Cached, because headers often repeat. Raises Malformed."""
+    head = told.lower()
+    line = _STATUS.match(head)
+    status = int(line[2]) if line else 101
+    if status == 101:
+        raise MalformedResponse("not an HTTP response")
+    if status < 200:
+        return _Head(status)
+    length, chunked, keep = _framing(head, status, newer=line is not None and line[1] == b"1")
+    place = _LOCATION.search(told) if status // 100 == 3 else None
+    for packed in _ENCODING.findall(head):
+        if packed != b"identity":
+            raise MalformedResponse(
+                f"the response is compressed with {packed.decode(errors='replace')}, which was not requested"
+            )
+    return _Head(status, length, chunked, keep, place[1].decode() if place else "")
+
+
+def _framing(head: bytes, status: int, *, newer: bool) -> tuple[int | None, bool, bool]:
+    """Return the content length, whether the body is chunked, and whether keep-alive applies."""
+    lengths, codings = set(_LENGTH.findall(head)), _CODING.findall(head)
+    if head.count(b"\r\ncontent-length") > len(lengths) or len(lengths) > 1 or (lengths and codings):
+        raise MalformedResponse("the HTTP response has an ambiguous length")
+    connection = b",".join(_CONNECTION.findall(head))
+    keep = b"close" not in connection if newer else b"keep-alive" in connection
+    if status in (204, 304):
+        return 0, False, keep
+    if codings and codings != [b"chunked"]:
+        raise MalformedResponse("unknown transfer coding")
+    length = int(lengths.pop()) if lengths else None
+    return length, bool(codings), keep and (length is not None or bool(codings))
+
+
+class Response:
+    """A response that is parsed incrementally, with a body of at most ``most`` bytes.
+
+    The attributes are valid once ``feed`` returns True. ``keep`` is whether the connection is reusable.
+    ``elsewhere`` is the Location of a redirect, which is not followed.
+    """
+
+    __slots__ = (
+        *("_body", "_chunked", "_data", "_in_body", "_left", "_most", "_size"),
+        *("body", "elsewhere", "keep", "status"),
+    )
+
+    def __init__(self, most: int = MAX_BODY) -> None:
+        self._most = most
+        self.elsewhere = ""
+        self._data = b""
+        self._body: list[bytes] = []
+        self._in_body = False
+        self._chunked = False
+        self._size = 0
+        self._left: int | None = None  # the content length; None: read until EOF
+        self.status = 0
+        self.body = b""
+        self.keep = False
+
+    @property
+    def begun(self) -> bool:
+        """Whether any bytes have been received."""
+        return self._in_body or bool(self._data)
+
+    def feed(self, data: bytes) -> bool:
+        """Parse more bytes and return whether the response is complete. Raises Malformed."""
+        self._data = self._data + data if self._data else data
+        while not self._in_body:
+            if not self._head():
+                return False
+        if self._chunked:
+            return self._chunks()
+        self._body.append(self._data)
+        self._size += len(self._data)
+        self._data = b""
+        self._bounded(self._size)
+        if self._left is None or self._size < self._left:
+            return False
+        if self._size > self._left:
+            raise MalformedResponse("the HTTP response is longer than declared")
+        return self._complete(b"".join(self._body))
+
+    def end(self) -> bool:
+        """Handle EOF and return whether it completes the response."""
+        if self._in_body and not self._chunked and self._left is None:
+            return self._complete(b"".join(self._body))
+        return False
+
+    def _complete(self, body: bytes) -> bool:
+        self.body, self._data = body, b""
+        return True
+
+    def _bounded(self, size: int) -> None:
+        if size > self._most:
+            raise MalformedResponse("too large")
+
+    def _head(self) -> bool:
+        """Consume the header block if it is complete. Discard interim (1xx) responses."""
+        stop = self._data.find(b"\r\n\r\n", 0, MAX_HEAD)
+        if stop < 0:
+            if len(self._data) >= MAX_HEAD or not b"HTTP/1.".startswith(self._data[:7]):
+                raise MalformedResponse("not an HTTP response")
+            return False
+        told, self._data = self._data[: stop + 2], self._data[stop + 4 :]
+        head = _read_head(told)
+        self.status = head.status
+        if head.status < 200:
+            return bool(self._data)
+        if head.length is not None:
+            self._bounded(head.length)
+        self._left, self._chunked, self.keep, self.elsewhere = head[1:]
+        self._in_body = True
+        return True
+
+    def _chunks(self) -> bool:
+        """Move whole chunks from the data to the body; True after the last one and its trailer."""
+        data, place = self._data, 0
+        while (size := _CHUNK.match(data, place)) is not None:
+            length, start = int(size[1], 16), size.end()
+            self._bounded(self._size + length)
+            if length == 0:
+                self._data = data[place:]
+                return self._trailer(start - place)
+            if len(data) < start + length + 2:
+                break
+            if data[start + length : start + length + 2] != b"\r\n":
+                raise MalformedResponse("an HTTP chunk is longer than its declared size")
+            self._body.append(data[start : start + length])
+            self._size += length
+            place = start + length + 2
+        self._data = data = data[place:]
+        if size is None and (b"\n" in data[:_MOST_SIZE] or len(data) >= _MOST_SIZE):
+            raise MalformedResponse("an HTTP chunk has no valid size")
+        return False
+
+    def _trailer(self, start: int) -> bool:
+        rest = self._data[start:]
+        stop = 2 if rest.startswith(b"\r\n") else rest.find(b"\r\n\r\n") + 4
+        if stop == 3:  # no terminator yet
+            if len(rest) > MAX_HEAD:
+                raise MalformedResponse("too large")
+            return False
+        if len(rest) > stop:
+            raise MalformedResponse("the HTTP response is longer than declared")
+        return self._complete(b"".join(self._body))

@@ -1,0 +1,229 @@
+"""Node queries: an HTTP request, or a command that runs in the node's network namespace.
+
+This module parses and fully validates queries before any is sent. ``fetch`` and ``commands`` execute them.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
+from time import monotonic
+from typing import Any
+
+from faults.agent.monitor.node_registry import is_address
+from faults.agent.reply import Refused
+
+HEIGHT = "$height"
+"""The placeholder for a block height that is supplied later."""
+_MOST_HEIGHT = 100  # characters
+
+
+@dataclass(frozen=True)
+class HttpQuery:
+    """An encoded HTTP request and its destination: a host and port in a node's namespace."""
+
+    node: str
+    host: str
+    port: int
+    data: bytes
+    most: int | None = None
+    """The maximum response size in bytes, if it exceeds the default."""
+
+    @property
+    def endpoint(self) -> tuple[str, str, int]:
+        """Node, host and port."""
+        return self.node, self.host, self.port
+
+
+@dataclass(frozen=True)
+class NodeCommand:
+    """A command to run in a node's network namespace. ``env`` extends the agent's environment."""
+
+    node: str
+    words: tuple[str, ...]
+    env: Mapping[str, str]
+    cwd: str | None = None
+
+
+@dataclass(frozen=True)
+class QueryResult:
+    """A query's outcome at monotonic time ``at``: a status and a body, or status 0 and a reason.
+
+    ``code`` is the exit code of a command that the monitor process did not kill.
+    """
+
+    at: float
+    status: int = 0
+    body: bytes = b""
+    why: str = ""
+    code: int | None = None
+
+    def describe(self) -> dict[str, Any]:
+        """Return the outcome in the protocol's reply format."""
+        why = {"why": self.why} if self.why else {}
+        if self.status:
+            return {"status": self.status, "body": self.body.decode("utf-8", "replace"), "at": self.at} | why
+        return {"status": 0, "at": self.at} | why
+
+
+class Exchange:
+    """A query in flight. ``done`` is called at most once."""
+
+    __slots__ = ("asked", "done", "question")
+
+    def __init__(self, asked: Any, done: Callable[[QueryResult], None]) -> None:
+        self.question = asked
+        self.asked = monotonic()
+        self.done: Callable[[QueryResult], None] | None = done
+
+    def settle(self, outcome: QueryResult) -> None:
+        """Call ``done``, unless the query is already complete or cancelled."""
+        done, self.done = self.done, None
+        if done is not None:
+            done(outcome)
+
+    def expire(self) -> None:
+        """Complete the query with the outcome ``timeout``."""
+        self.settle(QueryResult(monotonic(), why="timeout"))
+
+    def drop(self) -> None:
+        """Cancel the query without calling ``done``."""
+        self.done = None
+
+
+class Entry:
+    """A query of an ``observe`` or ``fetch`` request, with its interval and response filter.
+
+    Raises Refused for an invalid query.
+    """
+
+    def __init__(self, described: Mapping[str, Any]) -> None:
+        if not isinstance(described, Mapping):
+            raise Refused(f"a query must be a mapping, not {described!r}")
+        self.node = _text(described, "node")
+        self.key = _text(described, "key", self.node)
+        self.every = _seconds(described, "every", self.node)
+        self.timeout = _seconds(described, "timeout", self.node)
+        self._keep = tuple(w.encode() for w in _string_list(described, "keep", self.node))
+        self._described = described
+        self._asked = {k: described.get(k) for k in ("path", "post", "body", "command") if k in described}
+        self.by_height = HEIGHT in json.dumps(self._asked)
+        """Whether the query is sent only when a height is supplied."""
+        self.seldom = self.by_height or self.every is not None
+        """Whether the query may skip rounds."""
+        self.question = self.of(0) if self.by_height else self._read(described)
+
+    def of(self, height: int | str) -> HttpQuery | NodeCommand:
+        """Return the query with this height substituted. Raises Refused."""
+        if isinstance(height, bool) or not isinstance(height, (int, str)) or len(str(height)) > _MOST_HEIGHT:
+            raise Refused(f"{self.key}: {height!r} is not a height")
+        return self._read({**self._described, **substitute_height(self._asked, height)})
+
+    def filter_lines(self, body: bytes) -> bytes:
+        """Return the lines that start with a prefix in ``keep``, or the whole body without ``keep``."""
+        if not self._keep:
+            return body
+        return b"\n".join([line for line in body.split(b"\n") if line.startswith(self._keep)])
+
+    def _read(self, described: Mapping[str, Any]) -> HttpQuery | NodeCommand:
+        if described.get("command") is not None:
+            return read_command(self.node, described)
+        return read_request(self.node, described, LARGE if self._keep else None)
+
+
+LARGE = 8 << 20
+"""The maximum size in bytes of a response that is filtered by ``keep``."""
+
+
+def substitute_height(value: Any, height: int | str) -> Any:
+    """Substitute ``$height`` recursively. A string that is exactly ``$height`` takes its type too."""
+    if isinstance(value, str):
+        return height if value == HEIGHT else value.replace(HEIGHT, str(height))
+    if isinstance(value, Mapping):
+        return {k: substitute_height(v, height) for k, v in value.items()}
+    return [substitute_height(v, height) for v in value] if isinstance(value, list) else value
+
+
+def read_command(node: str, described: Mapping[str, Any]) -> NodeCommand:
+    """Parse ``{"command", "env", "cwd"}``. Raises Refused."""
+    words = described["command"]
+    if not isinstance(words, list) or not words or words[0] == "":
+        raise Refused(f"node {node}: 'command' must be a list: a program and its arguments")
+    if any(not isinstance(w, (str, int)) or "\0" in str(w) for w in words):  # a height is a number
+        raise Refused(f"node {node}: 'command' must be a list of strings")
+    env = described.get("env") or {}
+    if not isinstance(env, Mapping) or any(
+        not isinstance(v, str) or "\0" in k + v or "=" in k or not k for k, v in env.items()
+    ):
+        raise Refused(f"node {node}: 'env' must map names to strings")
+    cwd = described.get("cwd")
+    if cwd is not None and not (isinstance(cwd, str) and os.path.isabs(cwd) and "\0" not in cwd):
+        raise Refused(f"node {node}: 'cwd' must be an absolute path")
+    return NodeCommand(node, tuple(map(str, words)), dict(env), cwd)
+
+
+def read_request(node: str, described: Mapping[str, Any], most: int | None) -> HttpQuery:
+    """Build a request from ``{"port", "path", "host", "method", "post", "body", "headers"}``.
+
+    ``post`` is sent as JSON, ``body`` as text. Raises Refused.
+    """
+    port, path = described.get("port"), str(described.get("path") or "/")
+    host = str(described.get("host") or "127.0.0.1")
+    if isinstance(port, bool) or not isinstance(port, int) or not 0 < port < 65536:
+        raise Refused(f"node {node}: {port!r} is not a port")
+    if not path.startswith("/") or any(c <= " " or c > "~" for c in path):
+        raise Refused(f"node {node}: {path!r} is not a path")
+    if not is_address(host):
+        raise Refused(f"node {node}: the host must be an IP address, not {host!r}")
+    lines = {"Host": f"[{host}]:{port}" if ":" in host else f"{host}:{port}", "Accept": "*/*"}
+    lines["Accept-Encoding"] = "identity"  # compression is not supported
+    body, sends = b"", "post" in described or described.get("body") is not None
+    if "post" in described:
+        body = json.dumps(described["post"]).encode()
+        lines["Content-Type"] = "application/json"
+    elif sends:
+        body = str(described["body"]).encode()
+    if sends:
+        lines["Content-Length"] = str(len(body))
+    headers = described.get("headers") or {}
+    if not isinstance(headers, Mapping):
+        raise Refused(f"node {node}: 'headers' must map names to strings")
+    own = {str(k).lower() for k in headers}
+    lines = {k: v for k, v in lines.items() if k.lower() not in own} | {
+        str(k): str(v) for k, v in headers.items()
+    }
+    head = "".join(f"{k}: {v}\r\n" for k, v in lines.items())
+    if not head.isascii() or head.count("\n") != len(lines) or head.count("\r") != len(lines):
+        raise Refused(f"node {node}: each header must be a single line of plain text")
+    method = str(described.get("method") or ("POST" if sends else "GET"))
+    if not method.isascii() or not method.isalpha():
+        raise Refused(f"node {node}: {method!r} is not an HTTP method")
+    return HttpQuery(node, host, port, f"{method} {path} HTTP/1.1\r\n{head}\r\n".encode() + body, most)
+
+
+def _text(described: Mapping[str, Any], name: str, default: str | None = None) -> str:
+    value = described.get(name)
+    value = default if value is None else str(value) if isinstance(value, int) else value
+    if not isinstance(value, str) or not value:
+        raise Refused(f"the query field {name!r} must be a string, not {value!r}")
+    return value
+
+
+def _seconds(described: Mapping[str, Any], name: str, node: str) -> float | None:
+    value = described.get(name)
+    if value is None:
+        return None
+    if isinstance(value, bool) or not isinstance(value, (int, float)) or not 0.01 <= value <= 3600:
+        raise Refused(f"node {node}: {name!r} must be between 0.01 and 3600 seconds")
+    return float(value)
+
+
+def _string_list(described: Mapping[str, Any], name: str, node: str) -> tuple[str, ...]:
+    words = described.get(name)
+    if words is None:
+        return ()
+    if not isinstance(words, list) or not all(isinstance(w, str) and w and "\0" not in w for w in words):
+        raise Refused(f"node {node}: {name!r} must be a list of strings")
+    return tuple(words)

@@ -1,0 +1,64 @@
+"""Node queries over HTTP or by command, singly or concurrently."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from time import monotonic
+
+from faults.agent.monitor.event_loop import MonitorLoop
+from faults.agent.monitor.node_registry import WatchedNodes
+from faults.agent.monitor.queries.commands import Commands
+from faults.agent.monitor.queries.http_client import HttpClient
+from faults.agent.monitor.queries.model import Entry, Exchange, HttpQuery, NodeCommand, QueryResult
+
+
+class QueryRouter:
+    """Routes each query to the HTTP client or the command runner."""
+
+    def __init__(self, loop: MonitorLoop, nodes: WatchedNodes) -> None:
+        self._loop = loop
+        self._fetcher = HttpClient(loop, nodes)
+        self._commands = Commands(loop, nodes)
+
+    def ask(
+        self, asked: HttpQuery | NodeCommand, timeout: float, done: Callable[[QueryResult], None]
+    ) -> Exchange:
+        """Start a query. ``done`` receives the outcome, possibly before this returns.
+
+        A command is killed after ``timeout`` seconds. For HTTP, the caller enforces the timeout with
+        ``Exchange.expire``.
+        """
+        if isinstance(asked, NodeCommand):
+            return self._commands.ask(asked, timeout, done)
+        return self._fetcher.ask(asked, done)
+
+    def fetch(
+        self, entries: Mapping[str, Entry], timeout: float, done: Callable[[dict[str, QueryResult]], None]
+    ) -> None:
+        """Run queries concurrently and pass all outcomes to ``done`` within ``timeout`` seconds."""
+        outcomes: dict[str, QueryResult] = {}
+        exchanges: list[Exchange] = []
+
+        def settled(key: str) -> Callable[[QueryResult], None]:
+            def settle(outcome: QueryResult) -> None:
+                outcomes[key] = outcome
+                if len(outcomes) == len(entries):
+                    timer.cancel()
+                    done({k: outcomes[k] for k in entries})
+
+            return settle
+
+        def over() -> None:
+            for exchange in exchanges:
+                exchange.expire()
+
+        timer = self._loop.at(monotonic() + timeout, over)
+        if not entries:
+            timer.cancel()
+            done({})
+        exchanges += [self.ask(e.question, timeout, settled(key)) for key, e in entries.items()]
+
+    def close(self) -> None:
+        """Kill all commands and close all connections."""
+        self._commands.close()
+        self._fetcher.close()

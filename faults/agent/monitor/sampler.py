@@ -1,0 +1,344 @@
+"""Periodic sampling of the nodes' query responses and kernel connection state.
+
+Rounds start on a drift-free schedule. A sample is emitted when all results have arrived, or shortly before
+the next round. An outstanding query is not yet a failure: a later sample reports its response or its timeout.
+A query that is not sent every round delays only the round in which it was sent.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass
+from time import monotonic
+from typing import Any
+
+from faults.agent.monitor.connections.socket_table import Sockets, Table, shape
+from faults.agent.monitor.connections.tcp_diag import End
+from faults.agent.monitor.event_loop import MonitorLoop, MonitorTimer
+from faults.agent.monitor.node_registry import WatchedNodes
+from faults.agent.monitor.probes.reachability_scan import ReachabilityScanner
+from faults.agent.monitor.process_state import ProcessSummary, summarize_processes
+from faults.agent.monitor.queries.model import Entry, Exchange, HttpQuery, NodeCommand, QueryResult
+from faults.agent.monitor.queries.router import QueryRouter
+
+SCANNED_NODES = 16
+"""The largest network for which every sample includes a reachability scan."""
+CALM_S = 5.0
+"""After this long without a change, larger networks read connections only every second sample."""
+LISTENED_S = 5.0
+"""The maximum age of the listening ports in a sample."""
+_CLOSE = 0.9  # fraction of the interval after which an incomplete sample is emitted
+
+
+@dataclass(frozen=True)
+class SamplingConfig:
+    """The sampling configuration: the queries, and the interval ``every`` in seconds.
+
+    ``timeout`` is in seconds per query. The first round starts at monotonic time ``at``, or immediately.
+    """
+
+    every: float
+    questions: Sequence[Entry]
+    sockets: bool = False
+    sweep: bool = False
+    processes: bool = False
+    timeout: float = 1.0
+    at: float = 0.0
+
+
+class _Target:
+    """A repeated query and the reporting state of its responses."""
+
+    __slots__ = (
+        "body",
+        "entry",
+        "exchange",
+        "height",
+        "key",
+        "next",
+        "outcome",
+        "outcome_sent",
+        "sent",
+        "told",
+    )
+
+    def __init__(self, entry: Entry) -> None:
+        self.key, self.entry = entry.key, entry
+        self.exchange: Exchange | None = None
+        self.outcome: QueryResult | None = None  # not yet reported
+        self.sent = self.outcome_sent = 0.0  # when the rounds of the last request and of ``outcome`` began
+        self.body: bytes | None = None  # last reported
+        self.next = 0.0  # when it is due again
+        self.told: tuple[int | str, HttpQuery | NodeCommand] | None = None  # the next height to query
+        self.height: int | str | None = None  # last queried
+
+    def due(self, now: float, every: float) -> HttpQuery | NodeCommand | None:
+        """Return the query to send in the round at ``now``, if any. Rounds are ``every`` s apart."""
+        entry = self.entry
+        if self.exchange is not None or now < self.next - every / 2:
+            return None
+        question = entry.question
+        if entry.by_height:
+            if self.told is None or self.outcome is not None:
+                return None
+            (self.height, question), self.told = self.told, None
+        if entry.every is not None:
+            self.next = max(self.next, now - entry.every) + entry.every
+        return question
+
+
+class RoundObserver:
+    """Emits ``sample`` events, except while ``behind`` signals backpressure."""
+
+    def __init__(
+        self,
+        loop: MonitorLoop,
+        nodes: WatchedNodes,
+        asker: QueryRouter,
+        sockets: Sockets,
+        sweeper: ReachabilityScanner,
+        emit: Callable[[dict[str, Any]], None],
+        behind: Callable[[], bool],
+    ) -> None:
+        self._loop, self._nodes, self._asker = loop, nodes, asker
+        self._sockets, self._sweeper = sockets, sweeper
+        self._emit, self._behind = emit, behind
+        self._wanted: SamplingConfig | None = None
+        self._targets: Sequence[_Target] = ()
+        self._round = 0
+        self._began = self._due = 0.0
+        self._left = 0  # outstanding parts of this round
+        self._timers: list[MonitorTimer] = []
+        self._table: Table | None = None  # read in this round
+        self._fresh: dict[End, bool] | None = None  # as of the last graph comparison
+        self._listening: Mapping[str, list[int]] = {}  # as of the last graph comparison
+        self._read_at = 0.0  # when the tables were read last
+        self._shape: tuple[Any, ...] | None = None  # last reported
+        self._reach: dict[str, Any] | None = None  # last reported
+        self._processes: dict[str, ProcessSummary] = {}  # last reported
+        self._seen: dict[str, ProcessSummary] = {}  # in this round
+        self._sweeping = False
+        self._stirred = 0.0
+        self._skips = False
+        """Whether this round leaves the connections out."""
+
+    def mark_changed(self) -> None:
+        """Record a change, so that connections are read with every sample for the next ``CALM_S``."""
+        self._stirred = monotonic()
+
+    def observe(self, wanted: SamplingConfig | None) -> None:
+        """Replace the configuration (None stops sampling). The first sample is full, not a delta."""
+        for timer in self._timers:
+            timer.cancel()
+        for target in self._targets:
+            if target.exchange is not None:
+                target.exchange.drop()
+        self.mark_changed()
+        self._wanted = wanted
+        self._targets = [_Target(entry) for entry in wanted.questions] if wanted else ()
+        self._shape = self._reach = self._table = self._fresh = None
+        self._read_at = monotonic()
+        self._processes = {}
+        self._round += 1
+        if wanted is not None:
+            first = max(wanted.at, monotonic())
+            self._timers = [self._loop.at(first, lambda: self._begin(first))]
+
+    def heights(self, of: Mapping[str, int | str]) -> list[str]:
+        """Set the height for each query key in the next round, replacing any pending height.
+
+        Return the keys that are not height queries. Raises Refused, in which case nothing changes.
+        """
+        targets = {t.key: t for t in self._targets if t.entry.by_height}
+        asked = {key: (height, targets[key].entry.of(height)) for key, height in of.items() if key in targets}
+        for key, told in asked.items():
+            targets[key].told = told
+        return [key for key in of if key not in asked]
+
+    def _begin(self, due: float) -> None:
+        wanted = self._wanted
+        if wanted is None:
+            return
+        self._round += 1
+        this = self._round
+        self._began = now = monotonic()
+        following = due + wanted.every
+        if following < now:  # skip missed rounds
+            following += ((now - following) // wanted.every + 1) * wanted.every
+        self._timers = [
+            self._loop.at(following, lambda: self._begin(following)),
+            self._loop.at(now + _CLOSE * (following - now), lambda: self._close(this)),
+        ]
+        self._seen = summarize_processes(self._nodes, self._nodes.home) if wanted.processes else {}
+        self._table = None
+        self._left = 1
+        self._due = due
+        if wanted.sweep and len(self._nodes) <= SCANNED_NODES and not self._nodes.far:
+            self._sweep(this)
+        is_calm = now - self._stirred > CALM_S and len(self._nodes) > SCANNED_NODES
+        self._skips = is_calm and not self._skips
+        if wanted.sockets and not self._skips:
+            # Read the socket tables first: reading blocks the loop and would delay response timestamps.
+            self._loop.task(
+                self._sockets.table(None, listened_s=LISTENED_S),
+                lambda table: self._on_socket_table(this, table),
+                lambda error: self._on_socket_error(this, error),
+            )
+        else:
+            self._query(this)
+
+    def _on_socket_table(self, this: int, table: Table) -> None:
+        if this == self._round:
+            self._table, self._read_at = table, table.at
+            self._query(this)
+
+    def _on_socket_error(self, this: int, error: Exception) -> None:
+        self._emit({"event": "problem", "at": monotonic(), "text": f"sockets: {error}"})
+        if this == self._round:
+            self._query(this)
+
+    def _sweep(self, this: int) -> None:
+        if self._sweeping:
+            return
+        self._sweeping = True
+        self._left += 1
+
+        def end(problem: str | None) -> None:
+            self._sweeping = False
+            if problem is not None:
+                self._emit({"event": "problem", "at": monotonic(), "text": f"reachability scan: {problem}"})
+            self._in(this)
+
+        self._sweeper.scan(None, lambda _: end(None), lambda error: end(str(error)))
+
+    def _query(self, this: int) -> None:
+        wanted = self._wanted
+        assert wanted is not None
+        for target in self._targets:
+            question = target.due(self._due, wanted.every)
+            if question is not None:
+                self._left += 1
+                timeout = target.entry.timeout or wanted.timeout
+                target.sent = self._began
+                exchange = self._asker.ask(question, timeout, self._settled(this, target))
+                target.exchange = exchange if exchange.done is not None else None  # may fail immediately
+            elif target.exchange is not None and not target.entry.seldom:
+                self._left += 1
+                target.exchange.done = self._settled(this, target)
+        self._in(this)
+
+    def _settled(self, this: int, target: _Target) -> Callable[[QueryResult], None]:
+        def settle(outcome: QueryResult) -> None:
+            target.exchange, target.outcome, target.outcome_sent = None, outcome, target.sent
+            if outcome.why == "refused":  # the node did no work, and may be back long before the next poll
+                target.next = self._due
+            self._in(this)
+
+        return settle
+
+    def _in(self, this: int) -> None:
+        if this == self._round and self._left:
+            self._left -= 1
+            if not self._left:
+                self._close(this)
+
+    def _close(self, this: int) -> None:
+        """Emit the changes of this round. Under backpressure, keep responses for a later sample."""
+        wanted = self._wanted
+        if this != self._round or wanted is None:
+            return
+        self._timers[-1].cancel()
+        self._left = 0
+        now = monotonic()
+        for target in self._targets:
+            timeout = target.entry.timeout or wanted.timeout
+            if target.exchange is not None and now - target.exchange.asked >= timeout:
+                target.exchange.expire()
+        if self._behind():
+            return
+        self._emit(
+            {
+                "event": "sample",
+                "at": self._began,
+                "took_s": now - self._began,
+                **self._collect_outcomes(),
+                "sockets": self._changed_graph(),
+                "reach": self._changed_reach(),
+                "swept": self._sweeper.latest.at if self._sweeper.latest is not None else None,
+                **self._changed_processes(),
+                **({"unread_s": now - self._read_at} if self._is_unread() else {}),
+            }
+        )
+
+    def _collect_outcomes(self) -> dict[str, Any]:
+        """Collect the query outcomes since the last sample."""
+        answers: dict[str, bool | str] = {}
+        bodies: dict[str, str] = {}
+        stamps: dict[str, float] = {}
+        asked: dict[str, int | str] = {}
+        sent: dict[str, float] = {}
+        for target in self._targets:
+            outcome, target.outcome = target.outcome, None
+            if outcome is None:
+                continue
+            answers[target.key] = _answers(outcome)
+            if target.outcome_sent < self._began:
+                sent[target.key] = target.outcome_sent
+            if target.height is not None:
+                asked[target.key] = target.height
+                target.body = None
+            body = target.entry.filter_lines(outcome.body)
+            if outcome.status and body != target.body:
+                target.body = body
+                bodies[target.key] = body.decode("utf-8", "replace")
+                stamps[target.key] = outcome.at
+        told = {"answers": answers, "bodies": bodies, "stamps": stamps}
+        return {**told, **({"asked": asked} if asked else {}), **({"sent": sent} if sent else {})}
+
+    def _changed_processes(self) -> dict[str, Any]:
+        before, self._processes = self._processes, self._seen
+        changed = {n: look for n, look in self._seen.items() if before.get(n) != look}
+        if changed:
+            self.mark_changed()
+            for target in self._targets:  # responses from before a restart are void
+                if target.entry.node in changed and target.entry.node in before:
+                    target.next = self._due
+        return {
+            "processes": {n: look.state for n, look in changed.items()},
+            "born": {n: look.start_time() for n, look in changed.items()},
+        }
+
+    def _is_unread(self) -> bool:
+        """Return whether this sample should include connections but they could not be read."""
+        return self._wanted is not None and self._wanted.sockets and self._table is None and not self._skips
+
+    def _changed_graph(self) -> dict[str, Any] | None:
+        table = self._table
+        if table is None:
+            return None
+        fresh = table.fresh()
+        if fresh is not None and fresh == self._fresh and table.listening == self._listening:
+            return None
+        self._fresh, self._listening = fresh, table.listening
+        graph = table.graph()
+        now = shape(graph)
+        if now == self._shape:
+            return None
+        self._shape = now
+        self.mark_changed()
+        return graph
+
+    def _changed_reach(self) -> dict[str, Any] | None:
+        swept = self._sweeper.latest
+        if swept is None or swept.reach == self._reach:
+            return None
+        self._reach = swept.reach
+        return swept.reach
+
+
+def _answers(outcome: QueryResult) -> bool | str:
+    if outcome.status == 0:
+        return outcome.why
+    if 200 <= outcome.status < 300:
+        return True
+    return f"status {outcome.status}" + (f": {outcome.why}" if outcome.why else "")

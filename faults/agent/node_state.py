@@ -1,0 +1,267 @@
+"""Data types for a node's specification, desired state and current state."""
+
+from __future__ import annotations
+
+import os
+import signal
+from collections.abc import Callable, Mapping, Sequence
+from types import MappingProxyType
+from typing import Any, NamedTuple, Optional, Union
+
+from faults.agent import lab_network
+from faults.agent.conditions.limits.volumes import read_disk
+from faults.agent.discovery import location
+from faults.agent.discovery.restart_records import RestartRecord
+from faults.agent.event_loop import Timer
+from faults.agent.ports import Ports, read_ports
+from faults.agent.processes.signal_tasks import Task, TerminateTask
+from faults.agent.request_fields import mapping_field, string_field, string_mapping_field
+
+RUNNING, PAUSED, DOWN = "running", "paused", "down"
+
+File = tuple[str, int, int]
+"""A file's path, size and modification time."""
+
+Emit = Callable[..., None]
+"""A function that emits an event, given its name and fields."""
+
+
+Location = Union[lab_network.LabLocation, location.NodeLocation]
+"""A node's network namespace and addresses, either created in the lab or discovered."""
+
+_NOTHING: Mapping[str, Any] = MappingProxyType({})
+
+Awaited = Callable[[Optional[int], Optional[str]], None]
+"""A one-shot callback for an external start: (pid, None), (None, error), or both None if cancelled."""
+
+
+class QueuedCommand(NamedTuple):
+    """A queued host command that stops or starts a node.
+
+    It runs only if ``wanted()`` is still true at its turn. ``ended`` then receives the error, or None.
+    """
+
+    argv: Sequence[str]
+    wanted: Callable[[], bool]
+    ended: Callable[[str | None], None]
+
+
+class DesiredState(NamedTuple):
+    """The desired state of a node's processes. ``version`` None means the node's initial version."""
+
+    status: str = RUNNING
+    signal: str = "kill"
+    wipe: bool = False
+    version: str | None = None
+
+
+class Program(NamedTuple):
+    """A node's command, environment and configuration.
+
+    As an alternative version, it overrides the node's command, and ``env`` and ``config`` key by key.
+    """
+
+    run: Sequence[str] = ()
+    env: Mapping[str, str] = _NOTHING
+    config: Mapping[str, Any] = _NOTHING
+
+
+class Spec(NamedTuple):
+    """A node's specification (NODE in the agent protocol)."""
+
+    name: str
+    run: Sequence[str]
+    env: Mapping[str, str]
+    cwd: str | None
+    log: str | None
+    restarts: str
+    data: str | None
+    spawner: str | None
+    config: Mapping[str, Any]
+    files: Mapping[str, str]
+    version: str | None = None
+    """The name of the node's initial version."""
+    versions: Mapping[str, Program] = _NOTHING
+    back: Sequence[str] = ()
+    """The host command that starts an attached node after it was kept down."""
+    down: Sequence[str] = ()
+    """The host command that prevents the node's supervisor from restarting it."""
+    supervised: bool = False
+    """Whether an external supervisor restarts the node."""
+    disk: Mapping[str, Any] | None = None
+    """Settings of a dedicated file system for the data directory: ``bytes``, ``slow``."""
+    kept: str | None = None
+    """A copy of the data directory after set-up, which is restored when a wiped node starts."""
+    ports: Ports = _NOTHING
+
+    def program(self, version: str | None) -> Program:
+        """Return the program of a version, or the initial program for None."""
+        other = self.versions[version] if version is not None else Program()
+        return Program(other.run or self.run, {**self.env, **other.env}, {**self.config, **other.config})
+
+
+class Node:
+    """The runtime state of a local or attached node."""
+
+    __slots__ = (
+        "awaited",
+        "back_off",
+        "bare",
+        "begun",
+        "command",
+        "down_told",
+        "elsewhere",
+        "ended_at",
+        "expected",
+        "known",
+        "logged",
+        "orders",
+        "pid",
+        "pidfd",
+        "place",
+        "placed",
+        "reach",
+        "released_at",
+        "revival",
+        "settled_at",
+        "silent",
+        "spec",
+        "started_at",
+        "starting",
+        "supervisor",
+        "supervisor_s",
+        "task",
+        "timer",
+        "version",
+        "want",
+        "wrote",
+    )  # fmt: skip
+
+    def __init__(self, spec: Spec, place: Location) -> None:
+        self.spec = spec
+        self.place: Location = place
+        self.known: dict[int, int] = {}
+        """An attached node's processes at the last scan (PID → start time)."""
+        self.revival: RestartRecord | None = None
+        """The restart details of an attached node. None for local and externally restarted nodes."""
+        self.awaited: Awaited | None = None
+        """The callback for a pending external start."""
+        self.supervisor: int | None = None
+        """The PID of the process that started an attached node and may restart it, if still alive."""
+        self.command = ""
+        """The command line with which the supervisor started the node."""
+        self.supervisor_s: float | None = None
+        """The supervisor's most recent restart delay, or None if it has never restarted the node."""
+        self.ended_at: float | None = None
+        """The exit time of the main process. Cleared when a new process is reported as started."""
+        self.orders: list[QueuedCommand] = []
+        """The queue of host commands. The first is in progress."""
+        self.want = DesiredState()
+        self.begun = False
+        """Whether a start was requested, and no permanent stop since."""
+        self.starting = False
+        self.reach: Callable[[], None] | None = None
+        """The callback for when the new process has called exec or has failed before exec."""
+        self.pid: int | None = None
+        self.pidfd: int | None = None
+        self.task: Task | None = None
+        self.timer: Timer | None = None
+        self.started_at = 0.0
+        self.settled_at = 0.0
+        """The time at which the node last reached its desired state."""
+        self.back_off = 0
+        self.expected = False
+        """Whether the agent is terminating the current process, so that its exit is expected."""
+        self.released_at = 0.0
+        """When its processes were last killed or let go of. Their exits are not crashes."""
+        self.silent = False
+        """Whether the process failed before exec, so that its exit is not reported."""
+        self.down_told = False
+        """Whether the ``down`` event was emitted for the current ``down`` condition."""
+        self.version: str | None = None
+        """The name of the most recently started version, or None if it has no name."""
+        self.logged: int | None = None
+        """The log's size in bytes when the agent last started the node."""
+        self.placed: frozenset[File] = frozenset()
+        """The files in the data directory that the node did not write itself."""
+        self.wrote = False
+        """Whether the node has ever written to its data directory."""
+        self.elsewhere: tuple[str, ...] = ()
+        """The files outside the data directory that the node had open for writing."""
+        self.bare = False
+        """Whether the data directory was wiped and its set-up files are not restored yet."""
+
+    @property
+    def name(self) -> str:
+        """The node's name."""
+        return self.spec.name
+
+    def program(self) -> Program:
+        """Return the program of the desired version, and record that version as started."""
+        self.version = self.want.version or self.spec.version
+        return self.spec.program(self.want.version)
+
+    @property
+    def startable(self) -> bool:
+        """Whether the agent can start the node. An attached node needs ``run`` or ``back``."""
+        return self.forked or bool(self.spec.back)
+
+    @property
+    def forked(self) -> bool:
+        """Whether the agent itself forks the node's main process."""
+        return not self.place.found or bool(self.spec.run)
+
+    @property
+    def unwanted(self) -> bool:
+        """Whether the node must be down or is being terminated."""
+        return self.want.status == DOWN or isinstance(self.task, TerminateTask)
+
+
+def read_spec(raw: Mapping[str, Any]) -> Spec:
+    """Parse a protocol NODE. Raises KeyError for a missing field, ValueError for a bad value."""
+    name = raw["name"]
+    restarts = raw.get("restarts") or "never"
+    if not isinstance(name, str) or not name or name.startswith("@"):
+        raise ValueError(f"{name!r} is not a valid node name")
+    if restarts not in ("never", "always"):
+        raise ValueError(f"{name}: 'restarts' must be 'never' or 'always', not {restarts!r}")
+    return Spec(
+        name=name,
+        run=tuple(map(str, raw.get("run") or ())),
+        env=read_env(raw),
+        cwd=string_field(raw, "cwd"),
+        log=string_field(raw, "log"),
+        restarts=restarts,
+        data=string_field(raw, "data"),
+        spawner=string_field(raw, "spawner"),
+        config=mapping_field(raw, "config"),
+        files=string_mapping_field(raw, "files"),
+        version=string_field(raw, "version"),
+        versions={str(k): _read_version(v) for k, v in (raw.get("versions") or {}).items()},
+        back=tuple(map(str, raw.get("back") or ())),
+        down=tuple(map(str, raw.get("down") or ())),
+        supervised=bool(raw.get("supervised")),
+        disk=read_disk(raw.get("disk")),
+        kept=string_field(raw, "kept"),
+        ports=read_ports(name, raw.get("ports")),
+    )
+
+
+def _read_version(raw: Mapping[str, Any]) -> Program:
+    """Parse the overrides of a version. Its environment is later merged into the node's."""
+    env = {str(k): str(v) for k, v in (raw.get("env") or {}).items()}
+    return Program(tuple(map(str, raw.get("run") or ())), env, mapping_field(raw, "config"))
+
+
+def read_env(raw: Mapping[str, Any]) -> dict[str, str]:
+    """Parse a program's environment. PATH defaults to the agent's PATH."""
+    given = {str(k): str(v) for k, v in (raw.get("env") or {}).items()}
+    return {"PATH": os.environ.get("PATH", os.defpath), **given}
+
+
+def signal_number(name: str) -> int:
+    """Return the number of a signal name such as ``kill`` or ``TERM``. Raises ValueError."""
+    try:
+        return int(signal.Signals[f"SIG{name.upper().removeprefix('SIG')}"])
+    except KeyError:
+        raise ValueError(f"there is no signal {name!r}") from None

@@ -1,0 +1,1 @@
+"""The life cycle of nodes' processes: starting, signalling and crash detection."""

@@ -1,0 +1,213 @@
+"""Watching the processes behind a node's main process, which may be only a wrapper script.
+
+``Nodes`` reports the exit of the main process. This module emits ``crashed`` for the other processes.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import time
+from collections.abc import Callable, Iterator, Mapping
+from dataclasses import dataclass, field
+from functools import partial
+from typing import Any
+
+from faults.agent.discovery.lookup import command_line
+from faults.agent.event_loop import Loop, now
+from faults.agent.kernel import syscalls
+from faults.agent.node_state import PAUSED, Emit, Node
+from faults.agent.processes import process_info
+from faults.agent.processes.crash_rules import CRASH, HELPER, UTILITIES, Exit, classify
+from faults.agent.processes.members import ExcludedProcesses, read, start_time
+
+_SCAN_S, _SLOWEST_SCAN_S = 0.1, 0.5
+_CPU_SHARE = 0.03
+_BUDGET_S = 0.005
+_BEFORE_FAULT_S = 0.03
+_SLOWEST_INSPECTION_S = 5.0
+_TOGETHER_S = 1.0
+"""Programs that start within this time of each other were started together."""
+_START_UP_S = 5.0
+"""How long a wrapper may run without its program before that is a coverage gap."""
+
+
+@dataclass
+class _Process:
+    pid: int
+    pidfd: int
+    parent: int
+    born: float
+    main: bool
+    executable: str = ""
+    command: str = ""
+    listens: bool = False
+    paused_s: float = 0.0
+    seen: float = field(default_factory=now)
+    inspect_at: float = field(default_factory=now)
+
+    @property
+    def is_program(self) -> bool:
+        return bool(self.executable) and self.executable not in UTILITIES
+
+
+@dataclass
+class _Tree:
+    """The processes of a node that has had more than one."""
+
+    node: Node
+    processes: dict[int, _Process] = field(default_factory=dict)
+    commands: set[str] = field(default_factory=set)
+    """Command lines that are known to be the node's program."""
+    listens: bool = False
+    program_seen: float = 0.0
+    needs_program: bool = False
+    last_failure: str | None = None
+
+    def descends(self, process: _Process, ancestor: _Process) -> bool:
+        parent = process.parent
+        for _ in self.processes:
+            if parent == ancestor.pid or parent not in self.processes:
+                break
+            parent = self.processes[parent].parent
+        return parent == ancestor.pid
+
+    def describe(self, ended: _Process, code: int | None) -> Exit:
+        others = [p for p in self.processes.values() if p.is_program]
+        return Exit(
+            code,
+            now() - ended.born - ended.paused_s,
+            listened=ended.listens,
+            # A forked worker has its parent's command line.
+            known=ended.command in self.commands and all(p.command != ended.command for p in others),
+            node_listens=self.listens,
+            early=all(ended.born - p.born < _TOGETHER_S for p in others),
+            alone=all(self.descends(p, ended) or self.descends(ended, p) for p in others),
+            utility=not ended.is_program,
+            repeated=ended.command == self.last_failure,
+        )
+
+
+class CrashWatch:
+    """Discovers processes by polling, and learns of their exits through pidfds."""
+
+    def __init__(
+        self,
+        loop: Loop,
+        emit: Emit,
+        nodes: Mapping[str, Node],
+        foreign: ExcludedProcesses,
+        next_fault: Callable[[], float | None],
+    ) -> None:
+        self._loop, self._emit, self._nodes, self._foreign = loop, emit, nodes, foreign
+        self._next_fault = next_fault
+        self._trees: dict[str, _Tree] = {}
+        self._listed: set[str] = set()
+        self._scanned = now()
+        loop.after(_SCAN_S, self._tick)
+
+    def coverage(self) -> dict[str, Any]:
+        """Return the watched nodes, and for how many seconds wrappers have run without their program."""
+        ages = {
+            name: self._scanned - tree.program_seen
+            for name, tree in self._trees.items()
+            if tree.commands or tree.needs_program
+        }
+        missing = {name: round(age, 3) for name, age in ages.items() if age > _START_UP_S}
+        return {"nodes": list(self._nodes), "missing": missing}
+
+    def _tick(self) -> None:
+        coming = self._next_fault()
+        if coming is not None and 0 < coming - now() < _BEFORE_FAULT_S and now() - self._scanned < 1:
+            self._loop.at(coming + _BEFORE_FAULT_S, self._tick)
+            return
+        before = time.thread_time()
+        self._scan()
+        took = time.thread_time() - before
+        self._loop.after(min(max(_SCAN_S, took / _CPU_SHARE), _SLOWEST_SCAN_S), self._tick)
+
+    def _scan(self) -> None:
+        for node, pid in self._candidates():
+            if pid != node.pid or node.name in self._trees:
+                self._watch(node, pid)
+        at = now()
+        for tree in self._trees.values():
+            node = tree.node
+            if node.pid is not None:
+                self._watch(node, node.pid)
+            if node.want.status == PAUSED:
+                for process in tree.processes.values():
+                    process.paused_s += at - self._scanned
+            stopped = node.unwanted or node.expected or node.pid is None or node.want.status == PAUSED
+            if stopped or any(p.is_program for p in tree.processes.values()):
+                tree.program_seen = at
+        self._scanned = at
+        due = [(p, t) for t in self._trees.values() for p in t.processes.values() if p.inspect_at <= at]
+        deadline = time.thread_time() + _BUDGET_S
+        for process, tree in sorted(due, key=lambda pair: pair[0].inspect_at):
+            self._inspect(tree, process)
+            if time.thread_time() > deadline:
+                break
+
+    def _candidates(self) -> Iterator[tuple[Node, int]]:
+        """Yield the known processes of attached nodes, and the new processes of local nodes."""
+        local = {}
+        for node in self._nodes.values():
+            if node.place.found:
+                yield from ((node, pid) for pid in node.known)
+            else:
+                local[node.place.inode] = node
+        before, self._listed = self._listed, set(os.listdir("/proc") if local else ())
+        for name in filter(str.isdecimal, self._listed - before):
+            with contextlib.suppress(OSError, KeyError):
+                yield local[os.stat(f"/proc/{name}/ns/net").st_ino], int(name)
+
+    def _watch(self, node: Node, pid: int) -> None:
+        tree = self._trees.get(node.name)
+        if node.unwanted or (tree and pid in tree.processes) or not (member := read(pid, self._foreign)):
+            return
+        try:
+            pidfd = syscalls.pidfd_open(pid)
+        except OSError:
+            return
+        tree = self._trees.setdefault(node.name, _Tree(node, program_seen=now()))
+        tree.node = node  # a node that returns from another host is a new object
+        process = tree.processes[pid] = _Process(
+            pid, pidfd, member.parent, start_time(member), pid == node.pid
+        )
+        process.executable, process.command = process_info.executable(pid), command_line(pid)
+        self._loop.when_readable(pidfd, partial(self._ended, tree, process))
+
+    def _inspect(self, tree: _Tree, process: _Process) -> None:
+        """Inspect a process again, less often as it ages: it may call exec or listen at any time."""
+        process.inspect_at = now() + min((now() - process.born) / 4, _SLOWEST_INSPECTION_S)
+        process.main |= process.pid == tree.node.pid
+        process.executable = process_info.executable(process.pid) or process.executable
+        process.command = command_line(process.pid) or process.command
+        if process.is_program and process_info.listens(process.pid, process.parent):
+            process.listens = tree.listens = True
+            process.inspect_at = float("inf")
+            if not process.main:
+                tree.commands.add(process.command)
+
+    def _ended(self, tree: _Tree, process: _Process) -> None:
+        if read(process.pid, self._foreign):
+            return  # a stale event for a reused descriptor
+        code = process_info.exit_code(process.pid, process.pidfd)
+        self._loop.forget(process.pidfd)
+        os.close(process.pidfd)
+        del tree.processes[process.pid]
+        node = tree.node
+        by_fault = node.unwanted or node.expected or process.seen <= node.released_at
+        if by_fault or process.main or process.pid == node.pid:
+            return
+        ended = tree.describe(process, code)
+        kind = classify(ended)
+        tree.needs_program |= ended.needs_successor
+        if code != 0 and process.is_program:
+            tree.last_failure = process.command
+        if kind == CRASH and process.is_program:
+            tree.commands.add(process.command)
+        if kind != HELPER:
+            fields = {"pid": process.pid, "code": code, "program": process.executable}
+            self._emit("crashed", node=node.name, **fields, certain=kind == CRASH)

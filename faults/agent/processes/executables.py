@@ -1,0 +1,91 @@
+"""The executables and scripts that processes run, and their SHA-256."""
+
+from __future__ import annotations
+
+import contextlib
+import hashlib
+import os
+from collections.abc import Callable, Collection, Generator, Iterator, Mapping, Sequence
+from pathlib import Path
+from typing import Any
+
+from faults.agent.event_loop import Loop
+
+SCRIPTS = frozenset(
+    (".cjs", ".exs", ".jar", ".js", ".lua", ".mjs", ".php", ".pl", ".py", ".pyz", ".rb", ".sh", ".ts")
+)
+"""Extensions of interpreted programs. Other files must be executable: a command may also name secrets, and
+the plain hash of a short secret reveals it.
+"""
+_CHUNK_BYTES = 1 << 19
+
+
+def is_program(path: str) -> bool:
+    """Return whether a path is an executable file or a script."""
+    return os.path.isfile(path) and (os.path.splitext(path)[1] in SCRIPTS or os.access(path, os.X_OK))
+
+
+def script_of(arguments: Sequence[str], folder: str, *, root: str = "") -> str:
+    """Return the path of the first argument that is a program, including Python's ``-m MODULE``."""
+    for previous, word in zip(["", *arguments], arguments):
+        module = word.replace(".", "/")
+        for name in (f"{module}.py", f"{module}/__main__.py") if previous == "-m" else (word,):
+            path = root + name if name.startswith("/") else os.path.join(folder, name)
+            if not name.startswith("-") and is_program(path):
+                return path
+    return ""
+
+
+def of_processes(pids: Collection[int]) -> Iterator[tuple[str, str, bool]]:
+    """Yield each program's name, a path to read it from, and whether another of ``pids`` started it.
+
+    Processes that have exited or cannot be inspected are skipped.
+    """
+    for pid in pids:
+        proc = f"/proc/{pid}"
+        try:
+            name, folder = os.readlink(f"{proc}/exe"), os.readlink(f"{proc}/cwd")
+            words = Path(f"{proc}/cmdline").read_bytes().decode(errors="surrogateescape").split("\0")
+            child = int(Path(f"{proc}/stat").read_bytes().rpartition(b")")[2].split()[1]) in pids
+        except (OSError, IndexError):
+            continue
+        yield name, f"{proc}/exe", child  # the running file, even if it was replaced on disk
+        root = f"{proc}/root"
+        if script := script_of(words[1:], root + folder, root=root):
+            yield os.path.normpath(script.removeprefix(root)), script, child
+
+
+def identify(loop: Loop, pids: Mapping[str, Collection[int]], done: Callable[[Any], None]) -> None:
+    """Hash the programs of nodes (name → processes) in small steps, so that the loop keeps its timing."""
+    rows: list[dict[str, Any]] = []
+
+    def work() -> Iterator[bool]:
+        known: dict[tuple[int, int], str] = {}
+        for node, own in pids.items():
+            for name, path, child in of_processes(own):
+                with contextlib.suppress(OSError):  # the process has exited
+                    sha256 = yield from _sha256(path, known)
+                    rows.append({"node": node, "program": name, "sha256": sha256, "child": child})
+
+    steps = work()
+
+    def step() -> None:
+        if next(steps, False):
+            loop.after(0, step)
+        else:
+            done({"programs": rows})
+
+    step()
+
+
+def _sha256(path: str, known: dict[tuple[int, int], str]) -> Generator[bool, None, str]:
+    with open(path, "rb") as file:
+        stat = os.fstat(file.fileno())
+        key = stat.st_dev, stat.st_ino
+        if key not in known:
+            digest = hashlib.sha256()
+            while chunk := file.read(_CHUNK_BYTES):
+                digest.update(chunk)
+                yield True
+            known[key] = digest.hexdigest()
+    return known[key]

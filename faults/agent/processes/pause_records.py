@@ -1,0 +1,62 @@
+"""Undo records for processes that the agent pauses with SIGSTOP."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import signal
+from collections.abc import Iterable, Mapping
+from typing import Any
+
+from faults.agent.kernel import syscalls
+from faults.agent.processes.members import Member
+from faults.agent.undo import UndoLog, same_process, start_ticks
+
+KIND = "stopped"
+
+
+class PausedProcesses:
+    """The processes that the agent has stopped, by node."""
+
+    def __init__(self, undo: UndoLog) -> None:
+        self._undo = undo
+        self._noted: dict[str, dict[int, dict[str, Any]]] = {}
+
+    def record_undo(self, node: str, pids: Iterable[int]) -> None:
+        """Record processes before stopping them. If this raises OSError, do not stop any of them."""
+        noted = self._noted.setdefault(node, {})
+        for pid in pids:
+            fields = {"node": node, "pid": pid, "started": start_ticks(pid)}
+            known = noted.get(pid)
+            if known is None or known["started"] != fields["started"]:
+                noted[pid] = {**fields, "n": self._undo.record_undo(KIND, **fields)}
+
+    def paused_by_agent(self, node: str, process: Member) -> bool:
+        """Return whether the agent, rather than another program, stopped the process."""
+        record = self._noted.get(node, {}).get(process.pid)
+        return record is not None and record["started"] == process.started
+
+    def resume(self, node: str) -> None:
+        """Resume a node's recorded processes, including former members, and close their records."""
+        for record in self._noted.pop(node, {}).values():
+            if record["n"]:
+                undo(record)
+                self._undo.done(record["n"])
+
+
+def undo(record: Mapping[str, Any]) -> str | None:
+    """Send SIGCONT to the process identified by ``pid`` and ``started``.
+
+    Do so even if it does not appear stopped: SIGSTOP may be pending, and a running process ignores SIGCONT.
+    """
+    try:
+        pidfd = syscalls.pidfd_open(record["pid"])
+    except ProcessLookupError:
+        return None
+    try:
+        if same_process(record):
+            with contextlib.suppress(ProcessLookupError):
+                syscalls.pidfd_send_signal(pidfd, signal.SIGCONT)
+    finally:
+        os.close(pidfd)
+    return None

@@ -1,0 +1,480 @@
+"""Reconciliation of the nodes' processes with their desired state.
+
+Callers set the desired state with ``want``. ``starting`` creates processes, and ``tasks`` kills, pauses and
+resumes them.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import signal
+import time
+from collections.abc import Callable, Iterable, Mapping
+from functools import cache, partial
+from typing import Optional
+
+from faults.agent.conditions.limits.volumes import Volumes
+from faults.agent.data_folder import write_files
+from faults.agent.discovery.location import NodeLocation
+from faults.agent.discovery.restart_commands import (
+    await_supervisor,
+    finish_wait,
+    is_stopping,
+    run_restart_command,
+    run_stop_command,
+)
+from faults.agent.disk_wipe import DiskWiper
+from faults.agent.event_loop import Loop, Timer, now
+from faults.agent.kernel import syscalls
+from faults.agent.monitor.logs.container_logs import size
+from faults.agent.node_state import DOWN, PAUSED, DesiredState, Emit, Location, Node, signal_number
+from faults.agent.processes.members import ExcludedProcesses, Member, all_processes, is_alive, members, read
+from faults.agent.processes.pause_records import PausedProcesses
+from faults.agent.processes.signal_tasks import PauseTask, ResumeTask, Task, TerminateTask
+from faults.agent.processes.start_queue import ForkServer, ProcessHolder, Starter
+from faults.agent.undo import UndoLog
+
+_FIRST_LOOK_S, _LAST_LOOK_S = 0.001, 0.05
+_ESCALATE_S = 10.0
+"""The grace period between a fault's signal and SIGKILL."""
+_BACK_OFF_S = (0.1, 0.5, 1.0, 2.0, 5.0)
+_SETTLED_S = 10.0
+_RUNNING = DesiredState()
+
+Started = Callable[[str, Optional[int], Optional[str]], None]
+"""Called once with (node, pid, error)."""
+
+
+class Nodes:
+    """The nodes that this agent manages."""
+
+    def __init__(
+        self,
+        loop: Loop,
+        emit: Emit,
+        foreign: ExcludedProcesses,
+        holder: ProcessHolder,
+        spawners: Mapping[str, ForkServer],
+        undo: UndoLog,
+    ) -> None:
+        self._loop = loop
+        self._emit = emit
+        self._stops = PausedProcesses(undo)
+        self._foreign = foreign
+        self._starter = Starter(loop, emit, holder, spawners, self._on_started, self._stops)
+        self._look: Timer | None = None
+        self._pause = _FIRST_LOOK_S
+        self.all: dict[str, Node] = {}
+        self.peers: dict[str, NodeLocation] = {}
+        """Nodes on other hosts. Only their addresses and ports are known."""
+        self.volumes = Volumes()
+        self.started: Callable[[str], None] = _ignore_follow
+        """A hook that applies the active conditions to a newly started node."""
+        self.disks = DiskWiper(emit, self.members)
+
+    def __getitem__(self, name: str) -> Node:
+        return self.all[name]
+
+    @property
+    def places(self) -> dict[str, Location]:
+        """The locations of all nodes, including nodes on other hosts."""
+        return {**self.peers, **{name: node.place for name, node in self.all.items()}}
+
+    def members(self, nodes: Iterable[Node]) -> dict[str, list[Member]]:
+        """Return the live processes of each node, sharing the scan of /proc between nodes."""
+        chosen = list(nodes)
+        apart = {n.name: place for n in chosen if (place := _shared_location(n))}
+        inodes = [n.place.inode for n in chosen if n.name not in apart]
+        found = members(inodes, self._foreign) if inodes else {}
+        known = cache(partial(all_processes, self._foreign))
+        listed = {name: place.members(self._foreign, known) for name, place in apart.items()}
+        return {n.name: listed[n.name] if n.name in listed else found[n.place.inode] for n in chosen}
+
+    def listed_pids(self, node: Node) -> list[int] | None:
+        """Return a node's PIDs, or None if its network namespace suffices to identify them."""
+        return [m.pid for m in self.members([node])[node.name]] if _shared_location(node) else None
+
+    def is_new(self, node: Node, member: Member) -> bool:
+        """Return whether a process of an attached node has appeared since the last scan."""
+        return node.place.found and node.known.get(member.pid) != member.started
+
+    # --- starting
+
+    def start(self, name: str, why: str, done: Started | None = None) -> None:
+        """Start a node under its active conditions. During ``down``, defer the start until it ends."""
+        node = self.all[name]
+        node.begun = True
+        tell = done or _ignore_start
+        if not node.startable:
+            text = f"{name} was not started by Seatrial and has no 'run' command to start it with"
+            tell(name, None, text)
+        elif node.unwanted:
+            tell(name, None, None)
+        elif node.pid is not None or node.starting or node.awaited:
+            tell(name, node.pid, f"{name} is already running")
+        elif node.spec.back:
+            run_restart_command(self._loop, node, partial(self._ready, why, tell, node))
+        else:
+            self._stop_timer(node)
+            node.logged = size(node.spec.log) if node.spec.log else 0
+            try:
+                if why == "first":
+                    self.volumes.mount(name, node.spec.data, node.spec.disk)
+                    write_files(node.spec.data, node.spec.files)
+                    self.disks.record_initial_files(node)
+            except OSError as problem:
+                tell(name, None, f"a file of {name} could not be written: {problem}")
+                return
+            node.starting = True
+            self._starter.start(node, partial(self._ready, why, tell))
+
+    def _ready(self, why: str, done: Started, node: Node, pid: int | None, error: str | None) -> None:
+        node.starting = False
+        if pid is not None:
+            version = {} if node.version is None else {"version": node.version}
+            logged = {} if node.logged is None else {"logged": node.logged}
+            self._emit("started", node=node.name, pid=pid, why=why, **logged, **version)
+            node.ended_at = None
+            self.started(node.name)
+            if node.revival:
+                node.revival.done()
+        elif error is not None and why != "first":
+            self._emit("problem", text=error, node=node.name)
+        done(node.name, pid, error)
+
+    def _on_started(self, node: Node, pid: int, pidfd: int) -> None:
+        node.pid, node.pidfd, node.silent = pid, pidfd, False
+        node.expected = node.unwanted
+        node.started_at = now()
+        if isinstance(node.place, NodeLocation):
+            node.place.record_start(pid)
+        if node.spec.spawner is None:
+            self._loop.when_readable(pidfd, partial(self._ended, node, pid))
+
+    def watch_main(self, name: str, pid: int) -> None:
+        """Watch the externally started main process of an attached node through a pidfd."""
+        node = self.all[name]
+        if node.pid is not None:
+            return
+        try:
+            node.pidfd = syscalls.pidfd_open(pid)
+        except OSError:
+            return
+        node.pid, node.expected, node.silent = pid, node.unwanted or is_stopping(node), False
+        self._loop.when_readable(node.pidfd, partial(self.exited, name, pid, None))
+        if not node.unwanted:
+            finish_wait(node, pid)
+
+    def leave(self, node: Node) -> None:
+        """Resume and stop watching the processes of an attached node that was replaced or has moved."""
+        node.released_at = now()
+        self._stops.resume(node.name)
+        if node.pidfd is not None:
+            self._loop.forget(node.pidfd)
+            os.close(node.pidfd)
+        node.pid = node.pidfd = None
+
+    # --- exit of the main process
+
+    def _ended(self, node: Node, pid: int) -> None:
+        if node.pid != pid or node.pidfd is None:
+            return
+        reaped, status = os.waitpid(pid, os.WNOHANG)
+        if reaped:
+            self.exited(node.name, pid, os.waitstatus_to_exitcode(status))
+        else:  # the clock tracer must collect the exit status first
+            self._loop.forget(node.pidfd)
+            self._loop.after(_FIRST_LOOK_S, partial(self._ended, node, pid))
+
+    def exited(self, name: str, pid: int, code: int | None) -> None:
+        """Handle the exit of a node's main process and apply its restart policy.
+
+        ``code`` is negative for a signal, and None if unknown.
+        """
+        node = self.all.get(name)
+        if node is None or node.pid != pid:
+            return
+        if node.reach:
+            node.reach()
+        if node.pidfd is not None:
+            self._loop.forget(node.pidfd)
+            os.close(node.pidfd)
+        node.pid = node.pidfd = None
+        node.ended_at = now()
+        if not node.silent:
+            logged = {"logged": size(node.spec.log)} if node.spec.log else {}
+            self._emit("exited", node=name, pid=pid, code=code, expected=node.expected, **logged)
+        if node.begun and not node.unwanted and node.spec.restarts == "always":
+            lived = now() - node.started_at
+            node.back_off = 0 if lived > _SETTLED_S else node.back_off
+            wait = _BACK_OFF_S[min(node.back_off, len(_BACK_OFF_S) - 1)]
+            node.back_off += 1
+            node.timer = self._loop.after(wait, partial(self._auto_restart, node))
+
+    def _auto_restart(self, node: Node) -> None:
+        node.timer = None
+        if node.begun and node.pid is None and not node.starting:
+            self.start(node.name, "supervisor")
+
+    def _stop_timer(self, node: Node) -> None:
+        if node.timer:
+            node.timer.cancel()
+            node.timer = None
+
+    def orphan(self, spawner: str) -> None:
+        """Watch the children of an exited spawner through pidfds. Their exit codes will be unknown."""
+        for node in self.all.values():
+            if node.spec.spawner == spawner and node.pid is not None and node.pidfd is not None:
+                ended = partial(self.exited, node.name, node.pid, None)
+                self._loop.when_readable(node.pidfd, ended)
+
+    # --- conditions
+
+    def reconcile(self, wanted: Mapping[str, DesiredState], since: float) -> int:
+        """Apply the desired states and return how many nodes change. Unlisted nodes should run.
+
+        SIGKILL and SIGSTOP reach the main processes before this returns. Repeated scans of /proc do the rest.
+        A node whose version changes is restarted. Any start in the meantime (after a kill fault, or by a
+        supervisor) uses the version that is desired at that time.
+        """
+        changed = 0
+        for node in self.all.values():
+            new, old = wanted.get(node.name, _RUNNING), node.want
+            if new == old:
+                continue
+            node.want = new
+            if new.status == old.status == DOWN and new.wipe and not old.wipe and node.task is None:
+                self._begin(node, self._going_down(node, since))  # a pending task would do the wipe
+                continue
+            if (new.status, new.version) == (old.status, old.version):
+                continue
+            changed += 1
+            if new.status != old.status:
+                self._change_status(node, old.status, since)
+            if new.version != old.version and old.status != DOWN and node.begun and not node.unwanted:
+                gone = partial(self._gone_for, "upgrade", node, False)
+                self._begin(node, TerminateTask(since, gone, signal.SIGTERM, now() + _ESCALATE_S))
+        return changed
+
+    def _change_status(self, node: Node, old: str, since: float) -> None:
+        new = node.want.status
+        node.down_told = False
+        if isinstance(node.task, TerminateTask):
+            self._escalate_to_kill(node, node.task)
+        elif new == DOWN:
+            self._begin(node, self._going_down(node, since))
+        elif old == DOWN:
+            self._bring_up(node, "heal")
+        elif new == PAUSED:
+            self._begin(node, self._pausing(node, since))
+        else:
+            by_us = partial(self._stops.paused_by_agent, node.name)
+            self._begin(node, ResumeTask(since, partial(self._resumed, node), by_us))
+
+    def _escalate_to_kill(self, node: Node, task: TerminateTask) -> None:
+        """Escalate a termination to SIGKILL if a new status requires it. That status applies next."""
+        if node.want.status != DOWN or signal_number(node.want.signal) == signal.SIGKILL:
+            task.number = signal.SIGKILL
+
+    def _going_down(self, node: Node, since: float) -> TerminateTask:
+        number = signal_number(node.want.signal)
+        return TerminateTask(
+            since, partial(self._gone_down, node, node.want.wipe), number, now() + _ESCALATE_S
+        )
+
+    def _gone_down(self, node: Node, wiped: bool, task: Task) -> None:
+        if wiped or node.want.wipe:
+            self.disks.wipe(node)
+        node.down_told = True
+        self._emit("down", node=node.name, gone=task.pids, leaked_s=task.leaked_s)
+        if node.want.status != DOWN:
+            self._bring_up(node, "heal")
+        else:
+            run_stop_command(self._loop, node, lambda text: self._emit("problem", text=text, node=node.name))
+
+    def _bring_up(self, node: Node, why: str) -> None:
+        """Restart a node that the agent terminated, or wait for its supervisor to do so."""
+        if not node.begun or not (node.startable or node.spec.supervised):
+            return
+        supervised = node.spec.supervised or node.supervisor_s is not None
+        seen = partial(self._ready, "supervisor" if supervised else why, _ignore_start, node)
+        if node.place.found and node.pid is not None and is_alive(node.pid) and not is_stopping(node):
+            seen(node.pid, None)  # the supervisor has already restarted it
+        elif node.spec.supervised:
+            node.awaited = seen
+            self._emit("awaited", node=node.name, why=why)
+        elif supervised:
+            await_supervisor(self._loop, node, seen, partial(self.start, node.name, why))
+        else:
+            self.start(node.name, why)
+
+    def reapply_status(self, node: Node, since: float, done: Callable[[float], None]) -> None:
+        """Kill or pause, as the active status requires, the processes that appeared at ``since``.
+
+        ``done`` receives the seconds from ``since`` to completion.
+        """
+        if node.want.status == DOWN:
+            task: Task = self._going_down(node, since)
+        else:
+            task = self._pausing(node, since)
+        finish = task.done
+
+        def finished(task: Task) -> None:
+            finish(task)
+            done(task.leaked_s)
+
+        task.done = finished
+        self._begin(node, task)
+
+    def when_quiet(self, then: Callable[[], None], patience_s: float = 5.0) -> None:
+        """Call ``then`` when attached nodes have no pending operations, or after ``patience_s``.
+
+        Attached nodes outlive the agent, so it must leave them in their desired state.
+        """
+        found = [n for n in self.all.values() if n.place.found]
+        busy = any(n.task or n.starting or (n.awaited and n.startable) for n in found)
+        if busy and patience_s > 0:
+            self._loop.after(_LAST_LOOK_S, partial(self.when_quiet, then, patience_s - _LAST_LOOK_S))
+        else:
+            then()
+
+    def _pausing(self, node: Node, since: float) -> PauseTask:
+        return PauseTask(since, partial(self._paused, node), partial(self._stops.record_undo, node.name))
+
+    def _paused(self, node: Node, task: Task) -> None:
+        if isinstance(task, PauseTask) and task.refused:
+            text = f"{node.name} was not paused: the undo record cannot be written ({task.refused})"
+            self._emit("problem", text=text, node=node.name)
+        else:
+            self._emit("paused", node=node.name, pids=task.pids, leaked_s=task.leaked_s)
+
+    def _resumed(self, node: Node, task: Task) -> None:
+        self._emit("resumed", node=node.name, pids=task.pids, leaked_s=task.leaked_s)
+
+    # --- events
+
+    def restart(self, names: Iterable[str], name_of_signal: str, wipes: bool, since: float) -> None:
+        """End the nodes' processes and start them again, whatever their restart policy.
+
+        Under ``down`` they are started when that ends. Nodes that were never started stay as they are.
+        """
+        number = signal_number(name_of_signal)
+        for name in names:
+            node = self.all[name]
+            if node.begun and not isinstance(node.task, TerminateTask):
+                gone = partial(self._gone_for, "restart", node, wipes)
+                latest = None if node.forked else _ticks()
+                self._begin(node, TerminateTask(since, gone, number, now() + _ESCALATE_S, latest))
+
+    def _gone_for(self, why: str, node: Node, wipes: bool, task: Task) -> None:
+        if wipes:
+            self.disks.wipe(node)
+            if node.place.found and self.members([node])[node.name]:
+                # The supervisor restarted the node before the wipe finished. Kill that process too: it may
+                # have read the old data or lost files while running.
+                again = partial(self._gone_for, why, node, wipes)
+                self._begin(node, TerminateTask(task.since, again, signal.SIGKILL, now()))
+                return
+        self._bring_up(node, why)
+
+    def stop(
+        self, names: Iterable[str], name_of_signal: str, within: float, done: Callable[[], None]
+    ) -> None:
+        """Stop nodes permanently, with SIGKILL after ``within`` seconds, then call ``done``."""
+        left = set(names)
+        if not left:
+            done()
+        number = signal_number(name_of_signal)
+        for name in sorted(left):
+            node = self.all[name]
+            node.begun = False
+            gone = partial(_gone_for_good, name, left, done)
+            self._begin(node, TerminateTask(now(), gone, number, now() + within))
+
+    # --- polling until tasks complete
+
+    def _begin(self, node: Node, task: Task) -> None:
+        if isinstance(task, TerminateTask) and node.revival:
+            try:
+                node.revival.record_undo()
+            except OSError as problem:
+                text = (
+                    f"{node.name} was not killed: the undo record for restarting it cannot be written: "
+                    f"{problem}"
+                )
+                self._emit("problem", text=text, node=node.name)
+                return
+        node.task = task
+        if isinstance(task, TerminateTask):
+            finish_wait(node, None)
+            self._stop_timer(node)
+            node.expected, node.released_at = True, now()
+            if task.number == signal.SIGKILL:
+                self._signal_main(node, signal.SIGKILL, task)
+        elif isinstance(task, PauseTask) and (main := self._running(node)) and task.may_stop([main.pid]):
+            self._signal_main(node, signal.SIGSTOP, task)
+        self._pause = _FIRST_LOOK_S
+        if self._look is None:
+            self._look = self._loop.after(0, self._step)
+
+    def _running(self, node: Node) -> Member | None:
+        """Return the main process, unless it is already stopped."""
+        main = read(node.pid, self._foreign) if node.pid is not None else None
+        return None if main is None or main.stopped else main
+
+    def _signal_main(self, node: Node, number: int, task: Task) -> None:
+        """Signal the main process at once; the passes over /proc find the others."""
+        if node.pidfd is None or node.pid is None:
+            return
+        task.pids.append(node.pid)
+        with contextlib.suppress(ProcessLookupError):
+            syscalls.pidfd_send_signal(node.pidfd, number)
+
+    def _step(self) -> None:
+        self._look = None
+        busy = [n for n in self.all.values() if n.task]
+        found = self.members(busy)
+        instant = now()
+        for node in busy:
+            task = node.task
+            if task is None or not task.step(found[node.name], instant):
+                continue
+            own = isinstance(task, TerminateTask) and task.latest is None
+            if own and (node.pid is not None or node.starting):
+                continue  # the process is dead, but its exit has not been handled yet
+            node.task = None
+            node.settled_at = instant
+            if not isinstance(task, PauseTask):
+                self._stops.resume(node.name)
+            task.done(task)
+            if node.task is None and node.want.status == DOWN and not node.down_told:
+                self._begin(node, self._going_down(node, task.since))
+        if self._look is None and any(n.task for n in self.all.values()):
+            self._look = self._loop.after(self._pause, self._step)
+            self._pause = min(self._pause * 1.5, _LAST_LOOK_S)
+
+
+def _shared_location(node: Node) -> NodeLocation | None:
+    """Return the node's location if other processes may share its network namespace."""
+    place = node.place
+    return place if isinstance(place, NodeLocation) and (place.shared or place.contained) else None
+
+
+def _ticks() -> int:
+    """Return the current time in clock ticks since boot, the unit of process start times."""
+    return int(time.clock_gettime(time.CLOCK_BOOTTIME) * os.sysconf("SC_CLK_TCK"))
+
+
+def _ignore_start(node: str, pid: int | None, error: str | None) -> None:
+    """Ignore the result of a start."""
+
+
+def _ignore_follow(node: str) -> None:
+    """Do nothing. The timeline replaces this default hook."""
+
+
+def _gone_for_good(name: str, left: set[str], done: Callable[[], None], task: Task) -> None:
+    left.discard(name)
+    if not left:
+        done()

@@ -1,0 +1,140 @@
+"""Tasks that terminate, pause or resume all processes of a node.
+
+Each step receives the members from one scan of /proc, sends the necessary signals and reports completion.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import signal
+from collections.abc import Callable, Sequence
+
+from faults.agent.processes.members import Member
+
+_LOOKS = 2
+"""The consecutive idle scans that complete a task. A single scan can miss a concurrent fork."""
+
+
+class Task:
+    """The base class of tasks.
+
+    ``since`` is the scheduled time. ``done`` is called once, with the task, on completion.
+    """
+
+    def __init__(self, since: float, done: Callable[[Task], None]) -> None:
+        self.since = since
+        self.done = done
+        self.pids: list[int] = []
+        self.finished_at = 0.0
+        self._quiet = 0
+        self._quiet_since = 0.0
+
+    @property
+    def leaked_s(self) -> float:
+        """The seconds from the scheduled time to completion."""
+        return round(max(0.0, self.finished_at - self.since), 6)
+
+    def step(self, members: Sequence[Member], now: float) -> bool:
+        """Send any outstanding signals and return whether the task is complete."""
+        if self._work(members, now):
+            self._quiet = 0
+            return False
+        if not self._quiet:
+            self._quiet_since = now
+        self._quiet += 1
+        self.finished_at = self._quiet_since
+        return self._quiet >= _LOOKS
+
+    def _work(self, members: Sequence[Member], now: float) -> bool:
+        raise NotImplementedError
+
+    def _signal(self, member: Member, number: int) -> None:
+        if member.pid not in self.pids:
+            self.pids.append(member.pid)
+        with contextlib.suppress(ProcessLookupError):
+            os.kill(member.pid, number)
+
+
+class TerminateTask(Task):
+    """Terminates every process of a node.
+
+    It sends signal ``number`` first, and SIGKILL from ``force_at`` (monotonic seconds). Processes that
+    started after ``latest`` (ticks since boot), if given, were restarted externally and are spared.
+    """
+
+    def __init__(
+        self,
+        since: float,
+        done: Callable[[Task], None],
+        number: int,
+        force_at: float,
+        latest: int | None = None,
+    ) -> None:
+        super().__init__(since, done)
+        self.number = number
+        self.force_at = force_at
+        self.latest = latest
+        self._told: set[int] = set()
+
+    def _work(self, members: Sequence[Member], now: float) -> bool:
+        members = [m for m in members if self.latest is None or m.started <= self.latest]
+        for member in members:
+            if self.number == signal.SIGKILL or now >= self.force_at:
+                self._signal(member, signal.SIGKILL)
+            elif member.pid not in self._told:
+                self._told.add(member.pid)
+                self._signal(member, self.number)
+                if member.stopped:
+                    self._signal(member, signal.SIGCONT)  # a stopped process cannot handle the signal
+        return bool(members)
+
+
+class PauseTask(Task):
+    """Stops every process of a node with SIGSTOP.
+
+    ``note`` first records the PIDs. If it raises OSError, they are not stopped and ``refused`` holds the
+    reason.
+    """
+
+    def __init__(
+        self, since: float, done: Callable[[Task], None], note: Callable[[Sequence[int]], None]
+    ) -> None:
+        super().__init__(since, done)
+        self._note = note
+        self.refused = ""
+
+    def may_stop(self, pids: Sequence[int]) -> bool:
+        """Write undo records for these processes, and return whether they may be stopped."""
+        if not self.refused:
+            try:
+                self._note(pids)
+            except OSError as problem:
+                self.refused = str(problem.strerror)
+        return not self.refused
+
+    def _work(self, members: Sequence[Member], now: float) -> bool:
+        running = [m for m in members if not m.stopped]
+        if not self.may_stop([m.pid for m in running]):
+            return False
+        for member in members:
+            if member.pid not in self.pids:
+                self.pids.append(member.pid)
+        for member in running:
+            self._signal(member, signal.SIGSTOP)
+        return bool(running)
+
+
+class ResumeTask(Task):
+    """Sends SIGCONT to the processes that the agent stopped (``by_us``), and to no others."""
+
+    def __init__(self, since: float, done: Callable[[Task], None], by_us: Callable[[Member], bool]) -> None:
+        super().__init__(since, done)
+        self._by_us = by_us
+
+    def _work(self, members: Sequence[Member], now: float) -> bool:
+        members = [m for m in members if self._by_us(m)]
+        new = [m for m in members if m.pid not in self.pids]
+        for member in new:  # signal all of them, because a stopped tracee does not show state T
+            self._signal(member, signal.SIGCONT)
+        return bool(new) or any(m.state == "T" for m in members)

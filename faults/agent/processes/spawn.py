@@ -1,0 +1,187 @@
+"""Process creation: fork, enter the namespace, optionally wait on a *gate* pipe, then exec."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import resource
+import signal
+from collections.abc import Callable, Mapping, Sequence
+from typing import NamedTuple, NoReturn
+
+from faults.agent.kernel import syscalls
+from faults.agent.kernel.syscalls import setns
+
+_NAMESPACES = ("net", "ipc", "uts", "cgroup", "mnt")
+
+
+class OriginalLimits:
+    """The original values of the limits that the agent raised. Its children get these values back."""
+
+    files = resource.getrlimit(resource.RLIMIT_NOFILE)
+    nice: int | None = None
+
+
+class Child(NamedTuple):
+    """A forked process that has yet to call exec.
+
+    The ``status`` pipe yields EOF after a successful exec, or an error message. A held process continues when
+    a byte is written to the ``gate`` pipe, and exits if that pipe is closed first.
+    """
+
+    pid: int
+    pidfd: int
+    status: int
+    gate: int | None
+
+
+class Identity(NamedTuple):
+    """A process's user, groups and cgroup directories."""
+
+    uid: int
+    gid: int
+    groups: Sequence[int] = ()
+    cgroups: Sequence[str] = ()
+
+
+class Stdio(NamedTuple):
+    """Paths that become standard input, output and error; None is /dev/null. Output is appended to."""
+
+    stdin: str | None = None
+    stdout: str | None = None
+    stderr: str | None = None
+
+
+def spawn(
+    argv: Sequence[str],
+    *,
+    env: Mapping[str, str],
+    cwd: str | None,
+    stdio: Stdio | tuple[int, int],
+    namespace: int | None,
+    held: bool = False,
+    keep: int | None = None,
+    identity: Identity | None = None,
+    host: int | None = None,
+    first: Callable[[], None] | None = None,
+) -> Child:
+    """Fork a session leader that runs ``argv``. Raises OSError if the fork fails.
+
+    ``stdio`` may be a pair of descriptors for stdout and stderr. The program inherits descriptor ``keep``.
+    ``identity`` sets its user and cgroups, which default to the agent's. ``host`` is a PID whose namespaces
+    it enters. ``first`` runs in the child before the identity changes.
+    """
+    told, tell = os.pipe2(os.O_CLOEXEC)
+    waits, gate = os.pipe2(os.O_CLOEXEC) if held else (None, None)
+    pid = os.fork()
+    if pid == 0:
+        os.close(told)
+        if gate is not None:
+            os.close(gate)
+        _exec_child(argv, env, cwd, stdio, namespace, waits, keep, identity, host, first, tell)
+    os.close(tell)
+    if waits is not None:
+        os.close(waits)
+    return Child(pid, syscalls.pidfd_open(pid), told, gate)
+
+
+def _exec_child(
+    argv: Sequence[str],
+    env: Mapping[str, str],
+    cwd: str | None,
+    stdio: Stdio | tuple[int, int],
+    namespace: int | None,
+    waits: int | None,
+    keep: int | None,
+    identity: Identity | None,
+    host: int | None,
+    first: Callable[[], None] | None,
+    tell: int,
+) -> NoReturn:
+    what = "start"
+    try:
+        os.setsid()
+        if host is not None:
+            what = "enter the host's namespaces for"
+            _enter(host)
+        if namespace is not None:
+            setns(namespace)
+        _reset_signals()
+        resource.setrlimit(resource.RLIMIT_NOFILE, OriginalLimits.files)
+        if OriginalLimits.nice is not None:
+            os.setpriority(os.PRIO_PROCESS, 0, OriginalLimits.nice)
+        what = "open the files of"
+        _open(stdio)
+        if cwd:
+            what = f"enter {cwd} for"
+            os.chdir(cwd)
+        if keep is not None:
+            os.set_inheritable(keep, True)
+        if first is not None:
+            what = "repeat the set-up of"
+            first()
+        if identity is not None:
+            what = "set the user and cgroups of"
+            _assume_identity(identity)
+        if waits is not None and not os.read(waits, 1):
+            os._exit(0)
+        what = "run"
+        os.execvpe(argv[0], list(argv), dict(env))
+    except BaseException as problem:
+        reason = getattr(problem, "strerror", None) or str(problem)
+        with contextlib.suppress(Exception):
+            os.write(tell, f"cannot {what} {argv[0]}: {reason}".encode(errors="replace")[:4000])
+    finally:
+        os._exit(127)  # never return: the child would continue as a second agent
+
+
+def _reset_signals() -> None:
+    """Reset ignored and blocked signals, which survive exec.
+
+    Otherwise the nodes of a runner under ``nohup`` or in a background job would ignore a fault's signals.
+    """
+    for number in signal.valid_signals() - {signal.SIGKILL, signal.SIGSTOP}:
+        if signal.getsignal(number) == signal.SIG_IGN:
+            signal.signal(number, signal.SIG_DFL)
+    signal.pthread_sigmask(signal.SIG_SETMASK, ())
+
+
+def _enter(process: int) -> None:
+    """Enter a process's namespaces. Open them all first: a new mount namespace may change /proc."""
+    for fd in [os.open(f"/proc/{process}/ns/{name}", os.O_RDONLY | os.O_CLOEXEC) for name in _NAMESPACES]:
+        setns(fd, 0)
+
+
+def _assume_identity(identity: Identity) -> None:
+    for folder in identity.cgroups:
+        procs = os.path.join(folder, "cgroup.procs")
+        with contextlib.suppress(OSError), open(procs, "w") as file:  # the cgroup may have been removed
+            file.write("0")
+    if (os.getuid(), os.getgid()) != (identity.uid, identity.gid):
+        os.setgroups(list(identity.groups))
+        os.setgid(identity.gid)
+        os.setuid(identity.uid)
+
+
+def _open(stdio: Stdio | tuple[int, int]) -> None:
+    if not isinstance(stdio, Stdio):
+        null = os.open(os.devnull, os.O_RDONLY)
+        os.dup2(null, 0)
+        os.dup2(stdio[0], 1)
+        os.dup2(stdio[1], 2)
+        return
+    append = os.O_WRONLY | os.O_CREAT | os.O_APPEND
+    for number, path, flags in ((0, stdio.stdin, os.O_RDONLY), (1, stdio.stdout, append)):
+        os.dup2(os.open(path or os.devnull, flags, 0o644), number)
+    if stdio.stderr == stdio.stdout:
+        os.dup2(1, 2)
+    else:
+        os.dup2(os.open(stdio.stderr or os.devnull, append, 0o644), 2)
+
+
+def result_of(status: int) -> str | None:
+    """Read a child's status pipe to EOF. Return the error message, or None if exec succeeded."""
+    said = b""
+    while block := os.read(status, 4096):
+        said += block
+    return said.decode(errors="replace") or None

@@ -1,0 +1,223 @@
+"""Starting a node's process under its active conditions, directly or through a spawner.
+
+One node starts per loop iteration, so that a mass start does not delay scheduled changes. The process waits
+on a *gate* pipe before the node's first instruction if it needs clock skew or must be paused.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import signal
+from collections import deque
+from collections.abc import Callable, Mapping
+from functools import partial
+from typing import Optional, Protocol
+
+from faults.agent.data_folder import copy
+from faults.agent.event_loop import Loop
+from faults.agent.kernel import syscalls
+from faults.agent.node_state import PAUSED, Emit, Node, Spec
+from faults.agent.processes.members import is_alive
+from faults.agent.processes.pause_records import PausedProcesses
+from faults.agent.processes.spawn import Child, Stdio, result_of, spawn
+
+_ON_ITS_WAY_S = 0.0005
+
+Ready = Callable[[Node, Optional[int], Optional[str]], None]
+"""A one-shot callback: (node, pid, None), (node, None, error), or both None if cancelled."""
+
+
+class ProcessHolder(Protocol):
+    """A component that must attach to a process before it runs: the clock tracer."""
+
+    def holds(self, node: str) -> bool:
+        """Return whether a new process of this node must wait before exec."""
+
+    def adopt(self, node: str, pid: int, then: Callable[[], None]) -> None:
+        """Attach to a process, and call ``then`` when the process may continue."""
+
+
+class ForkServer(Protocol):
+    """A spawner that forks nodes on request."""
+
+    def ask(self, node: Node, forked: Callable[[int, int | None, str | None], None]) -> None:
+        """Fork; calls back with (pid, gate, error)."""
+
+
+class Starter:
+    """The queue of node starts. ``born`` receives (node, pid, pidfd) before the gate opens."""
+
+    def __init__(
+        self,
+        loop: Loop,
+        emit: Emit,
+        holder: ProcessHolder,
+        spawners: Mapping[str, ForkServer],
+        born: Callable[[Node, int, int], None],
+        stops: PausedProcesses,
+    ) -> None:
+        self._loop = loop
+        self._emit = emit
+        self._holder = holder
+        self._spawners = spawners
+        self._born = born
+        self._stops = stops
+        self._queue: deque[tuple[Node, Ready]] = deque()
+
+    def start(self, node: Node, ready: Ready) -> None:
+        """Queue a node to be started."""
+        self._queue.append((node, ready))
+        if len(self._queue) == 1:
+            self._loop.after(0, self._next)
+
+    def _next(self) -> None:
+        node, ready = self._queue[0]
+        if node.unwanted:
+            ready(node, None, None)
+        elif node.spec.spawner:
+            self._request_fork(node, node.spec.spawner, ready)
+        else:
+            self._fork(node, ready)
+        self._queue.popleft()
+        if self._queue:
+            self._loop.after(0, self._next)
+
+    # --- direct fork
+
+    def _fork(self, node: Node, ready: Ready) -> None:
+        spec = node.spec
+        program = node.program()
+        if not program.run:
+            ready(node, None, f"{spec.name} has no command line")
+            return
+        paused = node.want.status == PAUSED
+        try:
+            child = spawn(
+                program.run,
+                env=program.env,
+                cwd=spec.cwd,
+                stdio=Stdio(None, spec.log, spec.log),
+                namespace=node.place.namespace,
+                held=paused or self._holder.holds(spec.name),
+                identity=node.revival.identity if node.revival else None,
+                first=partial(_restore_files, spec) if node.bare else None,
+            )
+        except OSError as problem:
+            ready(node, None, f"{spec.name} cannot be started: {problem.strerror}")
+            return
+        self._born(node, child.pid, child.pidfd)
+        if paused:  # it reaches exec only after it is resumed
+            node.reach = partial(self._reached, node, child, self._late)
+            self._pass(node, child.pid, child.gate, partial(ready, node, child.pid, None))
+        else:
+            node.reach = partial(self._reached, node, child, ready)
+            self._pass(node, child.pid, child.gate, _noop)
+        self._loop.when_readable(child.status, node.reach)
+
+    def _reached(self, node: Node, child: Child, ready: Ready) -> None:
+        self._loop.forget(child.status)
+        error = result_of(child.status)
+        os.close(child.status)
+        node.reach = None
+        if error:
+            node.silent = True
+            ready(node, None, error)
+            return
+        node.bare = node.bare and not is_alive(child.pid)  # a dead child may not have finished the copy
+        if node.unwanted:
+            ready(node, None, None)
+        elif self._holder.holds(node.name) and is_alive(child.pid):
+            # Adopt again after exec, so that the skew is in effect when the node is reported as started. This
+            # also covers a condition that became active during the fork.
+            self._holder.adopt(node.name, child.pid, partial(ready, node, child.pid, None))
+        else:
+            ready(node, child.pid, None)
+
+    def _late(self, node: Node, pid: int | None, error: str | None) -> None:
+        if error:
+            self._emit("problem", text=error, node=node.name)
+
+    # --- through a spawner
+
+    def _request_fork(self, node: Node, name: str, ready: Ready) -> None:
+        spawner = self._spawners.get(name)
+        if spawner is None:
+            ready(node, None, f"{node.name}: there is no spawner {name!r}")
+        else:
+            try:
+                if node.bare:
+                    _restore_files(node.spec)
+            except OSError as problem:
+                ready(node, None, f"{node.name} could not be set up again: {problem}")
+                return
+            node.bare = False
+            spawner.ask(node, partial(self._forked, node, ready))
+
+    def _forked(self, node: Node, ready: Ready, pid: int, gate: int | None, error: str | None) -> None:
+        if error is None:
+            try:
+                self._born(node, pid, syscalls.pidfd_open(pid))
+            except OSError:
+                error = f"{node.name} exited immediately after it was forked"
+        if error is not None:
+            if gate is not None:
+                os.close(gate)
+            ready(node, None, error)
+        elif node.unwanted:
+            self._pass(node, pid, gate, partial(ready, node, None, None))
+        else:
+            self._pass(node, pid, gate, partial(ready, node, pid, None))
+
+    # --- the gate
+
+    def _pass(self, node: Node, pid: int, gate: int | None, then: Callable[[], None]) -> None:
+        if gate is None:
+            then()
+        elif not node.unwanted and not self._is_inside(node, pid):
+            self._loop.after(_ON_ITS_WAY_S, partial(self._pass, node, pid, gate, then))
+        elif not node.unwanted and self._holder.holds(node.name):
+            self._holder.adopt(node.name, pid, partial(self._open, node, pid, gate, then))
+        else:
+            self._open(node, pid, gate, then)
+
+    def _is_inside(self, node: Node, pid: int) -> bool:
+        """Return whether the process has exited or entered its namespace, which makes it a member."""
+        try:
+            return node.pid != pid or os.stat(f"/proc/{pid}/ns/net").st_ino == node.place.inode
+        except OSError:
+            return True
+
+    def _open(self, node: Node, pid: int, gate: int, then: Callable[[], None]) -> None:
+        """Open the gate, after sending SIGSTOP if the node is paused.
+
+        If the start was cancelled, only close the pipe, which makes the process exit.
+        """
+        if not node.unwanted and node.pid == pid and node.pidfd is not None:
+            if node.want.status == PAUSED:
+                self._stop(node, node.pidfd)
+            with contextlib.suppress(BrokenPipeError):
+                os.write(gate, b"g")
+        os.close(gate)
+        then()
+
+    def _stop(self, node: Node, pidfd: int) -> None:
+        assert node.pid is not None
+        try:
+            self._stops.record_undo(node.name, [node.pid])
+            syscalls.pidfd_send_signal(pidfd, signal.SIGSTOP)
+        except ProcessLookupError:
+            return
+        except OSError as problem:
+            text = f"{node.name} was not paused: the undo record cannot be written ({problem})"
+            self._emit("problem", text=text, node=node.name)
+
+
+def _restore_files(spec: Spec) -> None:
+    """Restore the set-up files in a wiped data directory. Raises OSError."""
+    if spec.kept and spec.data:
+        copy(spec.kept, spec.data)
+
+
+def _noop() -> None:
+    """Do nothing, as a placeholder callback."""

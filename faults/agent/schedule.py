@@ -1,0 +1,135 @@
+"""Changes scheduled in advance: the current generation, its pending changes and their lease.
+
+This module does no I/O. Callers pass in the time.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Container, Mapping, Sequence
+from typing import Any, NamedTuple
+
+
+class StaleGeneration(ValueError):
+    """A generation that is not newer than the present one."""
+
+
+class Change(NamedTuple):
+    """A timeline change: ``state`` is active from time ``at``, and ``events`` fire once."""
+
+    generation: int
+    at: float
+    key: str
+    state: Mapping[str, Any]
+    events: Sequence[Mapping[str, Any]]
+    prepared: Mapping[str, Any] | None = None
+    """Precomputed data by state section, such as the nftables transaction for ``cuts``."""
+
+
+_SAME_S = 0.5
+"""Tolerance for the time of a resent change, which shifts as the host's clock offset is refined."""
+OF_LINKS = ("cuts", "port_cuts", "links")
+"""State sections that describe links between blocks of nodes. All others are keyed by node."""
+
+
+def without_nodes(change: Change, names: Container[str]) -> Change:
+    """Return the change without the state and events that affect these nodes' processes."""
+    state = {
+        part: {n: v for n, v in value.items() if n not in names} if part not in OF_LINKS and value else value
+        for part, value in change.state.items()
+    }
+    events = []
+    for event in change.events:
+        others = {"nodes": [n for n in event["nodes"] if n not in names]} if "nodes" in event else {}
+        events.append({**event, **others})
+    return change._replace(state=state, events=events, prepared=None)
+
+
+class Schedule:
+    """The pending changes, ordered by scheduled time."""
+
+    def __init__(self) -> None:
+        self.generation = -1
+        self._pending: list[Change] = []
+        self._begun: dict[str, Change] = {}
+        """The started changes of the current generation, by key."""
+
+    def replace(self, generation: int, changes: Sequence[Change]) -> None:
+        """Replace all pending changes. Raises Stale unless the generation is newer.
+
+        A CPU-starved sender may resend a change that has already started. Such a change is skipped unless a
+        new change precedes it.
+        """
+        self.check(generation)
+        self.generation = generation
+        self._pending = sorted(changes, key=lambda c: c.at)
+        before, self._begun = self._begun, {}
+        while self._pending and _is_same(self._pending[0], before.get(self._pending[0].key)):
+            done = self._pending.pop(0)
+            self._begun[done.key] = done
+
+    def check(self, generation: int) -> None:
+        """Raise Stale unless the generation is newer than the current generation."""
+        if generation <= self.generation:
+            raise StaleGeneration(f"schedule generation {generation} is not newer than {self.generation}")
+
+    @property
+    def next_at(self) -> float | None:
+        """The scheduled time of the next change."""
+        return self._pending[0].at if self._pending else None
+
+    def due(self, now: float) -> Change | None:
+        """Pop the first change if it is due."""
+        if self._pending and self._pending[0].at <= now:
+            change = self._pending.pop(0)
+            self._begun[change.key] = change
+            return change
+        return None
+
+    def exclude_nodes(self, names: Container[str]) -> None:
+        """Exclude the processes of these nodes from all pending changes."""
+        self._pending = [without_nodes(change, names) for change in self._pending]
+
+    def clear(self) -> None:
+        """Drop the pending changes and forget the started changes."""
+        self._pending = []
+        self._begun = {}
+
+
+def _is_same(change: Change, begun: Change | None) -> bool:
+    """Return whether ``change`` duplicates ``begun``. An immediate change (``at`` 0) never does."""
+    return (
+        begun is not None
+        and 0 < change.at < begun.at + _SAME_S
+        and change.at > begun.at - _SAME_S
+        and (change.state, list(change.events)) == (begun.state, list(begun.events))
+    )
+
+
+class Lease:
+    """The deadline at which active conditions expire unless they are renewed.
+
+    Times are on CLOCK_BOOTTIME, which includes system suspend.
+    """
+
+    def __init__(self) -> None:
+        self._until: float | None = None
+
+    @property
+    def held(self) -> bool:
+        """Whether the lease was granted and its expiry has not been detected yet."""
+        return self._until is not None
+
+    def renew(self, seconds: float, now: float) -> None:
+        """Set the lease to expire ``seconds`` after ``now``."""
+        self._until = now + seconds
+
+    def remaining_s(self, now: float) -> float:
+        """Return the seconds until expiry, or 0 if the lease has expired or was never granted."""
+        return max(0.0, self._until - now) if self._until is not None else 0.0
+
+    def just_expired(self, now: float) -> bool:
+        """Return True on the first call after the lease has expired."""
+        if self._until is None or now < self._until:
+            return False
+        self._until = None
+        return True

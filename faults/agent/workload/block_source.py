@@ -1,0 +1,119 @@
+"""Fetches one node's blocks by height, and tells a missing block from a failed request."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Callable, Mapping
+from dataclasses import replace
+from time import monotonic
+from typing import Any, NamedTuple
+
+from faults.agent.monitor.event_loop import MonitorLoop, MonitorTimer
+from faults.agent.monitor.queries.model import HEIGHT, Entry, Exchange, HttpQuery, QueryResult
+from faults.agent.monitor.queries.router import QueryRouter
+from faults.agent.reply import Refused
+from faults.agent.workload.outcomes import ACKED, REFUSED, ResponseClassifier
+
+PRESENT, ABSENT, ERROR, FAILED = "present", "absent", "error", "failed"
+"""``ERROR`` is a response that nodes give both for a future height and when they are unhealthy."""
+
+_MOST_BYTES = 64 << 20
+_SHORT = 4096
+"""A longer response is not null."""
+_LEAST_TIMEOUT_S = 10.0
+_ERRORS = frozenset({400, 422, 500})
+_NO_BLOCK = re.compile(r"(?i)skipped|null round|empty slot|no (such )?block|(block|slot)\b.{0,24}not found")
+
+
+class Reply(NamedTuple):
+    """The response for one height; ``sent`` is when the request left (monotonic s)."""
+
+    state: str
+    sent: float
+    body: bytes = b""
+    why: str = ""
+
+
+class BlockSource:
+    """Requests one block at a time. Raises Refused if the request has no ``$height``."""
+
+    def __init__(
+        self, loop: MonitorLoop, asker: QueryRouter, described: Mapping[str, Any], timeout: float
+    ) -> None:
+        self._loop, self._asker, self._timeout = loop, asker, max(timeout, _LEAST_TIMEOUT_S)
+        described = {**described, "key": described.get("node"), "value": None}
+        self._entry = Entry(described)
+        hashed = described.get("hash")
+        self._hash = Entry({**described, "post": hashed}) if hashed is not None else None
+        """The request for a block's hash, if blocks are fetched by hash."""
+        self.node = self._entry.node
+        if not (self._entry.by_height and (self._hash is None or self._hash.by_height)):
+            raise Refused(f"node {self.node}: the query that reads blocks must contain $height")
+        parts = [described.get(part) for part in ("path", "post", "body", "command")]
+        self._in_hex = f"0x{HEIGHT}" in json.dumps(parts)
+        self._judge, self._hash_judge = (
+            ResponseClassifier(described, finding=True),
+            ResponseClassifier({"rpc": True}, finding=True),
+        )
+        self._exchange: Exchange | None = None
+        self._timer: MonitorTimer | None = None
+
+    def fetch(self, height: int, done: Callable[[Reply], None]) -> None:
+        """Request the block at a height, and call ``done`` once."""
+
+        def by_hash(reply: Reply) -> None:
+            if reply.state != PRESENT:
+                done(reply)
+                return
+            try:
+                digest = str(json.loads(reply.body)["result"])
+            except (ValueError, LookupError, TypeError):
+                done(Reply(FAILED, reply.sent, why="the response has no block hash"))
+                return
+            self._request(self._entry, digest, self._judge, done)
+
+        if self._hash is None:
+            self._request(self._entry, f"{height:x}" if self._in_hex else height, self._judge, done)
+        else:
+            self._request(self._hash, height, self._hash_judge, by_hash)
+
+    def _request(
+        self, entry: Entry, about: int | str, judge: ResponseClassifier, done: Callable[[Reply], None]
+    ) -> None:
+        question, sent = entry.of(about), monotonic()
+        if isinstance(question, HttpQuery):
+            question = replace(question, most=_MOST_BYTES)
+
+        def responded(got: QueryResult) -> None:
+            self._exchange = None
+            if self._timer is not None:
+                self._timer.cancel()
+            self._timer = self._loop.at(0.0, lambda: done(_reply(got, judge, sent)))
+
+        exchange = self._asker.ask(question, self._timeout, responded)
+        if exchange.done is not None:
+            self._exchange = exchange
+            self._timer = self._loop.at(monotonic() + self._timeout, exchange.expire)
+
+    def close(self) -> None:
+        """Drop the request in flight."""
+        if self._timer is not None:
+            self._timer.cancel()
+        if self._exchange is not None:
+            self._exchange.drop()
+
+
+def _reply(got: QueryResult, judge: ResponseClassifier, sent: float) -> Reply:
+    if not got.status:
+        return Reply(ERROR if got.code == 1 else FAILED, sent, why=got.why)
+    if got.status // 100 == 2 and len(got.body) < _SHORT and got.body.strip() in (b"", b"null"):
+        return Reply(ABSENT, sent)
+    kind, why = judge.judge(got.status, got.body)
+    if kind == ACKED:
+        return Reply(PRESENT, sent, got.body)
+    if kind == REFUSED:
+        return Reply(ABSENT, sent, why=why)
+    if got.status // 100 != 2 and got.status not in _ERRORS:
+        return Reply(FAILED, sent, why=why)
+    return Reply(ABSENT if _NO_BLOCK.search(why) else ERROR, sent, why=why)

@@ -1,0 +1,302 @@
+"""Follows one node's chain for the keys of a workload, and reads the chain again in the final audit.
+
+Following records when each block appeared. Only the audit decides which keys the node has, so a reorg can
+neither hide a loss nor fake a duplicate.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Generator, Iterable, Mapping, Sequence
+from dataclasses import dataclass, field
+from itertools import cycle
+from math import inf
+from time import monotonic
+from typing import Any, NamedTuple, TypeVar, Union
+
+from faults.agent.monitor.event_loop import MonitorLoop, MonitorTimer
+from faults.agent.monitor.queries.router import QueryRouter
+from faults.agent.reply import Refused
+from faults.agent.workload import number_ranges
+from faults.agent.workload.block_source import ABSENT, ERROR, FAILED, PRESENT, BlockSource, Reply
+from faults.agent.workload.found_keys import FoundKeys
+from faults.agent.workload.keys import Key, KeyFinder
+from faults.agent.workload.outcomes import signature
+
+_POLL_S = 1.0
+_SLICE_S = 0.002
+"""The longest time for which parsing a block may delay the requests that are due."""
+_AUDIT_S = 10.0
+"""The audit may take this long after the deadline, or as long as the wait before it."""
+_AUDIT_PAUSE_S = 5.0
+_RETRIES, _RETRY_S = 3, 0.2
+_AHEAD = (2, 3, 4, 5, 6, 7, 8, 12, 16, 24, 32, 64, 128)
+"""Distances at which to probe for a block beyond a run of empty slots."""
+_FAR_FUTURE = 10**9
+_PRUNED = 8
+"""More missing blocks than this at the start of the chain are taken as pruned, not as empty slots."""
+_BLOCKS_PER_EVENT = 200
+
+
+class _Pause(NamedTuple):
+    seconds: float
+
+
+R = TypeVar("R")
+Steps = Generator[Union[int, _Pause], Any, R]
+"""A coroutine that yields a height to receive its ``Reply``, or a pause."""
+
+
+class _Unreadable(Exception):
+    """The node's response says nothing about the block."""
+
+
+class _Block(NamedTuple):
+    height: int
+    keys: list[Key]
+    wrong: list[Key]
+    """Keys that are not followed by the value that was sent."""
+
+
+class _Sighting(NamedTuple):
+    """A block with this digest of keys appeared between ``after`` and ``by``; last seen at ``last``."""
+
+    digest: int
+    after: float
+    by: float
+    last: float
+
+
+@dataclass
+class _Audit:
+    """One pass over the whole chain."""
+
+    finds: FoundKeys
+    lowest: int | None = None
+    unconfirmed: deque[_Block] = field(default_factory=deque)
+    timings: list[tuple[_Sighting, dict[str, str]]] = field(default_factory=list)
+
+
+class ChainReader:
+    """Reads blocks from the height ``from`` on, until it is closed or the audit is over."""
+
+    def __init__(
+        self,
+        loop: MonitorLoop,
+        asker: QueryRouter,
+        finder: KeyFinder,
+        described: Mapping[str, Any],
+        timeout: float,
+    ) -> None:
+        self._loop, self._finder = loop, finder
+        self._source = BlockSource(loop, asker, described, timeout)
+        self.node = self._source.node
+        self._first, self._behind = (
+            _integer_field(described, "from", 1),
+            _integer_field(described, "behind", 0),
+        )
+        self._tip = self._confirmed = self._first - 1
+        self._finds = FoundKeys(self.node)
+        self._sightings: dict[int, _Sighting] = {}
+        self._absent_at: dict[int, float] = {}
+        self._ahead = cycle(_AHEAD)
+        self._not_yet: str | None = None
+        """The signature of the node's error for a future height; None until that control has run."""
+        self._why = ""
+        self._wanted: Mapping[int, Sequence[range]] | None = None
+        self._deadline = self._limit = self._retry_at = inf
+        self._audits = 0
+        self._audit: _Audit | None = None
+        self._result: bool | str | None = None
+        self._timer: MonitorTimer | None = None
+        self._steps = self._run()
+
+    def step(self, reply: Reply | None = None) -> None:
+        """Resume reading."""
+        try:
+            wanted = self._steps.send(reply)
+        except StopIteration:
+            return
+        if isinstance(wanted, _Pause):
+            self._timer = self._loop.at(monotonic() + wanted.seconds, self.step)
+        else:
+            self._source.fetch(wanted, self.step)
+
+    def audit(self, wanted: Mapping[int, Sequence[range]], within: float) -> None:
+        """Start the final audit, which waits up to ``within`` seconds for the wanted keys."""
+        self._wanted, self._deadline = wanted, monotonic() + within
+        self._limit, self._retry_at = self._deadline + max(within, _AUDIT_S), monotonic() + _AUDIT_PAUSE_S
+
+    def result(self) -> bool | str | None:
+        """Return True once the audit is complete, the reason if it has failed, and None until then."""
+        if self._result is None and monotonic() >= self._limit:
+            self.close()
+            self._result = "the blocks could not all be read again in time"
+        return self._result
+
+    def report(self, now: float) -> list[dict[str, Any]]:
+        """Return the fields of the new ``found`` events."""
+        news = self._finds.report()
+        events = [{k: v for k, v in news.items() if k != "twice"}] if news else []
+        audit, self._audit = self._audit, None
+        if audit is not None:
+            unconfirmed = number_ranges.by_stream(key for block in audit.unconfirmed for key in block.keys)
+            events.append({**(audit.finds.report() or {}), "audit": True, "unconfirmed": unconfirmed})
+            # Ages, not times: only the time of the event is converted to the runner's clock.
+            blocks = [
+                [None if seen.after == -inf else round(now - seen.after, 3), round(now - seen.by, 3), keys]
+                for seen, keys in audit.timings
+            ]
+            for start in range(0, len(blocks), _BLOCKS_PER_EVENT):
+                events.append({"node": self.node, "blocks": blocks[start : start + _BLOCKS_PER_EVENT]})
+        return events
+
+    def close(self) -> None:
+        """Stop reading."""
+        self._steps.close()
+        self._source.close()
+        if self._timer is not None:
+            self._timer.cancel()
+
+    def _run(self) -> Steps[None]:
+        while self._result is None:
+            wanted, expired = self._wanted, monotonic() >= self._deadline
+            try:
+                yield from self._control()
+                yield from self._follow(thorough=expired)
+                if wanted is not None:
+                    is_ready = not self._audits and self._finds.has(wanted)
+                    if is_ready or expired or monotonic() >= self._retry_at:
+                        yield from self._try_audit(wanted, last=expired)
+            except _Unreadable as error:
+                if expired:
+                    self._result = str(error)
+            yield _Pause(max(0.0, min(_POLL_S, self._deadline - monotonic())))
+
+    def _control(self) -> Steps[None]:
+        """Check once that the node has no block far in the future, and learn how it says so."""
+        if self._not_yet is None:
+            reply = yield self._first + _FAR_FUTURE
+            if reply.state == PRESENT:
+                raise _Unreadable("the node returns a block for any height; add 'ok' to 'find'")
+            if self._sightings:  # an error of a node that is still starting must not be learnt
+                self._not_yet = signature(reply.why) if reply.state == ERROR else ""
+
+    def _follow(self, *, thorough: bool) -> Steps[None]:
+        """Read up to the tip, and record the keys of the blocks that have enough others above them."""
+        while True:
+            distances = (
+                _AHEAD if thorough and not self._finds.has(self._wanted or {}) else (next(self._ahead),)
+            )
+            block = yield from self._next_block(self._tip + 1, (1, *distances))
+            if block is None:
+                break
+            thorough = thorough and block.height == self._tip + 1
+            self._tip = block.height
+            while self._confirmed < self._tip - self._behind:
+                height = self._confirmed + 1
+                if height == block.height:
+                    _record(self._finds, block)
+                elif self._behind and (reply := (yield from self._fetch(height))).state == PRESENT:
+                    _record(self._finds, (yield from self._parse(height, reply)))
+                self._finds.height = self._confirmed = height
+        if not self._sightings:
+            raise _Unreadable(f"there was no block {self._first} yet" + (self._why and f": {self._why}"))
+
+    def _try_audit(self, wanted: Mapping[int, Sequence[range]], *, last: bool) -> Steps[None]:
+        """Read the chain again; keep the result if it has every key or the deadline has passed."""
+        began, self._audits = monotonic(), self._audits + 1
+        self._retry_at = began + _POLL_S
+        audit = yield from self._read_again()
+        if audit.finds.has_duplicates:  # a reorg during the pass may have moved a key ahead of it
+            audit = yield from self._read_again()
+        complete = audit.finds.has(wanted)
+        if not complete:
+            self._retry_at = monotonic() + _POLL_S + 4 * (monotonic() - began)
+            if audit.lowest is not None and audit.lowest > min(*self._sightings, self._first + _PRUNED):
+                raise _Unreadable(f"the blocks below height {audit.lowest} are not served (pruned?)")
+        if complete or last:
+            self._audit, self._result = audit, True
+
+    def _read_again(self) -> Steps[_Audit]:
+        audit, top = _Audit(FoundKeys(self.node)), self._first - 1
+        while top < self._tip:
+            block = yield from self._next_block(top + 1, (1, *_AHEAD, max(1, self._tip - top - 1)))
+            if block is None:  # the chain has become shorter
+                break
+            top = block.height
+            audit.lowest = top if audit.lowest is None else audit.lowest
+            audit.unconfirmed.append(block)
+            while audit.unconfirmed and audit.unconfirmed[0].height <= top - self._behind:
+                _record(audit.finds, audit.unconfirmed.popleft())
+            if block.keys:
+                audit.timings.append((self._sightings[top], number_ranges.by_stream(block.keys)))
+        audit.finds.height = top - self._behind
+        return audit
+
+    def _next_block(self, height: int, distances: Iterable[int]) -> Steps[_Block | None]:
+        """Return the first block at or above a height, or None at the end of the chain.
+
+        A slot is empty if it still has no block after a higher block was seen.
+        """
+        reply = yield from self._fetch(height)
+        if reply.state == PRESENT:
+            return (yield from self._parse(height, reply))
+        self._why = reply.why
+        for distance in distances:
+            if (yield from self._fetch(height + distance)).state == PRESENT:
+                break
+        else:
+            return None
+        for slot in range(height, height + distance + 1):
+            reply = yield from self._fetch(slot, below_tip=True)
+            if reply.state == PRESENT:
+                return (yield from self._parse(slot, reply))
+        raise _Unreadable(f"block {height + distance} disappeared while it was read")
+
+    def _fetch(self, height: int, *, below_tip: bool = False) -> Steps[Reply]:
+        """Request a block. An unexplained error passes for "no block yet" only above the tip."""
+        for _ in range(_RETRIES):
+            reply: Reply = yield height
+            if reply.state == ERROR and self._not_yet and signature(reply.why) == self._not_yet:
+                reply = reply._replace(state=ABSENT)
+            if reply.state == ABSENT:
+                self._absent_at[height] = reply.sent
+            if reply.state != FAILED and not (reply.state == ERROR and (below_tip or height <= self._tip)):
+                return reply
+            yield _Pause(_RETRY_S)
+        raise _Unreadable(reply.why)
+
+    def _parse(self, height: int, reply: Reply) -> Steps[_Block]:
+        """Extract a block's keys, and record when this version of the block appeared."""
+        block, seen = _Block(height, [], []), monotonic()
+        pause_at = seen + _SLICE_S
+        for key, intact in self._finder.transactions(reply.body):
+            (block.keys if intact else block.wrong).append(key)
+            if monotonic() >= pause_at:
+                yield _Pause(1e-6)
+                pause_at = monotonic() + _SLICE_S
+        digest, after = sum(map(hash, block.keys)), self._absent_at.pop(height, -inf)
+        known = self._sightings.get(height)
+        if known is not None and known.digest == digest:
+            after, seen = known.after, known.by
+        elif known is not None:
+            after = max(after, known.last)
+        elif height > self._tip and self._tip in self._sightings:
+            after = max(after, self._sightings[self._tip].after)
+        self._sightings[height] = _Sighting(digest, after, seen, reply.sent)
+        return block
+
+
+def _record(finds: FoundKeys, block: _Block) -> None:
+    for key in block.keys:
+        finds.record_found(key)
+    for key in block.wrong:
+        finds.note("wrong", key)
+
+
+def _integer_field(described: Mapping[str, Any], name: str, default: int) -> int:
+    value = described.get(name, default)
+    if isinstance(value, bool) or not isinstance(value, int) or value < 0:
+        raise Refused(f"node {described.get('node')}: {name!r} must be a whole number, not {value!r:.50}")
+    return value

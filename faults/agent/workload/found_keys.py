@@ -1,0 +1,75 @@
+"""Tracks which keys of a workload were found at a node."""
+
+from __future__ import annotations
+
+from array import array
+from collections.abc import Iterable, Mapping
+from typing import Any
+
+from faults.agent.workload import number_ranges
+from faults.agent.workload.keys import Key
+
+_PAGE = 1 << 14
+
+
+class FoundKeys:
+    """The keys found at one node, one byte each, and the results that have not been reported yet."""
+
+    def __init__(self, node: str) -> None:
+        self.node = node
+        self._pages: dict[tuple[int, int], bytearray] = {}
+        self._new: dict[int, array[int]] = {}
+        self._notes: dict[str, list[Key]] = {}
+        self.height: int | None = None
+        """The highest height read, if keys are read back from blocks."""
+        self._told: int | None = None
+
+    def record_found(self, key: Key, twice: bool = False) -> None:
+        """Record a key as found; ``twice`` means that the node itself reported a duplicate."""
+        stream, number = key
+        page = self._pages.setdefault((stream, number // _PAGE), bytearray(_PAGE))
+        place = number % _PAGE
+        if page[place] or twice:
+            self.note("twice", key)
+        if not page[place]:
+            page[place] = 1
+            self._new.setdefault(stream, array("I")).append(number)
+
+    def note(self, result: str, key: Key) -> None:
+        """Record that a key is there ``twice``, has a ``wrong`` value, or is ``missing``."""
+        self._notes.setdefault(result, []).append(key)
+
+    @property
+    def has_duplicates(self) -> bool:
+        """Whether a duplicate is waiting to be reported."""
+        return "twice" in self._notes
+
+    def has(self, of: Mapping[int, Iterable[range]]) -> bool:
+        """Return whether all these keys (stream → ranges of numbers) were found."""
+        return all(self._has(stream, numbers) for stream, parts in of.items() for numbers in parts)
+
+    def _has(self, stream: int, numbers: range) -> bool:
+        first, stop = numbers.start, numbers.stop
+        while first < stop:
+            page = self._pages.get((stream, first // _PAGE))
+            start = first % _PAGE
+            end = min(_PAGE, start + stop - first)
+            if page is None or page.count(1, start, end) < end - start:
+                return False
+            first += end - start
+        return True
+
+    def report(self) -> dict[str, Any] | None:
+        """Return the fields of a ``found`` event, or None if nothing is new."""
+        if not self._new and not self._notes and self.height == self._told:
+            return None
+        new, notes = self._new, self._notes
+        self._new, self._notes, self._told = {}, {}, self.height
+        told: dict[str, Any] = {
+            "node": self.node,
+            "of": {
+                str(stream): number_ranges.format_ranges(sorted(numbers)) for stream, numbers in new.items()
+            },
+        }
+        told |= {result: number_ranges.by_stream(keys) for result, keys in notes.items()}
+        return told if self.height is None else {**told, "height": self.height}

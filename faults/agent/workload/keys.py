@@ -1,0 +1,154 @@
+"""Formats the keys that identify workload requests, and finds them in responses. Pure.
+
+``st3fa9c1s0002n000000017`` consists of the run's prefix, the stream index (four digits) and the request
+number (nine digits). All keys of a run have the same length.
+"""
+
+from __future__ import annotations
+
+import binascii
+import json
+import re
+from collections import Counter
+from collections.abc import Callable, Iterator
+from typing import Any
+
+from faults.agent.reply import Refused
+
+_PREFIX = re.compile(r"[A-Za-z][A-Za-z0-9]{2,30}")
+_TRANSACTIONS = re.compile(r"(?i)txs?|txns|transactions|extrinsics|messages")
+_ESCAPED = ((b"\\/", b"/"), (b"\\u002B", b"+"), (b"\\u002b", b"+"), (b"\\u003d", b"="), (b"\\u003D", b"="))
+"""Escapes that some JSON encoders apply to base64 characters."""
+CODES = ("base64", "hex")
+"""Supported encodings of keys in a response, besides plain text."""
+DOLLAR = "\x02"
+"""Marker for a literal dollar sign in a request, as in GraphQL variables."""
+MAX_FANOUT = 8
+"""A key is read at no more than this many nodes of a host."""
+_URL_SAFE = bytes.maketrans(b"-_", b"+/")
+
+Key = tuple[int, int]
+"""A stream index and a request number."""
+
+
+def validate_prefix(prefix: object) -> str:
+    """Validate and return a key prefix. Raises Refused."""
+    if not isinstance(prefix, str) or _PREFIX.fullmatch(prefix) is None:
+        raise Refused(f"'prefix' must be a short alphanumeric string, not {prefix!r:.50}")
+    return prefix
+
+
+def stream_prefix(prefix: str, stream: int) -> bytes:
+    """Return the common prefix of a stream's keys."""
+    return b"%bs%04dn" % (prefix.encode(), stream)
+
+
+def key_text(prefix: str, key: Key) -> bytes:
+    """Return a key as it is sent."""
+    return stream_prefix(prefix, key[0]) + b"%09d" % key[1]
+
+
+class KeyFinder:
+    """Finds the keys with a prefix in a block; with ``coded``, also in that encoding.
+
+    ``payload`` returns the text that was sent for a key, which begins with the key. Raises Refused for an
+    unknown encoding.
+    """
+
+    def __init__(
+        self, prefix: str, coded: str | None = None, payload: Callable[[Key], bytes] | None = None
+    ) -> None:
+        if coded is not None and coded not in CODES:
+            raise Refused(f"'coded' must be one of {', '.join(CODES)}, not {coded!r:.50}")
+        self._payload = payload
+        self._key = re.compile(prefix.encode() + rb"s([0-9]{4})n([0-9]{9})")
+        self._hex = self._packed = None
+        if coded == "hex":
+            start = f"{prefix}s".encode().hex().encode()
+            self._hex = re.compile(rb"(?i:%b)((?:3[0-9]){4})6[eE]((?:3[0-9]){9})" % start)
+        elif coded == "base64":
+            least = (len(prefix) + 15) * 4 // 3
+            self._packed = re.compile(rb'"([A-Za-z0-9+/_-]{%d,}=*)"' % least)
+
+    def transactions(self, block: bytes) -> Iterator[tuple[Key, bool]]:
+        """Yield each transaction's key, and whether its payload is intact.
+
+        A key that several fields or events of one transaction mention counts once.
+        """
+        intact: set[Key] = set()
+        mentions: Counter[Key] = Counter()
+        for key, matches in self._mentions(block):
+            mentions[key] += 1
+            if matches and key not in intact:
+                intact.add(key)
+                yield key, True
+        yield from ((key, False) for key in mentions if key not in intact)
+        if any(count > 1 for count in mentions.values()):
+            for key, copies in self._copies(block).items():
+                yield from [(key, key in intact)] * (copies - 1)
+
+    def _mentions(self, text: bytes) -> Iterator[tuple[Key, bool]]:
+        yield from self._plain(text)
+        if self._hex is not None:
+            for match in self._hex.finditer(text):
+                key = int(match[1][1::2]), int(match[2][1::2])
+                sent = binascii.b2a_hex(self._payload(key)) if self._payload else b""
+                yield key, text[match.start() : match.start() + len(sent)].lower() == sent
+        if self._packed is not None:
+            for escaped, plain in _ESCAPED if b"\\" in text else ():
+                text = text.replace(escaped, plain)
+            for match in self._packed.finditer(text):
+                yield from self._plain(_unpacked(match[1]))
+
+    def _plain(self, text: bytes) -> Iterator[tuple[Key, bool]]:
+        for match in self._key.finditer(text):
+            key = int(match[1]), int(match[2])
+            sent = self._payload(key) if self._payload else match[0]
+            end = match.start() + len(sent)
+            continues = end > match.end() and text[end - 1 : end + 1].isdigit() and end < len(text)
+            yield key, text.startswith(sent, match.start()) and not continues
+
+    def _copies(self, block: bytes) -> dict[Key, int]:
+        """Count, for each key, the elements of the transaction list that mention it.
+
+        That list is the one with a usual name; otherwise the least nested one, with the fewest mentions.
+        """
+        lists: dict[Key, dict[tuple[str, ...], set[tuple[int, ...]]]] = {}
+        try:
+            for text, path, indexes in _strings(json.loads(block), (), (), ()):
+                for key, _ in self._mentions(b'"%b"' % text.encode(errors="replace")):
+                    lists.setdefault(key, {}).setdefault(path, set()).add(indexes)
+        except (ValueError, RecursionError):  # not JSON: nothing tells transactions apart
+            return Counter(key for key, _ in self._mentions(block))
+        return {
+            key: min(
+                (not (path and _TRANSACTIONS.fullmatch(path[-1])), () in at, len(min(at)), len(at))
+                for path, at in found.items()
+            )[-1]
+            for key, found in lists.items()
+        }
+
+
+def _strings(
+    value: Any, path: tuple[str, ...], list_path: tuple[str, ...], indexes: tuple[int, ...]
+) -> Iterator[tuple[str, tuple[str, ...], tuple[int, ...]]]:
+    """Yield each string of a document with the path of its innermost list, and its indexes in all lists."""
+    if isinstance(value, str):
+        yield value, list_path, indexes
+    elif isinstance(value, dict):
+        for name, item in value.items():
+            yield name, list_path, indexes
+            yield from _strings(item, (*path, name), list_path, indexes)
+    elif isinstance(value, list):
+        in_transaction = bool(list_path and _TRANSACTIONS.fullmatch(list_path[-1]))
+        for index, item in enumerate(value):
+            position = (list_path, indexes) if in_transaction else (path, (*indexes, index))
+            yield from _strings(item, path, *position)
+
+
+def _unpacked(text: bytes) -> bytes:
+    text = text.rstrip(b"=").translate(_URL_SAFE)
+    try:
+        return binascii.a2b_base64(text + b"=" * (-len(text) % 4))
+    except binascii.Error:
+        return b""

@@ -1,0 +1,103 @@
+"""Controls: show that a lookup finds a written key at a node, and does not find a key that was never sent."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from typing import Any
+
+from faults.agent.workload import number_ranges
+from faults.agent.workload.keys import Key, key_text
+from faults.agent.workload.outcomes import ACKED, REFUSED, TWICE, UNKNOWN, UNSENT, WRONG, Outcome, signature
+from faults.agent.workload.transports import Done, Transport, TransportFactory
+
+_NEVER_SENT: Key = (0, number_ranges.MOST)
+_ROUNDS = 3
+"""An error counts as "not found" if it comes this often in a row, each time after a written key was found."""
+_RETRY_S, _SLOWEST_S = 0.1, 2.0
+
+
+class Lookup:
+    """One kind of lookup (``find`` or ``read``), with the errors by which it reports a missing key."""
+
+    def __init__(self, name: str, means: TransportFactory) -> None:
+        self.name, self._means = name, means
+        self.not_found: set[str] = set()
+
+    def open_transport(self, described: Mapping[str, Any], done: Done) -> Transport:
+        """Open the lookup at one node. Raises Refused."""
+
+        def interpreted(key: Key, at: float, said: Outcome) -> None:
+            is_missing = said[0] == UNKNOWN and signature(said[1]) in self.not_found
+            done(key, at, (REFUSED, said[1]) if is_missing else said)
+
+        return self._means.create(described, interpreted, finding=True)
+
+
+class Control:
+    """Alternates between a written key and an unsent key at one node, until both have a result."""
+
+    def __init__(
+        self,
+        lookup: Lookup,
+        described: Mapping[str, Any],
+        prefix: str,
+        timeout: float,
+        report: Callable[[dict[str, Any]], None],
+    ) -> None:
+        self.node = str(described["node"])
+        self._lookup, self._prefix, self._timeout, self._report = lookup, prefix, timeout, report
+        self.way = lookup.open_transport(described, self._responded)
+        self._candidates: list[Key] = []
+        """The first and the latest acknowledged key: the first may be lost, the latest not replicated yet."""
+        self._found: Key | None = None
+        self._rejects: bool | None = None
+        self._errors: list[str] = []
+        self._why = ""
+        self._attempts = 0
+        self._next_at = 0.0
+        self._waiting = self._unsent_next = self._just_found = False
+
+    @property
+    def finished(self) -> bool:
+        """Whether both controls have a result."""
+        return self._found is not None and self._rejects is not None
+
+    def offer(self, key: Key) -> None:
+        """Take an acknowledged key."""
+        self._candidates[1:] = [key]
+
+    def advance(self, now: float) -> None:
+        """Send the next request if it is due; call this several times a second."""
+        if self._waiting or self.finished or now < self._next_at or not self._candidates:
+            return
+        key = _NEVER_SENT
+        if not self._unsent_next:
+            key = self._found or self._candidates[self._attempts % len(self._candidates)]
+            self._attempts += 1
+        self._waiting = True
+        self.way.ask(key, key_text(self._prefix, key), now + self._timeout)
+
+    def _responded(self, key: Key, at: float, said: Outcome) -> None:
+        before = self._found, self._rejects, bool(self._why)
+        if key == _NEVER_SENT:
+            self._take_unsent(said)
+        elif said[0] in (ACKED, TWICE):
+            self._found, self._just_found, self._why = key, True, ""
+        else:
+            self._just_found, self._why, self._errors = False, said[1], []
+            self._next_at = at + min(_SLOWEST_S, _RETRY_S * self._attempts)
+        self._waiting, self._unsent_next = False, key != _NEVER_SENT and self._rejects is None
+        if before != (self._found, self._rejects, bool(self._why)):
+            results = {"finds_written": self._found is not None, "rejects_unsent": self._rejects}
+            self._report({"request": self._lookup.name, "node": self.node, **results, "why": self._why})
+
+    def _take_unsent(self, said: Outcome) -> None:
+        kind, why = said
+        if kind not in (UNKNOWN, UNSENT):
+            self._rejects = kind in (REFUSED, WRONG)
+        elif kind == UNKNOWN and self._just_found:
+            self._errors.append(signature(why))
+            if len(self._errors) == _ROUNDS:
+                self._rejects = True
+                if len(set(self._errors)) == 1 and self._errors[0]:
+                    self._lookup.not_found.add(self._errors[0])

@@ -1,0 +1,48 @@
+"""Formats and parses lists of number ranges: ``0-41,43,50-60``. Pure."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Sequence
+
+from faults.agent.reply import Refused
+
+MOST = 999_999_999
+"""The highest number of a request: keys have nine digits."""
+_RANGE = re.compile(r"([0-9]{1,9})(?:-([0-9]{1,9}))?")
+
+
+def format_ranges(numbers: Sequence[int]) -> str:
+    """Format sorted, distinct numbers as ranges."""
+    if not numbers:
+        return ""
+    first = before = numbers[0]
+    if numbers[-1] - first + 1 == len(numbers):
+        return f"{first}-{numbers[-1]}" if len(numbers) > 1 else str(first)
+    parts = []
+    for number in numbers:
+        if number > before + 1:
+            parts.append(f"{first}-{before}" if before > first else str(first))
+            first = number
+        before = number
+    parts.append(f"{first}-{before}" if before > first else str(first))
+    return ",".join(parts)
+
+
+def by_stream(keys: Iterable[tuple[int, int]]) -> dict[str, str]:
+    """Group keys by stream, with each stream's numbers as text."""
+    numbers: dict[int, set[int]] = {}
+    for stream, number in keys:
+        numbers.setdefault(stream, set()).add(number)
+    return {str(stream): format_ranges(sorted(some)) for stream, some in numbers.items()}
+
+
+def read(text: str) -> list[range]:
+    """Parse a list of ranges, preserving their order. Raises Refused."""
+    found = []
+    for part in text.split(",") if text else ():
+        match = _RANGE.fullmatch(part)
+        if match is None or int(match[2] or match[1]) < int(match[1]):
+            raise Refused(f"{part!r:.50} is not a range of numbers")
+        found.append(range(int(match[1]), int(match[2] or match[1]) + 1))
+    return found

@@ -1,0 +1,230 @@
+"""Sends all requests for a node through a user-supplied client program with a line protocol.
+
+The program reads ``send KEY NUMBER WORD`` or ``find KEY`` and writes one line per request, in any order:
+``KEY ok``, ``KEY refused WHY`` or ``KEY unknown WHY``; ``KEY found``, ``KEY missing`` or ``KEY twice``. A
+program that responds in request order may omit the key. If it exits, it is restarted and its outstanding
+requests have an unknown outcome.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import select
+import subprocess
+from collections import deque
+from collections.abc import Callable, Mapping
+from functools import partial
+from time import monotonic
+from typing import Any
+
+from faults.agent.excerpt import excerpt
+from faults.agent.kernel import syscalls
+from faults.agent.monitor.event_loop import MonitorLoop, MonitorTimer
+from faults.agent.monitor.node_registry import WatchedNodes
+from faults.agent.monitor.queries.commands import ERRORS, describe_exit, spawn
+from faults.agent.monitor.queries.model import NodeCommand, read_command
+from faults.agent.reply import Refused
+from faults.agent.workload.keys import Key
+from faults.agent.workload.outcomes import DONE, REFUSED, TWICE, UNKNOWN, UNSENT, Outcome
+from faults.agent.workload.request_template import RandomWords
+
+_AGAIN_S = 1.0
+"""Minimum interval between starts of a program."""
+_MOST_OWED = 100_000
+_LONGEST = 80  # characters of a reason that are reported
+_SENT: Mapping[bytes, str] = {b"refused": REFUSED, b"unknown": UNKNOWN}
+_FOUND: Mapping[bytes, str] = {b"missing": REFUSED, b"twice": TWICE, b"unknown": UNKNOWN}
+
+
+class ProgramTransport:
+    """Transport that talks to one long-running client process."""
+
+    def __init__(
+        self,
+        loop: MonitorLoop,
+        nodes: WatchedNodes,
+        words: RandomWords,
+        described: Mapping[str, Any],
+        done: Callable[[Key, float, Outcome], None],
+        compare: Callable[[Key, bytes], Outcome] | None,
+    ) -> None:
+        node = str(described["node"])
+        command = read_command(node, {**described, "command": described["program"]})
+        env = {"PYTHONUNBUFFERED": "1", **command.env}  # or Python would buffer the responses
+        self._command = NodeCommand(node, command.words, env, command.cwd)
+        self._loop, self._nodes, self._words, self._done = loop, nodes, words, done
+        self._compare = compare
+        """Checks the value after ``found``; None for a program that sends."""
+        self._yes, self._no = (b"found", _FOUND) if compare else (b"ok", _SENT)
+        self._child: subprocess.Popen[bytes] | None = None
+        self._in = self._pidfd = -1
+        self._began = 0.0
+        self._pipes: dict[int, bytearray] = {}
+        """File descriptor → buffer: the incomplete line of stdout, and the tail of stderr."""
+        self._owed: dict[bytes, Key | None] = {}
+        """Outstanding requests by key, in the order sent; None marks a request that timed out."""
+        self._untils: deque[tuple[float, bytes]] = deque()
+        self._waiting: deque[tuple[Key, bytes, bytes, float]] = deque()
+        self._why = "the program was not ready"
+        self._timer: MonitorTimer | None = loop.at(0.0, self._start)
+
+    def _start(self) -> None:
+        self._timer = None
+        ends = [os.pipe2(os.O_CLOEXEC) for _ in range(3)]
+        (stdin, self._in), (out, stdout), (errors, stderr) = ends
+        try:
+            self._child = spawn(self._nodes, self._command, stdin, stdout, stderr)
+        except (OSError, Refused) as error:
+            for fd in (self._in, out, errors):
+                os.close(fd)
+            said = getattr(error, "strerror", None) or error
+            self._why = f"{self._command.words[0]} cannot be run: {said}"
+            self._schedule_restart()
+            return
+        finally:
+            for fd in (stdin, stdout, stderr):
+                os.close(fd)
+        self._began = monotonic()
+        self._pidfd = syscalls.pidfd_open(self._child.pid)
+        self._loop.watch(self._pidfd, select.EPOLLIN, self._ended)
+        self._pipes = {out: bytearray(), errors: bytearray()}
+        for fd in (self._in, out, errors):
+            os.set_blocking(fd, False)
+        self._loop.watch(out, select.EPOLLIN, partial(self._on_readable, out))
+        self._loop.watch(errors, select.EPOLLIN, partial(self._on_readable, errors))
+        self._loop.watch(self._in, select.EPOLLOUT, self._write_requests)
+
+    def _schedule_restart(self) -> None:
+        self._timer = self._loop.at(monotonic() + _AGAIN_S, self._start)
+
+    def ask(self, asked: Key, key: bytes, until: float) -> None:
+        """Write a request to the program, or queue it until stdin is writable."""
+        line = b"find %b\n" % key
+        if self._compare is None:
+            line = b"send %b %d %b\n" % (key, asked[1], self._words.of(*asked))
+        self._waiting.append((asked, key, line, until))
+        if self._child is not None and len(self._waiting) == 1 and self._child.returncode is None:
+            self._write_requests(0)
+
+    def _write_requests(self, events: int) -> None:
+        waiting = self._waiting
+        if events & select.EPOLLERR and self._child is not None:  # the program closed its stdin
+            self._loop.forget(self._in)
+            self._child.kill()
+            return
+        while waiting:
+            asked, key, line, until = waiting[0]
+            try:
+                os.write(self._in, line)  # writes below PIPE_BUF are atomic
+            except BlockingIOError:
+                self._loop.change(self._in, select.EPOLLOUT)
+                return
+            except OSError:  # broken pipe: EPOLLERR follows
+                return
+            waiting.popleft()
+            self._owed[key] = asked
+            self._untils.append((until, key))
+        self._loop.change(self._in, 0)
+
+    def _on_readable(self, fd: int, _: int) -> None:
+        self._read(fd)
+
+    def _read(self, fd: int) -> bool:
+        """Read from stdout or stderr; return whether more data may be available."""
+        try:
+            data = os.read(fd, 1 << 16)
+        except BlockingIOError:
+            return False
+        if not data:
+            self._loop.forget(fd)
+            return False
+        into = self._pipes[fd]
+        into += data
+        if fd != next(iter(self._pipes)):
+            del into[:-ERRORS]
+            return True
+        *lines, rest = into.split(b"\n")
+        into[:] = rest[-ERRORS:]
+        now = monotonic()
+        for line in lines:
+            self._handle_response(bytes(line), now)
+        return True
+
+    def _handle_response(self, line: bytes, now: float) -> None:
+        words = line.split(None, 1)
+        if not words:
+            return
+        key, said = words[0], words[1] if len(words) > 1 else b""
+        if key not in self._owed:
+            if key[-10:-9] == b"n" and key[-9:].isdigit():
+                return  # the request timed out long ago
+            key, said = next(iter(self._owed), b""), line
+        asked = self._owed.pop(key, None)
+        if asked is None:
+            return
+        word, _, why = said.strip().partition(b" ")
+        if word == self._yes:
+            self._done(asked, now, self._compare(asked, why) if self._compare else DONE)
+        else:
+            kind = self._no.get(word)
+            text = (why if kind else b"it said: " + said).decode(errors="replace").strip()
+            self._done(
+                asked, now, (kind or UNKNOWN, excerpt(text, _LONGEST) or word.decode(errors="replace"))
+            )
+
+    def _ended(self, _: int) -> None:
+        """Handle the program's exit: mark outstanding requests as unknown and restart it."""
+        if self._child is None:
+            return
+        for fd in list(self._pipes):
+            while self._read(fd):
+                pass
+        code = self._child.wait()
+        errors = bytes(list(self._pipes.values())[1])
+        self._release()
+        self._why = f"the program has ended: {describe_exit(code, errors)}"
+        now = monotonic()
+        owed, self._owed = self._owed, {}
+        self._untils.clear()
+        for asked in owed.values():
+            if asked is not None:
+                self._done(asked, now, (UNKNOWN, self._why))
+        if now - self._began > _AGAIN_S:
+            self._start()
+        else:
+            self._schedule_restart()
+
+    def _release(self) -> None:
+        self._child = None
+        for fd in (self._in, self._pidfd, *self._pipes):
+            self._loop.forget(fd)
+            os.close(fd)
+
+    def look(self, now: float) -> None:
+        """Fail requests whose deadline has passed."""
+        while self._waiting and self._waiting[0][3] <= now:
+            self._done(self._waiting.popleft()[0], now, (UNSENT, self._why))
+        while self._untils and self._untils[0][0] <= now:
+            _, key = self._untils.popleft()
+            asked = self._owed.get(key)
+            if asked is not None:
+                self._owed[key] = None
+                self._done(asked, now, (UNKNOWN, "timeout"))
+        while len(self._owed) > _MOST_OWED and next(iter(self._owed.values())) is None:
+            del self._owed[next(iter(self._owed))]
+
+    def reset(self, why: str) -> None:
+        """Kill the program, so that it restarts in the node's new network namespace."""
+        if self._child is not None:
+            with contextlib.suppress(ProcessLookupError):
+                self._child.kill()
+
+    def close(self) -> None:
+        """Kill and reap the program."""
+        if self._timer is not None:
+            self._timer.cancel()
+        if self._child is not None:
+            self._child.kill()
+            self._child.wait()
+            self._release()

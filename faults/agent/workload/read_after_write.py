@@ -1,0 +1,72 @@
+"""Reads each write at other nodes as soon as it is acknowledged."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from time import monotonic
+from typing import Any
+
+from faults.agent.workload import number_ranges
+from faults.agent.workload.keys import Key, key_text
+from faults.agent.workload.lookup_controls import Lookup
+from faults.agent.workload.outcomes import ACKED, REFUSED, TWICE, WRONG, Outcome
+
+_MOST_IN_FLIGHT = 1000
+"""Per reader, so that a node that hangs does not keep the others from being read."""
+_RESULTS = {ACKED: "there", TWICE: "there", REFUSED: "missing", WRONG: "wrong"}
+
+
+class Reader:
+    """The reads at one node, and their results since the last report."""
+
+    def __init__(self, lookup: Lookup, described: Mapping[str, Any]) -> None:
+        self.node = str(described["node"])
+        self.way = lookup.open_transport(described, self._responded)
+        self.in_flight = 0
+        self._results: dict[str, list[Key]] = {}
+        self._why = ""
+
+    def _responded(self, key: Key, _: float, said: Outcome) -> None:
+        self.in_flight -= 1
+        if said[0] in _RESULTS:
+            self._results.setdefault(_RESULTS[said[0]], []).append(key)
+        else:
+            self._why = said[1]
+
+    def report(self) -> dict[str, Any] | None:
+        """Return the fields of a ``read`` event, or None if nothing is new."""
+        news: dict[str, Any] = {name: number_ranges.by_stream(keys) for name, keys in self._results.items()}
+        if self._why:
+            news["why"] = self._why
+        self._results, self._why = {}, ""
+        return {"node": self.node, "there": {}, "missing": {}, **news} if news else None
+
+
+class Reads:
+    """Takes the readers round-robin, separately for each writer, so that every pair gets its turn."""
+
+    def __init__(self, prefix: str, timeout: float, *, own_writes: bool) -> None:
+        self._prefix, self._timeout, self._own_writes = prefix, timeout, own_writes
+        self.readers: list[Reader] = []
+        self._turns: dict[int, int] = {}
+
+    def add(self, lookup: Lookup, described: Sequence[Mapping[str, Any]]) -> None:
+        """Open these readers. Raises Refused."""
+        for one in described:
+            self.readers.append(Reader(lookup, one))
+
+    def ask(self, key: Key, writer: str, fanout: int) -> None:
+        """Read a key that ``writer`` has acknowledged at the next ``fanout`` readers."""
+        turn, text = self._turns.get(key[0], key[0]), key_text(self._prefix, key)
+        for _ in self.readers:
+            turn = (turn + 1) % len(self.readers)
+            reader = self.readers[turn]
+            if reader.node == writer and not self._own_writes:
+                continue
+            if reader.in_flight < _MOST_IN_FLIGHT:
+                reader.in_flight += 1
+                reader.way.ask(key, text, monotonic() + self._timeout)
+            fanout -= 1
+            if not fanout:
+                break
+        self._turns[key[0]] = turn

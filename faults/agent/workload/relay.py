@@ -1,0 +1,118 @@
+"""The monitor process's link to the load generator, which it forks on demand and kills on exit."""
+
+from __future__ import annotations
+
+import contextlib
+import gc
+import json
+import os
+import select
+import signal
+import socket
+from collections.abc import Callable
+from time import monotonic
+from typing import Any
+
+from faults.agent.monitor.agent_stream import AgentStream
+from faults.agent.monitor.dispatch import Request
+from faults.agent.monitor.event_loop import MonitorLoop
+from faults.agent.monitor.forking import fork
+from faults.agent.monitor.queries.commands import new_pid_namespace
+from faults.agent.reply import Refused
+from faults.agent.workload.handlers import WorkloadServer
+
+
+def serve(connection: socket.socket, parent: int) -> None:
+    """Run the load generator until the connection closes or the ``parent`` (a pidfd) exits."""
+    gc.set_threshold(50_000)  # thousands of allocations per second, but few reference cycles
+    loop = MonitorLoop()
+    loads = WorkloadServer(loop, connection)
+    loop.watch(parent, select.EPOLLIN, lambda _: loop.stop())
+    try:
+        loop.run()
+    finally:
+        loads.close()
+
+
+class LoadRelay:
+    """Relays requests to the load generator, and its replies and events back.
+
+    ``nodes`` returns all nodes in the format of the ``nodes`` request.
+    """
+
+    def __init__(
+        self, loop: MonitorLoop, link: AgentStream, nodes: Callable[[], list[dict[str, Any]]]
+    ) -> None:
+        self._loop, self._link, self._nodes = loop, link, nodes
+        self._pid = 0
+        self._stream: AgentStream | None = None
+        self._socket: socket.socket | None = None
+        self._asked: dict[int, Request | None] = {}
+        self._number = 0
+
+    def load(self, request: Request) -> None:
+        """Forward a ``load`` request, forking the generator if necessary."""
+        if self._stream is None:
+            self._start()
+        self.ask(request)
+
+    def ask(self, request: Request) -> None:
+        """Forward a request about an existing workload. Raises Refused."""
+        if self._stream is None:
+            raise Refused(f"there is no workload {request.fields.get('load')!r}", "missing")
+        self._send(request.fields, request)
+
+    def follow(self, gone: list[str]) -> None:
+        """Send the generator the current nodes; ``gone`` names the removed ones."""
+        if self._stream is not None:
+            nodes = [*self._nodes(), *({"name": name, "ns": None} for name in gone)]
+            self._send({"do": "nodes", "nodes": nodes}, None)
+
+    def _send(self, fields: dict[str, Any], request: Request | None) -> None:
+        assert self._stream is not None
+        self._number += 1
+        self._asked[self._number] = request
+        self._stream.send({**fields, "id": self._number})
+
+    def _start(self) -> None:
+        ours, its = socket.socketpair()
+        with contextlib.ExitStack() as stack:
+            # a PID namespace needs privileges; without one, client programs must exit by themselves
+            with contextlib.suppress(OSError):
+                stack.enter_context(new_pid_namespace())
+            self._pid = fork(its, "seatrial-load", serve)
+        self._socket = ours
+        self._stream = AgentStream(self._loop, ours, self._take, self._ended)
+        self.follow([])
+
+    def _take(self, line: bytes) -> None:
+        if not line.startswith(b'{"id":'):
+            self._link.send_line(line)
+            return
+        reply = json.loads(line)
+        request = self._asked.pop(reply["id"], None)
+        if request is not None:
+            request.respond({k: v for k, v in reply.items() if k != "id"})
+
+    def _ended(self) -> None:
+        """Report an unexpected exit of the generator and fail its pending requests."""
+        if self._stream is None:
+            return
+        self.close()
+        text = "the load generator has exited"
+        self._link.send({"event": "problem", "at": monotonic(), "text": text})
+        asked, self._asked = self._asked, {}
+        for request in asked.values():
+            if request is not None:
+                request.failed(Refused(text, "failed"))
+
+    def close(self) -> None:
+        """Kill the generator, which also ends its client programs."""
+        if self._stream is None or self._socket is None:
+            return
+        self._stream = None
+        self._loop.forget(self._socket.fileno())
+        self._socket.close()
+        with contextlib.suppress(ProcessLookupError):
+            os.kill(self._pid, signal.SIGKILL)
+        os.waitpid(self._pid, 0)

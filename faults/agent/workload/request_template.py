@@ -1,0 +1,113 @@
+"""Request templates: serialized once, with placeholders substituted for each request. Pure.
+
+``$key``, ``$key_base64``, ``$key_hex``, ``$word`` and ``$number`` may appear in paths, headers, bodies and
+command arguments. Only the number varies in length, so Content-Length rarely needs recomputing.
+"""
+
+from __future__ import annotations
+
+import binascii
+import json
+import random
+import re
+from collections.abc import Mapping
+from string import ascii_lowercase
+from typing import Any
+
+from faults.agent.monitor.queries.model import HttpQuery, read_request
+from faults.agent.workload.keys import DOLLAR
+
+_PLACE = re.compile(r"\$(key_base64|key_hex|key|word|number)")
+_LENGTH = re.compile(rb"(\r\nContent-Length: )[0-9]+(?=\r\n)")
+_NUMBER = "\x01"
+"""Marker for a JSON string that is exactly ``$number``, which is sent as a JSON number."""
+_WORDS, _LETTERS = 4093, 8
+
+
+class RandomWords:
+    """Random words, the same for the same seed."""
+
+    def __init__(self, seed: int) -> None:
+        source = random.Random(seed)
+        self._words = ["".join(source.choices(ascii_lowercase, k=_LETTERS)).encode() for _ in range(_WORDS)]
+
+    def of(self, stream: int, number: int) -> bytes:
+        """Return a request's ``$word``."""
+        return self._words[(stream * 1021 + number * 1327) % _WORDS]
+
+
+def substitute(text: str, key: bytes, number: int, word: bytes) -> str:
+    """Substitute the placeholders in a text."""
+    made = {"key": key, "word": word, "number": b"%d" % number}
+    made |= {"key_base64": _packed(key), "key_hex": binascii.b2a_hex(key)}
+    return _PLACE.sub(lambda place: made[place[1]].decode(), text).replace(DOLLAR, "$")
+
+
+class Template:
+    """An HTTP request with placeholders, given as a ``fetch`` entry. Raises Refused if invalid."""
+
+    def __init__(self, node: str, described: Mapping[str, Any], key_length: int, words: RandomWords) -> None:
+        described = dict(described)
+        if "post" in described:
+            text = json.dumps(_marked(described.pop("post"))).replace('"\\u0001"', "$number")
+            text = text.replace("\\u0002", "\\u0024")
+            headers = described.get("headers") or {}
+            if isinstance(headers, Mapping) and "content-type" not in map(str.lower, map(str, headers)):
+                described["headers"] = {**headers, "Content-Type": "application/json"}
+            described["body"] = text
+        self.question: HttpQuery = read_request(node, described, None)
+        data = self.question.data
+        self._head = data.index(b"\r\n\r\n") + 4
+        self._places = tuple(_PLACE.findall(data.decode()))
+        self._key_length, self._words = key_length, words
+        self._most = 0  # the first number with more digits
+        self._format, self._keys = b"", 0
+        self._fill(1)
+
+    def _fill(self, digits: int) -> None:
+        """Build the format string for request numbers with this many digits."""
+        packed = (self._key_length + 2) // 3 * 4
+        length = {"key": self._key_length, "key_base64": packed, "key_hex": 2 * self._key_length}
+        length |= {"word": _LETTERS, "number": digits}
+        data = self.question.data
+        body = data[self._head :].decode()
+        size = len(_PLACE.sub("", body).encode()) + sum(length[name] for name in _PLACE.findall(body))
+        head = _LENGTH.sub(rb"\g<1>%d" % size, data[: self._head], count=1)
+        whole = (head + body.encode()).replace(b"%", b"%%").decode()
+        self._format = _PLACE.sub("%b", whole).replace(DOLLAR, "$").encode()
+        self._keys = len(self._places) if set(self._places) <= {"key"} else 0
+        self._most = 10**digits if "number" in self._places else 1 << 62
+
+    def request(self, key: bytes, stream: int, number: int) -> bytes:
+        """Return the serialized request."""
+        if self._keys == 1:
+            return self._format % key
+        if self._keys:
+            return self._format % ((key,) * self._keys)
+        if number >= self._most or (number * 10 < self._most and "number" in self._places):
+            self._fill(len(str(number)))
+        made = []
+        for name in self._places:
+            if name == "key":
+                made.append(key)
+            elif name == "key_base64":
+                made.append(_packed(key))
+            elif name == "key_hex":
+                made.append(binascii.b2a_hex(key))
+            elif name == "word":
+                made.append(self._words.of(stream, number))
+            else:
+                made.append(b"%d" % number)
+        return self._format % tuple(made)
+
+
+def _packed(key: bytes) -> bytes:
+    return binascii.b2a_base64(key, newline=False)
+
+
+def _marked(value: Any) -> Any:
+    if isinstance(value, str):
+        return _NUMBER if value == "$number" else value
+    if isinstance(value, Mapping):
+        return {k: _marked(v) for k, v in value.items()}
+    return [_marked(v) for v in value] if isinstance(value, list) else value

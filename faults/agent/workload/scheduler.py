@@ -1,0 +1,96 @@
+"""Open-loop request scheduler: slow nodes cannot delay the schedule.
+
+Requests due within one tick are batched, so thousands per second need few wake-ups. The scheduler records its
+own lag, which must not be blamed on the network.
+"""
+
+from __future__ import annotations
+
+import ctypes
+import heapq
+import os
+import select
+from collections.abc import Callable
+from itertools import count
+from time import monotonic
+
+from faults.agent.monitor.event_loop import MonitorLoop
+
+TURN_S = 0.001
+_PULSE_S = 0.02
+"""Maximum interval between wake-ups, so that stalls are detected even when no request is due."""
+_MONOTONIC, _ABSOLUTE = 1, 1
+_libc = ctypes.CDLL(None, use_errno=True)
+
+Send = Callable[[float], float]
+"""Sends some or all requests due by the given time, and returns when the next one is due."""
+
+
+class _Timer(ctypes.Structure):
+    _fields_ = [(name, ctypes.c_long) for name in ("every_s", "every_ns", "at_s", "at_ns")]
+
+
+class RequestScheduler:
+    """Calls each sender when its next request is due."""
+
+    def __init__(self, loop: MonitorLoop) -> None:
+        self._loop = loop
+        # The loop's timers have epoll's 1 ms resolution, which is too coarse for measuring latency.
+        self._fd = _libc.timerfd_create(_MONOTONIC, os.O_NONBLOCK | os.O_CLOEXEC)
+        if self._fd < 0:
+            raise OSError(ctypes.get_errno(), "cannot create a timerfd")
+        self._timer = _Timer()
+        self._heap: list[tuple[float, int, Send]] = []
+        self._order = count()
+        self._armed = 0.0
+        self._late: dict[str, float] = {}
+        """Caller of ``late`` → maximum scheduling lag (s) since its last call."""
+        # Edge-triggered, so the timerfd is never read. Pending responses are handled before each tick.
+        loop.watch(self._fd, select.EPOLLIN | select.EPOLLET, self._on_timer)
+
+    def add(self, at: float, send: Send) -> None:
+        """Call ``send`` from ``at`` on."""
+        heapq.heappush(self._heap, (at, next(self._order), send))
+        self._arm(monotonic())
+
+    def remove(self, sends: set[Send]) -> None:
+        """Unschedule these senders."""
+        self._heap = [entry for entry in self._heap if entry[2] not in sends]
+        heapq.heapify(self._heap)
+
+    def _on_timer(self, _: int) -> None:
+        self._loop.at(0.0, self._turn)
+
+    def _turn(self) -> None:
+        now, heap = monotonic(), self._heap
+        if not heap:
+            return
+        late = now - min(self._armed, heap[0][0])
+        for who, before in self._late.items():
+            if late > before:
+                self._late[who] = late
+        while heap[0][0] <= now:
+            _, order, send = heap[0]
+            due = send(now)  # requests that are still overdue wait for the next tick
+            heapq.heapreplace(heap, (due if due > now else now + TURN_S, order, send))
+        self._arm(now)
+
+    def max_lag(self, who: str) -> float:
+        """Return the maximum lag (s) since ``who`` last called, including a tick that is overdue now."""
+        before = self._late.get(who, 0.0)
+        self._late[who] = 0.0
+        return max(before, monotonic() - self._armed if self._heap else 0.0)
+
+    def _arm(self, now: float) -> None:
+        if not self._heap:
+            return
+        self._armed = at = min(max(self._heap[0][0], now + TURN_S), now + _PULSE_S)
+        timer = self._timer
+        timer.at_s = whole = int(at)
+        timer.at_ns = int((at - whole) * 1e9)
+        _libc.timerfd_settime(self._fd, _ABSOLUTE, ctypes.byref(timer), None)
+
+    def close(self) -> None:
+        """Close the timerfd."""
+        self._loop.forget(self._fd)
+        os.close(self._fd)

@@ -1,0 +1,92 @@
+"""Workload transports. Each reports exactly one outcome (see ``outcomes``) per request."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
+from functools import partial
+from time import monotonic
+from typing import Any, Protocol
+
+from faults.agent.monitor.event_loop import MonitorLoop
+from faults.agent.monitor.node_registry import WatchedNodes
+from faults.agent.workload.command_transport import CommandTransport
+from faults.agent.workload.connection_pool import Pool
+from faults.agent.workload.keys import Key, key_text
+from faults.agent.workload.outcomes import DONE, UNKNOWN, UNSENT, Outcome, ResponseClassifier, value_of
+from faults.agent.workload.program_transport import ProgramTransport
+from faults.agent.workload.request_template import RandomWords, Template, substitute
+
+Done = Callable[[Key, float, Outcome], None]
+"""Callback with a request's key, completion time and outcome."""
+
+
+class Transport(Protocol):
+    """A transport to one node, for writes or lookups."""
+
+    def ask(self, asked: Key, key: bytes, until: float) -> None:
+        """Send the request with this key as soon as possible; it times out at ``until``."""
+
+    def look(self, now: float) -> None:
+        """Expire overdue requests; call this several times a second."""
+
+    def reset(self, why: str) -> None:
+        """Handle the replacement of the node's network namespace."""
+
+    def close(self) -> None:
+        """Release all resources without invoking callbacks."""
+
+
+@dataclass(frozen=True)
+class TransportFactory:
+    """Transport factory. ``most`` is the connection limit of each transport."""
+
+    loop: MonitorLoop
+    nodes: WatchedNodes
+    words: RandomWords
+    prefix: str
+    most: int
+
+    def fill(self, key: Key, text: str) -> str:
+        """Substitute a request's ``$key``, ``$word`` and ``$number`` in a text."""
+        return substitute(text, key_text(self.prefix, key), key[1], self.words.of(*key))
+
+    def create(self, described: Mapping[str, Any], done: Done, *, finding: bool = False) -> Transport:
+        """Create the transport that ``described`` specifies. Raises Refused."""
+        value = value_of(described)
+
+        def compare(key: Key, output: bytes) -> Outcome:
+            return DONE if value is None else value.compare(output, partial(self.fill, key))
+
+        if described.get("program") is not None:
+            return ProgramTransport(
+                self.loop, self.nodes, self.words, described, done, compare if finding else None
+            )
+        if described.get("command") is not None:
+            return CommandTransport(self.loop, self.nodes, self.words, described, done, compare)
+        return HttpTransport(self, described, done, finding)
+
+
+class HttpTransport:
+    """The HTTP transport."""
+
+    def __init__(
+        self, means: TransportFactory, described: Mapping[str, Any], done: Done, finding: bool
+    ) -> None:
+        node = str(described["node"])
+        template = Template(node, described, len(key_text(means.prefix, (0, 0))), means.words)
+        judge, fill = ResponseClassifier(described, finding).judge, means.fill
+
+        def answered(asked: Key, at: float, status: int, body: bytes) -> None:
+            done(asked, at, judge(status, body, partial(fill, asked)))
+
+        def failed(asked: Key, begun: bool, why: str) -> None:
+            done(asked, monotonic(), (UNKNOWN if begun else UNSENT, why))
+
+        self._pool = Pool(means.loop, means.nodes, template.question, means.most, answered, failed)
+        self._request, self._ask = template.request, self._pool.ask
+        self.look, self.reset, self.close = self._pool.look, self._pool.reset, self._pool.close
+
+    def ask(self, asked: Key, key: bytes, until: float) -> None:
+        """Send the request through the connection pool."""
+        self._ask(asked, self._request(key, *asked), until)

@@ -1,0 +1,81 @@
+"""An import hook that resolves the module paths and names of earlier releases, from ``alias_table``."""
+
+from __future__ import annotations
+
+import sys
+from importlib import import_module
+from importlib.machinery import ModuleSpec, PathFinder, SourceFileLoader
+
+from faults.alias_table import MODULES, NAMES
+
+TYPE_CHECKING = False
+if TYPE_CHECKING:  # every command imports this module, so it must load quickly
+    from collections.abc import Sequence
+    from types import CodeType, ModuleType
+
+
+def install() -> None:
+    """Add the hook to ``sys.meta_path``."""
+    sys.meta_path.insert(0, _Finder())
+
+
+class _Finder:
+    """Finds the modules that the table mentions, and leaves all others to Python."""
+
+    def find_spec(
+        self, name: str, path: Sequence[str] | None, target: ModuleType | None = None
+    ) -> ModuleSpec | None:
+        if name in MODULES:
+            is_package = any(other.startswith(f"{name}.") for other in MODULES)
+            return ModuleSpec(name, _MovedLoader(name, ""), is_package=is_package)
+        spec = PathFinder.find_spec(name, path) if name in NAMES else None
+        if spec is None or not isinstance(spec.loader, SourceFileLoader):
+            return None
+        spec.loader = _RenamedLoader(name, spec.loader.path)
+        return spec
+
+
+class _RenamedLoader(SourceFileLoader):
+    """Loads a module that still exists, and adds the names that it used to have."""
+
+    def exec_module(self, module: ModuleType) -> None:
+        super().exec_module(module)
+        _add_old_names(module, self.name)
+
+
+class _MovedLoader(SourceFileLoader):
+    """Loads a moved module under its old path."""
+
+    def exec_module(self, module: ModuleType) -> None:
+        current = import_module(MODULES[self.name])
+        _add_old_names(current, self.name)
+        if not hasattr(module, "__path__"):
+            sys.modules[self.name] = current
+            return
+
+        # An old package stays a separate object: its submodules may have moved to different packages.
+        def forward(name: str) -> object:
+            submodule = f"{self.name}.{name}"
+            return import_module(submodule) if submodule in MODULES else getattr(current, name)
+
+        vars(module)["__getattr__"] = forward
+
+    def get_code(self, fullname: str) -> CodeType:
+        """Return the code that ``python -m OLD_PATH`` runs."""
+        run = f"import runpy; runpy.run_module({MODULES[fullname]!r}, run_name='__main__', alter_sys=True)"
+        return compile(run, f"<{fullname}>", "exec")
+
+
+def _add_old_names(module: ModuleType, old_path: str) -> None:
+    names = NAMES.get(old_path, {})
+    fallback = vars(module).get("__getattr__")
+
+    def resolve(name: str) -> object:
+        if name in names:
+            path, _, current = names[name].rpartition(":")
+            return getattr(import_module(path) if path else module, current)
+        if fallback is None:
+            raise AttributeError(f"module {module.__name__!r} has no attribute {name!r}")
+        return fallback(name)
+
+    vars(module)["__getattr__"] = resolve

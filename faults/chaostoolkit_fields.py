@@ -1,0 +1,249 @@
+"""The schema of Chaos Toolkit activities and probes, so that errors have a source position.
+
+This module validates keys and types without importing Chaos Toolkit, and preserves the original input.
+Modules, programs and URLs are checked when a network starts.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import re
+from collections.abc import Mapping
+from copy import deepcopy
+from typing import Annotated, Any, Literal, Self
+
+from pydantic import (
+    BeforeValidator,
+    ConfigDict,
+    Field,
+    ModelWrapValidatorHandler,
+    PrivateAttr,
+    WithJsonSchema,
+    model_validator,
+)
+
+from faults.fields import Values, format_value, problem
+
+ACTION_S, PROBE_S = 60.0, 10.0
+"""The default timeouts of actions and probes."""
+TIMEOUT_MARGIN_S = 5.0
+"""The margin above a provider's own timeout, which should fire first for its better error message."""
+
+
+def _is_variable(value: Any) -> bool:
+    return isinstance(value, str) and "${" in value
+
+
+def _seconds(value: Any) -> Any:
+    number = isinstance(value, int | float) and not isinstance(value, bool)
+    if (number and value > 0) or _is_variable(value):
+        return value
+    found = re.fullmatch(r"(\d+(?:\.\d+)?) ?(?:s|secs?|seconds?)?", value) if isinstance(value, str) else None
+    hint = f" (did you mean {found[1]}?)" if found else ""
+    text = "{v} is not a Chaos Toolkit duration: write a number of seconds, without a unit{hint}"
+    raise problem("seconds", text, v=format_value(value), hint=hint)
+
+
+def _plain_seconds(value: Any) -> Any:
+    """Validate seconds in a field where Chaos Toolkit does not substitute variables."""
+    if _is_variable(value):
+        text = (
+            "{v} is not substituted here; variables work only in the 'timeout' of an http provider: write "
+            "a number of seconds"
+        )
+        raise problem("seconds", text, v=format_value(value))
+    return _seconds(value)
+
+
+def _timeouts(value: Any) -> Any:
+    if isinstance(value, list) and len(value) == 2:
+        return [_seconds(one) for one in value]
+    return _seconds(value)
+
+
+_NUMBER = {"type": "number", "exclusiveMinimum": 0, "examples": [30]}
+_VARIABLE = {"type": "string", "pattern": r"\$\{"}
+Seconds = Annotated[Any, BeforeValidator(_plain_seconds), WithJsonSchema(_NUMBER)]
+SecondsOrVariable = Annotated[
+    Any, BeforeValidator(_seconds), WithJsonSchema({"anyOf": [_NUMBER, _VARIABLE], "examples": [3]})
+]
+Timeouts = Annotated[
+    Any,
+    BeforeValidator(_timeouts),
+    WithJsonSchema({"anyOf": [_NUMBER, _VARIABLE, {"type": "array"}], "examples": [3]}),
+]
+Text = Annotated[str, Field(min_length=1)]
+Names = Annotated[Any, WithJsonSchema({"anyOf": [{"type": "array"}, {"type": "object"}]})]
+
+
+class Provider(Values):
+    """Base of the providers that implement a Chaos Toolkit activity."""
+
+    model_config = ConfigDict(populate_by_name=False)
+    secrets: Names = None
+    """Groups of ``chaostoolkit.secrets`` to pass to the provider."""
+    configuration: Names = None
+    """Entries of ``chaostoolkit.configuration`` that the provider uses."""
+
+
+class PythonProvider(Provider):
+    """Calls a Python function. Its module must be importable on the machine that runs Seatrial."""
+
+    type: Literal["python"]
+    """Provider type."""
+    module: Text = Field(description="the module that has the function, such as chaosk8s.node.actions")
+    """Module that contains the function, such as ``chaosk8s.node.actions``."""
+    func: Text = Field(description="the name of the function in that module")
+    """Name of the function."""
+    arguments: dict[str, Any] = Field(default_factory=dict)
+    """Keyword arguments for the function."""
+    timeout: Timeouts = None
+    """Timeout in seconds."""
+
+
+class ProcessProvider(Provider):
+    """Runs a program on the machine that runs Seatrial."""
+
+    type: Literal["process"]
+    """Provider type."""
+    path: Text = Field(description="the program to run")
+    """Name or path of the program."""
+    arguments: str | list[Any] | dict[str, Any] = ""
+    """Command-line arguments."""
+    timeout: Seconds = None
+    """Timeout in seconds."""
+
+
+class HttpProvider(Provider):
+    """Sends an HTTP request from the machine that runs Seatrial."""
+
+    type: Literal["http"]
+    """Provider type."""
+    url: Text = Field(description="the URL to request")
+    """URL of the request."""
+    method: str = "GET"
+    """HTTP method."""
+    headers: dict[str, Any] = Field(default_factory=dict)
+    """HTTP request headers."""
+    arguments: Any = None
+    """Query parameters for GET, otherwise the request body."""
+    timeout: Timeouts = None
+    """Timeout in seconds, or a list of the connect and read timeouts."""
+    verify_tls: bool = True
+    """Whether to verify the server's TLS certificate."""
+    max_retries: int = 0
+    """Number of retries after a connection failure."""
+
+
+ProviderField = Annotated[PythonProvider | ProcessProvider | HttpProvider, Field(discriminator="type")]
+
+
+class Pauses(Values):
+    """Delays before and after a Chaos Toolkit activity."""
+
+    before: SecondsOrVariable = None
+    """Seconds to wait before the activity."""
+    after: SecondsOrVariable = None
+    """Seconds to wait after the activity."""
+
+
+class ActivityFields(Values):
+    """The fields common to Chaos Toolkit activities and probes. The original input is preserved."""
+
+    model_config = ConfigDict(populate_by_name=False)
+    called: Text | None = Field(default=None, alias="name")
+    """Name shown in the journal and in reports."""
+    provider: ProviderField = Field(
+        description="the function, program or request to run: {type: python | process | http, …}"
+    )
+    """Python function, program or HTTP request to run."""
+    timeout: Seconds = None
+    """Seconds after which the activity is terminated. If unset, the provider's timeout plus 5 applies, or
+    else 60 (10 for a probe).
+    """
+    pauses: Pauses | None = None
+    """Delays before and after the activity."""
+    background: bool = False
+    """Accepted for Chaos Toolkit compatibility. Activities never block the timeline."""
+    controls: list[dict[str, Any]] = Field(default_factory=list)
+    """Chaos Toolkit controls that apply only to this activity."""
+    secrets: Names = None
+    """Groups of ``chaostoolkit.secrets`` that the activity uses."""
+    configuration: Names = None
+    """Entries of ``chaostoolkit.configuration`` that the activity uses."""
+    _raw: dict[str, Any] = PrivateAttr(default_factory=dict)
+
+    @model_validator(mode="wrap")
+    @classmethod
+    def _keep_raw(cls, value: Any, handler: ModelWrapValidatorHandler[Self]) -> Self:
+        if isinstance(value, Mapping) and "ref" in value:
+            text = "'ref' is not supported in a scenario: write the activity out in full"
+            raise problem("ref", text)
+        made = handler(value)
+        if isinstance(value, Mapping):
+            made._raw = deepcopy(dict(value))
+        return made
+
+    def to_toolkit_dict(self, name: str, kind: str) -> dict[str, Any]:
+        """Return the original input for Chaos Toolkit, with a default name and type."""
+        return {"name": self.called or name, "type": kind, **deepcopy(self._raw)}
+
+
+def key_of(activity: Mapping[str, Any]) -> str:
+    """Return a short key: the activity's name and eight hex digits of its content hash."""
+    content = json.dumps(activity, sort_keys=True, separators=(",", ":"))
+    name = re.sub(r"[^A-Za-z0-9_.-]+", "-", str(activity.get("name", ""))).strip("-")[:40]
+    return f"{name or 'probe'}-{hashlib.sha256(content.encode()).hexdigest()[:8]}"
+
+
+def activity_timeout_s(activity: Mapping[str, Any]) -> float:
+    """Return the seconds after which an activity is terminated, including its pauses.
+
+    Use its own ``timeout``, else the provider's timeout plus ``TIMEOUT_MARGIN_S``, else 60 s (10 s for a
+    probe).
+    """
+    pauses = activity.get("pauses") or {}
+    waits = sum(_number(pauses.get(key)) for key in ("before", "after"))
+    if own := _number(activity.get("timeout")):
+        return own + waits
+    provided = activity.get("provider", {}).get("timeout")
+    inner = sum(map(_number, provided if isinstance(provided, list) else [provided]))
+    usual = PROBE_S if activity.get("type") == "probe" else ACTION_S
+    return (inner + TIMEOUT_MARGIN_S if inner else usual) + waits
+
+
+def _number(value: Any) -> float:
+    return float(value) if isinstance(value, int | float) and not isinstance(value, bool) else 0.0
+
+
+def describe_activity(activity: Mapping[str, Any], most: int = 100) -> str:
+    """Describe an activity's function, program or request in at most ``most`` characters."""
+    provider = activity.get("provider", {})
+    kind, arguments = provider.get("type"), provider.get("arguments")
+    if kind == "python":
+        given = ", ".join(f"{k}: {_format_argument(v)}" for k, v in (arguments or {}).items())
+        called = f".{provider['func']}({given})" if "func" in provider else ""
+        text = f"{provider.get('module')}{called}"
+    elif kind == "process":
+        if isinstance(arguments, Mapping):
+            arguments = [word for pair in arguments.items() for word in pair]
+        words = arguments if isinstance(arguments, list) else [arguments or ""]
+        text = " ".join([str(provider.get("path")), *map(str, words)]).strip()
+    else:
+        text = f"{str(provider.get('method', 'GET')).upper()} {provider.get('url')}"
+    text = " ".join(text.split())
+    return text if len(text) <= most else text[: most - 3] + "..."
+
+
+def local_paths(activity: Mapping[str, Any]) -> tuple[str, ...]:
+    """Return the possible paths of the activity's module or program in the scenario's directory."""
+    provider = activity.get("provider", {})
+    module, path = str(provider.get("module", "")).partition(".")[0], str(provider.get("path", ""))
+    if provider.get("type") == "python":
+        return (f"{module}.py", f"{module}/")
+    return (path,) if provider.get("type") == "process" and "/" in path and path[0] not in "/~" else ()
+
+
+def _format_argument(value: Any) -> str:
+    return value if isinstance(value, str) else json.dumps(value)

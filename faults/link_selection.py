@@ -1,0 +1,99 @@
+"""The base of faults on links between two node sets: ``from`` and ``to``, or ``between``.
+
+This module selects the nodes and links. Each fault defines its own effect on them.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from typing import ClassVar
+
+from pydantic import Field
+
+from faults.fault import ChoiceError, Chosen, Fault, Hit, Pool, Unit
+from faults.fields import SetField
+from faults.select import describe, select
+
+Links = tuple[frozenset[str], frozenset[str]]
+"""Every directed link from a node of the first set to another node of the second."""
+
+
+class LinkSetFault(Fault):
+    """Base of faults on the links from one set of nodes to another, or between two in both directions.
+
+    Each set is a name, a list or a mapping of target fields. Sides: ``from`` and ``to``, or ``a`` and ``b``.
+    """
+
+    undated: ClassVar[bool] = True
+    from_: SetField | None = Field(default=None, alias="from")
+    """Nodes at the sending end of the links. Requires ``to``."""
+    to: SetField | None = None
+    """Nodes at the receiving end of the links. Requires ``from``."""
+    between: tuple[SetField, SetField] | None = None
+    """Two sets of nodes whose links are affected in both directions. Replaces ``from`` and ``to``."""
+
+    def choose(self, pool: Pool) -> Chosen:
+        """Select both sets. The targets are their union."""
+        names, first, second = self._sets()
+        one, two = (select(s, pool, avoid_busy=s.pick is not None) for s in (first, second))
+        if one == two and len(one) == 1:
+            raise ChoiceError(
+                f"{describe(first)} and {describe(second)} are one node, which has no link to itself"
+            )
+        hit = {*one, *two}
+        return Chosen(tuple(n for n in pool.names if n in hit), {names[0]: one, names[1]: two})
+
+    def _sets(self) -> tuple[tuple[str, str], SetField, SetField]:
+        if self.between is not None:
+            return ("a", "b"), *self.between
+        assert self.from_ is not None
+        assert self.to is not None
+        return ("from", "to"), self.from_, self.to
+
+    def units(self, chosen: Chosen) -> Sequence[Unit]:
+        """Return the links as (from, to). With ``between``, each pair appears once."""
+        one, two = chosen.sides.values()
+        links: dict[Unit, None] = {}
+        for a in one:
+            for b in two:
+                if a != b and not (self.between is not None and (b, a) in links):
+                    links[(a, b)] = None
+        return tuple(links)
+
+    def links(self, hit: Hit) -> list[Links]:
+        """Return the active links as disjoint entries."""
+        one, two = (frozenset(side) for side in hit.chosen.sides.values())
+        if hit.units is None:
+            return bidirectional_links(one, two) if self.between is not None else [(one, two)]
+        by_source: dict[str, set[str]] = {}
+        for a, b in (u for u in hit.units if isinstance(u, tuple)):
+            by_source.setdefault(a, set()).add(b)
+            if self.between is not None:
+                by_source.setdefault(b, set()).add(a)
+        return [(frozenset({a}), frozenset(by_source[a])) for a in sorted(by_source)]
+
+    def harmed(self, chosen: Chosen) -> tuple[str, ...]:
+        """Return the smaller of the two sets."""
+        return min(chosen.sides.values(), key=len)
+
+    def side_names(self) -> frozenset[str]:
+        """Return the names of the two sets."""
+        return frozenset({"a", "b"} if self.between is not None else {"from", "to"})
+
+
+def bidirectional_links(one: Iterable[str], two: Iterable[str]) -> list[Links]:
+    """Return the links between two sets in both directions, without duplicates if the sets overlap."""
+    a, b = frozenset(one), frozenset(two)
+    found = [(a, b), (b - a, a), (a & b, a - b)]
+    return [(sources, targets) for sources, targets in found if sources and targets]
+
+
+def check_sets(fault: LinkSetFault) -> None:
+    """Raise ValueError unless the fault has either ``from`` and ``to``, or ``between``."""
+    if fault.between is not None:
+        if fault.from_ is not None or fault.to is not None:
+            raise ValueError(
+                "give 'from' and 'to' (one way) or 'between' (both directions), but do not combine them"
+            )
+    elif fault.from_ is None or fault.to is None:
+        raise ValueError("give both 'from' and 'to' (one way), or 'between: [X, Y]' (both directions)")

@@ -1,0 +1,61 @@
+"""Resolution of facts that refer to a node, such as a leader reported by name, address or ID."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from typing import Any
+
+IDENTITY_FACTS = ("id", "name", "address")
+"""Facts that identify a node, in addition to its name and address in the network."""
+
+Facts = Mapping[str, Mapping[str, Any]]
+
+
+def resolve_node_reference(fact: str, facts: Facts, addresses: Mapping[str, str]) -> dict[str, bool]:
+    """Return node → whether ``fact`` refers to that node, according to its own report.
+
+    A node that does not report the fact is True if all other nodes refer to it, and omitted if only some do.
+    ``facts`` holds the latest facts of responding nodes, ``addresses`` the addresses of all nodes. The result
+    is empty if no value refers to a node, which means that the fact is not a node reference.
+    """
+    said = {n: own[fact] for n, own in facts.items() if _is_identifier(own.get(fact))}
+    known = _nodes_by_identifier(fact, facts, addresses)
+    meant = {
+        n: known.get(_normalize(value)) or _node_by_address(str(value), addresses)
+        for n, value in said.items()
+    }
+    named = set(meant.values()) - {None}
+    if not named:
+        return {}
+    found = {n: meant.get(n) == n for n, own in facts.items() if own.get(fact) is not None or n not in named}
+    return found | {n: True for n in facts.keys() - found if all(meant.get(o) == n for o in facts if o != n)}
+
+
+def _nodes_by_identifier(fact: str, facts: Facts, addresses: Mapping[str, str]) -> dict[str, str]:
+    """Map identifiers to nodes, omitting identifiers that several nodes report."""
+    known: dict[str, str] = {}
+    for key in IDENTITY_FACTS:
+        own = {
+            n: _normalize(said[key])
+            for n, said in facts.items()
+            if key != fact and _is_identifier(said.get(key))
+        }
+        known |= {text: n for n, text in own.items() if list(own.values()).count(text) == 1}
+    return known | {n.lower(): n for n in addresses}
+
+
+def _node_by_address(text: str, addresses: Mapping[str, str]) -> str | None:
+    """Return the node whose address occurs in a text such as ``http://10.77.0.2:2379``."""
+    for node, address in addresses.items():
+        if address and re.search(rf"(?<![\w.:]){re.escape(address)}(?![\w.])", text):
+            return node
+    return None
+
+
+def _is_identifier(value: Any) -> bool:
+    return isinstance(value, str | int) and not isinstance(value, bool) and value != ""
+
+
+def _normalize(value: Any) -> str:
+    return str(value).lower()

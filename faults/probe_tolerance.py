@@ -1,0 +1,93 @@
+"""Validation of the tolerances of Chaos Toolkit probes. Chaos Toolkit itself evaluates them."""
+
+from __future__ import annotations
+
+import re
+from typing import Annotated, Any
+
+from pydantic import BeforeValidator, TypeAdapter, ValidationError, WithJsonSchema
+
+from faults.chaostoolkit_fields import ProviderField
+from faults.fields import format_value, problem
+
+_NEEDS = {"regex": "pattern", "jsonpath": "path", "range": "range", "probe": "provider"}
+_SCHEMA = {
+    "anyOf": [
+        {"type": ["boolean", "integer", "string", "array"], "examples": [200]},
+        {"type": "object", "required": ["type"], "properties": {"type": {"enum": sorted(_NEEDS)}}},
+    ]
+}
+
+
+def check_tolerance(value: Any) -> Any:
+    """Return the tolerance unchanged, or raise a validation error whose code is the invalid key."""
+    if isinstance(value, float):
+        text = (
+            "the tolerance {v} would need exact floating-point equality: write {type: range, range: [LOW, "
+            "HIGH]}"
+        )
+        raise problem("tolerance", text, v=format_value(value))
+    if value is None or value == [] or not isinstance(value, bool | int | str | list | dict):
+        text = "{v} is not a valid tolerance: write the expected result, such as 200, true, 'ok' or [1, 5]"
+        raise problem("tolerance", text, v=format_value(value))
+    if isinstance(value, dict):
+        _check_mapping(value)
+    return value
+
+
+def _check_mapping(value: dict[str, Any]) -> None:
+    kind = value.get("type")
+    if not isinstance(kind, str) or kind not in _NEEDS:
+        known = "regex, jsonpath, range or probe"
+        if kind is None:
+            raise problem("tolerance", "a tolerance with fields needs a 'type': {known}", known=known)
+        raise problem(
+            "type", "{v} is not a tolerance type: expected {known}", v=format_value(kind), known=known
+        )
+    key = _NEEDS[kind]
+    inner = value.get(key)
+    if inner in (None, ""):
+        raise problem("type", "a tolerance of type {kind} needs '{key}'", kind=kind, key=key)
+    if kind == "range":
+        _check_range(inner)
+    elif kind == "probe":
+        _check_provider(inner)
+    elif not isinstance(inner, str):
+        raise problem(key, "{v} is not text", v=format_value(inner))
+    elif kind == "regex" and "${" not in inner:
+        try:
+            re.compile(inner)
+        except re.error as e:
+            raise problem(
+                key, "{v} is not a regular expression: {e}", v=format_value(inner), e=str(e)
+            ) from None
+
+
+def _check_range(value: Any) -> None:
+    ends = value if isinstance(value, list) else []
+    if len(ends) != 2 or not all(isinstance(e, int | float) and not isinstance(e, bool) for e in ends):
+        raise problem("range", "{v} is not a range: write two numbers, [LOW, HIGH]", v=format_value(value))
+    if ends[0] > ends[1]:
+        raise problem("range", "the range is empty: write the lower end first")
+
+
+def _check_provider(value: Any) -> None:
+    """Validate a tolerance probe's provider, which receives the result as an extra argument."""
+    try:
+        TypeAdapter(ProviderField).validate_python(value)
+    except ValidationError as error:
+        first = error.errors(include_url=False)[0]
+        key = first["loc"][-1] if first["loc"] else ""
+        why = {
+            "missing": f"'{key}' is missing",
+            "extra_forbidden": f"unknown key '{key}'",
+            "union_tag_invalid": "'type' must be python, process or http",
+            "union_tag_not_found": "'type' must be python, process or http",
+        }.get(first["type"], f"'{key}' cannot be {format_value(first['input'])}")
+        raise problem("provider", "invalid provider in the tolerance probe: {why}", why=why) from None
+    if not isinstance(value.get("arguments"), dict):
+        text = "a tolerance probe needs arguments: {value: null}, which receives the result to check"
+        raise problem("provider", text)
+
+
+ToleranceField = Annotated[Any, BeforeValidator(check_tolerance), WithJsonSchema(_SCHEMA)]

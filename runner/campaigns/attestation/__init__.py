@@ -1,0 +1,1 @@
+"""The signed manifest of a gate or run (``evidence.json``), and its verification."""

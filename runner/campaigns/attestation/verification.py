@@ -1,0 +1,164 @@
+"""Verifies that a folder matches its manifest, and that its results follow from its journals.
+
+Each journal is judged again and compared with its verdict. The gate's trial list and decision are then
+compared with those derived from the trials.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Collection, Iterator, Mapping
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any, Literal
+
+from runner.campaigns.attestation.manifest import FILE, FolderContent, Manifest, ManifestError, read_bounded
+from runner.campaigns.gate import folder as gates
+from runner.campaigns.gate import state
+from runner.campaigns.gate.never_rule import stored_scenario
+from runner.campaigns.model import Result
+from runner.judge.judge import judge
+from runner.records.journal import JournalError, Reader
+from runner.records.verdict import Verdict, VerdictError
+
+
+@dataclass(frozen=True)
+class Finding:
+    """A problem with a file or run folder. ``untrue``: its content contradicts other files."""
+
+    file: str
+    what: Literal["changed", "missing", "added", "untrue"]
+    text: str
+
+    def __str__(self) -> str:
+        return f"{self.file}: {self.text}"
+
+
+def compare_files(evidence: Manifest, found: FolderContent) -> Iterator[Finding]:
+    """Yield changed, missing and added files; a whole missing or added run is one finding."""
+    before, now = evidence.files, found.files
+    for name, sha256 in before.items():
+        if name in now and now[name] != sha256:
+            yield Finding(
+                name, "changed", "changed" if now[name] else "changed: damaged or not a regular file"
+            )
+    for name in _collapse_to_runs(before.keys() - now.keys(), now):
+        yield Finding(name, "missing", "missing")
+    for name in _collapse_to_runs(now.keys() - before.keys(), before):
+        yield Finding(name, "added", "added: not listed in the manifest")
+    if before != now:
+        return
+    said = evidence.model_dump()
+    for key, told in found.told.items():
+        if said[key] != told:
+            yield Finding(FILE, "untrue", f"the manifest's '{key}' field does not match the files")
+
+
+def verify_results(found: FolderContent, changed: Collection[str], notes: list[str]) -> Iterator[Finding]:
+    """Yield what does not follow from the journals, for runs with a verdict and no ``changed`` input.
+
+    A run of an earlier version was judged by other rules. Unless it is violated by today's, a difference is
+    only added to ``notes``.
+    """
+    for run in found.runs:
+        prefix = "" if run == "." else f"{run}/"
+        journal, scenario, verdict = (prefix + n for n in ("journal.jsonl", "scenario.yaml", "verdict.json"))
+        if not all(map(found.files.get, (journal, scenario, verdict))) or {journal, scenario} & set(changed):
+            continue
+        why, is_serious = _verdict_difference(found.path / run)
+        if why and (is_serious or f"{prefix}inputs.json" in found.files):
+            yield Finding(verdict, "untrue", why)
+        elif why:
+            notes.append(f"{verdict} is from an earlier version of Seatrial; {why}")
+    if found.files.get(gates.FILE) and all(found.files.values()):
+        yield from _verify_gate(found)
+
+
+def _collapse_to_runs(names: Collection[str], others: Mapping[str, str]) -> list[str]:
+    """Collapse paths to their run folder if ``others`` has no file in that folder."""
+    there = set(map(_run_of, others))
+    return sorted({name if (run := _run_of(name)) in there or not run else run for name in names})
+
+
+def _run_of(name: str) -> str:
+    return "/".join(name.split("/")[:2]) if name.startswith(f"{gates.TRIALS}/") else ""
+
+
+def _verdict_difference(run: Path) -> tuple[str, bool]:
+    """Return how a verdict differs from its journal's, and whether it hides a violation or is unreadable."""
+    try:
+        before = Verdict.from_json(json.loads(read_bounded(run / "verdict.json") or b""))
+        now = judge(
+            stored_scenario(read_bounded(run / "scenario.yaml") or b""), Reader(run / "journal.jsonl")
+        )
+        stored, derived = _comparable_results(before), _comparable_results(now)
+    except (ManifestError, VerdictError, JournalError, ValueError, TypeError, RecursionError) as error:
+        return f"the run cannot be judged again: {error}", True
+    if before.verdict != now.verdict:
+        return (
+            f"the verdict recomputed from the journal is {now.verdict}, not {before.verdict}",
+            now.verdict == "violated",
+        )
+    for name in {**derived, **stored}:
+        old, new = stored.get(name), derived.get(name)
+        if old != new:
+            return (
+                f"recomputed from the journal, '{name}' is {_format_result(new)}, not {_format_result(old)}",
+                False,
+            )
+    return "", False
+
+
+def _comparable_results(verdict: Verdict) -> dict[str, Any]:
+    """Return the result of each expectation and fault, without reasons, which vary by version."""
+    said: dict[str, Any] = {e.name: (e.verdict, _rounded(e.recovery_s)) for e in verdict.expectations}
+    return said | {f"fault {f.name}": (f.effective, f.healed) for f in verdict.faults}
+
+
+def _rounded(seconds: float | None) -> float | None:
+    return None if seconds is None else round(seconds, 3)
+
+
+def _format_result(answer: Any) -> str:
+    if answer is None:
+        return "absent"
+    first, second = answer
+    if isinstance(first, str):
+        return first if second is None else f"{first} after {second:g} s"
+    words = {True: "proved", False: "disproved", None: "unknown"}
+    return f"(injection {words[first]}, healing {words[second]})"
+
+
+def _verify_gate(found: FolderContent) -> Iterator[Finding]:
+    """Compare ``gate.json`` with the state that the definition and the trial folders give."""
+    try:
+        stored, derived = gates.read(found.path), state.load(found.path)
+    except gates.GateFolderError as error:
+        yield Finding(gates.FILE, "untrue", str(error))
+        return
+    results = {r.run: r for r in derived.history.results}
+    for result in (r for r in stored.results if r.run):
+        run, again = f"{gates.TRIALS}/{result.run}", results.pop(result.run, None)
+        if again is None:
+            yield Finding(gates.FILE, "untrue", f"{result.trial} refers to missing run '{result.run}'")
+        elif _comparable_fields(again) != _comparable_fields(result):
+            text = (
+                f"{result.trial} is {again.outcome} in {run}, "
+                f"which does not match its entry ({result.outcome})"
+            )
+            yield Finding(gates.FILE, "untrue", text)
+    for result in (r for r in results.values() if r.run and not r.held):
+        yield Finding(
+            gates.FILE, "untrue", f"it omits {gates.TRIALS}/{result.run}, which is {result.outcome}"
+        )
+    if stored.gate.rules != derived.gate.rules:
+        yield Finding(gates.FILE, "untrue", f"its rules differ from those in {state.DEFINITION}")
+    decision = derived.decision
+    if decision.answer != stored.answer:
+        text = f"the decision recomputed from the trials is '{decision.answer}', not '{stored.answer}'"
+        yield Finding(gates.FILE, "untrue", f"{text}: {decision.reasons[0]}")
+
+
+def _comparable_fields(result: Result) -> tuple[Any, ...]:
+    recovered = {n: (_rounded(r.seconds), r.within_s) for n, r in result.recoveries.items()}
+    return result.outcome, recovered, result.broken

@@ -1,0 +1,70 @@
+"""Builds a container image of Seatrial, for ``run --in-cluster`` without a registry.
+
+``python -m runner.campaigns.cluster.image | docker load`` creates ``localhost/seatrial-runner:1``. It
+contains the devnet image (``runner.devnet.image``) plus this installation and its dependencies.
+"""
+
+from __future__ import annotations
+
+import re
+import sys
+import tarfile
+from importlib import metadata
+from pathlib import Path
+from typing import IO
+
+import runner
+from runner.devnet import image
+
+NAME = "localhost/seatrial-runner:1"
+EXTRA = "kubernetes"
+EXCLUDED = {"numpy"}
+"""Saves 70 MB; rustworkx needs numpy only for matrices, which Seatrial does not use."""
+
+
+def distributions() -> dict[str, metadata.Distribution]:
+    """Return the installed transitive dependencies of ``seatrial[kubernetes]``."""
+    found: dict[str, metadata.Distribution] = {}
+    waiting = [r for r in metadata.requires("seatrial") or () if "extra ==" not in r or f"'{EXTRA}'" in r]
+    while waiting:
+        name = re.split(r"[^\w.-]", waiting.pop())[0]
+        try:
+            one = metadata.distribution(name)
+        except metadata.PackageNotFoundError:
+            continue  # required only on another platform or Python version
+        if one.name not in found and one.name not in EXCLUDED:
+            found[one.name] = one
+            waiting += [r for r in one.requires or () if "extra ==" not in r]
+    return found
+
+
+def contents() -> dict[str, Path]:
+    """Return path in the image → local file."""
+    code = Path(runner.__file__).resolve().parents[1]
+    own = [p for part in ("runner", "faults") for p in sorted((code / part).rglob("*")) if p.is_file()]
+    files = {str(p.relative_to(code)): p for p in own if p.suffix != ".pyc"}
+    for one in distributions().values():
+        for file in one.files or ():
+            if ".." not in file.parts and file.suffix != ".pyc":
+                files[str(file)] = Path(str(file.locate()))
+    found = {f"{image.CODE}/{place}": path for place, path in files.items() if path.is_file()}
+    shared = image.linked([p for p in found.values() if ".so" in p.suffixes])
+    return found | {str(p): p for p in shared}
+
+
+def write_layer(file: IO[bytes]) -> None:
+    """Write the root file system as a tar archive."""
+    image.write_layer(file)
+    file.seek(0)
+    with tarfile.open(fileobj=file, mode="a", format=tarfile.GNU_FORMAT) as tar:
+        there = set(tar.getnames())
+        for place, path in contents().items():
+            if place.lstrip("/") not in there:
+                tar.add(path.resolve(), place.lstrip("/"))
+    file.seek(0, 2)
+
+
+if __name__ == "__main__":
+    if sys.stdout.isatty():
+        sys.exit("cannot write a binary image to a terminal: pipe it to 'docker load' or redirect it")
+    image.write_image(sys.stdout.buffer, NAME, fill=write_layer)

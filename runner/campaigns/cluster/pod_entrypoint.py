@@ -1,0 +1,202 @@
+"""The entry point of the Job's container for ``--in-cluster``.
+
+Without arguments, it runs the trial from the environment and keeps the result for collection. Clients run
+subcommands through Kubernetes exec: ``scenario``, ``follow N`` (stream the journal after line N), ``take``
+(download the result archive), ``leave`` (confirm the download) and ``end`` (like Ctrl-C).
+
+For a gate, ``serve`` keeps the pod alive while it gets ``stay`` keep-alives or runs a ``trial``, one at a
+time.
+"""
+
+from __future__ import annotations
+
+import base64
+import contextlib
+import gzip
+import json
+import os
+import select
+import shutil
+import signal
+import subprocess
+import sys
+import tarfile
+import tempfile
+import time
+from collections.abc import Callable, Mapping, Sequence
+from pathlib import Path
+
+from faults.agent.kernel import syscalls
+from runner.engine.stop_signals import LEADER
+
+TRIAL = "SEATRIAL_TRIAL"
+"""The environment variable with the trial's scenario and options."""
+HOME = Path(tempfile.gettempdir(), "seatrial-run")
+RUNS, CODE, OUTPUT, DOWNLOADED, PID = (HOME / name for name in ("runs", "code", "said", "taken", "pid"))
+KEPT_S = 3600
+"""How long an uncollected result is kept."""
+POLL_S = 0.2
+KEEP_ALIVE = HOME.with_name("seatrial-wanted")
+"""Touched whenever a gate needs this pod."""
+HEARTBEAT_S = 10.0
+"""Keep-alive interval during a trial; idle connections are dropped after a few minutes."""
+
+
+def encode_trial(scenario: str, options: Sequence[str]) -> str:
+    """Encode a trial as gzipped JSON in base64."""
+    data = json.dumps({"scenario": scenario, "options": list(options)}).encode()
+    return base64.b64encode(gzip.compress(data)).decode()
+
+
+def _trial() -> Mapping[str, object]:
+    return _decode_trial(os.environ[TRIAL])
+
+
+def _decode_trial(text: str | bytes) -> Mapping[str, object]:
+    trial: Mapping[str, object] = json.loads(gzip.decompress(base64.b64decode(text)))
+    return trial
+
+
+def _command(trial: Mapping[str, object]) -> list[str]:
+    """Write the trial's scenario file and return the command that runs it."""
+    HOME.mkdir(parents=True, exist_ok=True)
+    file = HOME / "scenario.yaml"
+    file.write_text(str(trial["scenario"]), encoding="utf-8")
+    options = [str(word) for word in trial["options"]]  # type: ignore[attr-defined]
+    return [sys.executable, "-m", "runner.cli.main", "run", str(file), "--out", str(RUNS), *options]
+
+
+def _run() -> int:
+    """Run the trial, copying its output to the container log."""
+    argv = _command(_trial())
+    child = subprocess.Popen(argv, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+    PID.write_text(str(child.pid))
+    for number in (signal.SIGINT, signal.SIGTERM):  # the Job is deleted: heal first
+        signal.signal(number, lambda number, frame: child.send_signal(signal.SIGINT))
+    assert child.stdout is not None
+    with open(OUTPUT, "wb") as said:
+        for line in child.stdout:
+            said.write(line)
+            sys.stdout.buffer.write(line)
+            sys.stdout.buffer.flush()
+    code = child.wait()
+    _write_exit_code(code)
+    signal.signal(signal.SIGTERM, lambda number, frame: DOWNLOADED.touch())
+    until = time.monotonic() + KEPT_S
+    while not DOWNLOADED.exists() and time.monotonic() < until:
+        time.sleep(POLL_S)
+    return code
+
+
+def _write_exit_code(code: int) -> None:
+    """Write the exit code atomically, which marks the trial as finished."""
+    draft = CODE.with_suffix(".new")
+    draft.write_text(str(code))
+    draft.replace(CODE)
+
+
+def _serve() -> None:
+    """Keep the pod alive for a gate's trials. On SIGTERM, wait for a running trial to heal."""
+    signal.signal(signal.SIGTERM, lambda number, frame: sys.exit())
+    KEEP_ALIVE.touch()
+    seen, until = 0, 0.0
+    try:
+        while _is_busy() or KEEP_ALIVE.stat().st_mtime_ns != seen or time.monotonic() < until:
+            if _is_busy() or KEEP_ALIVE.stat().st_mtime_ns != seen:
+                seen, until = KEEP_ALIVE.stat().st_mtime_ns, time.monotonic() + KEPT_S
+            time.sleep(POLL_S)
+    finally:
+        if _is_busy():
+            _end()
+        while _is_busy():
+            time.sleep(POLL_S)
+
+
+def _is_busy() -> bool:
+    return PID.exists() and not CODE.exists()
+
+
+def _run_from_stdin() -> None:
+    """Run the trial from the first line of stdin, and write its result archive to stdout.
+
+    Further input, or EOF from a disconnected client, makes the trial heal and end.
+    """
+    while _is_busy():  # the previous trial lost its client and is still healing
+        time.sleep(POLL_S)
+    shutil.rmtree(HOME, ignore_errors=True)
+    with open(0, "rb", buffering=0, closefd=False) as said:  # unbuffered: later input must stay unread
+        argv = _command(_decode_trial(said.readline()))
+    with open(OUTPUT, "wb") as file:
+        environment = {**os.environ, LEADER: str(os.getpid())}
+        child = subprocess.Popen(argv, stdin=subprocess.DEVNULL, stdout=file, stderr=file, env=environment)
+    PID.write_text(str(child.pid))
+    look, over = select.poll(), syscalls.pidfd_open(child.pid)
+    look.register(over, select.POLLIN)
+    look.register(0, select.POLLIN)
+    while over not in (ready := dict(look.poll(HEARTBEAT_S * 1000))):
+        if 0 in ready:
+            if not os.read(0, 4096):
+                look.unregister(0)
+            child.send_signal(signal.SIGTERM)
+            continue
+        with contextlib.suppress(OSError):  # a disconnect also causes EOF on stdin
+            os.write(1, b"\n")
+    _write_exit_code(child.wait())
+    _write_archive()
+
+
+def _scenario() -> None:
+    sys.stdout.write(str(_trial()["scenario"]))
+
+
+def _follow(seen: str = "0") -> None:
+    """Stream the journal after line ``seen`` until the trial ends."""
+    while not (found := list(RUNS.glob("*/journal.jsonl"))) and not CODE.exists():
+        time.sleep(POLL_S)
+    for path in found:
+        with open(path, "rb") as journal:
+            number, rest, over = 0, b"", False
+            while True:
+                line = journal.readline()
+                rest += line
+                if rest.endswith(b"\n"):
+                    number += 1
+                    if number > int(seen):
+                        sys.stdout.buffer.write(rest)
+                    rest = b""
+                elif over:
+                    break
+                else:
+                    sys.stdout.buffer.flush()
+                    over = CODE.exists()  # read once more to drain the journal
+                    time.sleep(0 if over else POLL_S)
+
+
+def _write_archive() -> None:
+    with tarfile.open(fileobj=sys.stdout.buffer, mode="w|gz") as tar:
+        for path in (CODE, OUTPUT, RUNS):
+            if path.exists():
+                tar.add(path, path.name)
+
+
+def _end() -> None:
+    if not CODE.exists():
+        os.kill(int(PID.read_text()), signal.SIGINT)
+
+
+SUBCOMMANDS: Mapping[str, Callable[..., None]] = {
+    "scenario": _scenario,
+    "follow": _follow,
+    "take": _write_archive,
+    "leave": DOWNLOADED.touch,
+    "end": _end,
+    "serve": _serve,
+    "stay": KEEP_ALIVE.touch,
+    "trial": _run_from_stdin,
+}
+
+if __name__ == "__main__":
+    if sys.argv[1:]:
+        SUBCOMMANDS[sys.argv[1]](*sys.argv[2:])
+    else:
+        sys.exit(_run())

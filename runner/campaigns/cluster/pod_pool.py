@@ -1,0 +1,306 @@
+"""``seatrial gate --in-cluster``: runs trials in the pods of an Indexed Job, one at a time per pod.
+
+Scheduling and the decision remain local (``runner.campaigns.scheduler``).
+"""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import os
+import queue
+import select
+import signal
+import threading
+import time
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from pathlib import Path
+from typing import TYPE_CHECKING, Self
+
+from runner.campaigns.cluster.trial_job import (
+    ENTRYPOINT,
+    PAUSE_S,
+    RETRY_WITHIN_S,
+    require_self_contained,
+    serialize_trial,
+    unpack,
+)
+from runner.campaigns.errors import SetupError
+from runner.campaigns.scheduler import Key, TrialProcesses
+from runner.campaigns.trial_processes import POLL_INTERVAL_S, EventCallback, ProcessExit
+from runner.exporters.exporter import RUN_KEY
+from runner.networks import drivers
+from runner.networks.base import NetworkError
+from runner.networks.kubernetes.agent_pods import agent_namespace, image_of
+from runner.networks.kubernetes.api_client import Cluster
+from runner.networks.kubernetes.job import RunnerJob
+from runner.networks.kubernetes.kubeconfig import SERVICE_ACCOUNT_ONLY
+from runner.networks.kubernetes.rbac import ACCOUNT
+from runner.records.exit_codes import ABORTED, BAD_INPUT
+from runner.records.verdict_file import read_verdict
+from runner.scenario import load
+
+if TYPE_CHECKING:
+    from types import TracebackType
+
+    from runner.campaigns.model import Gate, GateTrial, Series
+    from runner.networks.kubernetes.exec_stream import ExecStream
+    from runner.scenario.model import Scenario
+
+KEEP_ALIVE_S = 300.0
+"""Keep-alive interval for an idle pod."""
+SILENT_S = 120.0
+"""A pod that is silent for this long during a trial is considered lost, possibly with its host."""
+SHUTDOWN_WITHIN_S = 30.0
+"""Time allowed at shutdown for cluster requests in flight."""
+NOT_STARTED = "the trial was cancelled before it started"
+
+
+@dataclass(frozen=True)
+class PodSettings:
+    """The cluster, namespace and specification of a gate's worker pods."""
+
+    cluster: Cluster
+    namespace: str
+    image: str
+    count: int
+    privileged: bool
+
+
+@dataclass(frozen=True)
+class _Task:
+    trial: GateTrial
+    series: Series
+    out: Path
+    words: Sequence[str]
+    run: str
+
+
+def pod_settings(
+    gate: Gate, scenarios: Mapping[str, Scenario], *, context: str, image: str, parallel: int
+) -> PodSettings:
+    """Derive the pod settings. Raises SetupError if the gate cannot run in a cluster, or NetworkError."""
+    places = []
+    for scenario in scenarios.values():
+        network = scenario.network
+        if network.driver == "kubernetes":
+            places.append(network.place)
+        elif not drivers.driver_keys(network.driver).starts_nodes:
+            raise SetupError(
+                f"--in-cluster: pods cannot reach the network of '{scenario.name}' ({network.driver})"
+            )
+        require_self_contained(scenario)
+    found = {(str(p.get("context", "")), agent_namespace(p)) for p in places}
+    if len(found) > 1 or (context and any(c != context for c, _ in found)):
+        raise SetupError(
+            "--in-cluster: all networks must be in one cluster, with their agents in one namespace"
+        )
+    if not found and not (context and image):
+        raise SetupError("--in-cluster: no scenario names a cluster: pass --context and --image")
+    there, namespace = next(iter(found), (context, agent_namespace({})))
+    own = any(not s.shares for s in gate.series)
+    most = gate.trials() if own else len({s.shares for s in gate.series})
+    return PodSettings(Cluster(there), namespace, image or image_of(places[0]), min(parallel, most), own)
+
+
+class PodPool(TrialProcesses):
+    """Runs a gate's trials in a cluster. Network reset commands still run locally."""
+
+    def __init__(
+        self,
+        place: PodSettings,
+        heard: EventCallback | None = None,
+        *,
+        warn: Callable[[str], None] = lambda text: None,
+    ) -> None:
+        """Create the pool. ``heard`` receives each trial's verdict and exit, but no live events."""
+        super().__init__(heard, side_by_side=True)
+        self._place = place
+        self._warn = warn
+        self._job = ""
+        self._busy = 0
+        self._asked = 0
+        """The number of stop requests so far."""
+        self._tasks: queue.SimpleQueue[_Task | None] = queue.SimpleQueue()
+        """Trials that wait for a pod; None wakes a thread to check for shutdown."""
+        self._threads: list[threading.Thread] = []
+        self._over: queue.SimpleQueue[ProcessExit[Key]] = queue.SimpleQueue()
+        self._lost: dict[int, str] = {}
+        """Index of an unavailable pod → the reason."""
+        self._left = threading.Event()
+
+    def __enter__(self) -> Self:
+        """Create the Job and wait for its first pod. Raises NetworkError."""
+        place = self._place
+        job = RunnerJob.send(
+            place.cluster,
+            place.namespace,
+            image=place.image,
+            account=ACCOUNT,
+            argv=[*ENTRYPOINT, "serve"],
+            environment=SERVICE_ACCOUNT_ONLY,
+            pods=place.count,
+            privileged=place.privileged,
+        )
+        self._job = job.name
+        try:
+            job.wait()
+        except BaseException:
+            job.delete()
+            raise
+        super().__enter__()
+        for index in range(place.count):
+            self._threads.append(
+                threading.Thread(target=self._serve, args=(index,), name=f"pod {index}", daemon=True)
+            )
+            self._threads[-1].start()
+        return self
+
+    def __exit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
+    ) -> None:
+        super().__exit__(kind, error, trace)
+        self._left.set()
+        for _ in self._threads:
+            self._tasks.put(None)
+        until = time.monotonic() + SHUTDOWN_WITHIN_S
+        for thread in self._threads:  # Python crashes if a thread is in a TLS call at exit
+            thread.join(max(until - time.monotonic(), 0))
+        try:
+            self._pod().delete()
+        except NetworkError as problem:
+            self._warn(f"{problem}; Job {self._place.namespace}/{self._job} ends within an hour")
+
+    def __len__(self) -> int:
+        return super().__len__() + self._busy
+
+    def begin(
+        self, trial: GateTrial, series: Series, *, out: Path, words: Sequence[str], run: str = ""
+    ) -> None:
+        """Queue a trial for the next free pod."""
+        self._busy += 1
+        self._tasks.put(_Task(trial, series, out, words, run))
+
+    def wait(self, within_s: float = POLL_INTERVAL_S) -> list[ProcessExit[Key]]:
+        """Return finished trials, waiting up to ``within_s`` for the first."""
+        ended = super().wait(0) if super().__len__() else []
+        if self.stopped or len(self._lost) == self._place.count:
+            why = NOT_STARTED if self.stopped else next(iter(self._lost.values()))
+            while not self._tasks.empty():
+                if task := self._tasks.get():
+                    self._over.put(_not_started(task, why))
+        try:
+            ended.append(self._over.get(timeout=0 if ended else within_s))
+            self._busy -= 1
+        except queue.Empty:
+            pass
+        return ended
+
+    def stop(self, why: str) -> None:
+        """Stop starting trials, and make the running ones heal and end."""
+        super().stop(why)
+        self._asked += 1
+
+    # -- a thread for each pod
+
+    def _pod(self, index: int | None = None) -> RunnerJob:
+        return RunnerJob(self._place.cluster, self._place.namespace, self._job, index)
+
+    def _serve(self, index: int) -> None:
+        """Feed trials to the pod with this index, or to its replacement if it is lost."""
+        since = 0.0
+        while not self._left.is_set():
+            pod = self._pod(index)
+            try:
+                pod.wait(self._left)
+                pod.ask([*ENTRYPOINT, "stay"])
+                since = 0.0
+                self._lost.pop(index, None)
+                with contextlib.suppress(queue.Empty):
+                    if task := self._tasks.get(timeout=KEEP_ALIVE_S):
+                        self._run_task(pod, task)
+            except NetworkError as error:
+                since = since or time.monotonic()
+                if time.monotonic() > since + RETRY_WITHIN_S:
+                    self._lost[index] = str(error)
+                self._left.wait(PAUSE_S)
+
+    def _run_task(self, pod: RunnerJob, task: _Task) -> None:
+        """Run a trial in a pod. If it cannot start there, requeue it and raise NetworkError."""
+        try:
+            if self.stopped:
+                raise NetworkError(NOT_STARTED)
+            trial = _serialize_task(task)
+        except (NetworkError, ValueError) as error:
+            code = BAD_INPUT if isinstance(error, ValueError) else ABORTED
+            self._over.put(ProcessExit(task.trial, code, "", str(error)))
+            return
+        try:
+            stream = pod.speak([*ENTRYPOINT, "trial"])
+        except NetworkError:
+            self._tasks.put(task)
+            raise
+        try:
+            code, said, directory = unpack(self._exchange(stream, trial), task.out, task.run)
+            run = json.dumps({"run": directory.name}) if directory else ""
+            if directory and self._heard:
+                now = {"wall": datetime.now(UTC).isoformat(), RUN_KEY: directory.name}
+                if verdict := read_verdict(directory):
+                    self._heard({**verdict, "event": "verdict", **now})
+                self._heard({"event": "exit", "code": code, **now})
+            self._over.put(ProcessExit(task.trial, code, run, said))
+        except Exception as error:  # the gate waits for a result, whatever went wrong
+            why = f"the trial returned no result: {error}"
+            self._over.put(ProcessExit(task.trial, -signal.SIGKILL, "", why))  # treat it as killed
+
+    def _exchange(self, stream: ExecStream, trial: str) -> bytes:
+        """Send a trial and return its result archive. Raises NetworkError or OSError on disconnect."""
+        said, told, heard = bytearray(), 0, time.monotonic()
+        try:
+            with open(stream.read_fd, "rb", buffering=0) as out, open(stream.write_fd, "wb") as to:
+                to.write(trial.encode() + b"\n")
+                to.flush()
+                while True:
+                    if told < self._asked:
+                        told = self._asked
+                        to.write(b"end\n")
+                        to.flush()
+                    if select.select([out], [], [], POLL_INTERVAL_S)[0]:
+                        data = os.read(out.fileno(), 1 << 16)
+                        if not data:
+                            break
+                        said += data
+                        heard = time.monotonic()
+                    elif time.monotonic() > heard + SILENT_S:
+                        raise NetworkError("the worker pod stopped responding")
+            stream.wait(1)
+        finally:
+            stream.end()
+        if stream.status is None or stream.status.get("status") != "Success":
+            last = stream.said.decode(errors="replace").strip().splitlines()[-1:]
+            raise NetworkError(f"the connection to the worker pod was lost{f' ({last[0]})' if last else ''}")
+        return bytes(said).lstrip(b"\n")
+
+
+def _serialize_task(task: _Task) -> str:
+    """Load and serialize a trial.
+
+    Raises ValueError for an invalid scenario, and NetworkError if node discovery fails.
+    """
+    series = task.series
+    loaded = load(
+        Path(series.file),
+        params=series.params,
+        sets=[f"{path}={value}" for path, value in series.sets.items()],
+        network=series.network or None,
+        survey=drivers.survey,  # pods may have been replaced since the trial before
+    )
+    if loaded.scenario is None:
+        raise ValueError(str(loaded.problems[0]))
+    return serialize_trial(loaded.scenario, ["--quiet", *task.words])
+
+
+def _not_started(task: _Task, why: str) -> ProcessExit[Key]:
+    return ProcessExit(task.trial, ABORTED, "", why)

@@ -1,0 +1,127 @@
+"""Submits a trial as a Kubernetes Job, streams its journal and unpacks its result."""
+
+from __future__ import annotations
+
+import contextlib
+import copy
+import io
+import itertools
+import json
+import tarfile
+import time
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+from runner.campaigns.cluster import pod_entrypoint
+from runner.campaigns.errors import SetupError
+
+if TYPE_CHECKING:
+    from runner.networks.kubernetes.job import RunnerJob
+    from runner.scenario.model import Scenario
+
+MAX_TRIAL_BYTES = 128 * 1024 - 64
+"""Size limit of one environment variable in bytes, just below Linux's MAX_ARG_STRLEN."""
+ENTRYPOINT = ("python3", "-m", "runner.cli.inside")  # the old path also works in images of older releases
+RETRY_WITHIN_S = 60.0
+"""How long to retry a lost cluster connection while following a trial."""
+PAUSE_S = 1.0
+
+
+def submit(scenario: Scenario, words: Sequence[str], *, image: str) -> tuple[RunnerJob, str]:
+    """Create the trial's Job; return it and its kubeconfig context. Raises SetupError or NetworkError."""
+    from runner.networks.kubernetes.agent_pods import agent_namespace, image_of
+    from runner.networks.kubernetes.api_client import Cluster
+    from runner.networks.kubernetes.job import RunnerJob
+    from runner.networks.kubernetes.kubeconfig import SERVICE_ACCOUNT_ONLY
+    from runner.networks.kubernetes.rbac import ACCOUNT
+
+    network = scenario.network
+    if network.driver != "kubernetes":
+        raise SetupError(f"--in-cluster is for networks with 'driver: kubernetes', not '{network.driver}'")
+    require_self_contained(scenario)
+    trial = serialize_trial(scenario, words)
+    if len(trial) > MAX_TRIAL_BYTES:
+        raise SetupError(
+            f"the scenario is too large for --in-cluster ({len(trial) >> 10} KiB): select fewer nodes"
+        )
+    cluster = Cluster(str(network.place.get("context", "")))
+    errand = RunnerJob.send(
+        cluster,
+        agent_namespace(network.place),
+        image=image or image_of(network.place),
+        account=ACCOUNT,
+        argv=ENTRYPOINT,
+        environment={**SERVICE_ACCOUNT_ONLY, pod_entrypoint.TRIAL: trial},
+    )
+    return errand, cluster.context
+
+
+def serialize_trial(scenario: Scenario, words: Sequence[str]) -> str:
+    """Serialize a trial without its kubeconfig context, which is not needed inside the cluster."""
+    import yaml
+
+    resolved = copy.deepcopy(dict(scenario.resolved))
+    resolved["network"] = {k: v for k, v in resolved["network"].items() if k != "context"}
+    return pod_entrypoint.encode_trial(yaml.safe_dump(resolved, sort_keys=False, allow_unicode=True), words)
+
+
+def require_self_contained(scenario: Scenario) -> None:
+    """Raise SetupError if the scenario needs local files, since only the scenario itself is uploaded."""
+    local = [p for p in scenario.programs if any((Path(scenario.home) / f).exists() for f in p.beside)]
+    problems = tuple(
+        f"{p.at.file}:{p.at.line}:{p.at.column}: {p.kind} '{p.name}' needs a local file ({p.runs})"
+        for p in local
+    )
+    if local:
+        raise SetupError(
+            "--in-cluster uploads only the scenario: install these files in the image for --image",
+            problems,
+        )
+
+
+def stream_events(errand: RunnerJob) -> Iterator[dict[str, Any]]:
+    """Stream the journal to its end, reconnecting as needed. Raises NetworkError."""
+    from runner.networks.base import NetworkError
+    from runner.networks.kubernetes.job import JobEnded
+
+    seen, heard = 0, time.monotonic()
+    while True:
+        try:
+            for line in errand.lines([*ENTRYPOINT, "follow", str(seen)]):
+                seen, heard = seen + 1, time.monotonic()
+                yield json.loads(line)
+            return
+        except NetworkError as error:
+            if isinstance(error, JobEnded) or time.monotonic() - heard > RETRY_WITHIN_S:
+                raise
+            time.sleep(PAUSE_S)
+
+
+def unpack(result: bytes, out: Path, run: str = "") -> tuple[int, str, Path | None]:
+    """Extract a result archive into ``out``; return the exit code, output and run directory.
+
+    ``run`` overrides the directory's name. A name in use gets a numeric suffix. Raises OSError.
+    """
+    with tarfile.open(fileobj=io.BytesIO(result)) as tar:
+        texts = {name: tar.extractfile(name).read().decode(errors="replace") for name in ("code", "said")}  # type: ignore[union-attr]
+        runs = [m for m in tar.getmembers() if m.name.startswith("runs/")]
+        directory = None
+        if runs:
+            name = runs[0].name.split("/")[1]
+            directory = _create_unique_directory(out, run or name)
+            for member in runs:
+                member.name = directory.name + member.name.removeprefix(f"runs/{name}")
+            tar.extractall(out, runs, filter="data")
+    return int(texts["code"]), texts["said"], directory
+
+
+def _create_unique_directory(out: Path, name: str) -> Path:
+    """Create a directory with this name, adding a numeric suffix if it exists."""
+    out.mkdir(parents=True, exist_ok=True)
+    for number in itertools.count(1):
+        path = out / (name if number == 1 else f"{name}-{number}")
+        with contextlib.suppress(FileExistsError):
+            path.mkdir()
+            return path
+    raise AssertionError

@@ -1,0 +1,183 @@
+"""Runs schedules on the devnet simulation in virtual time, dozens of times faster than live.
+
+A simulated failure is only a candidate; it counts once the live network reproduces it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from functools import partial
+from typing import Any
+
+from faults.conditions.clocks import ClockCondition
+from runner.devnet.simulation import Simulation
+from runner.plan.changes import changes
+from runner.plan.model import Plan, PlannedChange
+from runner.scenario.model import Group, Network
+
+BEGIN_S = (5.0, 6.0)
+"""Start times by which a live network has converged. A failure must occur with both to count."""
+RECOVERY_TIMEOUT_S = 25.0
+HEALTHY_S = 4.0
+"""How long the network must stay healthy, within ``RECOVERY_TIMEOUT_S``."""
+SAMPLE_INTERVAL_S = 0.5
+"""The sampling interval, as in live runs."""
+KINDS = frozenset(["cuts", "status", "clocks", "versions"])
+"""The conditions that the simulation supports."""
+
+
+def can_simulate(network: Network) -> bool:
+    """Return whether the network is a single local devnet group, which the simulation models."""
+    return network.driver == "local" and len(network.groups) == 1 and network.groups[0].use == "devnet"
+
+
+def fails_in_simulation(plan: Plan) -> bool | None:
+    """Return whether a plan breaks the simulated network, or None if it cannot be simulated."""
+    planned = changes(plan)
+    if not planned or any(set(change.model.describe()) - KINDS for change in planned):
+        return None
+    return all(_breaks(plan, planned, begins_s, plan.seed + i) for i, begins_s in enumerate(BEGIN_S))
+
+
+def _breaks(plan: Plan, planned: Sequence[PlannedChange], begins_s: float, seed: int) -> bool:
+    group = plan.scenario.network.groups[0]
+    layer = group.options.get("layer")
+    simulation = Simulation(
+        len(plan.nodes),
+        layer_s=layer.seconds() if layer is not None else 1.0,
+        seed=seed,
+        bugs=group.bugs,
+        stakes=[node.stake for node in plan.nodes],
+    )
+    names = dict(zip((node.name for node in plan.nodes), simulation.names, strict=True))
+    simulation.start()
+    observer = _Observer(simulation)
+    before: Mapping[str, Mapping[str, Any]] = {}
+    for change in planned:
+        observer.sample_until(begins_s + change.at_s)
+        state = change.model.describe()
+        _cut(simulation, state.get("cuts"), names)
+        observer.forget(
+            _apply_node_status(simulation, before.get("status", {}), state.get("status", {}), names)
+        )
+        _upgrade(simulation, group, before.get("versions", {}), state, names)
+        for node, name in names.items():
+            clock = ClockCondition.read(state.get("clocks", {}).get(node, {}))
+            simulation.clock(name, partial(_clock_offset, clock, begins_s))
+        before = state
+    until = simulation.t + RECOVERY_TIMEOUT_S
+    while simulation.t + HEALTHY_S <= until and not observer.has_safety_violation():
+        if observer.stays_healthy():
+            return observer.has_safety_violation()
+    return True
+
+
+def _clock_offset(clock: ClockCondition, begins_s: float, t: float) -> float:
+    return clock.error_at(t - begins_s)
+
+
+def _cut(
+    simulation: Simulation, cuts: Mapping[str, list[list[str]]] | None, names: Mapping[str, str]
+) -> None:
+    blocks = cuts["blocks"] if cuts else []
+    pairs = cuts["cut"] if cuts else []
+    simulation.cut(
+        (names[a], names[b]) for i, j in pairs for a in blocks[int(i)] for b in blocks[int(j)] if a != b
+    )
+
+
+def _apply_node_status(
+    simulation: Simulation,
+    before: Mapping[str, Mapping[str, object]],
+    now: Mapping[str, Mapping[str, object]],
+    names: Mapping[str, str],
+) -> list[str]:
+    """Start, pause, resume or kill nodes to match the model; return those that were wiped."""
+    wiped = []
+    for node, name in names.items():
+        was, is_ = before.get(node, {}).get("is", "running"), now.get(node, {}).get("is", "running")
+        if was == is_:
+            continue
+        if was == "paused":
+            simulation.resume(name)
+        if was == "down":
+            simulation.start(name)
+        if is_ == "paused":
+            simulation.pause(name)
+        if is_ == "down":
+            wipe = bool(now[node].get("wipe"))
+            simulation.kill(name, wipe=wipe)
+            wiped += [name] * wipe
+    return wiped
+
+
+def _upgrade(
+    simulation: Simulation,
+    group: Group,
+    before: Mapping[str, str],
+    state: Mapping[str, Mapping[str, Any]],
+    names: Mapping[str, str],
+) -> None:
+    """Restart each node whose version in the model has changed."""
+    now = state.get("versions", {})
+    for node in before.keys() | now.keys():
+        if before.get(node) == now.get(node):
+            continue
+        machine = simulation.machines[names[node]]
+        version = now.get(node, group.version or machine.config.version)
+        own = group.versions.get(version)
+        bugs = group.bugs if own is None or own.bugs is None else own.bugs
+        simulation.kill(names[node])
+        machine.config = replace(machine.config, version=version, bugs=tuple(bugs))
+        status = state.get("status", {}).get(node, {}).get("is", "running")
+        if status != "down":
+            simulation.start(names[node])
+        if status == "paused":
+            simulation.pause(names[node])
+
+
+class _Observer:
+    """Detects the failures that periodic polling of live nodes would reliably detect."""
+
+    def __init__(self, simulation: Simulation) -> None:
+        self._simulation = simulation
+        self._highest: dict[str, int] = {}
+        self._below: set[str] = set()
+        """Nodes whose finalized height had regressed in the last sample."""
+        self._has_lost = False
+
+    def sample_until(self, until: float) -> list[Mapping[str, Any]]:
+        """Advance to ``until`` while sampling; return each node's last facts, empty if unresponsive."""
+        simulation = self._simulation
+        told: list[Mapping[str, Any]] = []
+        while simulation.t < until:
+            simulation.run(min(until, simulation.t + SAMPLE_INTERVAL_S))
+            told = [simulation.facts_or_empty(name) for name in simulation.names]
+            heights = {n: int(t["finalized"][0]) for n, t in zip(simulation.names, told, strict=True) if t}
+            below = {name for name, height in heights.items() if height < self._highest.get(name, 0)}
+            self._has_lost = self._has_lost or bool(below & self._below)
+            self._below = below
+            self._highest.update({n: h for n, h in heights.items() if n not in below})
+        return told
+
+    def forget(self, names: Sequence[str]) -> None:
+        """Reset the highest finalized height of wiped nodes."""
+        for name in names:
+            self._highest.pop(name, None)
+
+    def has_safety_violation(self) -> bool:
+        """Return whether a finalized block was lost or contradicted."""
+        return self._has_lost or bool(self._simulation.conflicts)
+
+    def stays_healthy(self) -> bool:
+        """Run for ``HEALTHY_S``; return whether all nodes respond, connect, agree and finalize blocks."""
+        simulation = self._simulation
+        final, end, agreed = min(self._highest.values(), default=0), simulation.t + HEALTHY_S, False
+        while simulation.t < end:
+            told = self.sample_until(simulation.t + SAMPLE_INTERVAL_S)
+            if not all(told):
+                return False
+            agreed = agreed or len({(tuple(t["head"]), t["state"]) for t in told}) == 1
+        joined = {name for edge in simulation.edges() for name in edge}
+        return agreed and joined == set(simulation.names) and min(self._highest.values()) > final

@@ -1,0 +1,1 @@
+"""Release gates: the gate file, its pass rules, baselines and the launch decision."""

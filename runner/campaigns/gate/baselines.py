@@ -1,0 +1,112 @@
+"""Find and read the earlier gate that ``slower`` compares with, and foresee why it cannot."""
+
+from __future__ import annotations
+
+import re
+from pathlib import Path
+
+from runner.campaigns import trial_identity
+from runner.campaigns.gate import folder, state
+from runner.campaigns.gate.folder import GateFolderError
+from runner.campaigns.gate.gate_file import LAST, scenario_of
+from runner.campaigns.gate.tally import incomparable, recoveries_of
+from runner.campaigns.model import Baseline, Gate
+from runner.campaigns.statistics import MIN_TRIALS
+from runner.records.run_directory import folder_name
+
+NONE = "none"
+"""The value of ``--baseline`` that overrides the gate file's baseline with none."""
+
+
+def locate(named: str, gate: Gate, out: Path, own: Path | None = None) -> Path | None:
+    """Return the baseline that a path, ``last`` or ``none`` means. Raises GateFolderError."""
+    path = Path(named)
+    if not named or (named.lower() in (LAST, NONE) and not path.exists()):
+        return last_launched(out, gate.name, own) if named.lower() == LAST else None
+    if own is not None and own.resolve() in (path.resolve(), path.resolve().parent):
+        raise GateFolderError(f"{path}: a gate cannot be its own baseline; name an earlier gate")
+    return path
+
+
+def last_launched(out: Path, name: str, but: Path | None = None) -> Path | None:
+    """Return the folder of the latest gate of this name that launched, other than ``but``.
+
+    Raises GateFolderError if a later one is unreadable: skipping it could leave ``slower`` unapplied.
+    """
+    own_name = re.compile(rf"\d+-\d+-{re.escape(folder_name(name).split('-', 2)[2])}(-\d+)?")
+    for path in sorted(filter(state.is_gate, out.glob("*/")), key=_natural_sort_key, reverse=True):
+        if but is not None and path.samefile(but):
+            continue
+        try:
+            found = state.load(path)
+        except GateFolderError as error:
+            if own_name.fullmatch(path.name):
+                raise GateFolderError(f"{error}; remove that gate, or name the baseline") from None
+            continue
+        answer, cache = found.decision.answer, found.cache
+        # A launch whose trials have been deleted is still the last launch; ``read`` decides if it is usable.
+        if cache and cache.answer == "launch" and cache.is_over and found.history.problems:
+            answer = "launch"
+        if found.gate.name == name and answer == "launch" and (cache is None or cache.is_over):
+            return path
+    return None
+
+
+def _natural_sort_key(path: Path) -> str:
+    return re.sub(r"\d+", lambda number: number[0].zfill(12), path.name)
+
+
+def read(path: Path) -> Baseline:
+    """Read a gate's folder, or a ``gate.json`` kept without its trials. Raises GateFolderError."""
+    path = path.parent if path.name == folder.FILE and path.exists() else path
+    if any((path / folder.TRIALS).glob("*/")):
+        found = state.load(path)
+        tallies = {t.series.name: t for t in found.decision.tallies}
+        return Baseline(
+            _name(path, found.decision.answer),
+            {name: t.recoveries for name, t in tallies.items()},
+            {name: t.identity for name, t in tallies.items()},
+            found.decision.invalid and f"the baseline is unusable: {found.decision.invalid}",
+        )
+    stored = folder.read(path)
+    names = [series.name for series in stored.gate.series]
+    problem = stored.invalid and f"the baseline is unusable: {stored.invalid}"
+    if not stored.identities:
+        problem = "the baseline's gate.json does not record its inputs; give the folder with its trials"
+    recoveries = {n: recoveries_of([r for r in stored.results if r.trial.series == n]) for n in names}
+    return Baseline(_name(path, stored.answer), recoveries, stored.identities, problem)
+
+
+def _name(path: Path, answer: str) -> str:
+    return path.resolve().name + ("" if answer == "launch" else f" (its own decision: {answer})")
+
+
+def check_configured_baseline(gate: Gate) -> list[str]:
+    """Return warnings about the baseline that a gate file names; ``last`` is looked up in ``runs``."""
+    try:
+        path = locate(gate.baseline, gate, Path("runs"))
+        return [] if gate.baseline and not path else warnings(gate, read(path) if path else None)
+    except GateFolderError as error:
+        return [f"baseline {error}"]
+
+
+def warnings(gate: Gate, baseline: Baseline | None) -> list[str]:
+    """Return what can be foreseen about ``slower`` before any trial has run."""
+    if gate.rules.slower is None:
+        return []
+    if baseline is None:
+        return ["there is no baseline, so 'slower' will not be applied; name one with --baseline"]
+    found = []
+    for series in gate.series:
+        scenario = scenario_of(series)
+        now = trial_identity.of_scenario(scenario) if scenario else trial_identity.Identity()
+        sizes = [len(times) for times in baseline.recoveries.get(series.name, {}).values()]
+        why = incomparable(baseline, series.name, now)
+        if not why and min(sizes, default=MIN_TRIALS) < MIN_TRIALS:
+            why = f"the baseline has {min(sizes)} trials, and a comparison needs {MIN_TRIALS}"
+        if why:
+            found.append(
+                f"'slower' cannot be evaluated for {series.name}: {why}; the gate cannot launch. "
+                f"Run the previous release with --baseline {NONE} to make a new baseline"
+            )
+    return found

@@ -1,0 +1,75 @@
+"""Derive a gate's decision from its rules and results. Pure.
+
+A failed rule gives *do not launch*. *Launch* needs every applicable rule to pass; the rest is *cannot tell*.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Sequence
+from dataclasses import dataclass
+from typing import Literal
+
+from runner.campaigns.gate import rules
+from runner.campaigns.gate.rules import Rule
+from runner.campaigns.gate.tally import Tally, tally
+from runner.campaigns.model import Baseline, Gate, Result
+
+GateOutcome = Literal["launch", "do not launch", "cannot tell"]
+
+
+@dataclass(frozen=True)
+class Decision:
+    """The decision and its reasons. ``is_settled``: further trials cannot change it."""
+
+    answer: GateOutcome
+    reasons: tuple[str, ...]
+    tallies: tuple[Tally, ...]
+    is_settled: bool
+    rules: tuple[Rule, ...] = ()
+    interrupted: tuple[Result, ...] = ()
+    """Trials that were stopped with the gate. They are listed, and do not count."""
+
+    @property
+    def invalid(self) -> str:
+        """Why the trials cannot be pooled (mixed inputs, damaged records), or an empty string."""
+        return next((r.gaps[0] for r in self.rules if r.name in (rules.INPUTS, rules.RECORDS) and r.gaps), "")
+
+
+def decide(
+    gate: Gate,
+    results: Sequence[Result],
+    baseline: Baseline | None = None,
+    *,
+    problems: Sequence[str] = (),
+    interrupted: Sequence[Result] = (),
+) -> Decision:
+    """Evaluate every rule. ``problems`` describe started trials that are not accounted for."""
+    own = defaultdict[str, list[Result]](list)
+    for result in results:
+        own[result.trial.series].append(result)
+    tallies = tuple(tally(gate, series, own[series.name], baseline) for series in gate.series)
+    found = (
+        rules.inconclusive(gate, results),
+        *(rules.never(name, tallies, [*results, *interrupted]) for name in gate.rules.never),
+        *([rules.undisturbed(gate, tallies)] if gate.undisturbed else []),
+        rules.held(gate, tallies, results),
+        *([] if gate.rules.slower is None else [rules.slower(gate.rules.slower, tallies, baseline)]),
+        rules.inputs(tallies, results),
+        rules.records(gate, results, problems),
+    )
+    answer, reasons = _conclude(gate, tallies, found)
+    unique = tuple(dict.fromkeys(reasons))
+    return Decision(answer, unique, tallies, answer != "cannot tell", found, tuple(interrupted))
+
+
+def _conclude(gate: Gate, tallies: Sequence[Tally], found: Sequence[Rule]) -> tuple[GateOutcome, list[str]]:
+    statuses = {rule.status for rule in found}
+    if "failed" in statuses:
+        return "do not launch", [text for rule in found for text in rule.failures]
+    if "not evaluated" in statuses:
+        return "cannot tell", [text for rule in found for text in rule.gaps] or ["no conclusive trial"]
+    held, conclusive = sum(t.held for t in tallies), sum(t.held + t.violated for t in tallies)
+    never = f"; never violated: {', '.join(gate.rules.never)}" if gate.rules.never else ""
+    caveats = [text for rule in found for text in rule.caveats]
+    return "launch", [f"{held} of {conclusive} trials held{never}", *caveats]

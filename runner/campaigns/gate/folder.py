@@ -1,0 +1,243 @@
+"""The folder of a gate, and its ``gate.json``: the decision for programs, and a cache of ``state``."""
+
+from __future__ import annotations
+
+import json
+import math
+import time
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from dataclasses import dataclass
+from fractions import Fraction
+from pathlib import Path
+from typing import Any
+
+from runner.campaigns import trial_records
+from runner.campaigns import trial_results as records
+from runner.campaigns.gate.decision import Decision
+from runner.campaigns.gate.tally import Tally
+from runner.campaigns.model import Gate, Result, Rules, Series
+from runner.campaigns.statistics import median_of, quantile
+from runner.campaigns.trial_identity import Identity
+from runner.input_files import read_json
+from runner.records.run_directory import DirectoryError, RunDirectory
+
+SCHEMA = 0
+FILE = "gate.json"
+TRIALS = trial_records.TRIALS
+
+
+class GateFolderError(Exception):
+    """A gate's folder is unusable. The message is user-facing."""
+
+
+@dataclass(frozen=True)
+class StoredGate:
+    """The content of a ``gate.json``."""
+
+    gate: Gate
+    answer: str
+    is_over: bool
+    results: tuple[Result, ...]
+    slower: bool
+    """Whether recovery was slower than in the baseline."""
+    identities: Mapping[str, Identity]
+    ended_by: str
+    invalid: str
+    """See ``Decision.invalid``."""
+
+
+class GateFolder:
+    """The folder with a gate's decision and trials."""
+
+    def __init__(self, path: Path) -> None:
+        self.path = path
+
+    @classmethod
+    def create(cls, out: Path, gate: Gate) -> GateFolder:
+        """Make ``OUT/<time>-<gate>``. Raises GateFolderError."""
+        try:
+            path = RunDirectory.create(out, gate.name, moment=time.localtime()).path
+            (path / "logs").rmdir()
+            (path / TRIALS).mkdir()
+        except (DirectoryError, OSError) as error:
+            raise GateFolderError(str(error)) from None
+        return cls(path)
+
+    @property
+    def trials(self) -> Path:
+        """The folder that contains the run folders."""
+        return self.path / TRIALS
+
+    def write(self, gate: Gate, decision: Decision, results: Sequence[Result], *, is_over: bool) -> None:
+        """Write ``gate.json``. Raises DirectoryError."""
+        self.store(to_json(gate, decision, results, is_over=is_over))
+
+    def store(self, data: Mapping[str, Any]) -> None:
+        """Write the content of ``gate.json``. Raises DirectoryError."""
+        text = json.dumps(data, indent=2, ensure_ascii=False, allow_nan=False) + "\n"
+        RunDirectory(self.path).write(self.path / FILE, text)
+
+
+def definition(gate: Gate) -> dict[str, Any]:
+    """Return what a decision needs of the gate file, as plain data."""
+    return {
+        "schema": SCHEMA,
+        "gate": gate.name,
+        "file": gate.file,
+        "network": gate.network,
+        "baseline": gate.baseline,
+        "sha256": gate.sha256,
+        "pass": _rules(gate.rules),
+        "undisturbed": gate.undisturbed,
+        "series": [{**_series(s), "shares": s.network_key} for s in gate.series],
+    }
+
+
+def gate_of(data: Mapping[str, Any]) -> Gate:
+    """Read a definition, or the same keys of a ``gate.json``, within ``open_json``."""
+    series = tuple(
+        Series(
+            str(s["name"]),
+            str(s["scenario"]),
+            int(s["wanted"]),
+            values=dict(s["values"]),
+            shares=str(s.get("shares", "")),
+            ignores=tuple(s.get("ignores", ())),
+            partial=tuple(s.get("partial", ())),
+            has_faults=bool(s.get("has_faults", True)),
+        )
+        for s in data["series"]
+    )
+    return Gate(
+        str(data["gate"]),
+        series,
+        _rules_of(data["pass"]),
+        undisturbed=int(data["undisturbed"]),
+        baseline=str(data["baseline"]),
+        network=str(data["network"]),
+        file=str(data["file"]),
+        sha256=str(data["sha256"]),
+    )
+
+
+def to_json(
+    gate: Gate, decision: Decision, results: Sequence[Result], *, is_over: bool, ended_by: str = ""
+) -> dict[str, Any]:
+    """Return a gate with its decision as plain data (schema 0). ``ended_by``: why it stopped early."""
+    return {
+        **{key: value for key, value in definition(gate).items() if key != "series"},
+        "answer": decision.answer,
+        "over": is_over,
+        "reasons": [*([ended_by] if ended_by else []), *decision.reasons],
+        "ended_by": ended_by,
+        "invalid": decision.invalid,
+        "rules": [{"rule": r.name, "status": r.status, "evidence": r.evidence} for r in decision.rules],
+        "series": [_tally(t) for t in decision.tallies],
+        "trials": [records.to_json(r) for r in results],
+        "interrupted": [records.to_json(r) for r in decision.interrupted],
+    }
+
+
+def undecided_json(file: str, reasons: Sequence[str]) -> dict[str, Any]:
+    """Return a *cannot tell* document for a gate that is invalid or could not start."""
+    nothing = Decision("cannot tell", tuple(reasons), (), False)
+    return to_json(Gate("", (), file=file), nothing, (), is_over=False)
+
+
+def _rules(rules: Rules) -> dict[str, Any]:
+    """Serialize the rules with the keys of a gate file's ``pass``; percentages become fractions."""
+    few = rules.inconclusive
+    return {
+        "held": str(rules.held),
+        "never": list(rules.never),
+        "inconclusive": few if isinstance(few, int) else str(few),
+        "slower": rules.slower,
+    }
+
+
+def _rules_of(data: Mapping[str, Any]) -> Rules:
+    few = data["inconclusive"]
+    return Rules(
+        Fraction(data["held"]),
+        tuple(map(str, data["never"])),
+        few if isinstance(few, int) else Fraction(few),
+        None if data["slower"] is None else float(data["slower"]),
+    )
+
+
+def _series(series: Series) -> dict[str, Any]:
+    return {
+        "name": series.name,
+        "scenario": series.file,
+        "values": dict(series.values),
+        "wanted": series.times,
+        "ignores": list(series.ignores),
+        "partial": list(series.partial),
+        "has_faults": series.has_faults,
+    }
+
+
+def _tally(tally: Tally) -> dict[str, Any]:
+    return {
+        **_series(tally.series),
+        "held": tally.held,
+        "violated": tally.violated,
+        "inconclusive": tally.inconclusive,
+        "unwell": tally.unwell,
+        "undisturbed": {"held": tally.undisturbed[0], "violated": tally.undisturbed[1]},
+        "flaky": tally.is_flaky,
+        "holds": {"low": round(tally.share[0], 4), "high": round(tally.share[1], 4)},
+        "sampled_s": tally.exact_s,
+        "recoveries": {name: _recovery(name, tally) for name in tally.recoveries},
+        "inputs": tally.identity.to_json(),
+    }
+
+
+def _recovery(name: str, tally: Tally) -> dict[str, Any]:
+    """Return an expectation's recovery statistics; None means a missed deadline."""
+    times, found = tally.recoveries[name], tally.comparisons.get(name)
+    out = {
+        "trials": len(times),
+        "median_s": _finite(median_of(times)),
+        "most_s": _finite(quantile(times, 0.9)),
+        "slowest_s": _finite(max(times)),
+        "never": sum(map(math.isinf, times)),
+    }
+    if found is None:
+        return out
+    before = {"before_s": _finite(found.before_s), "before_trials": found.trials[1]}
+    return {**out, **before, "chance": round(found.chance, 4), "slower": found.is_slower}
+
+
+def _finite(seconds: float) -> float | None:
+    return round(seconds, 3) if math.isfinite(seconds) else None
+
+
+@contextmanager
+def open_json(file: Path) -> Iterator[Mapping[str, Any]]:
+    """Yield the content of a gate's JSON file. Any defect in it becomes a GateFolderError."""
+    try:
+        data = read_json(file)
+        if data["schema"] != SCHEMA:
+            raise GateFolderError(f"{file}: unsupported schema {data['schema']}; upgrade Seatrial")
+        yield data
+    except OSError as error:
+        raise GateFolderError(f"{file}: cannot be read: {error.strerror}") from None
+    except (ValueError, LookupError, TypeError, AttributeError, ArithmeticError) as error:
+        raise GateFolderError(f"{file}: not a valid gate result ({type(error).__name__}: {error})") from None
+
+
+def read(path: Path) -> StoredGate:
+    """Read a ``gate.json``, given the file or its folder. Raises GateFolderError."""
+    with open_json(path / FILE if path.is_dir() else path) as data:
+        return StoredGate(
+            gate_of(data),
+            str(data["answer"]),
+            bool(data["over"]),
+            tuple(map(records.from_json, data["trials"])),
+            any(r.get("slower") for s in data["series"] for r in s["recoveries"].values()),
+            {s["name"]: Identity.from_json(s["inputs"]) for s in data["series"] if "inputs" in s},
+            str(data.get("ended_by", "")),
+            str(data.get("invalid", "")),
+        )

@@ -1,0 +1,426 @@
+"""Parses and validates a gate file and its scenarios, reporting all problems at once.
+
+This module defines the file format; ``decision`` evaluates the results.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import itertools
+import json
+import math
+import os
+import re
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from fractions import Fraction
+from functools import partial
+from pathlib import Path
+from typing import Annotated, Any, Literal
+
+from pydantic import AfterValidator, BeforeValidator, Field, WithJsonSchema
+
+import runner.predicates.predicate
+from faults.fields import NUMBER, Duration, DurationField, NamesField, Values, as_list, format_value, problem
+from runner.campaigns import network_reset
+from runner.campaigns.gate.never_rule import checked_predicates, windowed_predicates
+from runner.campaigns.gate.warnings import warnings
+from runner.campaigns.model import Gate, Reset, Rules, Series
+from runner.limits import MAX_JOBS, MAX_TRIALS
+from runner.networks.drivers import driver_keys
+from runner.scenario import yaml_parser
+from runner.scenario.loader import Discovery, load, report_null_values
+from runner.scenario.model import Network, Scenario
+from runner.scenario.overrides import read_file
+from runner.scenario.parameters import format_scalar
+from runner.scenario.problems import Loc, Problem, Report, nearest_or_all, sort_problems, typo_hint_at
+from runner.scenario.pydantic_errors import validate_model
+from runner.scenario.top_level import TITLE
+
+LAST = "last"
+"""The ``baseline`` value that selects the latest launched gate of the same name."""
+MAX_GATE_TRIALS = MAX_TRIALS
+
+
+def _parse_held(value: Any) -> Fraction:
+    text = str(value)
+    if m := re.fullmatch(r"(\d+) of (\d+)", text):
+        part, whole = int(m[1]), int(m[2])
+        if 0 < part <= whole:
+            return Fraction(part, whole)
+    if (m := re.fullmatch(rf"({NUMBER})%", text)) and 0 < float(m[1]) <= 100:
+        return Fraction(m[1]) / 100
+    raise problem(
+        "held",
+        "invalid 'held' threshold {v}: expected a ratio (19 of 20) or a percentage (95%)",
+        v=format_value(value),
+    )
+
+
+def _parse_inconclusive(value: Any) -> Fraction | int:
+    if isinstance(value, int) and not isinstance(value, bool) and value >= 0:
+        return value
+    if (m := re.fullmatch(rf"({NUMBER})%", str(value))) and float(m[1]) < 100:
+        return Fraction(m[1]) / 100
+    raise problem(
+        "few",
+        "invalid 'inconclusive' limit {v}: expected a percentage (5%) or a count (2)",
+        v=format_value(value),
+    )
+
+
+def _parse_slower(value: Any) -> float:
+    if (m := re.fullmatch(rf"({NUMBER})%", str(value))) and float(m[1]) > 0:
+        return float(m[1]) / 100
+    raise problem(
+        "slower", "invalid 'slower' limit {v}: expected a positive percentage (50%)", v=format_value(value)
+    )
+
+
+def _require_wall_clock(duration: Duration) -> Duration:
+    if duration.is_protocol or not duration.value:
+        raise problem(
+            "clock",
+            "invalid time limit {v}: expected a positive wall-clock duration (3h)",
+            v=format_value(str(duration)),
+        )
+    return duration
+
+
+ClockField = Annotated[DurationField, AfterValidator(_require_wall_clock)]
+
+
+class RuleFields(Values):
+    """The criteria that a release must meet.
+
+    ``held``: minimum fraction of each scenario's trials that must hold. ``never``: predicates that no trial
+    may violate, regardless of ``held``. ``inconclusive``: maximum number or percentage of inconclusive trials
+    in the gate; each is retried. ``slower``: maximum increase in median recovery time over the baseline.
+    """
+
+    held: Annotated[
+        Fraction,
+        BeforeValidator(_parse_held),
+        WithJsonSchema({"type": "string", "examples": ["19 of 20", "95%"]}),
+    ] = Fraction(1)
+    never: NamesField = ()
+    inconclusive: Annotated[
+        Fraction | int,
+        BeforeValidator(_parse_inconclusive),
+        WithJsonSchema({"type": ["string", "integer"], "examples": ["5%", 2]}),
+    ] = 0
+    slower: (
+        Annotated[
+            float, BeforeValidator(_parse_slower), WithJsonSchema({"type": "string", "examples": ["50%"]})
+        ]
+        | None
+    ) = None
+
+
+class SeriesFields(Values):
+    """A scenario and its number of trials (``times``).
+
+    ``set`` overrides parameters or paths in the scenario file. ``sweep: true`` runs ``times`` trials for each
+    combination of the values in the scenario's ``sweep``.
+    """
+
+    file: str
+    times: Annotated[int, Field(ge=1, le=MAX_GATE_TRIALS)] = 1
+    set: dict[str, Any] = Field(default_factory=dict)
+    sweep: bool = False
+    network: str | None = None
+    name: Annotated[str, Field(pattern=f"^{TITLE}$")] | None = None
+
+
+def _command(value: Any) -> Any:
+    """Convert a command to an argument list; a plain string must be a single word."""
+    if isinstance(value, str) and (words := value.split())[1:]:
+        wanted = f"sh, -c, '{value}'" if re.search(r"[&|;<>$`*]", value) else ", ".join(words)
+        raise problem(
+            "command",
+            "command {v} must be an argument list: write [{wanted}]",
+            v=format_value(value),
+            wanted=wanted,
+        )
+    return as_list(value)
+
+
+class ResetFields(Values):
+    """A command (``run``) that restores an existing network's initial state, and its timeout (``within``).
+
+    The command runs before every trial except the first.
+    """
+
+    run: Annotated[
+        tuple[Annotated[str, Field(min_length=1)], ...], BeforeValidator(_command), Field(min_length=1)
+    ]
+    within: ClockField = Duration(10, "m")
+
+
+class LimitFields(Values):
+    """The time limit of the whole gate (``time``), and the number of concurrent trials (``parallel``)."""
+
+    time: ClockField | None = None
+    parallel: Annotated[int, Field(ge=1, le=MAX_JOBS)] = 1
+
+
+class GateFields(Values):
+    """A release gate: scenarios, their trial counts and the pass criteria.
+
+    ``network`` is the default network file for scenarios that do not define a network.
+    """
+
+    seatrial: Literal[1]
+    gate: Annotated[str, Field(pattern=f"^{TITLE}$")]
+    about: str = ""
+    network: str | None = None
+    scenarios: Annotated[list[SeriesFields], Field(min_length=1)]
+    baseline: str | None = None
+    rules: Annotated[RuleFields, Field(alias="pass")] = RuleFields()
+    undisturbed: Annotated[int, Field(ge=0, le=MAX_GATE_TRIALS)] = 0
+    brief: bool = False
+    reset: ResetFields | None = None
+    limits: LimitFields = LimitFields()
+
+
+@dataclass(frozen=True)
+class LoadedGate:
+    """The result of reading a gate file: the gate or its problems, plus warnings."""
+
+    gate: Gate | None
+    problems: Sequence[Problem]
+    warnings: Sequence[str] = ()
+    scenarios: Mapping[str, Scenario] = field(default_factory=dict)
+    """The scenario of each series."""
+    missing: Sequence[Problem] = ()
+    """Requirements that this machine lacks; the machine that runs the gate may have them."""
+    told: Sequence[str] = ()
+    """The loader's notes on values that it looked up; see ``Loaded``."""
+
+
+def read_gate(path: Path, *, network: Path | None = None, survey: Discovery | None = None) -> LoadedGate:
+    """Read a gate file and its scenarios; ``network`` overrides every scenario's network.
+
+    Exceptions from ``survey`` propagate.
+    """
+    problems: list[Problem] = []
+    raw = read_file(path, str(path), problems)
+    if raw is None:
+        return LoadedGate(None, problems)
+    document = yaml_parser.read(raw, str(path))
+    report = Report(document.where, partial(typo_hint_at, document.data), document.problems)
+    if not isinstance(document.data, dict):
+        if not document.problems:
+            report.add(
+                (),
+                "a gate file must be a mapping with 'seatrial: 1', 'gate: NAME', 'scenarios: …', 'pass: …'",
+            )
+        return LoadedGate(None, report.found)
+    report_null_values(document.data, (), report)
+    fields = validate_model(GateFields, document.data, (), report, what="a gate")
+    if fields is None or report.found:
+        return LoadedGate(None, sort_problems(report.found, str(path)))
+    swapped = str(network.absolute()) if network else ""
+    reader = _Reader(path.parent, fields, document, report, survey, swapped)
+    series = reader.series()
+    told = tuple(dict.fromkeys(report.told))
+    _check_never(fields.rules.never, reader.scenarios, report)
+    if report.found:
+        return LoadedGate(None, sort_problems(report.found, str(path)), told=told)
+    limits, rules = fields.limits, fields.rules
+    gate = Gate(
+        name=fields.gate,
+        series=tuple(series),
+        rules=Rules(rules.held, rules.never, rules.inconclusive, rules.slower),
+        about=fields.about,
+        undisturbed=fields.undisturbed,
+        brief=fields.brief,
+        baseline=_baseline(path.parent, fields.baseline) if fields.baseline else "",
+        reset=_reset(fields.reset) if fields.reset else None,
+        time_s=limits.time.seconds() if limits.time else None,
+        parallel=limits.parallel,
+        network=swapped,
+        file=str(path.absolute()),
+        sha256=hashlib.sha256(raw).hexdigest(),
+        folder=str(path.parent.absolute()),
+    )
+    doubts = list(warnings(gate, reader.scenarios, has_network=bool(fields.network)))
+    return LoadedGate(gate, (), doubts, reader.scenarios, _missing(gate, report), told)
+
+
+def _path(folder: Path, name: str) -> str:
+    return str((folder / os.path.expanduser(name)).absolute())
+
+
+def _baseline(folder: Path, name: str) -> str:
+    """Resolve a baseline's path. ``last`` is a keyword unless such a path exists."""
+    place = _path(folder, name)
+    return LAST if name.lower() == LAST and not os.path.exists(place) else place
+
+
+def _reset(fields: ResetFields) -> Reset:
+    """Build the reset command, expanding ``~`` because it runs without a shell."""
+    return Reset(tuple(map(os.path.expanduser, fields.run)), fields.within.seconds())
+
+
+class _Reader:
+    """Reads the scenarios of a gate; each combination of scenario, network and values is checked."""
+
+    def __init__(
+        self,
+        folder: Path,
+        fields: GateFields,
+        document: yaml_parser.Document,
+        report: Report,
+        survey: Discovery | None,
+        network: str,
+    ) -> None:
+        self._network = network
+        self._folder, self._fields, self._document = folder, fields, document
+        self._report, self._survey = report, survey
+        self.scenarios: dict[str, Scenario] = {}
+
+    def series(self) -> list[Series]:
+        """Return all series, with sweeps expanded in the order of their values."""
+        out: list[Series] = []
+        total = 0
+        for index, item in enumerate(self._fields.scenarios):
+            loc: Loc = ("scenarios", index)
+            made = self._load_series(item, loc)
+            if made is None:
+                continue
+            scenario, plain_series = made
+            if item.sweep and not scenario.sweep:
+                self._report.add(
+                    (*loc, "sweep"),
+                    f"{item.file} has no 'sweep' section; add one, such as sweep: {{lasting: [10s, 30s]}}",
+                )
+            size = math.prod(map(len, scenario.sweep.values())) if item.sweep else 1
+            total += size * (item.times + self._fields.undisturbed)
+            if total > MAX_GATE_TRIALS:
+                self._report.add(
+                    ("scenarios",),
+                    f"the gate has more than {MAX_GATE_TRIALS} trials: lower 'times' or the sweep",
+                )
+                break
+            cells = expand_sweep(plain_series, scenario.sweep) if item.sweep else [plain_series]
+            for cell in cells:
+                if cell.name in self.scenarios:
+                    text = f"duplicate scenario name '{cell.name}': give this entry a unique 'name'"
+                    self._report.add(loc, text)
+                    break
+                self.scenarios[cell.name] = scenario
+                out.append(cell)
+        return out
+
+    def _load_series(self, item: SeriesFields, loc: Loc) -> tuple[Scenario, Series] | None:
+        file = _path(self._folder, item.file)
+        written = _raw_scenario(file)
+        network = item.network or ("" if "network" in written else self._fields.network)
+        there = self._network or (_path(self._folder, network) if network else "")
+        words = {name: self._format_argument(value, (*loc, "set", name)) for name, value in item.set.items()}
+        known = written.get("parameters")
+        known = known if isinstance(known, dict) else {}
+        params = {n: v for n, v in words.items() if n in known}
+        sets = {n: v for n, v in words.items() if n not in known}
+        loaded = load(
+            Path(file),
+            params=params,
+            sets=[f"{n}={v}" for n, v in sets.items()],
+            network=there or None,
+            file=file,
+            survey=self._survey,
+        )
+        self._report.told += loaded.told
+        if loaded.problems and words and load(Path(file), network=there or None, file=file).scenario:
+            self._report.add((*loc, "set"), f"{item.file}: {loaded.problems[0].message}")
+            return None
+        for found in loaded.problems:
+            if found.line:
+                self._report.found.append(found)
+            else:
+                self._report.add((*loc, "file"), f"{found.file}: {found.message}")
+        if loaded.scenario is None:
+            return None
+        scenario = loaded.scenario
+        series = Series(
+            item.name or scenario.name,
+            file,
+            item.times,
+            there,
+            params,
+            sets,
+            shares=shared_network(scenario.network),
+            ignores=tuple(
+                name for name in self._fields.rules.never if name not in checked_predicates(scenario)
+            ),
+            partial=tuple(name for name in self._fields.rules.never if name in windowed_predicates(scenario)),
+            has_faults=bool(scenario.timeline),
+        )
+        return scenario, series
+
+    def _format_argument(self, value: Any, loc: Loc) -> str:
+        """Format a value as a command-line argument."""
+        if isinstance(value, dict | list):
+            return json.dumps(value, ensure_ascii=False)
+        return self._document.words.get(loc) or format_scalar(value)
+
+
+def expand_sweep(series: Series, sweep: Mapping[str, Sequence[str]]) -> list[Series]:
+    """Return one series per combination of sweep values."""
+    out = []
+    for chosen in itertools.product(*sweep.values()):
+        values = dict(zip(sweep, chosen, strict=True))
+        name = " ".join([series.name, *(f"{n}={v}" for n, v in values.items())])
+        out.append(replace(series, name=name, params={**series.params, **values}, values=values))
+    return out
+
+
+def scenario_of(series: Series) -> Scenario | None:
+    """Load a series' scenario as it is now, without discovering nodes; None if it is invalid."""
+    sets = [f"{path}={value}" for path, value in series.sets.items()]
+    return load(Path(series.file), params=series.params, sets=sets, network=series.network or None).scenario
+
+
+def network_file_of(file: str) -> str:
+    """Return the network file that a scenario file names, or an empty string."""
+    name = _raw_scenario(file).get("network")
+    return _path(Path(file).parent, name) if isinstance(name, str) else ""
+
+
+def shared_network(network: Network) -> str:
+    """Return an identifier of an existing network, or "" if each trial starts its own."""
+    if driver_keys(network.driver).starts_nodes:
+        return ""
+    return " ".join([network.driver, *(f"{k}={v}" for k, v in sorted(network.place.items()) if k != "agent")])
+
+
+def _raw_scenario(file: str) -> Mapping[str, Any]:
+    """Parse a scenario without validation; empty if unreadable, which loading reports later."""
+    unread: list[Problem] = []
+    raw = read_file(Path(file), file, unread)
+    data = yaml_parser.read(raw, file).data if raw is not None else None
+    return data if isinstance(data, dict) else {}
+
+
+def _check_never(names: Sequence[str], scenarios: Mapping[str, Scenario], report: Report) -> None:
+    catalogue = runner.predicates.predicate.catalogue()
+    for index, name in enumerate(names):
+        loc: Loc = ("pass", "never", index)
+        if name not in catalogue:
+            report.add(loc, f"unknown predicate '{name}'{nearest_or_all(name, catalogue)}")
+        elif scenarios and not any(name in checked_predicates(s) for s in scenarios.values()):
+            text = (
+                f"no scenario checks '{name}', so a violation would go undetected: "
+                f"add {{always: {{{name}: …}}}} to one"
+            )
+            report.add(loc, text)
+
+
+def _missing(gate: Gate, report: Report) -> list[Problem]:
+    """Return a problem if the reset command is needed but cannot run on this machine."""
+    if gate.reset is None or not any(s.shares for s in gate.series):
+        return []
+    if why := network_reset.missing(gate.reset, gate.folder):
+        report.add(("reset", "run"), why)
+    return report.found

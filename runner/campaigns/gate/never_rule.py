@@ -1,0 +1,125 @@
+"""What one trial shows about the predicates of a gate's ``never`` rule."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from functools import lru_cache
+
+from runner.input_files import read_bytes
+from runner.judge.expressions import is_irreversible
+from runner.judge.judge import judge
+from runner.records.journal import JournalError, Reader
+from runner.records.run_directory import RunDirectory
+from runner.records.verdict import Verdict
+from runner.scenario import yaml_parser
+from runner.scenario.loader import load
+from runner.scenario.model import All, Expectation, Named, Not, Scenario, That
+
+_INVARIANTS = frozenset({"no_conflict", "never_back", "no_crash", "log"})
+"""Predicates that forbid an event. Others, such as ``agree``, may rightly fail outside their windows."""
+
+
+def checked_predicates(scenario: Scenario) -> set[str]:
+    """Return the names of the predicates in a scenario's expectations."""
+    return {p.predicate.name for e in scenario.expect for p in parts_of(e.that)}
+
+
+def parts_of(that: That) -> list[Named]:
+    """Return the named predicates in a condition."""
+    if isinstance(that, All):
+        return [p for part in that.parts for p in parts_of(part)]
+    if isinstance(that, Not):
+        return parts_of(that.inner)
+    return [that] if isinstance(that, Named) else []
+
+
+def windowed_predicates(scenario: Scenario) -> set[str]:
+    """Return the predicates that ``never`` can check only within the windows of their expectations."""
+    return checked_predicates(scenario) - _always(scenario) - {name for name, _ in _as_invariants(scenario)}
+
+
+def _always(scenario: Scenario) -> set[str]:
+    return {p.predicate.name for e in scenario.expect if e.phase == "always" for p in parts_of(e.that)}
+
+
+def _as_invariants(scenario: Scenario) -> Iterator[tuple[str, Expectation]]:
+    """Yield an ``always`` expectation for each invariant that the scenario checks only in a window."""
+    wanted = _INVARIANTS - _always(scenario)
+    for e in scenario.expect:
+        for member in filter(is_irreversible, _members(e.that)):
+            for name in {part.predicate.name for part in parts_of(member)} & wanted:
+                yield name, Expectation(name, "always", member, missing=e.missing)
+
+
+def examine(
+    run: RunDirectory, verdict: Verdict, never: Sequence[str], *, complete: bool
+) -> tuple[tuple[str, ...], tuple[str, ...]]:
+    """Return the predicates that the trial violated, and those that it cannot vouch for.
+
+    Only a ``complete`` trial, which ran to the end of its plan, vouches for a predicate that it checks.
+    """
+    if not never:
+        return (), ()
+    # Earlier versions let any held trial vouch; only a violation overturns their result.
+    vouches = verdict.verdict == "held" and not run.inputs.exists()
+    complete = complete or verdict.verdict == "held"
+    try:
+        found = set(_results(stored_scenario(read_bytes(run.scenario)), run, verdict, never))
+    except (OSError, ValueError, JournalError):
+        return (), () if vouches else tuple(never)
+    broken = {name for name, result in found if result == "violated"}
+    unchecked = {name for name, result in found if result != "held" or not complete} - broken
+    return tuple(sorted(broken)), () if vouches else tuple(sorted(unchecked))
+
+
+@lru_cache(maxsize=8)
+def stored_scenario(text: bytes) -> Scenario:
+    """Load a run's ``scenario.yaml`` without reading any other file. Raises ValueError."""
+    data = yaml_parser.read(text, "scenario.yaml").data
+    if not isinstance(data, dict) or not isinstance(data.get("network"), dict):
+        raise ValueError("scenario.yaml has no inline network definition")
+    loaded = load(text, file="scenario.yaml")
+    if loaded.scenario is None:
+        raise ValueError(str(loaded.problems[0]))
+    return loaded.scenario
+
+
+def _results(
+    scenario: Scenario, run: RunDirectory, verdict: Verdict, never: Sequence[str]
+) -> Iterator[tuple[str, str]]:
+    """Yield each predicate with its results. Members of a list that did not hold are judged separately."""
+    widened = [expectation for name, expectation in _as_invariants(scenario) if name in never]
+    separate = [replace(e, name=f"{e.name} {number}") for number, e in enumerate(widened)]
+    names = {e.name for e in scenario.expect}
+    for expectation in () if verdict.verdict == "held" else scenario.expect:
+        if verdict.undisturbed and expectation.phase == "during":
+            continue
+        stored = _expectation_results(verdict, expectation.name, names)
+        members = _members(expectation.that)
+        for member in members:
+            for name in {part.predicate.name for part in parts_of(member)} & set(never):
+                if len(members) == 1 or stored == {"held"}:
+                    yield from ((name, result) for result in stored)
+                else:
+                    separate.append(replace(expectation, name=f"{name} {len(separate)}", that=member))
+    if separate:
+        judged = judge(replace(scenario, expect=(*scenario.expect, *separate)), Reader(run.journal))
+        for one in separate:
+            yield from (
+                (one.name.split()[0], result) for result in _expectation_results(judged, one.name, names)
+            )
+
+
+def _expectation_results(verdict: Verdict, name: str, names: set[str]) -> set[str]:
+    """Return the results of an expectation; each occurrence of a repeated step is ``NAME (STEP)``."""
+    return {
+        e.verdict
+        for e in verdict.expectations
+        if e.name == name or (e.name.startswith(f"{name} (") and e.name not in names)
+    } or {"unknown"}
+
+
+def _members(that: That) -> list[That]:
+    """Flatten a list. A negation stays whole: ``not: {log: …}`` is violated when the line appears."""
+    return [m for part in that.parts for m in _members(part)] if isinstance(that, All) else [that]

@@ -1,0 +1,62 @@
+"""Resolves the state, network and baseline of a new or resumed gate. Errors are ``SetupError``."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import replace
+from pathlib import Path
+
+from runner.campaigns.errors import SetupError
+from runner.campaigns.gate import baselines, state
+from runner.campaigns.gate.folder import FILE, GateFolderError
+from runner.campaigns.gate.gate_file import LAST
+from runner.campaigns.gate.state import GateState
+from runner.campaigns.model import Baseline, Gate
+
+
+def load_resumed(file: Path) -> tuple[Path | None, GateState | None]:
+    """Return the folder and state of the gate to resume; None for a gate file."""
+    if not (file.is_dir() or file.name == FILE):
+        return None, None
+    path = file if file.is_dir() else file.parent
+    try:
+        return path, state.load(path)
+    except GateFolderError as error:
+        raise SetupError(str(error)) from error
+
+
+def resumed_network(stored: Gate, given: Path | None) -> Path | None:
+    """Return the network file that a resumed gate began with, which cannot change."""
+    if given and given.resolve() != Path(stored.network).resolve():
+        raise SetupError(f"--network {given}: a gate resumes on the network it began with; start a new gate")
+    return Path(stored.network) if stored.network else None
+
+
+def choose_baseline(
+    named: str,
+    gate: Gate,
+    out: Path,
+    own: Path | None,
+    stored: GateState | None,
+    *,
+    note: Callable[[str], None],
+) -> tuple[Gate, Baseline | None]:
+    """Resolve the baseline. A resumed gate keeps the one it began with, so a retry cannot drop it."""
+    if stored and stored.baseline:
+        if named.lower() == baselines.NONE:
+            raise SetupError(f"--baseline {named}: this gate began with a baseline; start a new gate")
+        if named.lower() in ("", LAST):
+            if stored.baseline.regressed is None:
+                return replace(gate, baseline=stored.gate.baseline), stored.baseline
+            named = stored.gate.baseline
+    named = named or ("" if stored else gate.baseline)
+    try:
+        place = baselines.locate(named, gate, own.absolute().parent if own else out, own)
+        found = baselines.read(place) if place else None
+    except GateFolderError as error:
+        raise SetupError(str(error)) from error
+    if place is None and named.lower() == LAST:
+        note(f"{out}: no baseline: gate '{gate.name}' has no earlier 'launch' decision")
+    for warning in baselines.warnings(gate, found):
+        note(f"warning: {warning}")
+    return replace(gate, baseline=str(place.absolute()) if place else ""), found

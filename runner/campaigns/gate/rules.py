@@ -1,0 +1,215 @@
+"""The rules of a gate. Each returns its evidence, from which ``Rule.status`` alone derives a status. Pure."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Sequence
+from dataclasses import dataclass, field, replace
+from itertools import combinations
+from typing import Literal
+
+from runner.campaigns.gate.tally import Tally, incomparable, short_list
+from runner.campaigns.gate.warnings import BRIEF, partly_checked, without_faults
+from runner.campaigns.model import Baseline, Gate, Result
+from runner.campaigns.statistics import MIN_TRIALS, SIGNIFICANCE_LEVEL, Comparison
+from runner.campaigns.trial_identity import Identity, conflicts, differences
+from runner.reports.formatting import count
+
+Status = Literal["passed", "failed", "not evaluated", "not applicable"]
+INPUTS, RECORDS, SLOWER = "inputs", "records", "slower"
+TEST = "one-sided Mann–Whitney U test"
+NO_BASELINE = "no baseline: recovery times were NOT compared, so 'slower' was not applied"
+
+
+@dataclass
+class Rule:
+    """The evidence about one rule: against it, missing, and for it. ``notes`` decide nothing."""
+
+    name: str
+    failures: list[str] = field(default_factory=list)
+    gaps: list[str] = field(default_factory=list)
+    support: list[str] = field(default_factory=list)
+    notes: list[str] = field(default_factory=list)
+    applies: bool = True
+    caveats: list[str] = field(default_factory=list)
+    """What was not tested. A launch repeats these directly below the decision."""
+
+    @property
+    def status(self) -> Status:
+        """The rule's status. Passing needs positive evidence and no gap."""
+        if not self.applies:
+            return "not applicable"
+        if self.failures:
+            return "failed"
+        return "passed" if self.support and not self.gaps else "not evaluated"
+
+    @property
+    def evidence(self) -> list[str]:
+        """The statements that explain the status."""
+        return [*(self.failures or self.gaps or self.support), *self.notes, *self.caveats] or [
+            "no conclusive trial"
+        ]
+
+
+def held(gate: Gate, tallies: Sequence[Tally], results: Sequence[Result]) -> Rule:
+    """Check that enough trials of each series held."""
+    rule = Rule("held", caveats=without_faults(gate.series))
+    if brief := sum(r.held and r.ended == "decided" for r in results):
+        rule.caveats.append(f"'brief' ended {count(brief, 'trial')} early: {BRIEF}")
+    for t in tallies:
+        name, conclusive, may = t.series.name, t.held + t.violated, gate.rules.allowed_failures(t.wanted)
+        if t.passes is None:
+            rule.gaps.append(_incomplete(t))
+        elif t.passes:
+            rule.support.append(f"{name}: {t.held} of {conclusive} trials held, {t.wanted - may} required")
+        else:
+            rule.failures.append(f"{name}: {t.violated} of {conclusive} trials violated, {may} allowed")
+    return rule
+
+
+def undisturbed(gate: Gate, tallies: Sequence[Tally]) -> Rule:
+    """Check that every control trial, which has no faults, held."""
+    rule = Rule("undisturbed")
+    for t in tallies:
+        name, (good, bad) = t.series.name, t.undisturbed
+        if bad:
+            rule.failures.append(f"{name}: {bad} of {good + bad} trials without any fault violated")
+        text = f"{name}: {good} of {gate.undisturbed} trials without faults held"
+        (rule.gaps if good < gate.undisturbed else rule.support).append(text)
+    return rule
+
+
+def never(name: str, tallies: Sequence[Tally], results: Sequence[Result]) -> Rule:
+    """Check that no trial violated a predicate, and that every conclusive trial checked it to its end."""
+    rule = Rule(f"never {name}", caveats=partly_checked(name, (t.series for t in tallies)))
+    if broken := [str(r.trial) for r in results if name in r.broken]:
+        rule.failures.append(f"'{name}' must never be violated, and was in {short_list(broken)}")
+    blind = [t.series.name for t in tallies if name in t.series.ignores]
+    counted = [r for r in results if r.counts and r.trial.series not in blind]
+    if unchecked := [str(r.trial) for r in counted if name in r.unchecked]:
+        rule.gaps.append(
+            f"{short_list(unchecked)} did not fully check '{name}': ended early or had observation gaps"
+        )
+    rule.gaps += [_incomplete(t) for t in tallies if not t.is_complete]
+    if counted:
+        rule.support.append(f"no violation in {count(len(counted), 'trial')}")
+    if brief := sum(r.ended == "decided" for r in counted):
+        rule.notes.append(f"an earlier version of Seatrial ended {count(brief, 'trial')} early ('brief')")
+    if blind:
+        rule.notes.append(f"not checked by {short_list(blind)}")
+    return rule
+
+
+def inconclusive(gate: Gate, results: Sequence[Result]) -> Rule:
+    """Check that few trials were inconclusive. More are a lack of evidence, not a defect of the release."""
+    found = [r for r in results if not r.counts and not r.unwell]
+    may = gate.rules.allowed_inconclusive(gate.trials())
+    text = f"{count(len(found), 'trial was', 'trials were')} inconclusive, {may} allowed"
+    if len(found) <= may:
+        return Rule("inconclusive", support=[text])
+    return Rule("inconclusive", gaps=[f"{text}; {found[0].trial}: {'; '.join(found[0].reasons[:1])}"])
+
+
+def slower(limit: float, tallies: Sequence[Tally], baseline: Baseline | None) -> Rule:
+    """Check every recovery time against the baseline; ``limit`` is the allowed increase as a fraction."""
+    if baseline is None:
+        return Rule(SLOWER, caveats=[NO_BASELINE], applies=False)
+    rule = Rule(
+        SLOWER, notes=[f"baseline {baseline.name}, limit +{limit:.0%}, {TEST} at p < {SIGNIFICANCE_LEVEL}"]
+    )
+    if baseline.regressed is not None:
+        text = "as recorded by an earlier version of Seatrial, which kept no copy of the baseline"
+        (rule.failures if baseline.regressed else rule.support).append(text)
+        return rule
+    for t in tallies:
+        if why := incomparable(baseline, t.series.name, t.identity):
+            rule.gaps.append(f"{t.series.name}: {why}")
+        elif not t.is_complete:
+            rule.gaps.append(_incomplete(t))
+        else:
+            _compare(t, baseline, rule)
+    if not (rule.failures or rule.gaps or rule.support):
+        rule.gaps.append("no recovery time to compare with the baseline: add an 'after' expectation")
+    before = baseline.identities
+    changes = [
+        text
+        for t in tallies
+        if t.comparisons
+        for text in differences(before.get(t.series.name, Identity()), t.identity)
+    ]
+    if any(t.comparisons for t in tallies):
+        rule.notes.append(f"changed since the baseline: {short_list([*dict.fromkeys(changes)]) or 'nothing'}")
+    return rule
+
+
+def _compare(t: Tally, baseline: Baseline, rule: Rule) -> None:
+    before = baseline.recoveries[t.series.name]
+    for name in {**t.recoveries, **before}:
+        found, label = t.comparisons.get(name), f"{t.series.name}: {name}"
+        if found is None or not found.has_enough_trials:
+            sizes = f"{len(t.recoveries.get(name, ()))} now, {len(before.get(name, ()))} in the baseline"
+            rule.gaps.append(f"{label}: too few trials to compare ({sizes}; each side needs {MIN_TRIALS})")
+        elif math.isinf(found.before_s):
+            rule.gaps.append(f"{label}: the baseline has no median, because it usually missed the deadline")
+        else:
+            (rule.failures if found.is_slower else rule.support).append(f"{label}: {_effect(found)}")
+
+
+def _effect(found: Comparison) -> str:
+    now = "misses the deadline" if math.isinf(found.now_s) else f"recovers in {found.now_s:.1f} s"
+    size = f"{found.now_s - found.before_s:+.1f} s, " if math.isfinite(found.now_s) else ""
+    size += f"{found.ratio - 1:+.0%}, " if math.isfinite(found.ratio) else ""
+    return (
+        f"{now}, baseline {found.before_s:.1f} s ({size}p = {found.chance:.2g}, "
+        f"medians of {found.trials[0]} and {found.trials[1]} trials)"
+    )
+
+
+def inputs(tallies: Sequence[Tally], results: Sequence[Result]) -> Rule:
+    """Check that all conclusive trials ran one release, and those of a series one scenario."""
+    rule = Rule(INPUTS)
+    reference = {t.series.name: t.identity for t in tallies}
+    counted = [r for r in results if r.counts and r.trial.series in reference]
+    for r in counted:
+        expected, own = reference[r.trial.series], r.identity
+        if r.failed_start and set(own.programs) <= set(expected.programs):
+            own = replace(own, programs=())  # some nodes never ran
+        if found := differences(expected, own):
+            rule.gaps.append(
+                f"{r.trial} ran with other inputs than the scenario's other trials: {short_list(found)}"
+            )
+        if found := [name for name, file in (r.identity.files or {}).items() if file.replaced]:
+            rule.gaps.append(f"{short_list(found)} changed while {r.trial} ran")
+    # The cells of a sweep mostly have equal files and programs; one of each kind is enough.
+    kinds = {(t.series.shares, t.identity.contents()): t for t in tallies}
+    for one, other in combinations(kinds.values(), 2):
+        if one.series.shares == other.series.shares and (found := conflicts(one.identity, other.identity)):
+            names = f"{one.series.name} and {other.series.name}"
+            rule.gaps.append(f"{names} ran with different inputs: {short_list(found)}")
+    unknown = [r for r in counted if r.held and not r.identity.programs]
+    if missing := [str(r.trial) for r in unknown if r.identity.files is not None]:
+        rule.gaps.append(f"the node programs of {short_list(missing)} could not be identified")
+    if blind := [name for name, identity in reference.items() if identity.is_interpreter_only()]:
+        rule.applies = bool(rule.gaps)
+        rule.caveats.append(
+            f"only an interpreter was identified in {short_list(blind)}: "
+            f"changes to installed node code are NOT "
+            "detected; name its script or folder in the node command"
+        )
+    elif counted:
+        programs = sorted({str(p) for identity in reference.values() for p in identity.programs})
+        release = ", ".join(programs) or "programs not recorded"
+        rule.support.append(f"unchanged in {count(len(counted), 'trial')}: {release}")
+    return rule
+
+
+def records(gate: Gate, results: Sequence[Result], problems: Sequence[str]) -> Rule:
+    """Check that every started trial is accounted for."""
+    names = {series.name for series in gate.series}
+    strays = [r.run for r in results if r.trial.series not in names and r.outcome == "violated"]
+    gaps = [*problems, *(f"run {run} was violated, but is not counted for any scenario" for run in strays)]
+    return Rule(RECORDS, gaps=gaps, support=["every started trial is accounted for"])
+
+
+def _incomplete(t: Tally) -> str:
+    return f"{t.series.name}: only {t.held + t.violated} of {t.wanted} trials are conclusive"

@@ -1,0 +1,106 @@
+"""The state of a stored gate, derived from its definition and its trial folders.
+
+``definition.json`` holds the gate file's rules and a copy of the baseline's figures. ``gate.json`` is a
+cache; it stands in for the definition and the trial records only in folders of earlier versions.
+"""
+
+from __future__ import annotations
+
+import json
+import math
+from collections.abc import Mapping
+from contextlib import suppress
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+from runner.campaigns.gate import folder
+from runner.campaigns.gate.decision import Decision, decide
+from runner.campaigns.gate.folder import GateFolderError, StoredGate
+from runner.campaigns.history import History, read_history
+from runner.campaigns.model import Baseline, Gate
+from runner.campaigns.trial_identity import Identity
+from runner.records.run_directory import RunDirectory
+
+DEFINITION = "definition.json"
+REPLACED = ".definition-{}.json"
+"""A definition that a resume replaced, for example to add a baseline. Existing evidence may refer to it."""
+
+
+@dataclass(frozen=True)
+class GateState:
+    """A stored gate with its derived decision. ``cache`` is its ``gate.json``, if that can be read."""
+
+    gate: Gate
+    baseline: Baseline | None
+    history: History
+    decision: Decision
+    cache: StoredGate | None
+
+    def to_json(self) -> dict[str, Any]:
+        """Return the content that ``gate.json`` should have."""
+        cache, decision = self.cache, self.decision
+        is_over = decision.is_settled if cache is None else cache.is_over
+        ended_by = cache.ended_by if cache else ""
+        return folder.to_json(self.gate, decision, self.history.results, is_over=is_over, ended_by=ended_by)
+
+
+def is_gate(path: Path) -> bool:
+    """Return whether a folder belongs to a gate."""
+    return (path / DEFINITION).is_file() or (path / folder.FILE).is_file()
+
+
+def decision_of(gate: Gate, history: History, baseline: Baseline | None) -> Decision:
+    """Decide on a history. Running, resuming, ``report``, ``summary`` and ``verify`` all come here."""
+    return decide(gate, history.results, baseline, problems=history.problems, interrupted=history.interrupted)
+
+
+def load(path: Path) -> GateState:
+    """Derive the state of the gate in a folder. Raises GateFolderError."""
+    cache = None
+    if (path / DEFINITION).exists():
+        with folder.open_json(path / DEFINITION) as data:
+            gate, baseline = folder.gate_of(data), _baseline_of(data["compared_with"])
+        with suppress(GateFolderError):
+            cache = folder.read(path)
+    else:
+        cache = folder.read(path)
+        gate = cache.gate
+        baseline = Baseline(Path(gate.baseline).name, regressed=cache.slower) if gate.baseline else None
+    history = read_history(path, never=gate.rules.never, listed=cache.results if cache else ())
+    return GateState(gate, baseline, history, decision_of(gate, history, baseline), cache)
+
+
+def define(path: Path, gate: Gate, baseline: Baseline | None) -> None:
+    """Write ``definition.json``. Raises DirectoryError."""
+    data = {**folder.definition(gate), "compared_with": baseline and _baseline_json(baseline)}
+    text = previous = json.dumps(data, indent=2, allow_nan=False) + "\n"
+    with suppress(OSError, ValueError):
+        previous = (path / DEFINITION).read_text()
+    if previous != text:
+        number = len(list(path.glob(REPLACED.format("*")))) + 1
+        RunDirectory(path).write(path / REPLACED.format(number), previous)
+    RunDirectory(path).write(path / DEFINITION, text)
+
+
+def _baseline_json(baseline: Baseline) -> dict[str, Any]:
+    return {
+        "name": baseline.name,
+        "problem": baseline.problem,
+        "recoveries": {
+            series: {name: [None if math.isinf(t) else t for t in times] for name, times in own.items()}
+            for series, own in baseline.recoveries.items()
+        },
+        "inputs": {series: identity.to_json() for series, identity in baseline.identities.items()},
+    }
+
+
+def _baseline_of(data: Mapping[str, Any] | None) -> Baseline | None:
+    if data is None:
+        return None
+    recoveries = {
+        series: {name: [math.inf if t is None else float(t) for t in times] for name, times in own.items()}
+        for series, own in data["recoveries"].items()
+    }
+    identities = {series: Identity.from_json(one) for series, one in data["inputs"].items()}
+    return Baseline(str(data["name"]), recoveries, identities, str(data["problem"]))

@@ -1,0 +1,111 @@
+"""Count the trials of one series, and compare their recovery times with a baseline. Pure."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+
+from runner.campaigns.model import Baseline, Gate, Result, Series
+from runner.campaigns.statistics import Comparison, compare, wilson_interval
+from runner.campaigns.trial_identity import Identity, differences, with_outputs
+
+
+@dataclass(frozen=True)
+class Tally:
+    """The results of one series. ``passes`` is None while the ``held`` rule can still go either way."""
+
+    series: Series
+    held: int
+    violated: int
+    inconclusive: int
+    unwell: int
+    wanted: int
+    passes: bool | None
+    share: tuple[float, float]
+    """The 95% confidence interval of the fraction of trials that hold."""
+    undisturbed: tuple[int, int] = (0, 0)
+    """Trials without faults: held, violated."""
+    recoveries: Mapping[str, Sequence[float]] = field(default_factory=dict)
+    comparisons: Mapping[str, Comparison] = field(default_factory=dict)
+    exact_s: float = 0.0
+    """The sampling interval, which is the resolution of recovery times."""
+    identity: Identity = field(default_factory=Identity)
+
+    @property
+    def is_complete(self) -> bool:
+        """Whether the required number of trials was conclusive."""
+        return self.held + self.violated >= self.wanted
+
+    @property
+    def is_flaky(self) -> bool:
+        """Whether some trials held and others were violated."""
+        return bool(self.held and self.violated)
+
+
+def tally(gate: Gate, series: Series, own: Sequence[Result], baseline: Baseline | None) -> Tally:
+    """Count the results of a series."""
+    faulted = [r for r in own if not r.trial.undisturbed]
+    controls = [r for r in own if r.trial.undisturbed]
+    held = sum(r.held for r in faulted)
+    violated = sum(r.counts and not r.held for r in faulted)
+    may_fail = gate.rules.allowed_failures(series.times)
+    recoveries, identity = recoveries_of(faulted), identity_of(own)
+    exact_s = max((r.sampled_s for r in faulted if r.counts), default=0.0)
+    slower = math.inf if gate.rules.slower is None else gate.rules.slower
+    before: Mapping[str, Sequence[float]] = {}
+    if baseline and not incomparable(baseline, series.name, identity):
+        before = baseline.recoveries[series.name]
+    return Tally(
+        series,
+        held,
+        violated,
+        sum(not r.counts and not r.unwell for r in faulted),
+        sum(r.unwell for r in own),
+        series.times,
+        False if violated > may_fail else True if held >= series.times - may_fail else None,
+        wilson_interval(held, held + violated),
+        (sum(r.held for r in controls), sum(r.counts and not r.held for r in controls)),
+        recoveries,
+        {
+            name: compare(times, before[name], slower=slower, exact_s=exact_s)
+            for name, times in recoveries.items()
+            if before.get(name)
+        },
+        exact_s,
+        identity,
+    )
+
+
+def recoveries_of(results: Sequence[Result]) -> dict[str, list[float]]:
+    """Return each expectation's recovery times in seconds; infinity for a missed deadline.
+
+    Inconclusive trials are left out: a fault that had no effect looks like an instant recovery.
+    """
+    out: dict[str, list[float]] = {}
+    for result in (r for r in results if r.counts and not r.trial.undisturbed):
+        for name, recovery in result.recoveries.items():
+            out.setdefault(name, []).append(math.inf if recovery.seconds is None else recovery.seconds)
+    return out
+
+
+def identity_of(results: Sequence[Result]) -> Identity:
+    """Return the first of the most complete identities among the conclusive trials."""
+    found = [r.identity for r in results if r.counts and not r.failed_start]
+    first = max(found, key=lambda i: (bool(i.programs), i.files is not None), default=Identity())
+    return with_outputs(first, [r.identity for r in results if r.counts or r.began])
+
+
+def incomparable(baseline: Baseline, series: str, identity: Identity) -> str:
+    """Return why a series cannot be compared with the baseline, or an empty string."""
+    if baseline.problem:
+        return baseline.problem
+    if series not in baseline.recoveries:
+        return "the baseline has no scenario of this name"
+    found = differences(baseline.identities.get(series, Identity()), identity, ignore_release=True)
+    return f"the baseline differs in more than the release: {short_list(found)}" if found else ""
+
+
+def short_list(items: Sequence[str]) -> str:
+    """Join the first three items, and count the rest."""
+    return ", ".join(items[:3]) + (f" and {len(items) - 3} more" if len(items) > 3 else "")

@@ -1,0 +1,52 @@
+"""Warnings about a valid gate file whose author may expect something else. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+
+from runner.campaigns.gate.tally import short_list
+from runner.campaigns.model import Gate, Series
+from runner.campaigns.statistics import MIN_TRIALS
+from runner.scenario.model import Scenario
+
+BRIEF = "recovery windows are NOT watched to their end, so a relapse can be missed"
+
+
+def without_faults(series: Iterable[Series]) -> list[str]:
+    """Return a warning if any of the series has an empty timeline."""
+    names = [s.name for s in series if not s.has_faults]
+    return [f"no fault is injected in {short_list(names)}"] if names else []
+
+
+def partly_checked(predicate: str, series: Iterable[Series]) -> list[str]:
+    """Return a warning if a ``never`` predicate does not cover whole trials."""
+    names = [s.name for s in series if predicate in s.partial]
+    return [f"'{predicate}' is checked only in part of each trial of {short_list(names)}"] if names else []
+
+
+def warnings(gate: Gate, scenarios: Mapping[str, Scenario], *, has_network: bool) -> Iterator[str]:
+    """Yield the warnings; ``scenarios`` by series. ``has_network``: the file has a ``network`` key."""
+    if has_network and not any(s.network for s in gate.series):
+        yield "'network' is not used: each scenario names its own (--network FILE replaces them all)"
+    if gate.reset and not any(s.shares for s in gate.series):
+        yield "'reset' is not used: each trial starts a network of its own"
+    for name in gate.rules.never:
+        if blind := [s.name for s in gate.series if name in s.ignores]:
+            yield f"'never' predicate '{name}' is not checked by {', '.join(blind)}"
+        yield from partly_checked(name, gate.series)
+    yield from without_faults(gate.series)
+    if gate.brief and any(set(gate.rules.never) <= set(s.ignores) for s in gate.series):
+        yield f"with 'brief', {BRIEF}"
+    if gate.brief and (full := [s.name for s in gate.series if set(gate.rules.never) - set(s.ignores)]):
+        yield f"'brief' is not used for {short_list(full)}: the 'never' rule needs full-length trials"
+    if gate.rules.slower is None:
+        return
+    timed = [s for s in gate.series if any(e.phase == "after" for e in scenarios[s.name].expect)]
+    outcome = "with a baseline, the gate cannot launch"
+    if not timed:
+        yield f"'slower' has no recovery time to compare: {outcome}. Add an 'after' expectation"
+    if few := [s.name for s in timed if s.times < MIN_TRIALS]:
+        yield (
+            f"'slower' has too few trials of {short_list(few)}: "
+            f"{outcome}. Set 'times' to {MIN_TRIALS} or more"
+        )

@@ -1,0 +1,140 @@
+"""Derive the results of a campaign from its trial records and run folders."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass, field, replace
+from pathlib import Path
+
+from runner.campaigns import trial_identity, trial_records
+from runner.campaigns.model import GateTrial, Result
+from runner.campaigns.trial_records import TRIALS, Attempt, TrialExit
+from runner.campaigns.trial_results import read_result
+from runner.records.exit_codes import ABORTED
+
+LOST = "the trial was started but left no verdict: it was killed, or is still running"
+
+
+@dataclass(frozen=True)
+class Entry:
+    """A started trial and what its folder shows. ``problem``: why the folder cannot be trusted."""
+
+    attempt: Attempt
+    result: Result
+    problem: str = ""
+
+    @property
+    def is_interrupted(self) -> bool:
+        """Whether the trial stopped with its campaign before it showed anything. It is then run again."""
+        ending = self.attempt.ending
+        stopped = ending.cancelled if ending else self.result.ended == "interrupt"
+        return stopped and not self.result.counts and self.result.exit_code == ABORTED
+
+
+@dataclass
+class History:
+    """Every trial of a campaign by sequence number, and the problems of its folder as a whole."""
+
+    entries: dict[int, Entry] = field(default_factory=dict)
+    damage: list[str] = field(default_factory=list)
+
+    @property
+    def problems(self) -> list[str]:
+        """Why some trial is not accounted for."""
+        return [*self.damage, *(entry.problem for entry in self.entries.values() if entry.problem)]
+
+    @property
+    def interrupted(self) -> list[Result]:
+        """The trials that were stopped with the campaign, and do not count."""
+        return [entry.result for _, entry in sorted(self.entries.items()) if entry.is_interrupted]
+
+    @property
+    def results(self) -> list[Result]:
+        """All other trials, in the order of starting.
+
+        A trial that finds an existing network unhealthy blames its predecessor there, unless that one was
+        broken off. Without a predecessor it is an ordinary inconclusive trial.
+        """
+        found: dict[int, Result] = {}
+        last: dict[str, int] = {}
+        for sequence, entry in sorted(self.entries.items()):
+            found[sequence], network = entry.result, entry.attempt.network
+            if network and entry.result.unwell and not entry.is_interrupted:
+                previous = self.entries[last[network]].result if network in last else None
+                if previous is None:
+                    found[sequence] = replace(entry.result, unwell=False)
+                elif not previous.unwell and previous.exit_code != ABORTED:
+                    found[last[network]] = replace(previous, left_unwell=True)
+            if not entry.is_interrupted or entry.result.began:
+                last[network] = sequence
+        return [result for sequence, result in found.items() if not self.entries[sequence].is_interrupted]
+
+
+def read_history(campaign: Path, *, never: Sequence[str] = (), listed: Sequence[Result] = ()) -> History:
+    """Read a gate's or sweep's folder. ``listed`` stands in for the records that old folders lack."""
+    has_records = (campaign / trial_records.FOLDER).is_dir()
+    records, damage = trial_records.read(campaign)
+    if not has_records:
+        records = [
+            trial_records.from_legacy_result(number, result) for number, result in enumerate(listed, 1)
+        ]
+    damage += unrecorded(campaign, listed)
+    known = {record.run for record in records}
+    for run in sorted(p.name for p in (campaign / TRIALS).glob("*/") if p.name not in known):
+        trial = GateTrial(run, 1)
+        result = read_result(trial, campaign / TRIALS / run)
+        if has_records:
+            damage.append(f"{TRIALS}/{run} ({result.outcome}) has no record in {trial_records.FOLDER}/")
+        else:  # earlier versions did not list the trials that were running when they stopped
+            ending = TrialExit(ABORTED, result.outcome, cancelled=True)
+            records.append(Attempt(len(records) + 1, trial, run, ending=ending, imported=(False, False)))
+    return History({record.sequence: read_entry(campaign, record, never) for record in records}, damage)
+
+
+def unrecorded(campaign: Path, listed: Sequence[Result]) -> list[str]:
+    """Describe the trials that the campaign's last result lists, but whose records are gone."""
+    if not listed or not (campaign / trial_records.FOLDER).is_dir():
+        return []
+    known = {record.trial for record in trial_records.read(campaign)[0]}
+    return [f"the record of {r.trial} ({r.outcome}) is missing" for r in listed if r.trial not in known]
+
+
+def read_entry(campaign: Path, attempt: Attempt, never: Sequence[str]) -> Entry:
+    """Read the run folder of a started trial, and check it against the trial's record."""
+    ending, folder = attempt.ending, campaign / TRIALS / attempt.run
+    message = (ending.message if ending else "") or LOST
+    is_inside = attempt.run not in ("", ".", "..") and "/" not in attempt.run and not folder.is_symlink()
+    if is_inside and folder.is_dir():
+        result = read_result(attempt.trial, folder, never=never, message=message)
+        result = replace(result, identity=trial_identity.of_run(folder))
+    else:
+        result = Result(attempt.trial, "", "inconclusive", ABORTED, (message,), unchecked=tuple(never))
+    problem = ""
+    if ending:
+        problem = _mismatch(attempt, ending, result)
+        result = replace(
+            result,
+            outcome="violated" if ending.outcome == "violated" else result.outcome,
+            exit_code=ending.exit_code,
+            failed_start=result.failed_start or ending.nodes_missing,
+            broken=tuple(sorted({*result.broken, *ending.broken})),
+        )
+    return Entry(attempt, _on_its_network(attempt, result), problem)
+
+
+def _mismatch(attempt: Attempt, ending: TrialExit, result: Result) -> str:
+    if ending.outcome == result.outcome or (ending.outcome, result.outcome) == ("inconclusive", "violated"):
+        is_edited = ending.edited and result.counts
+        return f"{ending.edited[0]} changed while {attempt.trial} ran" if is_edited else ""
+    state = f"is now {result.outcome}" if result.run else "is missing"
+    return f"{attempt.trial} was recorded as {ending.outcome}, but {TRIALS}/{attempt.run} {state}"
+
+
+def _on_its_network(attempt: Attempt, result: Result) -> Result:
+    """Apply what a failure to reach the steady state means on the trial's network."""
+    if attempt.imported:
+        return replace(result, unwell=attempt.imported[0], left_unwell=attempt.imported[1])
+    if result.failed_start and attempt.after_reset:
+        reason = f"the network did not start after a reset: {'; '.join(result.reasons[:1])}"
+        return replace(result, outcome="violated", unwell=False, reasons=(reason, *result.reasons[1:]))
+    return replace(result, unwell=result.failed_start and bool(attempt.network))

@@ -1,0 +1,181 @@
+"""The data model of a gate: series of identical trials, pass rules and trial results."""
+
+from __future__ import annotations
+
+import hashlib
+import math
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from fractions import Fraction
+from typing import Literal
+
+from runner.campaigns.trial_identity import Identity
+
+Outcome = Literal["held", "violated", "inconclusive"]
+
+
+@dataclass(frozen=True)
+class Series:
+    """Trials of one scenario under identical conditions. ``values`` is its sweep combination."""
+
+    name: str
+    file: str
+    times: int = 1
+    network: str = ""
+    params: Mapping[str, str] = field(default_factory=dict)
+    sets: Mapping[str, str] = field(default_factory=dict)
+    values: Mapping[str, str] = field(default_factory=dict)
+    shares: str = ""
+    """The existing network that the trials use serially; empty if each starts its own."""
+    ignores: tuple[str, ...] = ()
+    """The predicates of the gate's ``never`` that its scenario does not check."""
+    partial: tuple[str, ...] = ()
+    """The predicates of ``never`` that are checked only in part of each trial."""
+    has_faults: bool = True
+
+    @property
+    def network_key(self) -> str:
+        """A short form of ``shares`` for records, without host names."""
+        return self.shares and hashlib.sha256(self.shares.encode()).hexdigest()[:12]
+
+
+@dataclass(frozen=True)
+class Rules:
+    """The ``pass`` section of a gate file.
+
+    ``held``: the fraction of each series' trials that must hold. ``never``: predicates that no trial may
+    violate. ``inconclusive``: the gate's limit on inconclusive trials, as a fraction or a count. ``slower``:
+    the allowed increase in recovery time over the baseline (0.5 is 50%).
+    """
+
+    held: Fraction = Fraction(1)
+    never: tuple[str, ...] = ()
+    inconclusive: Fraction | int = 0
+    slower: float | None = None
+
+    @property
+    def depends_only_on_counts(self) -> bool:
+        """Whether enough held trials decide a series, regardless of its remaining trials."""
+        return not self.never and self.slower is None
+
+    def allowed_failures(self, times: int) -> int:
+        """Return how many of ``times`` trials may be violated."""
+        return math.floor(times * (1 - self.held))
+
+    def allowed_inconclusive(self, trials: int) -> int:
+        """Return how many of ``trials`` trials may be inconclusive."""
+        return (
+            self.inconclusive
+            if isinstance(self.inconclusive, int)
+            else math.floor(trials * self.inconclusive)
+        )
+
+
+@dataclass(frozen=True)
+class Reset:
+    """A user-supplied command that restores an existing network's initial state, and its timeout."""
+
+    run: tuple[str, ...]
+    within_s: float = 600.0
+
+
+@dataclass(frozen=True)
+class Gate:
+    """A gate file, read and checked. Paths are absolute; ``time_s`` bounds the whole gate."""
+
+    name: str
+    series: tuple[Series, ...]
+    rules: Rules = Rules()
+    about: str = ""
+    undisturbed: int = 0
+    """The number of control trials, without faults, per series."""
+    brief: bool = False
+    """Whether trials end as soon as all ``after`` expectations have held."""
+    baseline: str = ""
+    reset: Reset | None = None
+    time_s: float | None = None
+    parallel: int = 1
+    network: str = ""
+    """The network file that overrides every scenario's network."""
+    file: str = ""
+    sha256: str = ""
+    folder: str = "."
+    image: str = ""
+    """The image of the pods that run the trials; empty if they run on this machine."""
+
+    def trials(self) -> int:
+        """Return the total number of planned trials."""
+        return sum(s.times + self.undisturbed for s in self.series)
+
+
+@dataclass(frozen=True, order=True)
+class GateTrial:
+    """Identifies a trial by series and number; ``undisturbed`` marks a control trial."""
+
+    series: str
+    number: int
+    undisturbed: bool = False
+
+    def __str__(self) -> str:
+        return f"{self.series} {'undisturbed ' if self.undisturbed else ''}{self.number}"
+
+
+@dataclass(frozen=True)
+class Recovery:
+    """An ``after`` expectation's recovery time; ``seconds`` is None if it missed ``within_s``."""
+
+    seconds: float | None
+    within_s: float | None
+
+
+@dataclass(frozen=True)
+class Result:
+    """A trial's result. ``run`` is the name of its run folder, or empty if it had none."""
+
+    trial: GateTrial
+    run: str
+    outcome: Outcome
+    exit_code: int = 0
+    reasons: tuple[str, ...] = ()
+    recoveries: Mapping[str, Recovery] = field(default_factory=dict)
+    broken: tuple[str, ...] = ()
+    """Predicates of ``never`` that were violated."""
+    unwell: bool = False
+    """Whether the network failed to reach its steady state before any fault."""
+    left_unwell: bool = False
+    """Whether the next trial on the same network found it unhealthy."""
+    seed: int | None = None
+    sampled_s: float = 0.0
+    took_s: float = 0.0
+    unchecked: tuple[str, ...] = ()
+    """Predicates of ``never`` that the trial did not check to the end of its plan."""
+    ended: str = field(default="", compare=False)
+    """The journal's reason for the end of the run; empty if it has none."""
+    began: bool = field(default=False, compare=False)
+    """Whether the run reached its steady state, and so may have injected faults."""
+    failed_start: bool = field(default=False, compare=False)
+    """Whether the network, not Seatrial, is the reason that the steady state was not reached."""
+    identity: Identity = field(default_factory=Identity, compare=False)
+
+    @property
+    def counts(self) -> bool:
+        """Whether the trial is conclusive: it held, was violated, or left the network unhealthy."""
+        return self.left_unwell or self.outcome != "inconclusive"
+
+    @property
+    def held(self) -> bool:
+        """Whether the trial held and left the network healthy."""
+        return self.outcome == "held" and not self.left_unwell
+
+
+@dataclass(frozen=True)
+class Baseline:
+    """An earlier gate to compare with. ``problem`` says why it is unusable."""
+
+    name: str
+    recoveries: Mapping[str, Mapping[str, Sequence[float]]] = field(default_factory=dict)
+    """Series → expectation → recovery times in seconds; infinity for a missed deadline."""
+    identities: Mapping[str, Identity] = field(default_factory=dict)
+    problem: str = ""
+    regressed: bool | None = None
+    """The outcome of the comparison, for an old gate that did not store the baseline's figures."""

@@ -1,0 +1,114 @@
+"""What must hold before a campaign adds trials to its folder: exclusive access and unchanged inputs."""
+
+from __future__ import annotations
+
+import fcntl
+import os
+import time
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import ExitStack, contextmanager
+from pathlib import Path
+
+from faults.agent.processes.executables import is_program
+from runner.campaigns import trial_identity, trial_records
+from runner.campaigns.attestation import resume_check
+from runner.campaigns.gate import state
+from runner.campaigns.gate.folder import GateFolderError
+from runner.campaigns.gate.gate_file import network_file_of, scenario_of
+from runner.campaigns.gate.tally import identity_of, short_list
+from runner.campaigns.history import read_history, unrecorded
+from runner.campaigns.model import Baseline, Gate, Result
+from runner.engine.input_hashes import digest
+from runner.records.run_directory import DirectoryError
+
+ORPHAN_TIMEOUT_S = 180.0
+"""How long trials may take to heal and end after their campaign was killed."""
+_IMAGE = "--in-cluster image"
+
+
+class Sources:
+    """The scenario files, network files and reset programs of a campaign, and the image that runs it."""
+
+    def __init__(self, gate: Gate) -> None:
+        pairs = {(series.file, series.network) for series in gate.series}
+        files = {path for file, network in pairs for path in (file, network or network_file_of(file))}
+        reset = (os.path.join(gate.folder, word) for word in (gate.reset.run if gate.reset else ()))
+        self._files = sorted(os.path.normpath(f) for f in (*files, *filter(is_program, reset)) if f)
+        self._image = {_IMAGE: gate.image} if gate.image else {}
+
+    def hashes(self) -> dict[str, str]:
+        """Return their hashes now."""
+        return {path: digest(path) for path in self._files} | self._image
+
+    def changed(self, before: Mapping[str, str]) -> list[str]:
+        """Return those that differ from recorded hashes."""
+        now = self.hashes()
+        return [name for name in {**before, **now} if before and before.get(name) != now.get(name)]
+
+
+def first_sources(records: Iterable[trial_records.Attempt]) -> Mapping[str, str]:
+    """Return the hashes with which a campaign began."""
+    return next((record.sources for record in records if record.sources), {})
+
+
+def changes(gate: Gate, campaign: Path, listed: Sequence[Result] = ()) -> list[str]:
+    """Describe the inputs that changed since the trials in a folder ran; ``listed`` as for its history."""
+    history = read_history(campaign, listed=listed)
+    found = Sources(gate).changed(first_sources(entry.attempt for entry in history.entries.values()))
+    results = history.results
+    for series in () if gate.image else gate.series:  # trials in pods read the image's files
+        recorded = identity_of([r for r in results if r.trial.series == series.name])
+        if recorded.settings and (scenario := scenario_of(series)):
+            found += trial_identity.changes_since(recorded, scenario)
+    return list(dict.fromkeys(found))
+
+
+def prepare_gate(gate: Gate, path: Path, baseline: Baseline | None, listed: Sequence[Result]) -> None:
+    """Store a gate's definition. Raises GateFolderError if inputs or results changed, and DirectoryError."""
+    if altered := resume_check.alterations(path) or unrecorded(path, listed):
+        raise GateFolderError(
+            f"{path}: cannot resume, because its results cannot be verified: {short_list(altered)}; "
+            f"restore them, or start again: seatrial gate {gate.file}"
+        )
+    if changed := changes(gate, path, listed):
+        raise GateFolderError(
+            f"{path}: cannot resume, because inputs have changed: {short_list(changed)}; "
+            f"restore them, or start again: seatrial gate {gate.file}"
+        )
+    state.define(path, gate, baseline)
+
+
+@contextmanager
+def locked(campaign: Path, note: Callable[[str], None]) -> Iterator[int]:
+    """Lock a campaign's folder, and yield a descriptor for its trials to inherit. Raises DirectoryError.
+
+    Trials that outlive a killed campaign keep that descriptor locked, so a resume waits for their verdicts.
+    """
+    with ExitStack() as stack:
+        descriptors = []
+        for path in (campaign, campaign / trial_records.TRIALS):
+            try:
+                path.mkdir(exist_ok=True)
+                descriptors.append(os.open(path, os.O_RDONLY))
+            except OSError as error:
+                raise DirectoryError(f"{path}: cannot be opened: {error.strerror}") from None
+            stack.callback(os.close, descriptors[-1])
+        own, inherited = descriptors
+        if not _lock(own):
+            raise DirectoryError(f"{campaign}: another process is running this campaign; wait for it to end")
+        deadline = time.monotonic() + ORPHAN_TIMEOUT_S
+        if not _lock(inherited):
+            note("waiting for earlier trials to heal and end")
+        while not _lock(inherited):
+            if time.monotonic() > deadline:
+                raise DirectoryError(f"{campaign}: earlier trials are still running; wait for them to end")
+            time.sleep(0.2)
+        yield inherited
+
+
+def _lock(descriptor: int) -> bool:
+    try:
+        fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
+    except OSError as error:
+        return not isinstance(error, BlockingIOError)  # some network file systems cannot lock folders
+    return True

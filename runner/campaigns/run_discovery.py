@@ -1,0 +1,255 @@
+"""Finds and reads run folders, whether standalone or part of a gate or sweep.
+
+An unreadable folder is listed with the reason and is never fatal.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import os
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any
+
+from runner.campaigns import sweep, trial_records, trial_results
+from runner.campaigns.gate import state
+from runner.campaigns.gate.decision import Decision
+from runner.campaigns.gate.folder import GateFolderError
+from runner.campaigns.history import read_history
+from runner.campaigns.model import Result
+from runner.campaigns.trial_identity import Identity, of_run
+from runner.input_files import read_json
+from runner.records.journal import JournalError, Reader
+from runner.records.run_directory import RunDirectory
+from runner.records.verdict import Verdict, VerdictError
+from runner.scenario import yaml_parser
+from runner.scenario.overrides import read_file
+from runner.scenario.parameters import format_scalar
+from runner.scenario.problems import Problem
+from runner.scenario.validation import RESOLVED
+
+CAMPAIGN_FILES = ("gate.json", "sweep.json")
+"""Campaign files, which hold information about trials that the run folders lack."""
+MAX_DEPTH = 4
+"""Maximum search depth; ``runs/<gate>/trials/<run>`` takes three levels."""
+PROGRAMS_LOOKAHEAD = 100
+"""Number of events after the steady state within which ``programs`` is expected."""
+_NO_CONDITION = frozenset({"seatrial", "name", "about", "seed", "parameters", "sweep", RESOLVED})
+
+
+@dataclass(frozen=True)
+class RunRecord:
+    """A run with a verdict.
+
+    ``conditions`` holds the paths and values of its resolved scenario, without labels and discovered nodes.
+    """
+
+    folder: Path
+    verdict: Verdict
+    parameters: Mapping[str, str]
+    conditions: Mapping[str, str]
+    header: Mapping[str, Any]
+    took_s: float = 0.0
+    is_blamed: bool = False
+    """Whether its campaign counts it as violated, for example because it left the network unhealthy."""
+    identity: Identity = field(default_factory=Identity)
+    is_brief: bool = False
+
+    @property
+    def scenario(self) -> str:
+        """The scenario's name."""
+        return str(self.verdict.scenario.get("name", ""))
+
+    @property
+    def undisturbed(self) -> bool:
+        """Whether the run was a control trial, without faults."""
+        return self.verdict.undisturbed
+
+    @property
+    def outcome(self) -> str:
+        """The verdict, as its campaign counts it."""
+        return "violated" if self.is_blamed else self.verdict.verdict
+
+
+@dataclass
+class FoundRuns:
+    """The runs found in some folders, and the unreadable paths with their reasons."""
+
+    records: list[RunRecord] = field(default_factory=list)
+    unread: dict[str, str] = field(default_factory=dict)
+    gates: dict[str, Decision] = field(default_factory=dict)
+    """The decision of each gate among the folders."""
+
+
+def find(paths: Sequence[Path]) -> FoundRuns:
+    """Find all runs in and below these folders."""
+    found, seen = FoundRuns(), set[Path]()
+    for path in paths:
+        if not os.path.exists(path):
+            found.unread[str(path)] = "there is no such folder"
+            continue
+        before = len(seen) + len(found.unread)
+        _search_folder(path if path.is_dir() else path.parent, found, seen, None, MAX_DEPTH)
+        if len(seen) + len(found.unread) == before:
+            found.unread[str(path)] = "the folder contains no runs, or only runs already listed"
+    _drop_copies(found)
+    return found
+
+
+def _drop_copies(found: FoundRuns) -> None:
+    """Keep one folder of each run: if copies disagree, the one with the worst outcome."""
+    kept: dict[str, RunRecord] = {}
+    for record in sorted(found.records, key=lambda r: (r.outcome != "violated", r.outcome == "held")):
+        started = record.header.get("wall") or record.folder
+        first = kept.setdefault(f"{record.verdict.run} {record.verdict.seed} {started}", record)
+        if first is not record:
+            found.unread[str(record.folder)] = f"the run is a copy of {first.folder}"
+    folders = {record.folder for record in kept.values()}
+    found.records = [record for record in found.records if record.folder in folders]
+
+
+def _search_folder(
+    folder: Path, found: FoundRuns, seen: set[Path], told: Mapping[str, Result] | None, deep: int
+) -> None:
+    """Search a folder recursively. ``told`` holds the enclosing campaign's runs; no others count."""
+    try:
+        inner, told = _read_run_or_list(folder, found, seen, told)
+    except OSError as error:
+        found.unread[str(folder)] = f"the folder cannot be read: {error.strerror}"
+        return
+    for path in inner if deep else ():
+        _search_folder(path, found, seen, told, deep - 1)
+
+
+def _read_run_or_list(
+    folder: Path, found: FoundRuns, seen: set[Path], told: Mapping[str, Result] | None
+) -> tuple[Sequence[Path], Mapping[str, Result] | None]:
+    """Read a run folder, or return a folder's subfolders and campaign results. Raises OSError."""
+    run = RunDirectory(folder)
+    if run.has_journal or run.verdict.exists():
+        if (real := folder.resolve()) not in seen:
+            seen.add(real)
+            if told is None or folder.name in told:
+                _add_run(run, found, told[folder.name] if told else None)
+            else:
+                found.unread[str(folder)] = "the trial was interrupted or is still running"
+        return (), told
+    if any((folder / name).exists() for name in (*CAMPAIGN_FILES, trial_records.FOLDER)):
+        told = _campaign_results(folder, found)
+    return sorted(p for p in folder.iterdir() if p.is_dir()), told
+
+
+def _campaign_results(folder: Path, found: FoundRuns) -> dict[str, Result] | None:
+    """Derive the results of a gate or sweep by run; add its decision and its lost trials to ``found``."""
+    try:
+        if state.is_gate(folder):
+            gate = state.load(folder)
+            history, found.gates[str(folder)] = gate.history, gate.decision
+        else:
+            has_records = (folder / trial_records.FOLDER).is_dir()
+            history = read_history(folder, listed=() if has_records else sweep.read(folder)[1])
+    except GateFolderError as error:
+        found.unread[str(folder)] = f"{error}; its runs are counted individually"
+        return None
+    if history.problems:
+        found.unread[str(folder)] = "; ".join(history.problems)
+    known = history.results
+    for result in (r for r in known if not r.run):
+        found.unread[f"{folder}: {result.trial}"] = result.reasons[0]
+    return {r.run: r for r in known if r.run}
+
+
+def _add_run(run: RunDirectory, found: FoundRuns, told: Result | None) -> None:
+    try:
+        found.records.append(_record(run, told))
+    except (OSError, ValueError, VerdictError, JournalError) as error:
+        found.unread[str(run.path)] = _unreadable_reason(run, error)
+
+
+def _unreadable_reason(run: RunDirectory, error: Exception) -> str:
+    if not run.verdict.exists():
+        return "the run has no verdict: it is still running or was killed (try 'seatrial judge')"
+    return str(error).removeprefix(f"{run.path}/")
+
+
+def _record(run: RunDirectory, told: Result | None) -> RunRecord:
+    verdict = Verdict.from_json(read_json(run.verdict))
+    _check(verdict)
+    document = _scenario(run.scenario)
+    resolved = document.get(RESOLVED)
+    given = resolved.get("parameters") if isinstance(resolved, dict) else None
+    return RunRecord(
+        run.path,
+        verdict,
+        {str(k): format_scalar(v) for k, v in given.items()} if isinstance(given, dict) else {},
+        dict(_leaves({k: v for k, v in document.items() if k not in _NO_CONDITION})),
+        _header(run),
+        trial_results.run_duration_s(run),
+        is_blamed=told is not None and told.counts and not told.held,
+        identity=of_run(run.path),
+        is_brief=trial_results.is_brief(run),
+    )
+
+
+def _check(verdict: Verdict) -> None:
+    """Raise VerdictError if the values needed for aggregation are invalid."""
+    numbers = [verdict.sampled_s, *(n for e in verdict.expectations for n in (e.recovery_s, e.within_s))]
+    names = [verdict.scenario, *(e.name for e in verdict.expectations)]
+    if (
+        verdict.verdict not in ("held", "violated", "inconclusive")
+        or any(not isinstance(n, int | float | None) for n in numbers)
+        or not isinstance(names[0], dict)
+        or any(not isinstance(n, str) for n in names[1:])
+    ):
+        raise VerdictError("the verdict is damaged: it has invalid values")
+
+
+def _header(run: RunDirectory) -> dict[str, Any]:
+    """Return the journal's ``run`` event, merged with the later ``programs`` event."""
+    header: dict[str, Any] = {}
+    left = PROGRAMS_LOOKAHEAD
+    for event in Reader(run.journal).events():
+        if event["event"] == "run":  # repeated once more details are known
+            header = {**event, "wall": header.get("wall", event.get("wall"))}
+        elif event["event"] == "programs":
+            return {**header, "programs": _programs(event.get("programs"))}
+        left -= event["event"] == "steady" or left < PROGRAMS_LOOKAHEAD
+        if not left:
+            break
+    return header
+
+
+def _programs(said: Any) -> list[dict[str, Any]]:
+    """Return the entries that name a program."""
+    listed = said if isinstance(said, list) else []
+    return [p for p in listed if isinstance(p, dict) and isinstance(p.get("program"), str)]
+
+
+def _scenario(file: Path) -> dict[str, Any]:
+    problems: list[Problem] = []
+    raw = read_file(file, file.name, problems)
+    document = yaml_parser.read(raw, file.name) if raw is not None else None
+    problems += document.problems if document else []
+    if problems or document is None or not isinstance(document.data, dict):
+        raise ValueError(f"{problems[0] if problems else file.name + ': not a valid scenario'}")
+    return document.data
+
+
+def _leaves(value: Any, at: str = "") -> Iterator[tuple[str, str]]:
+    """Yield leaf paths and values in the syntax of ``--set``."""
+    if isinstance(value, dict) and value:
+        for key, inner in value.items():
+            if key != "found":
+                yield from _leaves(inner, f"{at}.{key}" if at else str(key))
+    elif isinstance(value, list) and value:
+        for index, inner in enumerate(value):
+            yield from _leaves(inner, f"{at}.{index}")
+    else:
+        yield at, format_scalar(value)
+
+
+def fingerprint(conditions: Mapping[str, str]) -> str:
+    """Return a short hash of the conditions."""
+    return hashlib.sha256(json.dumps(sorted(conditions.items())).encode()).hexdigest()[:7]

@@ -1,0 +1,119 @@
+"""Confidence intervals, quantiles and the regression test for recovery times.
+
+These are pure numeric functions; ``decision`` applies their results.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Sequence
+from dataclasses import dataclass
+from itertools import groupby
+from statistics import NormalDist, median
+
+MIN_TRIALS = 5
+"""Minimum trials per side; with fewer, the test cannot reach p < 0.01."""
+SIGNIFICANCE_LEVEL = 0.01
+"""The significance level."""
+
+
+def wilson_interval(part: int, whole: int, *, confidence: float = 0.95) -> tuple[float, float]:
+    """Return the Wilson (1927) confidence interval for ``part`` successes in ``whole`` trials."""
+    if not whole:
+        return 0.0, 1.0
+    z = NormalDist().inv_cdf(0.5 + confidence / 2)
+    share, square = part / whole, z * z / whole
+    middle = (share + square / 2) / (1 + square)
+    reach = z * math.sqrt(share * (1 - share) / whole + square / (4 * whole)) / (1 + square)
+    return max(0.0, middle - reach) if part else 0.0, min(1.0, middle + reach) if part < whole else 1.0
+
+
+def quantile(values: Sequence[float], share: float) -> float:
+    """Return the nearest-rank quantile; infinity represents a missed deadline."""
+    ordered = sorted(values)
+    return ordered[max(0, math.ceil(share * len(ordered)) - 1)]
+
+
+@dataclass(frozen=True)
+class Comparison:
+    """Recovery times compared with a baseline.
+
+    Medians are in seconds, and infinite if most trials never recovered. ``chance`` is the p-value of a
+    one-sided Mann–Whitney U test. ``is_slower`` marks a regression.
+    """
+
+    now_s: float
+    before_s: float
+    chance: float
+    trials: tuple[int, int]
+    is_slower: bool
+
+    @property
+    def ratio(self) -> float:
+        """The current median divided by the baseline's."""
+        return self.now_s / self.before_s if self.before_s else math.inf if self.now_s else 1.0
+
+    @property
+    def has_enough_trials(self) -> bool:
+        """Whether there were enough trials to compare."""
+        return min(self.trials) >= MIN_TRIALS
+
+
+def compare(now: Sequence[float], before: Sequence[float], *, slower: float, exact_s: float) -> Comparison:
+    """Test recovery times for a regression.
+
+    The median must rise by more than the fraction ``slower`` and by more than the resolution ``exact_s``,
+    with p < ``SIGNIFICANCE_LEVEL`` and ``MIN_TRIALS`` trials on each side.
+    """
+    middle_now, middle_before = median_of(now), median_of(before)
+    chance = mann_whitney(now, before)
+    longer = middle_now > middle_before * (1 + slower) and middle_now - middle_before > exact_s
+    enough = min(len(now), len(before)) >= MIN_TRIALS
+    return Comparison(
+        middle_now,
+        middle_before,
+        chance,
+        (len(now), len(before)),
+        enough and longer and chance < SIGNIFICANCE_LEVEL,
+    )
+
+
+def median_of(values: Sequence[float]) -> float:
+    """Return the median: infinite if either middle value is, and NaN for no values."""
+    return float(median(values)) if values else math.nan
+
+
+def median_interval(values: Sequence[float], *, confidence: float = 0.95) -> tuple[float, float, float]:
+    """Return a distribution-free confidence interval for the median, and its actual confidence.
+
+    The bounds are order statistics. If too few values reach ``confidence``, they are the minimum and maximum.
+    """
+    ordered, n = sorted(values), len(values)
+    if not n:
+        return math.nan, math.nan, 0.0
+    # ``below / 2**n`` is the probability that the true median is less than ``ordered[place]``.
+    place, below = 0, 1
+    while 2 * (more := below + math.comb(n, place + 1)) / 2**n <= 1 - confidence:
+        place, below = place + 1, more
+    return ordered[place], ordered[n - 1 - place], max(1 - 2 * below / 2**n, 0.0)
+
+
+def mann_whitney(now: Sequence[float], before: Sequence[float]) -> float:
+    """Return the one-sided p-value for ``now`` being greater than ``before``.
+
+    This is the U test of Mann and Whitney (1947), using the normal approximation with tie and continuity
+    corrections.
+    """
+    n, m = len(now), len(before)
+    if not n or not m:
+        return 1.0
+    ordered = sorted([(v, True) for v in now] + [(v, False) for v in before])
+    ranks, ties, seen = 0.0, 0, 0
+    for _, group in groupby(ordered, key=lambda pair: pair[0]):
+        equal = [mine for _, mine in group]
+        ranks += sum(equal) * (seen + (len(equal) + 1) / 2)
+        ties += len(equal) ** 3 - len(equal)
+        seen += len(equal)
+    above = ranks - n * (n + 1) / 2 - n * m / 2
+    spread = math.sqrt(n * m / 12 * ((n + m + 1) - ties / ((n + m) * (n + m - 1))))
+    return 1 - NormalDist().cdf((above - 0.5) / spread) if spread else 1.0

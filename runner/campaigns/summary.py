@@ -1,0 +1,187 @@
+"""Aggregates run records into a summary, grouping trials with identical conditions. Pure.
+
+The summary (schema 0) is the input of tables and plots, and the output of ``--json``.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Hashable, Mapping, Sequence
+from typing import Any
+
+from runner.campaigns.gate.warnings import BRIEF
+from runner.campaigns.input_variants import Variant, assign
+from runner.campaigns.run_discovery import FoundRuns, RunRecord, fingerprint
+from runner.campaigns.statistics import median_interval, median_of, wilson_interval
+from runner.records.verdict import ExpectationVerdict
+from runner.reports.parameter_values import varied_factors
+
+SCHEMA = 0
+MAX_LABEL_SETTINGS = 3
+"""Runs that differ in more settings than this are labelled with a hash instead of each value."""
+
+
+def summarize(found: FoundRuns) -> dict[str, Any]:
+    """Return the summary as plain data, with groups sorted by their parameter values."""
+    groups: dict[Hashable, list[RunRecord]] = {}
+    values: dict[Hashable, dict[str, str]] = {}
+    labelled = list(zip(found.records, _values(found.records), strict=True))
+    scenarios: dict[str, list[tuple[RunRecord, dict[str, str]]]] = {}
+    for record, own in labelled:
+        scenarios.setdefault(record.scenario, []).append((record, own))
+    warnings = [f"{name}: {text}" for name, runs in scenarios.items() for text in _label_inputs(runs)]
+    for name, runs in scenarios.items():
+        # Only trials that recover end early, so a group of their own would always show 100%.
+        if brief := sum(run.is_brief for run, _ in runs):
+            warnings.append(f"{name}: 'brief' ended {brief} of {len(runs)} trials early: {BRIEF}")
+    for record, own in labelled:
+        key = record.scenario, tuple(own.items()), record.undisturbed
+        groups.setdefault(key, []).append(record)
+        values[key] = own
+    factors = varied_factors(values.values())
+    order = sorted(
+        groups,
+        key=lambda key: (
+            groups[key][0].scenario,
+            groups[key][0].undisturbed,
+            [f.index_of(values[key].get(f.name, "")) for f in factors],
+        ),
+    )
+    return {
+        "schema": SCHEMA,
+        "groups": [_group(groups[key], values[key]) for key in order],
+        "trials": [_trial(record, values[key]) for key in order for record in groups[key]],
+        "unread": [{"path": path, "why": why} for path, why in found.unread.items()],
+        "warnings": warnings,
+        "gates": [{"folder": f, "answer": d.answer, "reasons": [*d.reasons]} for f, d in found.gates.items()],
+    }
+
+
+def _label_inputs(runs: Sequence[tuple[RunRecord, dict[str, str]]]) -> list[str]:
+    """Add ``inputs`` to the values of one scenario's runs if their inputs differ, and return warnings."""
+    variants: list[Variant] = []
+    indexes = [assign(variants, (tuple(own.items()), run.undisturbed), run.identity) for run, own in runs]
+    name = "input hashes" if any("inputs" in own for _, own in runs) else "inputs"
+    warnings = [
+        f"{name}=#{number} is counted apart from #1; changed: {', '.join(variant.changes)}"
+        for number, variant in enumerate(variants[1:], 2)
+    ]
+    if warnings:
+        for (_, own), index in zip(runs, indexes, strict=True):
+            own[name] = f"#{index + 1}"
+    counted = [run for run, _ in runs if run.outcome != "inconclusive"]
+    if 0 < (unknown := sum(not run.identity.programs for run in counted)) < len(counted):
+        warnings.append(
+            f"{unknown} of {len(counted)} trials did not record their node programs, which may differ"
+        )
+    files = {str(run.verdict.scenario.get("sha256")) for run in counted}
+    if len(files) > 1 and len({tuple(run.parameters.items()) for run in counted}) > 1:
+        warnings.append(f"parameter values were run with {len(files)} versions of the scenario file")
+    return warnings
+
+
+def _values(records: Sequence[RunRecord]) -> list[dict[str, str]]:
+    """Return each run's parameters, plus other settings that vary (``--set``, ``--network``)."""
+    same: dict[Hashable, list[RunRecord]] = {}
+    for record in records:
+        same.setdefault((record.scenario, record.undisturbed), []).append(record)
+    further = {which: _varying_paths(runs) for which, runs in same.items()}
+    out = []
+    for record in records:
+        paths = further[record.scenario, record.undisturbed]
+        more = {path: record.conditions.get(path, "") for path in paths}
+        out.append(
+            {
+                **record.parameters,
+                **(more if len(more) <= MAX_LABEL_SETTINGS else {"conditions": f"#{fingerprint(more)}"}),
+            }
+        )
+    return out
+
+
+def _varying_paths(runs: Sequence[RunRecord]) -> list[str]:
+    """Return the scenario paths that differ between runs with equal parameters."""
+    known: dict[Hashable, Mapping[str, str]] = {}
+    out: set[str] = set()
+    for run in runs:
+        first = known.setdefault(tuple(run.parameters.items()), run.conditions)
+        if run.conditions != first:
+            out |= {p for p in {*first, *run.conditions} if first.get(p) != run.conditions.get(p)}
+    return sorted(out)
+
+
+def _group(records: Sequence[RunRecord], values: Mapping[str, str]) -> dict[str, Any]:
+    outcomes = [r.outcome for r in records]
+    held, violated = outcomes.count("held"), outcomes.count("violated")
+    low, high = wilson_interval(held, held + violated)
+    found: dict[str, list[ExpectationVerdict]] = {}
+    for record in records:
+        for expectation in record.verdict.expectations:
+            if expectation.phase == "after" and expectation.verdict != "unknown":
+                found.setdefault(expectation.name, []).append(expectation)
+    return {
+        "scenario": records[0].scenario,
+        "values": dict(values),
+        "undisturbed": records[0].undisturbed,
+        "trials": len(records),
+        "held": held,
+        "violated": violated,
+        "inconclusive": len(records) - held - violated,
+        "holds": {"low": round(low, 4), "high": round(high, 4)},
+        "sampled_s": max((r.verdict.sampled_s or 0.0 for r in records), default=0.0),
+        "recoveries": {name: _recovery(several) for name, several in found.items()},
+    }
+
+
+def _recovery(found: Sequence[ExpectationVerdict]) -> dict[str, Any]:
+    """Return an expectation's recovery statistics; None means longer than ``within_s``."""
+    times = [e.recovery_s if e.verdict == "held" and e.recovery_s is not None else math.inf for e in found]
+    low, high, confidence = median_interval(times)
+    return {
+        "trials": len(times),
+        "median_s": _finite(median_of(times)),
+        "low_s": _finite(low),
+        "high_s": _finite(high),
+        "confidence": round(confidence, 4),
+        "never": sum(map(math.isinf, times)),
+        "within_s": max((e.within_s for e in found if e.within_s is not None), default=None),
+        "each_s": [_finite(t) for t in times],
+    }
+
+
+def _finite(seconds: float) -> float | None:
+    return round(seconds, 3) if math.isfinite(seconds) else None
+
+
+def _trial(record: RunRecord, values: Mapping[str, str]) -> dict[str, Any]:
+    verdict, header = record.verdict, record.header
+    machine = header.get("machine")
+    return {
+        "run": verdict.run,
+        "folder": str(record.folder),
+        "scenario": record.scenario,
+        "sha256": verdict.scenario.get("sha256"),
+        "values": dict(values),
+        "undisturbed": record.undisturbed,
+        "brief": record.is_brief,
+        "seed": verdict.seed,
+        "verdict": record.outcome,
+        "reasons": list(verdict.reasons),
+        "started": header.get("wall"),
+        "took_s": record.took_s,
+        "sampled_s": verdict.sampled_s,
+        "seatrial": verdict.seatrial,
+        "programs": header.get("programs"),
+        "machine": machine if isinstance(machine, dict) else None,
+        "expectations": [
+            {
+                "name": e.name,
+                "phase": e.phase,
+                "verdict": e.verdict,
+                "recovery_s": e.recovery_s if e.phase == "after" else None,
+                "within_s": e.within_s,
+                "reason": e.reason,
+            }
+            for e in verdict.expectations
+        ],
+    }

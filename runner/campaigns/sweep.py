@@ -1,0 +1,142 @@
+"""Parameter sweeps: one scenario, run several times for each combination of values.
+
+This module selects the combinations and stores the state for resuming. Trials are scheduled as in a gate, but
+the result is a summary rather than a decision.
+"""
+
+from __future__ import annotations
+
+import json
+import math
+import random
+from collections.abc import Mapping, Sequence
+from dataclasses import asdict, dataclass, field
+from pathlib import Path
+from typing import Any
+
+from pydantic import TypeAdapter, ValidationError
+
+from runner.campaigns import trial_results as records
+from runner.campaigns.gate.decision import Decision
+from runner.campaigns.gate.folder import GateFolder, GateFolderError
+from runner.campaigns.gate.gate_file import expand_sweep
+from runner.campaigns.model import Gate, Result, Series
+from runner.input_files import read_json
+from runner.limits import MAX_TRIALS
+from runner.records.run_directory import RunDirectory
+
+SCHEMA = 0
+FILE = "sweep.json"
+
+
+@dataclass(frozen=True)
+class Sweep:
+    """A sweep's settings. ``trials`` and ``time_s`` are its budget; paths are absolute."""
+
+    name: str
+    file: str
+    sha256: str
+    values: Mapping[str, Sequence[str]]
+    times: int
+    trials: int | None = None
+    time_s: float | None = None
+    seed: int | None = None
+    """Seed for fault targets, and for sampling combinations if the budget cannot cover them all."""
+    network: str = ""
+    params: Mapping[str, str] = field(default_factory=dict)
+    sets: Mapping[str, str] = field(default_factory=dict)
+    shares: str = ""
+    """The existing network that all trials use, if any."""
+    brief: bool = False
+    """Whether trials end as soon as all ``after`` expectations have held."""
+
+    @property
+    def combinations(self) -> int:
+        """The total number of combinations."""
+        return math.prod(map(len, self.values.values()))
+
+    def selected_combinations(self) -> list[Mapping[str, str]]:
+        """Return all combinations, or a sample that fits the budget.
+
+        With a time budget the order is random, so that the completed ones are also a fair sample.
+        """
+        most = MAX_TRIALS if self.trials is None else min(self.trials, MAX_TRIALS)
+        count = min(self.combinations, max(most // self.times, 1))
+        if count == self.combinations and self.time_s is None:
+            return [s.values for s in expand_sweep(Series("", ""), self.values)]
+        return _sample(self.values, count, random.Random(self.seed or 0))
+
+    def gate(self) -> Gate:
+        """Express the sweep as a gate with one series per combination."""
+        one = Series(
+            self.name, self.file, self.times, self.network, self.params, self.sets, shares=self.shares
+        )
+        series = [
+            s
+            for cell in self.selected_combinations()
+            for s in expand_sweep(one, {n: [v] for n, v in cell.items()})
+        ]
+        return Gate(
+            f"{self.name} sweep",
+            tuple(series),
+            time_s=self.time_s,
+            brief=self.brief,
+            file=self.file,
+            sha256=self.sha256,
+        )
+
+
+def _sample(values: Mapping[str, Sequence[str]], count: int, rng: random.Random) -> list[Mapping[str, str]]:
+    """Choose ``count`` distinct combinations by Latin hypercube sampling (McKay et al. 1979)."""
+    columns = []
+    for several in values.values():
+        column = [
+            v for _ in range(math.ceil(count / len(several))) for v in rng.sample(several, len(several))
+        ]
+        column = column[:count]
+        rng.shuffle(column)
+        columns.append(column)
+    found = dict.fromkeys(zip(*columns, strict=True))
+    while len(found) < count:
+        found[tuple(rng.choice(several) for several in values.values())] = None
+    return [dict(zip(values, cell, strict=True)) for cell in found]
+
+
+class SweepFolder(GateFolder):
+    """A sweep's folder: like a gate's, but with ``sweep.json`` instead of ``gate.json``."""
+
+    def __init__(self, path: Path, sweep: Sweep) -> None:
+        super().__init__(path)
+        self._sweep = sweep
+
+    def write(self, gate: Gate, decision: Decision, results: Sequence[Result], *, is_over: bool) -> None:
+        """Write the settings and results to ``sweep.json``. Raises DirectoryError."""
+        data = {
+            "schema": SCHEMA,
+            "sweep": asdict(self._sweep),
+            "over": is_over,
+            "trials": [records.to_json(r) for r in results],
+        }
+        text = json.dumps(data, indent=2, ensure_ascii=False, allow_nan=False) + "\n"
+        RunDirectory(self.path).write(self.path / FILE, text)
+
+
+def read(path: Path) -> tuple[Sweep, tuple[Result, ...]]:
+    """Read a sweep's settings and results from its folder. Raises GateFolderError."""
+    file = path / FILE
+    try:
+        data: Mapping[str, Any] = read_json(file)
+        if data["schema"] != SCHEMA:
+            raise GateFolderError(f"{file}: unsupported schema {data['schema']}; upgrade Seatrial")
+        sweep = TypeAdapter(Sweep).validate_python(data["sweep"])
+        repeats = any(len(set(values)) < len(values) for values in sweep.values.values())
+        if repeats or not (1 <= sweep.times <= MAX_TRIALS and sweep.values and sweep.combinations):
+            raise ValueError("invalid 'times' or 'values'")
+        return sweep, tuple(map(records.from_json, data["trials"]))
+    except OSError as error:
+        raise GateFolderError(f"{file}: cannot be read: {error.strerror}") from None
+    except ValidationError as error:
+        field_name = ".".join(map(str, error.errors()[0]["loc"]))
+        raise GateFolderError(f"{file}: invalid sweep setting '{field_name}'; start a new sweep") from None
+    except (ValueError, KeyError, TypeError, AttributeError) as error:
+        raise GateFolderError(f"{file}: not a valid sweep file ({type(error).__name__}: {error})") from None

@@ -1,0 +1,79 @@
+"""Validates a new or resumed parameter sweep. Errors are ``SetupError``."""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Mapping
+from dataclasses import replace
+from pathlib import Path
+
+from runner import input_files
+from runner.campaigns.errors import SetupError
+from runner.campaigns.gate.folder import GateFolderError
+from runner.campaigns.gate.tally import short_list
+from runner.campaigns.model import Gate, Result
+from runner.campaigns.resume import changes
+from runner.campaigns.sweep import Sweep, read
+from runner.limits import MAX_TRIALS
+from runner.scenario.model import Scenario
+from runner.scenario.problems import nearest_or_all
+
+
+def swept_values(file: Path, scenario: Scenario, given: Mapping[str, str]) -> Mapping[str, list[str]]:
+    """Return each parameter's distinct values, from ``--sweep`` or else from the scenario."""
+    known = scenario.parameters
+    for name in given:
+        if name not in known:
+            hint = nearest_or_all(name, known) if known else ": the scenario has none"
+            raise SetupError(f"--sweep {name}: there is no parameter '{name}'{hint}")
+    found = {n: [v.strip() for v in text.split(",") if v.strip()] for n, text in given.items()}
+    found = found or {n: list(v) for n, v in scenario.sweep.items()}
+    if not found or not all(found.values()):
+        raise SetupError(
+            f"{file}: no values to sweep: pass --sweep NAME=VALUE,VALUE or add 'sweep' to the file"
+        )
+    return {name: list(dict.fromkeys(several)) for name, several in found.items()}
+
+
+def check_size(sweep: Sweep, *, has_budget: bool) -> None:
+    """Check a sweep against its budget and the limit on trials."""
+    trials, times = sweep.trials, sweep.times
+    if sum(map(len, sweep.values.values())) > MAX_TRIALS:
+        raise SetupError(f"the sweep lists more values than the limit of {MAX_TRIALS:,} trials can cover")
+    if trials is not None and trials < times:
+        raise SetupError(f"--budget {trials} is too small: one combination needs {times} trials (--times)")
+    if not has_budget and sweep.combinations * times > MAX_TRIALS:
+        raise SetupError(
+            f"the sweep needs {sweep.combinations * times} trials, over the limit of {MAX_TRIALS:,}: "
+            "set a --budget"
+        )
+
+
+def load_resumed(folder: Path, times: int | None) -> tuple[Sweep, tuple[Result, ...]]:
+    """Load a sweep and its results for resuming; ``times`` overrides the trials per combination."""
+
+    try:
+        sweep, done = read(folder)
+        if hashlib.sha256(input_files.read_bytes(Path(sweep.file))).hexdigest() != sweep.sha256:
+            raise SetupError(f"{sweep.file} has changed since the sweep started; start a new sweep")
+    except GateFolderError as error:
+        raise SetupError(str(error)) from error
+    except OSError as error:
+        raise SetupError(f"{sweep.file}: cannot be read: {error.strerror}") from error
+    if times and sweep.trials is not None:
+        raise SetupError(f"{folder}: --times cannot change in a sweep with a trial budget; start a new sweep")
+    resumed = replace(sweep, times=times or sweep.times)
+    if resumed.selected_combinations() != sweep.selected_combinations():
+        raise SetupError(
+            f"--times {times}: the sweep's combinations would change at the limit of {MAX_TRIALS:,} trials"
+        )
+    return resumed, done
+
+
+def require_same_inputs(gate: Gate, folder: Path, listed: tuple[Result, ...]) -> None:
+    """Raise SetupError if the trials in the folder ran with other inputs than new trials would."""
+    if changed := changes(gate, folder, listed):
+        raise SetupError(
+            f"{folder}: cannot resume, because inputs have changed: {short_list(changed)}; "
+            "restore them, or start a new sweep"
+        )

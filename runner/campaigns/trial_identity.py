@@ -1,0 +1,281 @@
+"""The identity of a trial: its scenario, parameters, referenced files, and node programs or images.
+
+Trials may be pooled only if ``differences`` finds none. A baseline may differ in the release only.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import os
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import asdict, dataclass, field, replace
+from functools import lru_cache
+from pathlib import Path
+from typing import Any
+
+from runner.engine.input_hashes import InputFile, InputHashes, digest
+from runner.records.compression import CorruptFileError, open_content
+from runner.records.run_directory import RunDirectory
+from runner.scenario import yaml_parser
+from runner.scenario.chaostoolkit_settings import without_secrets
+from runner.scenario.model import Scenario
+from runner.scenario.overrides import read_file
+from runner.scenario.parameters import format_scalar
+from runner.scenario.validation import RESOLVED
+
+_LABELS = frozenset({"seatrial", "name", "about", "parameters", "sweep", RESOLVED})
+_RELEASE = re.compile(
+    r"(parameters|network\.(setup|needs|nodes(\.\d+)?\.(run|env|files|bugs|bugs_path|versions?)))(\.|$)"
+)
+"""Settings that say how the release is built and started. A parameter counts where it is substituted."""
+_INTERPRETER = re.compile(
+    r"/(bin|shims)/(python|pypy|(ba|da|a|z)?sh|busybox|env|java|ruby|perl|php|lua|nodejs|deno|bun)[\d.]*$"
+    r"|(^/usr|^/usr/local|/node/.*)/bin/node$"
+)
+_QUANTITY = re.compile(r"[\d.]{1,5} ?[a-z%]{0,6}")
+_OPTIONAL = ("network.context", ".found")
+"""Absent in scenarios that are sent into the cluster, and before discovery. That is not a difference."""
+
+
+@dataclass(frozen=True)
+class Program:
+    """An executable, script or image. ``child``: another process of the node started it."""
+
+    group: str
+    name: str
+    sha256: str = ""
+    child: bool = False
+
+    def __str__(self) -> str:
+        return f"{os.path.basename(self.name)} {self.sha256[:7]}".strip()
+
+
+@dataclass(frozen=True)
+class Identity:
+    """The inputs of a trial. Parts that a run did not record are empty, and are not compared."""
+
+    settings: Mapping[str, str] = field(default_factory=dict)
+    """The resolved scenario as paths and values, independent of the folder that it was checked out in."""
+    files: Mapping[str, InputFile] | None = None
+    """Referenced files by relative path; None for runs that predate ``inputs.json``."""
+    programs: tuple[Program, ...] = ()
+
+    def release(self) -> str:
+        """Return the node programs with short hashes."""
+        return ", ".join(sorted(set(map(str, self.programs))))
+
+    def contents(self) -> frozenset[str]:
+        """Return the hashes of all programs and input files."""
+        files = (file.digest for file in (self.files or {}).values() if not file.is_output)
+        return frozenset({*files, *(program.sha256 or program.name for program in self.programs)})
+
+    def is_interpreter_only(self) -> bool:
+        """Return whether the nodes' interpreter is known, but none of the code that it runs."""
+        files = [f.path for f in (self.files or {}).values() if f.release and f.kind == "program"]
+        names = [program.name for program in self.programs]
+        return bool(names) and all(map(_INTERPRETER.search, [*names, *files]))
+
+    def to_json(self) -> dict[str, Any]:
+        """Return the identity as plain data."""
+        return {**asdict(self), "programs": [asdict(program) for program in self.programs]}
+
+    @classmethod
+    def from_json(cls, data: Mapping[str, Any]) -> Identity:
+        """Read plain data. Raises KeyError, TypeError, ValueError or AttributeError if it is damaged."""
+        files = None if data["files"] is None else {k: InputFile(**v) for k, v in data["files"].items()}
+        return cls(dict(data["settings"]), files, tuple(Program(**p) for p in data["programs"]))
+
+
+def of_run(folder: Path) -> Identity:
+    """Read the identity that a run folder records."""
+    run = RunDirectory(folder)
+    settings, home = _parsed(read_file(run.scenario, "", []) or b"")
+    files = None
+    with suppress(OSError, ValueError, KeyError, TypeError):
+        files = _relative([InputFile(**f) for f in json.loads(run.inputs.read_bytes())["files"]], home)
+    return Identity(settings, files, _programs(run))
+
+
+def of_scenario(scenario: Scenario) -> Identity:
+    """Return the identity that a trial would have now, without the programs, which only a run reports."""
+    settings, home = _settings(without_secrets(scenario.resolved))
+    return Identity(settings, _relative(list(InputHashes(scenario).files.values()), home))
+
+
+def with_outputs(identity: Identity, trials: Sequence[Identity]) -> Identity:
+    """Mark the files of an identity that other trials of its scenario have shown to be output."""
+    if identity.files is None:
+        return identity
+    return replace(identity, files=_with_outputs(identity.files, [t.files for t in trials if t.files]))
+
+
+def _with_outputs(
+    files: Mapping[str, InputFile], others: Sequence[Mapping[str, InputFile]]
+) -> dict[str, InputFile]:
+    outputs = [{name: file for name, file in own.items() if file.is_output} for own in (files, *others)]
+    # Nodes keep state in a folder that every trial changes. Elsewhere, a changed file may be a user's edit.
+    state = tuple(f"{name}/" for name in outputs[0] if all(name in own for own in outputs))
+    marked = dict(files)
+    for name, file in (pair for own in outputs for pair in own.items()):
+        if file.kind == "member" and name.startswith(state):
+            marked.pop(name, None)
+        elif file.kind == "folder" or (name in files and files[name].rewritten):
+            marked[name] = replace(files.get(name, file), written=True, rewritten=False)
+    return marked
+
+
+def differences(before: Identity, after: Identity, *, ignore_release: bool = False) -> list[str]:
+    """Describe each input that differs; with ``ignore_release``, only those of the test."""
+    found = [
+        *_diff_programs(before.programs, after.programs),
+        *_diff_settings(before.settings, after.settings),
+    ]
+    if before.files is not None and after.files is not None:
+        # Files that both trials ran as node programs are compared above.
+        ran = [{(p.name, p.sha256) for p in one.programs} for one in (before, after)]
+        sides = before.files, after.files
+        compared = [
+            {n for n, f in s.items() if (f.path, f.digest) in r} for s, r in zip(sides, ran, strict=True)
+        ]
+        found += _diff_files(
+            *({n: f for n, f in s.items() if n not in compared[0] & compared[1]} for s in sides)
+        )
+    return [text for text, release in found if not (release and ignore_release)]
+
+
+def changes_since(recorded: Identity, scenario: Scenario) -> list[str]:
+    """Describe what has changed on this machine since a trial of ``scenario`` ran here.
+
+    The programs of an existing network are known only after the next trial: compare that trial too.
+    """
+    now = of_scenario(scenario)
+    if recorded.files is not None:
+        outputs = {name: file for name, file in recorded.files.items() if file.is_output}
+        now = replace(now, files={**(now.files or {}), **outputs})
+    elif scenario.network.driver == "local":
+        rehashed = (replace(p, sha256=digest(p.name) or p.sha256) for p in recorded.programs)
+        now = replace(now, programs=tuple(rehashed))
+    return differences(recorded, now)
+
+
+def conflicts(one: Identity, other: Identity) -> list[str]:
+    """Describe the shared inputs that differ between trials of two scenarios on the same kind of network."""
+    networks = [{k: v for k, v in i.settings.items() if k.startswith("network.")} for i in (one, other)]
+    setups = [{k: v for k, v in own.items() if k.startswith("network.setup")} for own in networks]
+    if all(setups) and setups[0] != setups[1]:
+        return []  # different set-up steps may build different programs at one path
+    programs = [one.programs, other.programs]
+    if networks[0] != networks[1]:
+        names = {p.name for p in one.programs} & {p.name for p in other.programs}
+        programs = [tuple(replace(p, group="") for p in own if p.name in names) for own in programs]
+    first, second = ({file.path: file for file in (i.files or {}).values()} for i in (one, other))
+    files = [{path: own[path] for path in first.keys() & second.keys()} for own in (first, second)]
+    return [text for text, _ in (*_diff_programs(*programs), *_diff_files(*files))]
+
+
+def _diff_settings(before: Mapping[str, str], after: Mapping[str, str]) -> Iterator[tuple[str, bool]]:
+    if not before or not after or before == after:
+        return
+    for path in {**before, **after}:
+        old, new = before.get(path), after.get(path)
+        if old != new and not (path.endswith(_OPTIONAL) and None in (old, new)):
+            shown = all(_QUANTITY.fullmatch(value or "") for value in (old, new))
+            yield f"{path} ({old} → {new})" if shown else path, bool(_RELEASE.match(path))
+
+
+def _diff_files(
+    before: Mapping[str, InputFile], after: Mapping[str, InputFile]
+) -> Iterator[tuple[str, bool]]:
+    before = _with_outputs(before, [after])
+    for name in sorted({*before, *after}):
+        present = [files[name] for files in (before, after) if name in files]
+        old, new = (files[name].digest if name in files else "absent" for files in (before, after))
+        if old != new and _is_input(present):
+            yield f"file {name} ({old[:7]} → {new[:7]})", any(file.release for file in present)
+
+
+def _is_input(versions: Sequence[InputFile]) -> bool:
+    """Return whether a difference counts, given a file's records in one or both of two trials."""
+    if len(versions) == 1 and versions[0].kind == "member":
+        return False  # the folder's hash covers added and removed files
+    if not any(file.is_output for file in versions):
+        return True
+    return versions[0].kind != "folder" and not all(file.written for file in versions)
+
+
+def _diff_programs(before: Sequence[Program], after: Sequence[Program]) -> Iterator[tuple[str, bool]]:
+    if not before or not after or before == after:
+        return
+    gone, new = _only_in(before, after), _only_in(after, before)
+    shared = {p.name for p in before} & {p.name for p in after}
+    # A child that only one trial saw is a short-lived helper, such as a health check.
+    if (gone and new) or any(not p.child or p.name in shared for p in (*gone, *new)):
+        old, now = (", ".join(sorted(set(map(str, side)))) or "absent" for side in (gone, new))
+        yield f"node program ({old} → {now})", True
+
+
+def _only_in(programs: Sequence[Program], others: Sequence[Program]) -> list[Program]:
+    known = {(p.group, p.sha256 or p.name) for p in others}
+    return [p for p in programs if (p.group, p.sha256 or p.name) not in known]
+
+
+def _relative(files: Sequence[InputFile], home: str) -> dict[str, InputFile]:
+    def name(path: str) -> str:
+        return os.path.relpath(path, home) if home and os.path.commonpath([path, home]) != "/" else path
+
+    return {name(file.path): file for file in files}
+
+
+@lru_cache(maxsize=32)
+def _parsed(text: bytes) -> tuple[Mapping[str, str], str]:
+    data = yaml_parser.read(text, "scenario.yaml").data
+    return _settings(data) if isinstance(data, dict) else ({}, "")
+
+
+def _settings(document: Mapping[str, Any]) -> tuple[Mapping[str, str], str]:
+    """Return the paths and values of a resolved scenario, and the folder of its file."""
+    origin = document[RESOLVED] if isinstance(document.get(RESOLVED), Mapping) else {}
+    home = os.path.normpath(str(origin["home"])) if origin.get("home") else ""
+    kept = {k: v for k, v in document.items() if k not in _LABELS}
+    leaves = _leaves({**kept, "parameters": origin.get("parameters") or {}}, "")
+    return {path: _masked(text.replace(f"{home}/", "./") if home else text) for path, text in leaves}, home
+
+
+def _masked(value: str) -> str:
+    """Hash all values but quantities: arguments, headers and variables may hold credentials."""
+    if _QUANTITY.fullmatch(value):
+        return value
+    return f"#{hashlib.sha256(value.encode(errors='replace')).hexdigest()[:12]}"
+
+
+def _leaves(value: Any, at: str) -> Iterator[tuple[str, str]]:
+    if isinstance(value, list | tuple) and at.endswith((".found", "network.inventory")):
+        yield at, str(len(value))  # a reset may give nodes and hosts new names and addresses
+    elif isinstance(value, Mapping | list | tuple) and value:
+        for key, inner in value.items() if isinstance(value, Mapping) else enumerate(value):
+            yield from _leaves(inner, f"{at}.{key}" if at else str(key))
+    else:
+        yield at, "" if isinstance(value, Mapping | list | tuple) else format_scalar(value)
+
+
+def _programs(run: RunDirectory) -> tuple[Program, ...]:
+    with (
+        suppress(OSError, CorruptFileError, ValueError, KeyError, TypeError),
+        open_content(run.journal) as journal,
+    ):
+        for line in journal:
+            if b'"programs"' in line[:120] and (event := json.loads(line))["event"] == "programs":
+                found = list(map(_program, event["programs"]))
+                # A process that has just exited, or a container that is restarting, has no hash.
+                hashed = {p.group for p in found if p.sha256}
+                return tuple(p for p in found if p.sha256 or p.group not in hashed)
+    return ()
+
+
+def _program(row: Mapping[str, Any]) -> Program:
+    name = str(row["program"]).removesuffix(" (deleted)")
+    group = f"{row.get('group', '')} {row.get('version', '')}".strip()
+    return Program(group, name, str(row.get("sha256") or ""), bool(row.get("child")))

@@ -1,0 +1,49 @@
+"""Determines a gate's remaining trials and their order. Pure.
+
+Inconclusive trials are retried within the rules' limit. Series are interleaved, so that each gets early
+results; control trials come first.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+
+from runner.campaigns.gate.tally import Tally
+from runner.campaigns.model import Gate, GateTrial, Result
+
+MAX_INCONCLUSIVE_ATTEMPTS = 3
+"""A series is abandoned after this many inconclusive trials without a conclusive one."""
+
+
+def remaining_trials(
+    gate: Gate,
+    tallies: Sequence[Tally],
+    results: Sequence[Result],
+    running: Collection[GateTrial] = (),
+    *,
+    whole: bool = False,
+) -> list[GateTrial]:
+    """Return the trials that could still change the decision, in order, excluding ``running``."""
+    silent = sum(not r.counts and not r.unwell for r in results)
+    made_up_for = silent <= gate.rules.allowed_inconclusive(gate.trials())
+    out: list[tuple[float, int, GateTrial]] = []
+    for place, tally in enumerate(tallies):
+        name = tally.series.name
+        own = [r for r in results if r.trial.series == name and not r.unwell]
+        if len(own) >= MAX_INCONCLUSIVE_ATTEMPTS and not any(r.counts for r in own):
+            continue
+        enough = tally.passes and gate.rules.depends_only_on_counts and not whole
+        for undisturbed, wanted in ((True, gate.undisturbed), (False, 0 if enough else tally.wanted)):
+            tried = [r for r in own if r.trial.undisturbed == undisturbed]
+            done = sum(r.counts for r in tried) if made_up_for else len(tried)
+            busy = {t.number for t in running if (t.series, t.undisturbed) == (name, undisturbed)}
+            known = {
+                r.trial.number
+                for r in results
+                if (r.trial.series, r.trial.undisturbed) == (name, undisturbed)
+            }
+            first = max(busy | known, default=0) + 1
+            for turn in range(done + len(busy), wanted):
+                number = first + turn - done - len(busy)
+                out.append((turn / wanted - undisturbed, place, GateTrial(name, number, undisturbed)))
+    return [trial for _, _, trial in sorted(out)]

@@ -1,0 +1,216 @@
+"""Starts, awaits and stops trial subprocesses.
+
+Every trial heals and exits however its parent ends. The parent forwards each signal once, and if it is
+killed, the kernel sends SIGTERM (PR_SET_PDEATHSIG).
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import select
+import signal
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Callable, Hashable, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from pathlib import Path
+from types import FrameType, TracebackType
+from typing import IO, Generic, Self, TypeVar
+
+from faults.agent.kernel import syscalls
+from runner.engine.stop_signals import LEADER, STOP_SIGNALS
+from runner.exporters.event_pipe import EventPipeReader
+from runner.exporters.exporter import RUN_KEY, Event
+from runner.records.exit_codes import BAD_INPUT
+
+POLL_INTERVAL_S = 0.2
+
+Key = TypeVar("Key", bound=Hashable)
+EventCallback = Callable[[Event], None]
+"""Callback for trial events; it must not block."""
+
+
+@dataclass(frozen=True)
+class ProcessExit(Generic[Key]):
+    """An exited subprocess; ``code`` is negative if a signal killed it."""
+
+    key: Key
+    code: int
+    out: str
+    err: str
+
+    @property
+    def last_error_line(self) -> str:
+        """The last line of stderr."""
+        return (self.err.strip().splitlines() or [""])[-1].removeprefix("seatrial: ")
+
+    @property
+    def error_message(self) -> str:
+        """Why a trial left no verdict. For bad input (exit 2), the causes precede the last line."""
+        lines = [line.removeprefix("seatrial: ") for line in self.err.strip().splitlines()]
+        return (
+            "; ".join(lines[-4 if self.code == BAD_INPUT else -1 :])
+            or f"the trial process exited with status {self.code}"
+        )
+
+    @property
+    def is_violated(self) -> bool:
+        """Whether the trial printed the verdict *violated*, which it may have been unable to store."""
+        with suppress(ValueError, AttributeError):
+            return bool(json.loads(self.out).get("verdict") == "violated")
+        return False
+
+    def folder(self, trials: Path) -> Path:
+        """Return the run folder named in the ``--json`` output, or an empty path if there is none."""
+        run = ""
+        with suppress(ValueError, AttributeError, TypeError):
+            run = str(json.loads(self.out).get("run") or "")
+        return trials / run if run else Path()
+
+
+@dataclass
+class _Child(Generic[Key]):
+    key: Key
+    process: subprocess.Popen[bytes]
+    out: IO[bytes]
+    err: IO[bytes]
+    ended: int
+    """A pidfd, which becomes readable when the process exits."""
+    told: EventPipeReader | None
+    run: str = ""
+
+
+def seatrial(*words: str) -> list[str]:
+    """Return the argv for running this installation of Seatrial with these arguments."""
+    return [sys.executable, "-m", "runner.cli.main", *words]
+
+
+class Processes(Generic[Key]):
+    """The running trials. As a context manager in the main thread, it handles termination signals.
+
+    ``heard`` receives all trials' events during ``wait``. With ``side_by_side``, trials may run concurrently,
+    and each event is tagged with its run.
+    """
+
+    def __init__(self, heard: EventCallback | None = None, *, side_by_side: bool = False) -> None:
+        self._heard, self._side_by_side = heard, side_by_side
+        self._running: dict[int, _Child[Key]] = {}
+        self._before: dict[signal.Signals, object] = {}
+        self.stopped = ""
+        """Why no further trials may start; empty until then."""
+        self.inherited: tuple[int, ...] = ()
+        """Descriptors that trials keep open while they run."""
+
+    def __enter__(self) -> Self:
+        for number in STOP_SIGNALS:
+            self._before[number] = signal.signal(number, self._handle_signal)
+        return self
+
+    def __exit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
+    ) -> None:
+        if len(self):
+            self.stop("error")
+        while len(self):
+            self.wait()
+        for number, handler in self._before.items():
+            signal.signal(number, handler)  # type: ignore[arg-type]
+
+    def __len__(self) -> int:
+        return len(self._running)
+
+    def start_trial(self, key: Key, argv: Sequence[str]) -> None:
+        """Start a trial (``seatrial run …``)."""
+        told = EventPipeReader() if self._heard else None
+        try:
+            events = ["--events", str(told.write_fd)] if told else []
+            self.start(key, [*argv, *events], told=told, keep=self.inherited)
+        finally:
+            if told:
+                told.started()
+
+    def start(
+        self,
+        key: Key,
+        argv: Sequence[str],
+        *,
+        folder: str | None = None,
+        told: EventPipeReader | None = None,
+        keep: Sequence[int] = (),
+    ) -> None:
+        """Start a command in its own session, so that Ctrl-C reaches it only once, via this process."""
+        out, err = tempfile.TemporaryFile(), tempfile.TemporaryFile()  # noqa: SIM115 - read when it is over
+        process = subprocess.Popen(
+            argv,
+            cwd=folder,
+            stdin=subprocess.DEVNULL,
+            stdout=out,
+            stderr=err,
+            env={**os.environ, LEADER: str(os.getpid())},
+            start_new_session=True,
+            pass_fds=(told.write_fd, *keep) if told else keep,
+        )
+        ended = syscalls.pidfd_open(process.pid)
+        self._running[ended] = _Child(key, process, out, err, ended, told)
+
+    def wait(self, within_s: float = POLL_INTERVAL_S) -> list[ProcessExit[Key]]:
+        """Return exited processes, waiting up to ``within_s`` for the first."""
+        until = time.monotonic() + within_s
+        while True:
+            look = select.poll()
+            for descriptor, child in self._running.items():
+                look.register(descriptor, select.POLLIN)
+                if child.told and child.told.is_open:
+                    look.register(child.told.read_fd, select.POLLIN)
+            ready = {descriptor for descriptor, _ in look.poll(max(until - time.monotonic(), 0) * 1000)}
+            for child in self._running.values():
+                self._read_events(child)
+            over = [self._running.pop(descriptor) for descriptor in ready & self._running.keys()]
+            if over or not ready or time.monotonic() > until:
+                return [self._ended(child) for child in over]
+
+    def stop(self, why: str) -> None:
+        """Stop starting trials and send SIGTERM to running ones; a second call makes it urgent."""
+        self.stopped = self.stopped or why
+        for child in self._running.values():
+            if child.process.poll() is None:
+                child.process.send_signal(signal.SIGTERM)
+
+    def _read_events(self, child: _Child[Key]) -> None:
+        """Forward a trial's pending events."""
+        for event in child.told.events() if child.told and self._heard else ():
+            if event["event"] in ("run", "verdict"):
+                child.run = str(event["run"])
+            self._forward_event(child, event)
+
+    def _forward_event(self, child: _Child[Key], event: Event) -> None:
+        if self._heard:
+            self._heard({**event, RUN_KEY: child.run} if self._side_by_side else event)
+
+    def _ended(self, child: _Child[Key]) -> ProcessExit[Key]:
+        ended = _ended(child)
+        self._read_events(child)
+        if child.told:
+            child.told.close()
+            now = datetime.now(UTC).isoformat()
+            self._forward_event(child, {"event": "exit", "wall": now, "code": ended.code})
+        return ended
+
+    def _handle_signal(self, number: int, frame: FrameType | None) -> None:
+        self.stop("Ctrl-C" if number == signal.SIGINT else signal.Signals(number).name)
+
+
+def _ended(child: _Child[Key]) -> ProcessExit[Key]:
+    code = child.process.wait()
+    os.close(child.ended)
+    texts = []
+    for file in (child.out, child.err):
+        with file:
+            file.seek(0)
+            texts.append(file.read().decode("utf-8", "replace"))
+    return ProcessExit(child.key, code, *texts)

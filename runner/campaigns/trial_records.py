@@ -1,0 +1,108 @@
+"""The record of every trial that a campaign started: one file each in ``attempts/``.
+
+A record is written before its trial starts and completed when the trial ends, so no crash can hide a trial.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+from collections.abc import Mapping, Sequence
+from dataclasses import asdict, dataclass, field
+from pathlib import Path
+
+from pydantic import TypeAdapter
+
+from runner.campaigns.model import GateTrial, Outcome, Result
+from runner.input_files import read_bytes
+from runner.records.run_directory import DirectoryError, RunDirectory
+
+FOLDER = "attempts"
+TRIALS = "trials"
+
+
+@dataclass(frozen=True)
+class TrialExit:
+    """How a trial's process ended, as the campaign saw it."""
+
+    exit_code: int
+    outcome: Outcome
+    message: str = ""
+    """Why there is no verdict, if there is none."""
+    cancelled: bool = False
+    """Whether the campaign had told the trial to stop."""
+    broken: tuple[str, ...] = ()
+    edited: tuple[str, ...] = ()
+    """Source files that changed while the trial ran."""
+    nodes_missing: bool = False
+    """Whether the trial was refused after a reset, although the same scenario had run before."""
+
+
+@dataclass(frozen=True)
+class Attempt:
+    """A started trial. ``run`` names its folder; ``sequence`` counts from 1 in the order of starting."""
+
+    sequence: int
+    trial: GateTrial
+    run: str
+    network: str = ""
+    """A key of the existing network that the trial used; empty if it started its own."""
+    after_reset: bool = False
+    sources: Mapping[str, str] = field(default_factory=dict)
+    """Hashes of the campaign's scenario, network and reset files at the start."""
+    ending: TrialExit | None = None
+    imported: tuple[bool, bool] | None = None
+    """``unwell`` and ``left_unwell`` of a trial from a version of Seatrial that kept no records."""
+
+
+_ADAPTER = TypeAdapter(Attempt)
+
+
+def write(folder: Path, attempt: Attempt) -> None:
+    """Write a record to ``folder`` and flush it to disk. Raises DirectoryError."""
+    file = folder / f"{attempt.sequence:05}.json"
+    RunDirectory(folder).write(file, json.dumps(asdict(attempt), indent=2) + "\n")
+    try:
+        for path in (file, folder):
+            descriptor = os.open(path, os.O_RDONLY)
+            try:
+                os.fsync(descriptor)
+            finally:
+                os.close(descriptor)
+    except OSError as error:
+        raise DirectoryError(f"{file}: cannot be written: {error.strerror}") from None
+
+
+def create(campaign: Path, earlier: Sequence[Attempt]) -> None:
+    """Make the records folder in one step, unless it exists. Raises DirectoryError."""
+    draft = campaign / f".{FOLDER}"
+    if (campaign / FOLDER).is_dir():
+        return
+    try:
+        draft.mkdir(exist_ok=True)
+        for attempt in earlier:
+            write(draft, attempt)
+        draft.rename(campaign / FOLDER)
+    except OSError as error:
+        raise DirectoryError(f"{campaign / FOLDER}: cannot be created: {error.strerror}") from None
+
+
+def read(campaign: Path) -> tuple[list[Attempt], list[str]]:
+    """Return a campaign's records in order, and a problem for each that is damaged or missing."""
+    attempts: list[Attempt] = []
+    problems = []
+    for file in sorted((campaign / FOLDER).glob("[0-9]*.json")):
+        try:
+            attempts.append(_ADAPTER.validate_json(read_bytes(file)))
+        except (OSError, ValueError):
+            problems.append(f"{FOLDER}/{file.name} is damaged")
+    if not problems and [a.sequence for a in attempts] != list(range(1, len(attempts) + 1)):
+        problems.append(f"a record in {FOLDER}/ is missing or duplicated")
+    return attempts, problems
+
+
+def from_legacy_result(sequence: int, result: Result) -> Attempt:
+    """Return a record for a trial that an earlier version listed in ``gate.json`` or ``sweep.json``."""
+    ending = TrialExit(result.exit_code, result.outcome, "; ".join(result.reasons[:1]), broken=result.broken)
+    flags = result.unwell, result.left_unwell
+    return Attempt(sequence, result.trial, result.run, ending=ending, imported=flags)

@@ -1,0 +1,162 @@
+"""Reads a trial's result from its run folder."""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from dataclasses import replace
+from pathlib import Path
+from typing import Any, get_args
+
+from runner.campaigns.gate.never_rule import examine, stored_scenario
+from runner.campaigns.model import GateTrial, Outcome, Recovery, Result
+from runner.input_files import read_bytes, read_json
+from runner.judge.judge import judge
+from runner.records.compression import open_content
+from runner.records.exit_codes import ABORTED
+from runner.records.journal import JournalError, Reader
+from runner.records.run_directory import RunDirectory
+from runner.records.verdict import Verdict, VerdictError
+
+_MILESTONE = re.compile(rb'"event": ?"(steady|end)"')
+_NODE_FAILURE = re.compile("not ready within|ended before it was ready|ended by itself")
+"""Errors during start-up that the nodes cause."""
+
+
+def read_result(trial: GateTrial, folder: Path, *, never: Sequence[str] = (), message: str = "") -> Result:
+    """Read the result in a run folder; ``message`` is the reason to give if it has no verdict."""
+    directory = RunDirectory(folder)
+    began, ended, detail = _read_milestones(directory)
+    try:
+        verdict = _verdict(directory)
+    except (OSError, ValueError) as error:
+        reasons = (message or f"the trial produced no verdict ({error})",)
+        lost = Result(trial, folder.name, "inconclusive", ABORTED, reasons)
+        return replace(lost, unchecked=tuple(never), began=began)
+    broken, unchecked = examine(directory, verdict, never, complete=ended in ("plan", "end"))
+    if ended:
+        is_down = ended == "abort" or (ended == "error" and bool(_NODE_FAILURE.search(detail)))
+    else:
+        is_down = _is_unhealthy(verdict) and verdict.exit_code != ABORTED
+    return Result(
+        trial,
+        folder.name,
+        verdict.verdict,
+        verdict.exit_code,
+        verdict.reasons,
+        {
+            e.name: Recovery(e.recovery_s if e.verdict == "held" else None, e.within_s)
+            for e in verdict.expectations
+            if e.phase == "after" and e.verdict != "unknown"
+        },
+        broken,
+        _is_unhealthy(verdict),
+        seed=verdict.seed,
+        sampled_s=verdict.sampled_s or 0.0,
+        took_s=run_duration_s(directory),
+        unchecked=unchecked,
+        ended=ended,
+        began=began,
+        failed_start=is_down and not began and verdict.verdict == "inconclusive",
+    )
+
+
+def _is_unhealthy(verdict: Verdict) -> bool:
+    """Return whether the steady state was never reached, so that no fault was injected."""
+    before = [e for e in verdict.expectations if e.phase == "before"]
+    return verdict.verdict == "inconclusive" and any(e.verdict != "held" for e in before)
+
+
+def _verdict(directory: RunDirectory) -> Verdict:
+    """Read the verdict; without one, a violation in the journal still counts. Raises OSError, ValueError."""
+    try:
+        verdict = Verdict.from_json(read_json(directory.verdict))
+        times = [verdict.sampled_s, *(t for e in verdict.expectations for t in (e.recovery_s, e.within_s))]
+        if verdict.verdict not in get_args(Outcome) or not all(
+            isinstance(t, int | float | None) for t in times
+        ):
+            raise VerdictError("the verdict is damaged")
+        return verdict
+    except (OSError, ValueError):
+        with suppress(OSError, ValueError, JournalError):
+            verdict = judge(stored_scenario(read_bytes(directory.scenario)), Reader(directory.journal))
+            if verdict.verdict == "violated":
+                return verdict
+        raise
+
+
+def _read_milestones(directory: RunDirectory) -> tuple[bool, str, str]:
+    """Return whether the run reached its steady state, and the reason and detail of its end."""
+    began = False
+    with suppress(OSError, ValueError, KeyError, TypeError), open_content(directory.journal) as journal:
+        for line in journal:
+            if found := _MILESTONE.search(line, 0, 120):
+                if found[1] == b"end":
+                    end = json.loads(line)
+                    return began, str(end["why"]), str(end.get("detail", ""))
+                began = True
+    return began, "", ""
+
+
+def is_brief(directory: RunDirectory) -> bool:
+    """Return whether ``--brief`` ended the run before its recovery windows closed."""
+    return _read_milestones(directory)[1] == "decided"
+
+
+def run_duration_s(directory: RunDirectory) -> float:
+    """Return a run's duration in seconds from its last journal event, or 0 if unreadable."""
+    try:
+        with open_content(directory.journal) as file:
+            file.seek(max(0, file.seek(0, os.SEEK_END) - 65536))
+            last = file.read().splitlines()[-1]
+        return float(json.loads(last)["t"])
+    except (OSError, ValueError, KeyError, IndexError, TypeError):
+        return 0.0
+
+
+def to_json(result: Result) -> dict[str, Any]:
+    """Serialize a result."""
+    return {
+        "series": result.trial.series,
+        "number": result.trial.number,
+        "undisturbed": result.trial.undisturbed,
+        "run": result.run,
+        "verdict": result.outcome,
+        "exit_code": result.exit_code,
+        "reasons": list(result.reasons),
+        "recoveries": {
+            n: {"recovery_s": r.seconds, "within_s": r.within_s} for n, r in result.recoveries.items()
+        },
+        "broken": list(result.broken),
+        "unchecked": list(result.unchecked),
+        "unwell": result.unwell,
+        "left_unwell": result.left_unwell,
+        "seed": result.seed,
+        "sampled_s": result.sampled_s,
+        "took_s": result.took_s,
+    }
+
+
+def from_json(data: Mapping[str, Any]) -> Result:
+    """Deserialize a result. Raises KeyError, TypeError or ValueError for invalid data."""
+    outcome: Outcome = data["verdict"]
+    if outcome not in ("held", "violated", "inconclusive"):
+        raise ValueError(f"unknown verdict '{outcome}'")
+    return Result(
+        GateTrial(str(data["series"]), int(data["number"]), bool(data["undisturbed"])),
+        str(data["run"]),
+        outcome,
+        int(data["exit_code"]),
+        tuple(map(str, data["reasons"])),
+        {n: Recovery(r["recovery_s"], r["within_s"]) for n, r in data["recoveries"].items()},
+        tuple(data["broken"]),
+        bool(data["unwell"]),
+        bool(data["left_unwell"]),
+        data["seed"],
+        float(data["sampled_s"]),
+        float(data["took_s"]),
+        tuple(data.get("unchecked", ())),
+    )

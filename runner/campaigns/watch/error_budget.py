@@ -1,0 +1,55 @@
+"""Error budgets that stop the trials on a long-lived testnet. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+
+from runner.campaigns.watch.history import HistoryEntry
+from runner.campaigns.watch.pacing import HEALTH_CHECK_INTERVAL_S
+from runner.plan.descriptions import format_time
+
+
+@dataclass(frozen=True)
+class ErrorBudget:
+    """A limit on ``violated`` trials or on unhealthy time (``unwell_s``) within ``window_s``."""
+
+    window_s: float
+    violated: int | None = None
+    unwell_s: float | None = None
+
+    def spent(self, past: Sequence[HistoryEntry], now: datetime) -> str:
+        """Return why the budget is exhausted, or "" if it is not."""
+        since = now - timedelta(seconds=self.window_s)
+        window = format_time(self.window_s)
+        if self.violated is not None:
+            found = [p.result for p in past if p.ended > since and p.result.outcome == "violated"]
+            if len(found) >= self.violated:
+                last = found[-1]
+                why = f": {last.reasons[0]}" if last.reasons else ""
+                if any(p.changes and p.ended > since for p in past):
+                    window += " (inputs changed in that time)"
+                return f"{len(found)} violated in {window}, most recently trial {last.trial}{why}"
+        if self.unwell_s is not None and (lost := unhealthy_seconds(past, since)) >= self.unwell_s:
+            return f"the network was unhealthy for {format_time(round(lost))} in {window}"
+        return ""
+
+
+def unhealthy_seconds(past: Sequence[HistoryEntry], since: datetime) -> float:
+    """Return the total unhealthy time in seconds, from each failed health check to the next check.
+
+    If a long gap follows (quiet hours, a shutdown), only the check's own duration counts.
+    """
+    total = 0.0
+    for index, one in enumerate(past):
+        if not one.result.unwell or one.ended <= since:
+            continue
+        until = one.ended
+        if (
+            index + 1 < len(past)
+            and (past[index + 1].began - until).total_seconds() <= 2 * HEALTH_CHECK_INTERVAL_S
+        ):
+            until = past[index + 1].began
+        total += (until - max(one.began, since)).total_seconds()
+    return total

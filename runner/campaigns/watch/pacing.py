@@ -1,0 +1,69 @@
+"""Chooses the next trial on a long-lived testnet and its start time.
+
+Both are pure functions of the history, so a restart does not change the schedule.
+"""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Sequence
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+
+from runner.campaigns.model import GateTrial, Series
+from runner.campaigns.watch.history import HistoryEntry
+from runner.campaigns.watch.quiet_hours import QuietHours, TrialWindow
+from runner.exporters.exporter import UNHEALTHY_NETWORK
+
+JITTER = 0.1
+"""Jitter as a fraction of the pause, so that trials do not align with periodic jobs."""
+HEALTH_CHECK_INTERVAL_S = 60.0
+"""Recheck interval for an unhealthy network, unless the pause between trials is shorter."""
+HEAL_S = 30.0
+"""A trial is stopped this long before quiet hours, to leave time for healing."""
+
+
+@dataclass(frozen=True)
+class Pace:
+    """``every_s`` is the pause between the end of a trial and the next."""
+
+    every_s: float
+    quiet: QuietHours = QuietHours()
+
+    def next(self, past: Sequence[HistoryEntry], series: str, now: datetime) -> TrialWindow | None:
+        """Return the next time window that fits a trial of this series, or None if none does."""
+        return self.quiet.next_window(self._earliest(past, now), estimated_duration_s(past, series) + HEAL_S)
+
+    def wait_reason(self, past: Sequence[HistoryEntry], begins: datetime, now: datetime) -> str:
+        """Return the reason for waiting until ``begins``."""
+        if begins > self._earliest(past, now):
+            return "quiet hours"
+        return UNHEALTHY_NETWORK if past and past[-1].result.unwell else "pause"
+
+    def _earliest(self, past: Sequence[HistoryEntry], now: datetime) -> datetime:
+        """Return the end of the pause, or now if the clock was set back by more than the pause."""
+        pause = self._pause(past[-1]) if past else timedelta()
+        return max(now, past[-1].ended + pause) if past and past[-1].ended <= now + pause else now
+
+    def _pause(self, last: HistoryEntry) -> timedelta:
+        if last.result.unwell:
+            return timedelta(seconds=min(self.every_s, HEALTH_CHECK_INTERVAL_S))
+        chance = random.Random(last.began.isoformat()).uniform(-JITTER, JITTER)
+        return timedelta(seconds=self.every_s * (1 + chance))
+
+
+def estimated_duration_s(past: Sequence[HistoryEntry], series: str) -> float:
+    """Estimate a trial's duration as the longest of its series so far."""
+    return max((p.result.took_s for p in past if p.result.trial.series == series), default=HEAL_S)
+
+
+def next_trial(series: Sequence[Series], past: Sequence[HistoryEntry]) -> GateTrial:
+    """Choose the next trial by round-robin, weighted by each series' ``times``.
+
+    A trial that found the network unhealthy is repeated.
+    """
+    tried = {
+        s.name: sum(p.result.trial.series == s.name and not p.result.unwell for p in past) for s in series
+    }
+    chosen = min(series, key=lambda s: tried[s.name] / s.times)
+    return GateTrial(chosen.name, tried[chosen.name] + 1)

@@ -1,0 +1,66 @@
+"""The hours and weekdays, in one time zone, during which trials may run. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+from datetime import UTC, datetime, timedelta, tzinfo
+
+MINUTE = timedelta(minutes=1)
+SEARCH_HORIZON = timedelta(days=9)
+"""Search horizon: a week, plus two days for a window split by its edge and for DST changes."""
+DAYS = ("mon", "tue", "wed", "thu", "fri", "sat", "sun")
+
+
+@dataclass(frozen=True)
+class TrialWindow:
+    """A time window in which trials may run; unbounded if ``ends`` is None."""
+
+    begins: datetime
+    ends: datetime | None = None
+
+    def left_s(self, moment: datetime) -> float:
+        """Return the seconds left in the window."""
+        return float("inf") if self.ends is None else (self.ends - moment).total_seconds()
+
+
+@dataclass(frozen=True)
+class QuietHours:
+    """A weekly schedule.
+
+    ``hours`` are quiet ranges [start, end) in minutes of the day, which may wrap past midnight. ``days`` (0
+    is Monday) are the days on which trials may run.
+    """
+
+    zone: tzinfo = UTC
+    hours: tuple[tuple[int, int], ...] = ()
+    days: frozenset[int] = frozenset(range(7))
+
+    def is_quiet(self, moment: datetime) -> bool:
+        """Return whether fault injection is forbidden at this time."""
+        there = moment.astimezone(self.zone)
+        minute = there.hour * 60 + there.minute
+        return there.weekday() not in self.days or any(
+            a <= minute < b if a < b else minute >= a or minute < b for a, b in self.hours
+        )
+
+    def next_window(self, moment: datetime, lasting_s: float) -> TrialWindow | None:
+        """Return the first window of at least ``lasting_s`` from ``moment``, or None if no week has one."""
+        if not self.hours and len(self.days) == len(DAYS):
+            return TrialWindow(moment)
+        return next((o for o in self._windows(moment) if o.left_s(o.begins) >= lasting_s), None)
+
+    def _windows(self, moment: datetime) -> Iterator[TrialWindow]:
+        """Yield the allowed windows. Scanning minute by minute in UTC handles DST without special cases."""
+        at = moment.astimezone(UTC)
+        until, begins = at + SEARCH_HORIZON, None
+        while at < until:
+            if self.is_quiet(at):
+                if begins is not None:
+                    yield TrialWindow(begins, at)
+                begins = None
+            elif begins is None:
+                begins = at
+            at = at.replace(second=0, microsecond=0) + MINUTE
+        if begins is not None:
+            yield TrialWindow(begins, at)

@@ -1,0 +1,135 @@
+"""Compresses and deletes old trial data to keep the history within its size and age limits.
+
+Journals are compressed first, which all readers support. The verdicts of trials that injected faults are
+always kept: they are small, and a trial is meaningless without one.
+"""
+
+from __future__ import annotations
+
+import shutil
+from collections.abc import Collection, Iterable
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
+
+from runner.campaigns.watch.history import HistoryEntry
+from runner.records.compression import compress
+from runner.records.run_directory import RunDirectory
+
+ALWAYS_KEPT = frozenset({"verdict.json"})
+MIN_FREE_BYTES = 1_000_000
+"""Minimum free disk space for starting a trial, in bytes."""
+
+
+@dataclass(frozen=True)
+class StoredRun:
+    """A run folder: its name, which starts with a timestamp, and its deletable size in bytes.
+
+    ``is_idle``: the run injected no faults. ``is_packed``: it has no uncompressed journal.
+    """
+
+    run: str
+    size: int
+    ended: datetime
+    is_idle: bool = False
+    is_packed: bool = False
+
+
+@dataclass(frozen=True)
+class Retention:
+    """Size and age limits; None means unlimited."""
+
+    most_bytes: float | None = None
+    most_s: float | None = None
+
+    def to_pack(self, stored: Collection[StoredRun], free: float) -> str:
+        """Return the oldest run with an uncompressed journal if space is short, otherwise "".
+
+        ``free`` is the free disk space in bytes, which must fit one more trial.
+        """
+        most = float("inf") if self.most_bytes is None else self.most_bytes
+        if sum(s.size for s in stored) <= most and free >= required_bytes(stored):
+            return ""
+        return min((s.run for s in stored if s.size and not s.is_packed), default="")
+
+    def to_drop(self, stored: Iterable[StoredRun], now: datetime) -> list[str]:
+        """Return the runs to prune: all expired ones, then enough to meet the size limit.
+
+        For the size limit, idle runs go first, then the oldest.
+        """
+        oldest = None if self.most_s is None else now - timedelta(seconds=self.most_s)
+        full = [s for s in stored if s.size]
+        dropped = [s for s in full if oldest and s.ended < oldest]
+        left = sorted((s for s in full if s not in dropped), key=lambda s: (not s.is_idle, s.run))
+        room = sum(s.size for s in left)
+        while left and self.most_bytes is not None and room > self.most_bytes:
+            dropped.append(left.pop(0))
+            room -= dropped[-1].size
+        return [s.run for s in dropped]
+
+
+KEEP_ALL = Retention()
+
+
+def required_bytes(stored: Iterable[StoredRun]) -> float:
+    """Estimate the bytes for one more trial from the largest uncompressed run."""
+    return max([MIN_FREE_BYTES, *(s.size for s in stored if not s.is_packed)])
+
+
+def is_full(trials: Path, past: Collection[HistoryEntry]) -> bool:
+    """Return whether the disk lacks space for one more trial."""
+    return shutil.disk_usage(trials).free < required_bytes(stored(trials, past))
+
+
+def stored(trials: Path, past: Collection[HistoryEntry]) -> list[StoredRun]:
+    """List the run folders, including those of interrupted trials."""
+    known = {p.result.run: p for p in past if p.result.run}
+    out = []
+    for folder in sorted(p for p in trials.iterdir() if p.is_dir()):
+        one = known.get(folder.name)
+        ended = one.ended if one else datetime.fromtimestamp(folder.stat().st_mtime, UTC)
+        is_idle = one is not None and one.result.unwell
+        size, is_packed = _droppable_size(folder), not RunDirectory(folder).journal.is_file()
+        out.append(StoredRun(folder.name, size, ended, is_idle, is_packed))
+    return out
+
+
+def apply_retention(trials: Path, past: Collection[HistoryEntry], kept: Retention, now: datetime) -> None:
+    """Compress journals as needed, then prune runs that still exceed the limits. Raises OSError."""
+    there = {s.run: s for s in stored(trials, past)}
+    try:
+        while run := kept.to_pack(there.values(), shutil.disk_usage(trials).free):
+            compress(RunDirectory(trials / run).journal)
+            there[run] = replace(there[run], size=_droppable_size(trials / run), is_packed=True)
+    finally:  # compression itself fails on a full disk
+        for run in kept.to_drop(there.values(), now):
+            drop(trials / run, with_verdict=there[run].is_idle)
+
+
+def drop(folder: Path, *, with_verdict: bool = False) -> None:
+    """Delete everything in a run folder but the verdict, and the folder if it is then empty.
+
+    ``with_verdict`` is for failed health checks, which are numerous and already have a line in the history.
+    """
+    for path in folder.iterdir() if with_verdict else _droppable(folder):
+        if path.is_dir() and not path.is_symlink():
+            shutil.rmtree(path, ignore_errors=True)
+        else:
+            path.unlink(missing_ok=True)
+    with suppress(OSError):
+        folder.rmdir()
+
+
+def _droppable(folder: Path) -> list[Path]:
+    return [p for p in folder.iterdir() if p.name not in ALWAYS_KEPT]
+
+
+def _droppable_size(folder: Path) -> int:
+    return sum(map(_size, _droppable(folder)))
+
+
+def _size(path: Path) -> int:
+    """Return the disk usage of a file or directory tree in bytes."""
+    files = path.rglob("*") if path.is_dir() and not path.is_symlink() else [path]
+    return sum(p.lstat().st_blocks * 512 for p in files)

@@ -1,0 +1,202 @@
+"""Runs trials serially against a long-lived testnet until a stop condition is met.
+
+Each trial is a subprocess, as in a gate, and waits for the steady state itself. If the network is unhealthy,
+the trial injects nothing and the next one checks again.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import replace
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
+
+from runner.campaigns import trial_identity
+from runner.campaigns.history import LOST
+from runner.campaigns.model import GateTrial, Result, Series
+from runner.campaigns.resume import locked
+from runner.campaigns.scheduler import Key, TrialProcesses, result_of
+from runner.campaigns.trial_processes import ProcessExit
+from runner.campaigns.trial_results import read_result
+from runner.campaigns.watch.error_budget import ErrorBudget
+from runner.campaigns.watch.history import History, HistoryEntry, HistoryError
+from runner.campaigns.watch.pacing import HEAL_S, HEALTH_CHECK_INTERVAL_S, Pace, next_trial
+from runner.campaigns.watch.quiet_hours import TrialWindow
+from runner.campaigns.watch.retention import KEEP_ALL, Retention, apply_retention, is_full
+from runner.exporters.exporter import UNHEALTHY_NETWORK
+from runner.plan.descriptions import format_time
+from runner.records.exit_codes import BAD_INPUT, NOT_HEALED
+from runner.records.run_directory import RunDirectory
+
+SIGNAL_POLL_S = 1.0
+"""Maximum delay in reacting to a signal between trials."""
+
+
+def wall_clock() -> datetime:
+    """Return the UTC time. A monotonic clock will not do: pauses span restarts and reboots."""
+    return datetime.now(UTC)
+
+
+class WatchScheduler:
+    """Runs ``series`` round-robin. ``limits`` holds each scenario's own time limit in seconds."""
+
+    def __init__(
+        self,
+        series: Sequence[Series],
+        history: History,
+        pace: Pace,
+        *,
+        budgets: Sequence[ErrorBudget] = (),
+        kept: Retention = KEEP_ALL,
+        limits: Mapping[str, float] | None = None,
+        words: Sequence[str] = (),
+        told: Callable[[HistoryEntry], None] = lambda past: None,
+        note: Callable[[str], None] = lambda text: None,
+        waits: Callable[[datetime, str, str], None] = lambda until, why, detail: None,
+        now: Callable[[], datetime] = wall_clock,
+        trials: Callable[[], TrialProcesses] = TrialProcesses,
+    ) -> None:
+        self._series, self._history, self._pace = {s.name: s for s in series}, history, pace
+        self._budgets, self._kept, self._limits = budgets, kept, limits or {}
+        self._words, self._told, self._note, self._waits = list(words), told, note, waits
+        self._now, self._trials = now, trials
+        self._inputs: dict[str, trial_identity.Identity] = {}
+        self.spent = ""
+        """Why the error budget is exhausted; empty if it is not."""
+        self.ended_by = ""
+        """Any other reason for stopping."""
+        self.left_fault = False
+        """Whether a trial could not heal."""
+
+    def run(self) -> None:
+        """Resume from the history, and run until a budget is exhausted or another stop condition is met."""
+        with locked(self._history.path, self._note) as lock, self._trials() as processes:
+            processes.inherited = (lock,)
+            self._recover()
+            while not (processes.stopped or self.ended_by):
+                self._apply_retention()
+                now, past = self._now(), self._history.past
+                self.spent = next(filter(None, (b.spent(past, now) for b in self._budgets)), "")
+                if self.spent:
+                    return
+                trial = next_trial(list(self._series.values()), past)
+                opening = self._pace.next(past, trial.series, now)
+                if opening is None:
+                    self.ended_by = f"{trial.series} takes too long to fit between quiet hours"
+                elif opening.begins > now:
+                    why = self._pace.wait_reason(past, opening.begins, now)
+                    self._waits(
+                        opening.begins,
+                        why,
+                        _first_reason(past[-1].result) if why == UNHEALTHY_NETWORK else "",
+                    )
+                    self._wait(opening.begins, processes)
+                else:
+                    self._run_trial(trial, opening, processes)
+            if processes.stopped:
+                self.ended_by = self.ended_by or f"interrupted ({processes.stopped})"
+
+    def _recover(self) -> None:
+        """Add the trials that a killed watch did not list. Cancelled trials run again instead."""
+        for folder in self._history.unlisted():
+            run = RunDirectory(folder)
+            trial = next_trial(list(self._series.values()), self._history.past)
+            result = read_result(trial, folder, message=LOST)
+            if result.counts or (run.has_journal and result.ended != "interrupt"):
+                last = next(path for path in (run.verdict, run.journal, folder) if path.exists())
+                ended = min(self._now(), datetime.fromtimestamp(last.stat().st_mtime, UTC))
+                self._note(f"{folder.name} was missing from the history, and is counted now")
+                self._record_trial(HistoryEntry(ended - timedelta(seconds=result.took_s), ended, result))
+
+    def _result(self, trial: GateTrial, ended: ProcessExit[Key], earlier: Sequence[Path]) -> Result:
+        """Read a trial's result, also if its process died before it named its folder."""
+        result = result_of(trial, ended, self._history.trials)
+        if not result.run and (new := [path for path in self._history.unlisted() if path not in earlier]):
+            self._refuse_full_disk()
+            result = read_result(trial, new[-1], message=ended.error_message)
+            result = replace(result, exit_code=ended.code) if ended.code >= 0 else result
+        return replace(result, outcome="violated") if ended.is_violated else result
+
+    def _changes(self, result: Result) -> tuple[str, ...]:
+        """Describe how a trial's inputs differ from those of its scenario's previous conclusive trial."""
+        if not result.counts:
+            return ()
+        series, now = result.trial.series, trial_identity.of_run(self._history.trials / result.run)
+        if series not in self._inputs:
+            runs = [
+                p.result.run
+                for p in self._history.past
+                if p.result.counts and p.result.trial.series == series
+            ]
+            self._inputs[series] = trial_identity.of_run(self._history.trials / runs[-1]) if runs else now
+        before, self._inputs[series] = self._inputs[series], now
+        return tuple(trial_identity.differences(before, now))
+
+    def _wait(self, until: datetime, processes: TrialProcesses) -> None:
+        there = until.astimezone(self._pace.quiet.zone)
+        if (until - self._now()).total_seconds() > HEALTH_CHECK_INTERVAL_S:
+            self._note(f"the next trial begins at {there:%a %H:%M %Z}")
+        while not processes.stopped and (left := (until - self._now()).total_seconds()) > 0:
+            processes.wait(min(left, SIGNAL_POLL_S))
+
+    def _run_trial(self, trial: GateTrial, opening: TrialWindow, processes: TrialProcesses) -> None:
+        """Run one trial, with a timeout that ends it before quiet hours. Raises HistoryError."""
+        self._refuse_full_disk()
+        began, words = self._now(), list(self._words)
+        lasts = opening.left_s(began) - HEAL_S
+        is_cut = lasts < self._limits.get(trial.series, float("inf"))
+        if is_cut:
+            words += ["--timeout", f"{lasts:.3f}s"]
+        earlier = self._history.unlisted()
+        processes.begin(trial, self._series[trial.series], out=self._history.trials, words=words)
+        found: list[ProcessExit[Key]] = []
+        while not found:
+            found = processes.wait()
+        ended = self._now()
+        result = self._result(trial, found[0], earlier)
+        self.left_fault = result.exit_code == NOT_HEALED
+        if self.left_fault:
+            self.ended_by = f"{trial} left a fault behind; run 'seatrial heal' to remove it"
+        elif processes.stopped and not result.counts:
+            return  # cancelled: the trial runs again on resume
+        if is_cut and result.outcome == "inconclusive" and result.took_s >= lasts:
+            result = replace(result, unwell=False)
+            self._note(f"{trial} was stopped because quiet hours are about to begin")
+        elif found[0].code == BAD_INPUT or (found[0].code > 0 and not result.run):
+            self._refuse_full_disk()
+            # The files were valid at the start, so the set of nodes has changed. The second-last line has
+            # details.
+            said = found[0].err.strip().splitlines()[-2:]
+            result = replace(result, unwell=True, reasons=("; ".join(said),) if said else result.reasons)
+        self._record_trial(HistoryEntry(began, ended, result))
+
+    def _record_trial(self, one: HistoryEntry) -> None:
+        was_unwell = bool(self._history.past) and self._history.past[-1].result.unwell
+        one = replace(one, changes=self._changes(one.result))
+        self._history.add(one)
+        self._told(one)
+        if one.result.unwell and not was_unwell:
+            spared = ", so no fault was injected" if one.result.run else ""
+            self._note(f"the network failed its health check{spared}: {_first_reason(one.result)}")
+            self._note(
+                f"repeating the health check every "
+                f"{format_time(min(self._pace.every_s, HEALTH_CHECK_INTERVAL_S))}"
+            )
+        elif was_unwell and not one.result.unwell:
+            self._note("the network is healthy again; resuming trials")
+
+    def _refuse_full_disk(self) -> None:
+        """Raise HistoryError if the disk is full, so that the network is not blamed for it."""
+        if is_full(self._history.trials, self._history.past):
+            raise HistoryError(f"{self._history.trials}: not enough disk space for another trial")
+
+    def _apply_retention(self) -> None:
+        """Apply the retention policy to old trials."""
+        try:
+            apply_retention(self._history.trials, self._history.past, self._kept, self._now())
+        except OSError as error:
+            self._note(f"{error.filename}: old trials could not be compressed or deleted: {error.strerror}")
+
+
+def _first_reason(result: Result) -> str:
+    return result.reasons[0] if result.reasons else "no reason was reported"

@@ -1,0 +1,112 @@
+"""Fork servers: copies of the activity server that have preloaded a probe's modules.
+
+Probes are polled repeatedly, and importing usually takes longer than the probe itself. The main server
+imports no activity modules, so import side effects such as ``chdir`` affect only the activities that use
+them. Modules that are not fork-safe get no fork server (see ``ImportSideEffects``).
+"""
+
+from __future__ import annotations
+
+import importlib
+import json
+import os
+import signal
+import sys
+from collections.abc import Callable
+from contextlib import suppress
+from dataclasses import dataclass, field
+from typing import Any
+
+from runner.chaostoolkit.activities.process_tree import become_subreaper, reap, set_parent_death_signal
+
+_READY = b"\n"
+_CHUNK = 1 << 16
+
+
+class ImportSideEffects:
+    """Detects import side effects that are not fork-safe: threads, child processes, connections."""
+
+    def __init__(self) -> None:
+        self._before = _connections()
+
+    def anything(self) -> bool:
+        """Return whether there are extra threads, children, or connections new since construction."""
+        return len(os.listdir("/proc/self/task")) > 1 or reap()[1] or bool(_connections() - self._before)
+
+
+def _connections() -> set[str]:
+    found = set()
+    for name in os.listdir("/proc/self/fd"):
+        with suppress(OSError):  # listdir's own descriptor is already closed
+            found.add(os.readlink(f"/proc/self/fd/{name}"))
+    return {what for what in found if not what.startswith("/")}
+
+
+@dataclass
+class ForkServer:
+    """A handle to a fork server. ``owed`` holds the IDs of its outstanding requests."""
+
+    pid: int
+    asks: int
+    tells: int
+    ready: bool = False
+    owed: set[Any] = field(default_factory=set)
+    _rest: bytes = b""
+
+    def ask(self, message: Any) -> None:
+        """Forward a request."""
+        if message["do"] == "run":
+            self.owed.add(message["id"])
+        with suppress(BrokenPipeError):  # the server just exited, which ``read_responses`` will detect
+            os.write(self.asks, json.dumps(message).encode() + b"\n")
+
+    def read_responses(self) -> list[dict[str, Any]] | None:
+        """Return the responses received, or None if the server has exited."""
+        data = os.read(self.tells, _CHUNK)
+        if not data:
+            os.close(self.tells)
+            os.close(self.asks)
+            return None
+        *lines, self._rest = (self._rest + data).split(b"\n")
+        self.ready = True
+        answers = [json.loads(line) for line in lines if line]
+        self.owed -= {answer["id"] for answer in answers}
+        return answers
+
+
+def start_fork_server(modules: tuple[str, ...], serve: Callable[[int, int], None]) -> ForkServer:
+    """Fork a server that imports ``modules``, then calls ``serve(request_fd, response_fd)``."""
+    asked, asks = os.pipe()
+    tells, told = os.pipe()
+    pid = os.fork()
+    if pid == 0:
+        try:
+            set_parent_death_signal(signal.SIGKILL)
+            for name in map(int, os.listdir("/proc/self/fd")):
+                if name not in (0, 1, 2, asked, told):
+                    with suppress(OSError):  # listdir's own descriptor is already closed
+                        os.close(name)
+            become_subreaper()
+            _import(modules)
+            set_parent_death_signal(signal.SIGCONT)
+            os.write(told, _READY)
+            serve(asked, told)
+        finally:
+            os._exit(0)
+    os.close(asked)
+    os.close(told)
+    return ForkServer(pid, asks, tells)
+
+
+def _import(modules: tuple[str, ...]) -> None:
+    """Import modules with output suppressed, since the ``check`` request already logged it."""
+    kept, nothing = (os.dup(1), os.dup(2)), os.open(os.devnull, os.O_WRONLY)
+    for number in (1, 2):
+        os.dup2(nothing, number)
+    for module in modules:
+        importlib.import_module(module)
+    for number, stream in ((1, sys.stdout), (2, sys.stderr)):
+        stream.flush()
+        os.dup2(kept[number - 1], number)
+    for descriptor in (*kept, nothing):
+        os.close(descriptor)

@@ -1,0 +1,25 @@
+"""Extracts the root cause from HTTP connection errors.
+
+Most extensions use urllib3, which buries the cause at the end of a long nested message.
+"""
+
+from __future__ import annotations
+
+import re
+
+_WRAPPED = re.compile(r"HTTPS?ConnectionPool\(.*\(Caused by (?P<cause>.+)\)")
+_AROUND = re.compile(r"\w+\((?:-?\d+, |<.*?>, )?(['\"])(?P<inner>.*)\1\)")
+_BEFORE = re.compile(r"^(?:HTTPS?Connection\([^)]*\)|<[^>]*>): (?:Failed to establish a new connection: )?")
+
+
+def root_cause(text: str) -> str:
+    """Rewrite a urllib3 error as "cause (context)"; return other text unchanged."""
+    found = _WRAPPED.search(text)
+    if found is None:
+        return text
+    cause = found["cause"]
+    while inner := _AROUND.search(cause):
+        cause = inner["inner"]
+    cause = re.sub(r"^\[Errno -?\d+\] ", "", _BEFORE.sub("", cause))
+    tried = text[: found.start()].rstrip(": ")
+    return f"{cause} ({tried})" if tried else cause

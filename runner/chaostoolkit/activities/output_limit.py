@@ -1,0 +1,66 @@
+"""Limits the output captured from process activities.
+
+chaoslib would buffer all of it and could then spend hours detecting its character encoding.
+"""
+
+from __future__ import annotations
+
+import os
+import selectors
+import subprocess
+import time
+from types import SimpleNamespace
+from typing import Any
+
+MAX_OUTPUT_MB = 10
+_MB = 1 << 20
+_CHUNK = 1 << 16
+
+
+def install_limit() -> None:
+    """Patch chaoslib's process provider to use ``run``."""
+    from chaoslib.provider import process
+
+    vars(process)["subprocess"] = SimpleNamespace(**{**vars(subprocess), "run": run})
+
+
+def run(
+    words: Any, *, timeout: float | None = None, capture_output: bool = True, check: bool = False, **how: Any
+) -> subprocess.CompletedProcess[bytes]:
+    """Act like ``subprocess.run``, but raise ActivityFailed if output exceeds ``MAX_OUTPUT_MB``.
+
+    Both streams are always captured and ``check`` is ignored, because chaoslib versions pass these options
+    differently.
+    """
+    how |= {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE}
+    with subprocess.Popen(words, **how) as program:
+        try:
+            out, err = _collect(program, timeout)
+            code = program.wait()
+        except BaseException:
+            program.kill()
+            raise
+    return subprocess.CompletedProcess(words, code, out, err)
+
+
+def _collect(program: subprocess.Popen[bytes], timeout: float | None) -> tuple[bytes, bytes]:
+    from chaoslib.exceptions import ActivityFailed
+
+    until = None if timeout is None else time.monotonic() + timeout
+    found = {program.stdout: bytearray(), program.stderr: bytearray()}
+    with selectors.DefaultSelector() as pipes:
+        for pipe in found:
+            assert pipe is not None
+            pipes.register(pipe, selectors.EVENT_READ)
+        while pipes.get_map():
+            left_s = None if until is None else until - time.monotonic()
+            if timeout is not None and left_s is not None and left_s <= 0:
+                raise subprocess.TimeoutExpired(program.args, timeout)
+            for key, _ in pipes.select(left_s):
+                data = os.read(key.fd, _CHUNK)
+                found[key.fileobj] += data  # type: ignore[index]
+                if not data:
+                    pipes.unregister(key.fileobj)
+            if sum(map(len, found.values())) > MAX_OUTPUT_MB * _MB:
+                raise ActivityFailed(f"the program printed more than {MAX_OUTPUT_MB} MB and was killed")
+    return bytes(found[program.stdout]), bytes(found[program.stderr])

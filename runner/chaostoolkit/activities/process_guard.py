@@ -1,0 +1,311 @@
+"""Runs third-party code in a worker process, under a guard that kills its whole process tree.
+
+The guard is a separate process between the server and the worker, so it can clean up even if the server is
+killed. This module is independent of Chaos Toolkit.
+"""
+
+from __future__ import annotations
+
+import json
+import math
+import os
+import select
+import signal
+import sys
+import time
+import traceback
+from collections.abc import Callable, Mapping
+from contextlib import suppress
+from dataclasses import dataclass
+from typing import Any, NamedTuple, NoReturn
+
+from runner.chaostoolkit.activities.process_tree import (
+    become_subreaper,
+    descendants,
+    kill_and_reap,
+    pidfd_open,
+    reap,
+    set_parent_death_signal,
+)
+
+MAX_LINE_BYTES = 16_384
+"""The byte limit for a buffered line. Longer lines are dropped: a split secret escapes redaction."""
+MAX_LOGGED_CHARS = 200_000
+"""The maximum number of characters logged per task."""
+MAX_REASON_CHARS = 500
+"""The maximum length of a failure reason, in characters."""
+NICE = 10
+GONE_WITHIN_S = 2.0
+IDLE_S = 0.5
+MEMORY_POLL_S = 0.25
+"""The interval between checks of the worker's memory use."""
+MEMORY_MB = 500
+"""The worker's RSS limit, which does not cover its child processes."""
+_MB = 1 << 20
+_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP, signal.SIGQUIT, signal.SIGUSR1, signal.SIGUSR2)
+_CHUNK = 1 << 16
+
+Response = dict[str, Any]
+
+
+class ActivityError(Exception):
+    """An activity or setting is unusable. The message is shown to the user without a prefix.
+
+    ``about`` names the offending item, if it has a name.
+    """
+
+    def __init__(self, text: str, about: str = "") -> None:
+        super().__init__(text)
+        self.about = about
+
+
+@dataclass(frozen=True)
+class Task:
+    """A task whose ``work`` function returns the response.
+
+    Output lines are prefixed with ``name`` and redacted by ``hide``. After success, background processes
+    survive until the server exits with ``stay``, or indefinitely with ``keep``. ``yields`` lowers the
+    worker's priority.
+    """
+
+    name: str
+    work: Callable[[], Mapping[str, Any]]
+    within_s: float
+    hide: Callable[[str], str] = str
+    stay: bool = False
+    keep: bool = False
+    yields: bool = False
+
+
+class RunningTask(NamedTuple):
+    """A running task, identified by the ``pid`` of its guard.
+
+    Descriptor ``answer`` delivers the JSON response, then EOF. Writing a byte to ``stop`` cancels the task.
+    """
+
+    pid: int
+    answer: int
+    stop: int
+
+
+def start(task: Task, life: int, close: tuple[int, ...]) -> RunningTask:
+    """Fork a guard that runs the task and kills it when descriptor ``life`` reaches EOF.
+
+    ``close`` lists server descriptors that the guard must not keep.
+    """
+    ours, theirs = os.pipe()
+    stops, stop = os.pipe()
+    pid = os.fork()
+    if pid == 0:
+        code = 1
+        try:
+            for descriptor in (ours, stop, *close):
+                os.close(descriptor)
+            _Guard(task, life, theirs, stops).supervise()
+            code = 0
+        except BaseException:
+            traceback.print_exc()
+        finally:
+            os._exit(code)
+    os.close(theirs)
+    os.close(stops)
+    return RunningTask(pid, ours, stop)
+
+
+class _Guard:
+    def __init__(self, task: Task, life: int, answers: int, stops: int) -> None:
+        self._task, self._life, self._answers, self._stops = task, life, answers, stops
+        self._answer = b""
+        self._printed = _OutputLogger(task)
+
+    def supervise(self) -> None:
+        """Run the worker, send its response, and clean up its process tree."""
+        for number in _SIGNALS:
+            signal.signal(number, signal.SIG_IGN)
+        set_parent_death_signal(signal.SIGCONT)
+        become_subreaper()
+        since = time.monotonic()
+        child = self._fork()
+        ended = pidfd_open(child)
+        answer = self._wait(child, ended, since + self._task.within_s)
+        succeeded = answer.get("status") == "succeeded"
+        kept = self._task.keep and succeeded
+        stays = self._task.stay and succeeded and not kept
+        if kept:
+            os.waitid(os.P_PID, child, os.WEXITED)
+            answer["kept"] = descendants(os.getpid())
+        elif not stays:
+            self._end(child)
+        answer |= {"from": since, "to": time.monotonic()}
+        with suppress(BrokenPipeError), open(self._answers, "w") as out:
+            out.write(json.dumps(answer))
+        if stays:
+            self._linger()
+            self._end(child)
+        while self._read in self._poll(0):
+            pass
+        self._printed.finish()
+
+    def _fork(self) -> int:
+        told, tells = os.pipe()
+        read, prints = os.pipe()
+        child = os.fork()
+        if child == 0:
+            for descriptor in (told, read, self._life, self._answers, self._stops):
+                os.close(descriptor)
+            _work(self._task, tells, prints)
+        os.close(tells)
+        os.close(prints)
+        self._told, self._read = told, read
+        return child
+
+    def _wait(self, child: int, ended: int, until: float) -> Response:
+        """Return the worker's response, or report a timeout, cancellation, crash or memory limit."""
+        while not self._answer.endswith(b"\n"):
+            left_s = until - time.monotonic()
+            if left_s <= 0:
+                return {
+                    "status": "timeout",
+                    "why": f"it timed out after {self._task.within_s:g} s and was killed",
+                }
+            ready = self._poll(min(left_s, MEMORY_POLL_S), ended, self._stops)
+            if {self._life, self._stops} & ready:
+                return {"status": "unfinished", "why": "it was cancelled"}
+            if ended in ready and self._told not in ready:
+                return {"status": "failed", "why": f"{_describe_exit(child)} before returning a result"}
+            if _memory_mb(child) > MEMORY_MB:
+                why = f"its process used more than {MEMORY_MB} MB of memory and was killed"
+                return {"status": "failed", "why": why}
+        found: Response = json.loads(self._answer)
+        return found
+
+    def _poll(self, within_s: float, *more: int) -> set[int]:
+        """Poll and read the response and output pipes; return the ready descriptors."""
+        poll = select.poll()
+        for descriptor in (self._life, *more, *(d for d in (self._told, self._read) if d >= 0)):
+            poll.register(descriptor, select.POLLIN)
+        ready = {found for found, _ in poll.poll(math.ceil(within_s * 1000))}
+        if self._told in ready:
+            more_told = os.read(self._told, _CHUNK)
+            self._answer += more_told
+            if not more_told:
+                self._told = -1
+        if self._read in ready:
+            printed = os.read(self._read, _CHUNK)
+            self._printed.take(printed)
+            if not printed:
+                self._read = -1
+        return ready
+
+    def _linger(self) -> None:
+        """Wait until the server exits or the task has no processes left."""
+        while reap()[1] and self._life not in self._poll(IDLE_S):
+            pass
+
+    def _end(self, child: int) -> None:
+        with suppress(OSError):
+            os.killpg(child, signal.SIGKILL)  # atomic, so no group member can escape by forking
+        if not kill_and_reap(GONE_WITHIN_S):
+            self._printed.take(b"something of it could not be ended\n")
+
+
+def _describe_exit(child: int) -> str:
+    """Describe how a child process exited."""
+    found = os.waitid(os.P_PID, child, os.WEXITED | os.WNOWAIT)
+    if found is None or found.si_code == os.CLD_EXITED:
+        return f"its process exited with code {found.si_status if found else '?'}"
+    short = " (possibly by the OOM killer)" if found.si_status == signal.SIGKILL else ""
+    return f"its process was killed by {signal.Signals(found.si_status).name}{short}"
+
+
+def _memory_mb(pid: int) -> float:
+    with suppress(OSError, IndexError), open(f"/proc/{pid}/statm") as told:
+        return int(told.read().split()[1]) * os.sysconf("SC_PAGE_SIZE") / _MB
+    return 0.0
+
+
+def _work(task: Task, tells: int, prints: int) -> NoReturn:
+    """Run the task in a new session, write its response, and exit."""
+    os.setsid()
+    own = os.getpid()
+    if task.yields:
+        _lower_priority()
+    for number in _SIGNALS:
+        signal.signal(number, signal.default_int_handler if number == signal.SIGINT else signal.SIG_DFL)
+    os.dup2(prints, 1)
+    os.dup2(prints, 2)
+    try:
+        answer = json.dumps({"status": "succeeded", **task.work()})
+    except BaseException as error:  # includes SystemExit: third-party code may raise anything
+        if not isinstance(error, ActivityError):
+            traceback.print_exc()
+        about = error.about if isinstance(error, ActivityError) else ""
+        answer = json.dumps(
+            {"status": "failed", "why": format_error(error, task.hide)[:MAX_REASON_CHARS], "about": about}
+        )
+    for stream in (sys.stdout, sys.stderr):
+        with suppress(Exception):
+            stream.flush()
+    if os.getpid() == own:  # if the task forked, only the original process responds
+        with suppress(OSError), open(tells, "w") as out:
+            out.write(answer + "\n")
+    os._exit(0)
+
+
+def _lower_priority() -> None:
+    """Lower this process's CPU priority and make it the OOM killer's first choice.
+
+    This protects the network under test and the runner. With autogroup scheduling, the session's nice value
+    must be set as well.
+    """
+    os.setpriority(os.PRIO_PROCESS, 0, max(NICE, os.getpriority(os.PRIO_PROCESS, 0)))
+    with suppress(OSError), open("/proc/self/autogroup", "w") as group:
+        group.write(str(NICE))
+    with suppress(OSError), open("/proc/self/oom_score_adj", "w") as first:
+        first.write("1000")
+
+
+def format_error(error: BaseException, hide: Callable[[str], str] = str) -> str:
+    """Format an exception as one redacted line."""
+    text = " ".join(hide(str(error)).split())
+    if isinstance(error, ActivityError):
+        return text
+    return type(error).__name__ + (f": {text}" if text else "")
+
+
+class _OutputLogger:
+    """Forwards a task's output to stderr as whole, redacted lines, up to a size limit."""
+
+    def __init__(self, task: Task) -> None:
+        self._task = task
+        self._rest = b""
+        self._written = 0
+        self._long = False
+
+    def take(self, data: bytes) -> None:
+        """Process the next chunk of output."""
+        *lines, self._rest = (self._rest + data).split(b"\n")
+        for line in lines:
+            if not self._long:
+                self._line(line)
+            self._long = False
+        if len(self._rest) > MAX_LINE_BYTES:
+            if not self._long:
+                self._line(b"(a line that is too long was left out)")
+            self._rest, self._long = b"", True
+
+    def finish(self) -> None:
+        """Flush the last line, even if it has no newline."""
+        if self._rest and not self._long:
+            self._line(self._rest)
+        self._rest = b""
+
+    def _line(self, line: bytes) -> None:
+        if self._written > MAX_LOGGED_CHARS:
+            return
+        text = f"{self._task.name}: {self._task.hide(line.decode(errors='replace'))}\n"
+        self._written += len(text)
+        if self._written > MAX_LOGGED_CHARS:
+            text += f"{self._task.name}: (further output is omitted)\n"
+        with suppress(OSError):
+            os.write(2, text.encode())

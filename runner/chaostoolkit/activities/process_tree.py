@@ -1,0 +1,87 @@
+"""Kills process trees. Linux only, and independent of Chaos Toolkit."""
+
+from __future__ import annotations
+
+import ctypes
+import os
+import signal
+import time
+from contextlib import suppress
+
+_SET_PDEATHSIG = 1
+_SET_CHILD_SUBREAPER = 36
+_PIDFD_OPEN = 434
+
+
+def pidfd_open(pid: int) -> int:
+    """Return a descriptor that becomes readable when the process exits. Raises OSError.
+
+    Some Python builds lack ``os.pidfd_open``, and this program cannot import the agent's wrapper.
+    """
+    fd: int = ctypes.CDLL(None, use_errno=True).syscall(_PIDFD_OPEN, pid, 0)
+    if fd < 0:
+        code = ctypes.get_errno()
+        raise OSError(code, os.strerror(code))
+    return fd
+
+
+def become_subreaper() -> None:
+    """Become a child subreaper, so that orphaned descendants cannot escape cleanup."""
+    ctypes.CDLL(None).prctl(_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
+
+
+def set_parent_death_signal(number: int) -> None:
+    """Request this signal when the parent exits (PR_SET_PDEATHSIG).
+
+    SIGCONT resumes a stopped process so that it can clean up its descendants.
+    """
+    ctypes.CDLL(None).prctl(_SET_PDEATHSIG, number, 0, 0, 0)
+
+
+def descendants(pid: int, spare: frozenset[int] = frozenset()) -> list[int]:
+    """Return the descendants of ``pid``, excluding the subtrees rooted at ``spare``."""
+    children: dict[int, list[int]] = {}
+    for name in filter(str.isdigit, os.listdir("/proc")):
+        with suppress(OSError, IndexError), open(f"/proc/{name}/stat") as stat:
+            parent = int(stat.read().rsplit(")", 1)[1].split()[1])
+            children.setdefault(parent, []).append(int(name))
+    found, queue = list[int](), [pid]
+    while queue:
+        new = [child for child in children.get(queue.pop(), ()) if child not in spare]
+        found += new
+        queue += new
+    return found
+
+
+def kill_descendants(spare: frozenset[int] = frozenset()) -> None:
+    """Send SIGKILL to all descendants, excluding the subtrees rooted at ``spare``."""
+    for pid in descendants(os.getpid(), spare):
+        with suppress(OSError):
+            os.kill(pid, signal.SIGKILL)
+
+
+def kill_and_reap(within_s: float, spare: frozenset[int] = frozenset()) -> bool:
+    """Kill and reap all descendants outside ``spare``; return False on timeout.
+
+    The scan is repeated, because a process may fork during it.
+    """
+    until = time.monotonic() + within_s
+    while reap()[1] and descendants(os.getpid(), spare):
+        kill_descendants(spare)
+        if time.monotonic() > until:
+            return False
+        time.sleep(0.005)
+    return True
+
+
+def reap() -> tuple[set[int], bool]:
+    """Reap exited children; return their PIDs and whether any children remain."""
+    gone = set[int]()
+    while True:
+        try:
+            ended = os.waitpid(-1, os.WNOHANG)[0]
+        except ChildProcessError:
+            return gone, False
+        if ended == 0:
+            return gone, True
+        gone.add(ended)

@@ -1,0 +1,125 @@
+"""Pure functions that derive an experiment's results from the journal of its run."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from dataclasses import replace
+from typing import Any
+
+from runner.chaostoolkit.activities.chaoslib_adapter import is_error
+from runner.judge.early_result import is_proved
+from runner.records.exit_codes import HELD, INCONCLUSIVE, VIOLATED
+from runner.records.verdict import ExpectationVerdict, Verdict
+
+Answer = dict[str, Any]
+Event = Mapping[str, Any]
+NOT_DUE = {"verdict": "not due", "reason": "there has been no fault yet"}
+DRY = {"verdict": "not due", "reason": "it is a dry run: nothing was injected"}
+NOTHING_INJECTED = {"verdict": "unknown", "reason": "nothing was injected in this experiment"}
+METHOD_STATE_UNKNOWN = {
+    "verdict": "unknown",
+    "reason": "nothing was injected so far; add the control runner.chaostoolkit.controls "
+    "so that Seatrial can detect the end of the method",
+}
+"""The results for cases with nothing to judge."""
+INITIAL_OUTCOME = {"verdict": "held", "exit_code": HELD, "reasons": ()}
+"""The initial outcome of an experiment, before any results are merged in."""
+CODES = {"violated": VIOLATED, "unknown": INCONCLUSIVE, "held": HELD}
+"""Expectation result → exit code, worst first."""
+
+
+def without_shutdown(events: Sequence[Event]) -> Sequence[Event]:
+    """Drop the shutdown events of a run whose network was kept, so that it appears ongoing."""
+    kept = max((n for n, e in enumerate(events) if e["event"] == "kept"), default=-1)
+    return [e for n, e in enumerate(events) if n > kept or e["event"] not in ("heal", "healed", "end")]
+
+
+def restrict_to_steps(verdict: Verdict, events: Iterable[Event], steps: Collection[str]) -> Verdict:
+    """Restrict a verdict to the experiment's faults; ``steps`` names steps or occurrences."""
+    of = {e["trial"]: e["step"] for e in events if e["event"] == "step"}
+    wanted = {of.get(name, name) for name in steps}
+    return replace(verdict, faults=tuple(f for f in verdict.faults if of.get(f.name) in wanted))
+
+
+def combine_results(found: Collection[ExpectationVerdict]) -> Answer:
+    """Combine the results of a step's occurrences into the worst result and its reasons."""
+    for verdict in ("violated", "unknown"):
+        if those := [e.reason for e in found if e.verdict == verdict]:
+            return {"verdict": verdict, "reason": "; ".join(dict.fromkeys(those))}
+    recovery = max((e.recovery_s for e in found if e.recovery_s is not None), default=None)
+    more = {} if recovery is None else {"recovery_s": round(recovery, 3)}
+    return {"verdict": "held", "reason": "; ".join(dict.fromkeys(e.reason for e in found)), **more}
+
+
+def fault_verification(verdict: Verdict) -> Answer:
+    """Report whether all faults took effect and healed."""
+    faults = verdict.faults
+    if not faults:
+        return dict(NOTHING_INJECTED)
+    open_ = [f for f in faults if not is_proved(f)]
+    told = {f.name: "proved" if is_proved(f) else f.reason or "not proved" for f in faults}
+    reason = (
+        "; ".join(f"'{f.name}': {told[f.name]}" for f in open_)
+        or f"{len(faults)} verified as injected and removed"
+    )
+    stays = any(f.healed is False for f in faults)
+    return {
+        "verdict": "violated" if stays else "unknown" if open_ else "held",
+        "reason": reason,
+        "faults": told,
+    }
+
+
+def expectation_label(expectation: Mapping[str, Any] | None) -> str:
+    """Return a short label for an expectation; None stands for the ``proved`` probe."""
+    if expectation is None:
+        return "fault verification"
+    if "name" in expectation:
+        return f"'{expectation['name']}'"
+    phase = next(k for k in ("before", "during", "after", "always") if k in expectation)
+    return phase if phase == "always" else f"{phase} {expectation[phase]}"
+
+
+def broken(activity: Mapping[str, Any], run: Mapping[str, Any]) -> str:
+    """Explain why a third-party activity failed by scenario rules, or return an empty string.
+
+    Chaos Toolkit itself only warns about a non-zero exit code or an HTTP error status.
+    """
+    kind, output = activity["provider"]["type"], run.get("output")
+    status = output.get("status") if isinstance(output, Mapping) and activity["type"] == "action" else None
+    if run["status"] != "succeeded":
+        why = (run.get("exception") or ["no error message"])[-1].strip().partition("ActivityFailed: ")
+        return f"the activity '{activity['name']}' failed: {why[2] or why[0]}"
+    if isinstance(status, int) and kind != "python" and is_error(kind, status):
+        return f"the activity '{activity['name']}' failed: it ended with status {status}"
+    return ""
+
+
+def downgrade_journal(journal: dict[str, Any], over: Mapping[str, Any], *, is_asked: bool) -> None:
+    """Downgrade the Chaos Toolkit journal, and thus its exit code, to match the run's outcome.
+
+    An inconclusive run counts as failed only with ``is_asked``, because an experiment may evaluate its
+    hypothesis only before the method.
+    """
+    code = over.get("exit_code", HELD)
+    if over.get("verdict") == "violated":
+        journal["deviated"] = True
+    elif code not in (HELD, *(() if is_asked else (INCONCLUSIVE,))) and journal["status"] == "completed":
+        journal["status"] = "failed"
+
+
+def merge_outcome(
+    over: Mapping[str, Any], said: Mapping[str, Answer], broken: Sequence[str] = ()
+) -> dict[str, Any]:
+    """Merge the run's outcome with extra probe results (``said``) and activity failures."""
+    if over.get("verdict") == "held" and broken:
+        over = {**over, "verdict": "inconclusive", "exit_code": INCONCLUSIVE, "reasons": list(broken)}
+    if over.get("verdict") != "held" or not said:
+        return dict(over)
+    answers = {v: [f"{what}: {a['reason']}" for what, a in said.items() if a["verdict"] == v] for v in CODES}
+    for verdict, code in CODES.items():
+        if code and answers[verdict]:
+            outcome = "violated" if verdict == "violated" else "inconclusive"
+            return {**over, "verdict": outcome, "exit_code": code, "reasons": answers[verdict]}
+    reasons = [str(r).removeprefix("nothing was expected").removeprefix(", ") for r in over["reasons"]]
+    return {**over, "reasons": [*answers["held"], *filter(None, reasons)]}

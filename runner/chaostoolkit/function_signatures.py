@@ -1,0 +1,100 @@
+"""Generates functions from scenario fields, with signatures that Chaos Toolkit can inspect.
+
+Chaos Toolkit supports one type per argument and no keyword-only arguments, and it reserves ``configuration``.
+"""
+
+from __future__ import annotations
+
+import inspect
+from collections.abc import Callable, Collection, Iterator, Mapping
+from typing import Any
+
+from pydantic import BaseModel
+
+from runner.chaostoolkit.step_arguments import argument_name
+
+Answer = dict[str, Any]
+TYPES: Mapping[str, type] = {
+    "string": str,
+    "integer": int,
+    "number": float,
+    "boolean": bool,
+    "array": list,
+    "object": dict,
+}
+KIND = inspect.Parameter.POSITIONAL_OR_KEYWORD
+
+
+def function(
+    name: str,
+    module: str,
+    about: str,
+    do: Callable[[Mapping[str, Any], Mapping[str, Any] | None], Answer],
+    *fields: type[BaseModel],
+    needed: Collection[str] = (),
+    without: Collection[str] = (),
+    last: Collection[str] = (),
+) -> Callable[..., Answer]:
+    """Build a function with one argument per field of these models.
+
+    The function calls ``do`` with the supplied arguments and the Chaos Toolkit configuration. Fields that the
+    models require or that are ``needed`` come first and are mandatory. Fields in ``last`` follow the
+    configuration, so that a new field does not shift released positional arguments.
+    """
+    schemas = {k: s for model in fields for k, s in _properties(model).items() if k not in without}
+    required = {k for model in fields for k in _schema(model).get("required", ())} | set(needed)
+    order = sorted(schemas, key=lambda key: key not in required)
+    parameters = [
+        inspect.Parameter(
+            argument_name(key),
+            KIND,
+            default=inspect.Parameter.empty if key in required else None,
+            annotation=_type(schemas[key]),
+        )
+        for key in order
+    ]
+    own = inspect.Parameter("configuration", KIND, default=None, annotation=dict)
+    ordered = sorted([*parameters, own], key=lambda parameter: parameter.name in last)
+    signature = inspect.Signature(ordered, return_annotation=dict)
+
+    def made(*args: Any, **given: Any) -> Answer:
+        arguments = {k: v for k, v in signature.bind(*args, **given).arguments.items() if v is not None}
+        configuration = arguments.pop("configuration", None)
+        return do(arguments, configuration)
+
+    made.__name__ = made.__qualname__ = name
+    made.__module__ = module
+    made.__doc__ = "\n\n".join(filter(None, [inspect.cleandoc(about), "\n".join(_help(schemas))]))
+    made.__signature__ = signature  # type: ignore[attr-defined]
+    return made
+
+
+def _schema(model: type[BaseModel]) -> dict[str, Any]:
+    return model.model_json_schema(by_alias=True)
+
+
+def _properties(model: type[BaseModel]) -> dict[str, Any]:
+    properties: dict[str, Any] = _schema(model)["properties"]
+    return properties
+
+
+def _forms(schema: Mapping[str, Any]) -> list[Mapping[str, Any]]:
+    """Return the non-null alternatives of a JSON schema."""
+    return [form for form in schema.get("anyOf", [schema]) if form.get("type") != "null"]
+
+
+def _type(schema: Mapping[str, Any]) -> Any:
+    """Return the Python type for a schema, or ``Any`` if it allows several types."""
+    names = {str(form.get("type")) for form in _forms(schema)}
+    return TYPES.get(names.pop(), Any) if len(names) == 1 else Any
+
+
+def _help(schemas: Mapping[str, Any]) -> Iterator[str]:
+    """Yield a help line for each argument that has choices or an example."""
+    for key, schema in schemas.items():
+        choices = [c for form in _forms(schema) for c in form.get("enum", ())]
+        examples = [e for form in _forms(schema) for e in form.get("examples", ())]
+        if choices:
+            yield f"{argument_name(key)}: one of {', '.join(map(str, choices))}"
+        elif examples:
+            yield f"{argument_name(key)}: such as {examples[0]}"

@@ -1,0 +1,370 @@
+"""The client for an experiment's live network, used inside the Chaos Toolkit process.
+
+The network is started by the control or already exists (``seatrial up``). All requests use the control socket
+in its run directory, and expectations are judged from the journal there.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import logging
+import threading
+import time
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from pathlib import Path
+from typing import Any, Literal
+
+from runner.chaostoolkit import experiment_results
+from runner.chaostoolkit.experiment_results import Answer
+from runner.chaostoolkit.network_process import NetworkProcess
+from runner.engine.control.client import ControlError, ControlSession, newest_live_run, request
+from runner.judge.early_result import held_early, is_proved
+from runner.judge.judge import judge
+from runner.records.journal import Reader
+from runner.records.verdict import Verdict
+from runner.scenario import load
+from runner.scenario.model import Scenario
+from runner.scenario.references import names_in_expectation
+
+logger = logging.getLogger("chaostoolkit")
+
+KEY = "seatrial_run"
+"""The configuration key for the run directory of an existing network."""
+POLL_INTERVAL_S = 0.5
+BEGINS_S = 0.01
+MEASURED_WITHIN_S = 10.0
+"""How long to wait for late measurements after a window closes."""
+POLL_BACKOFF_FACTOR = 4
+"""The pause between evaluations of an open window, as a multiple of the last evaluation's time."""
+PROGRESS_THRESHOLD_S = 2.0
+"""The expected wait above which a progress message is logged."""
+
+
+class LiveNetwork:
+    """A live network and the state of the experiment that uses it."""
+
+    def __init__(self, found: Path = Path()) -> None:
+        self.found = found
+        """The run directory of an existing network."""
+        self.child: NetworkProcess | None = None
+        """The network's subprocess, if the experiment started the network."""
+        self.announced: dict[str, Mapping[str, Any]] = {}
+        """Steps scheduled in advance, by name; they start without a further request."""
+        self._since_s: float | None = None
+        """The timeline offset that the method's times are relative to; None before it starts."""
+        self._before: dict[str, Answer] = {}
+        """Cached steady-state results from before the method."""
+        self.missing = ""
+        """The reason that no network is available, if any."""
+        self.undone: set[str] = set()
+        """The names of steps skipped by a dry run."""
+        self.dry = False
+        """Whether a dry run skips any step, named or not."""
+        self.method: Literal["", "ahead", "on", "over"] = ""
+        """The method's phase according to the control; empty without the control."""
+        self.injected: set[str] = set()
+        """The names of the steps or occurrences that this experiment injected."""
+        self.failed: list[str] = []
+        """Failures of Seatrial actions. After any failure, all expectations are unknown."""
+        self.broken: list[str] = []
+        """Failures of third-party activities. After any failure, ``proved`` cannot hold."""
+        self.expected: list[Mapping[str, Any]] = []
+        """The expectations in the run's scenario."""
+        self._asked_of: list[Mapping[str, Any]] = []
+        """Additional expectations that probes evaluated."""
+        self.said: dict[str, Answer] = {}
+        """The latest results of expectations that did not hold or are in neither list above."""
+        self._asked: frozenset[str] = frozenset()
+        """The probes that were called before any fault was injected."""
+        self.answered: list[Mapping[str, Any] | None] = []
+        """Evaluated expectations, except steady-state ones; None stands for ``proved``."""
+        self.continuous = False
+        """Whether the hypothesis runs during the method, so its results may not be awaited."""
+        self.over: str | None = None
+        """None until the rollback phase; then the reason for ending early, or an empty string."""
+        self._presence: ControlSession | None = None
+        """The connection that shows an existing network that the experiment is still running."""
+
+    @property
+    def run(self) -> Path:
+        """The run directory."""
+        return self.child.run if self.child is not None else self.found
+
+    @property
+    def begun(self) -> bool:
+        """Whether the method has begun."""
+        return self._since_s is not None
+
+    def ask(self, do: str, *, within_s: float | None = None, **fields: Any) -> Mapping[str, Any]:
+        """Send a control request. Raises ActivityFailed with the network's error message."""
+        with self._translate_errors():
+            return request(self.run, {"do": do, **fields}, within_s=within_s)
+
+    @contextlib.contextmanager
+    def _translate_errors(self) -> Iterator[None]:
+        from chaoslib.exceptions import ActivityFailed
+
+        if self.missing:
+            raise ActivityFailed(self.missing)
+        try:
+            yield
+        except ControlError as error:
+            said = self.child.exit_reason if self.child is not None and not error.refused else ""
+            raise ActivityFailed(said or str(error)) from None
+
+    def begin(self, steps: Iterable[Mapping[str, Any]] = ()) -> None:
+        """Start the method and schedule ``steps`` in advance, so that each starts on time."""
+        if self._since_s is None:
+            self._since_s = self._begun_at()
+            ahead = [step for step in steps if self.announced.get(str(step.get("name"))) != step]
+            if ahead:
+                self.ask("inject", steps=ahead, since_s=self._since_s, **self._owner_fields)
+                self.announced |= {str(step["name"]): step for step in ahead}
+
+    def _begun_at(self) -> float:
+        """Announce the start of the method and return the current timeline offset."""
+        if self.child is not None:
+            return float(self.ask("begin")["since_s"])
+        with self._translate_errors():
+            self._presence = ControlSession(self.run)
+        return float(self._presence.told["since_s"])
+
+    def stop(self, why: str) -> None:
+        """Abort the method and cancel its pending steps."""
+        if self.child is not None:
+            self.finish(why)
+        elif self._owner_fields:
+            with contextlib.suppress(ControlError):
+                request(self.run, {"do": "withdraw", **self._owner_fields})
+
+    def finish(self, why: str) -> None:
+        """End the run if the experiment owns it; ``why`` is the reason for ending early."""
+        if self.child is not None:
+            nothing = [a["reason"] for a in self.said.values() if a == experiment_results.NOTHING_INJECTED]
+            failed = list(dict.fromkeys([*self.failed, *self.broken, *nothing]))
+            skipped = not (why or failed or self.answered)
+            self.child.finish(why, expect=self._asked_of, failed=failed, skipped=skipped)
+
+    def evaluate_remaining(self) -> None:
+        """Evaluate the expectations that a continuous hypothesis checked too early."""
+        if self.continuous and self.child is not None and not self.over:
+            for expectation in self.expected:
+                if expectation not in self.answered and "before" not in expectation:
+                    self.expect(expectation)
+
+    def detach(self) -> None:
+        """Detach from an existing network and heal the experiment's faults on it."""
+        presence, self._presence = self._presence, None
+        if presence is None:
+            return
+        try:
+            healed = presence.leave()["healed"]
+        except ControlError as error:
+            logger.error(f"Seatrial: cannot confirm that the experiment's faults were removed: {error}")
+        else:
+            if healed:
+                logger.info(f"Seatrial: healed at the end of the experiment: {', '.join(healed)}")
+
+    @property
+    def _owner_fields(self) -> dict[str, Any]:
+        return {} if self._presence is None else {"whose": self._presence.whose}
+
+    def inject(self, step: Mapping[str, Any]) -> Answer:
+        """Inject a step, wait until it is active, and return its targets and start time."""
+        self.begin()
+        name = str(step.get("name") or "")
+        if self.announced.get(name) == step:
+            del self.announced[name]
+        else:
+            name = str(self.ask("inject", steps=[step], since_s=self._since_s, **self._owner_fields)["trial"])
+        begun = dict(self.ask("begun", step=name))
+        self.injected.add(name)
+        return begun
+
+    def scenario(self) -> Mapping[str, Any]:
+        """Return the network's current resolved scenario."""
+        found: Mapping[str, Any] = self.ask("expect")["scenario"]
+        return found
+
+    def wait(self, moment: Mapping[str, Any]) -> Answer:
+        """Wait for a time or condition given in step syntax."""
+        self.begin()
+        return dict(self.ask("await", step=moment, since_s=self._since_s))
+
+    def heal(self) -> Answer:
+        """Heal active faults. During rollbacks, end the whole run if the experiment owns it."""
+        if self.missing:
+            return {"healed": []}
+        if self.child is not None and self.over is not None:
+            self.finish(self.over)
+            return {"healed": "everything"}
+        return dict(self.ask("heal", **({} if self.over is None else self._owner_fields)))
+
+    # -- expectations
+
+    def expect(self, expectation: Mapping[str, Any]) -> Answer:
+        """Wait until an expectation can be judged, and return its result."""
+        steady = "before" in expectation
+        said = self._trivial_result(
+            repr(sorted(expectation.items())), names_in_expectation(expectation, {}), steady
+        )
+        if said is None:
+            said = self._steady(expectation) if steady else self._found(expectation)
+        return self._record_result(expectation, said)
+
+    def proved(self) -> Answer:
+        """Report whether all faults took effect and healed."""
+        said = self._trivial_result("proved", frozenset(), False)
+        if said is None:
+            said = experiment_results.fault_verification(
+                self._await_verdict(None, lambda v: all(map(is_proved, v.faults)))
+            )
+            if self.broken and said["verdict"] == "held":
+                said |= {"verdict": "unknown", "reason": "; ".join(self.broken)}
+        return self._record_result(None, said)
+
+    def _trivial_result(self, key: str, about: frozenset[str], steady: bool) -> Answer | None:
+        """Return the result if there is nothing to judge, or else None.
+
+        This keeps an experiment that injected no fault from passing.
+        """
+        if self.failed:
+            return {"verdict": "unknown", "reason": "; ".join(self.failed)}
+        if about & self.undone or (self.dry and not self.injected):
+            return None if steady else dict(experiment_results.DRY)
+        if self.injected:
+            return None
+        asked, self._asked = key in self._asked, self._asked | {key}
+        if self.method == "over":
+            return dict(experiment_results.NOTHING_INJECTED)
+        if self.method == "" and (self.begun or asked):
+            return dict(experiment_results.METHOD_STATE_UNKNOWN)
+        return None if steady else dict(experiment_results.NOT_DUE)
+
+    def _record_result(self, expectation: Mapping[str, Any] | None, said: Answer) -> Answer:
+        what = experiment_results.expectation_label(expectation)
+        if said["verdict"] in ("violated", "unknown"):
+            logger.warning(f"Seatrial: {what}: {said['verdict']}: {said['reason']}")
+        self.said.pop(what, None)
+        if said["verdict"] != "not due" and (expectation is None or "before" not in expectation):
+            self.answered.append(expectation)
+        is_known = expectation is None or expectation in [*self.expected, *self._asked_of]
+        if said["verdict"] != "not due" and not (is_known and said["verdict"] == "held"):
+            self.said[what] = said
+        return said
+
+    def _steady(self, expectation: Mapping[str, Any]) -> Answer:
+        """Evaluate a steady-state expectation before the method; later calls reuse that result.
+
+        A hypothesis that runs only during the method races with the method's start, so it waits for that.
+        """
+        while self.method == "ahead" and threading.current_thread() is not threading.main_thread():
+            time.sleep(BEGINS_S)
+        key = repr(sorted(expectation.items()))
+        if key not in self._before and not self.begun:
+            self._before[key] = dict(self.ask("steady", expect=expectation))
+        return self._before[key] if key in self._before else self._found(expectation)
+
+    def _found(self, expectation: Mapping[str, Any]) -> Answer:
+        known = lambda v: all(e.verdict != "unknown" for e in v.expectations)  # noqa: E731
+        found = experiment_results.combine_results(self._await_verdict(expectation, known).expectations)
+        if expectation not in [*self.expected, *self._asked_of]:
+            self._asked_of.append(expectation)
+        return found
+
+    def _await_verdict(
+        self, expectation: Mapping[str, Any] | None, known: Callable[[Verdict], bool]
+    ) -> Verdict:
+        """Poll the journal until the verdict is final, and return it.
+
+        It is final once the rest of the window cannot change it, or the window has closed and its
+        measurements have arrived or timed out.
+        """
+        is_said, look_at = False, 0.0
+        while True:
+            told = self.ask("expect", expect=expectation)
+            scenario = load(told["scenario"], file="the experiment").scenario
+            assert scenario is not None  # the network has already validated it
+            left = None if told["closes_s"] is None else told["closes_s"] - told["now_s"]
+            if left is not None and left <= 0:
+                verdict = self._verdict(scenario)
+                if known(verdict) or left < -MEASURED_WITHIN_S or told["over"]:
+                    return verdict
+            elif left is not None and left <= _open_s(scenario) and time.monotonic() >= look_at:
+                begun = time.monotonic()
+                if early := held_early(scenario, self._events()):
+                    return early
+                look_at = time.monotonic() + POLL_BACKOFF_FACTOR * (time.monotonic() - begun)
+            if not is_said and (left is None or left > PROGRESS_THRESHOLD_S):
+                until = (
+                    "the end of its window is known"
+                    if left is None
+                    else f"it is decided, {left:.0f} s at most"
+                )
+                logger.info(
+                    f"Seatrial: {experiment_results.expectation_label(expectation)}: waiting until {until}"
+                )
+                is_said = True
+            time.sleep(POLL_INTERVAL_S if left is None or left <= 0 else min(left, POLL_INTERVAL_S))
+
+    def _events(self) -> Sequence[Mapping[str, Any]]:
+        events = list(Reader(self.run / "journal.jsonl").events())
+        return events if self.child is not None else experiment_results.without_shutdown(events)
+
+    def _verdict(self, scenario: Scenario) -> Verdict:
+        events = self._events()
+        verdict = judge(scenario, events)
+        return (
+            verdict
+            if self.child is not None
+            else experiment_results.restrict_to_steps(verdict, events, self.injected)
+        )
+
+
+def _open_s(scenario: Scenario) -> float:
+    """Return how many seconds before its window closes an expectation may be decided."""
+    return max([e.within.seconds(scenario.network.units) for e in scenario.expect if e.within], default=0.0)
+
+
+_current: list[LiveNetwork] = []
+"""The network of the experiment that runs in this process."""
+
+
+def current(configuration: Mapping[str, Any] | None) -> LiveNetwork:
+    """Return the network that activities target. Raises ActivityFailed if there is none."""
+    if not _current:
+        _current.append(LiveNetwork(running(configuration)))
+    return _current[0]
+
+
+def record_failure(configuration: Mapping[str, Any] | None, why: str) -> None:
+    """Record the failure of a Seatrial action."""
+    from chaoslib.exceptions import ActivityFailed
+
+    with contextlib.suppress(ActivityFailed):  # without a network, expectations fail anyway
+        current(configuration).failed.append(why)
+
+
+def current_or_none() -> LiveNetwork | None:
+    """Return the current network, if one is set."""
+    return _current[0] if _current else None
+
+
+def use(network: LiveNetwork | None) -> None:
+    """Set or clear the network that activities target."""
+    _current[:] = [network] if network is not None else []
+
+
+def running(configuration: Mapping[str, Any] | None) -> Path:
+    """Return an existing network's run directory: as configured, or the newest in ``runs``."""
+    from chaoslib.exceptions import ActivityFailed
+
+    named = (configuration or {}).get(KEY)
+    found = named or newest_live_run("runs")
+    if found is None:
+        raise ActivityFailed(
+            f"no live network in {Path('runs').absolute()}: start one with 'seatrial up FILE' in "
+            f"{Path.cwd()}, set a live network's run directory as '{KEY}' in the experiment's configuration, "
+            "or give the control runner.chaostoolkit.controls a scenario to start"
+        )
+    return Path(found)

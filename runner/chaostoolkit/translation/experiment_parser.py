@@ -1,0 +1,149 @@
+"""Parses a JSON or YAML experiment as Chaos Toolkit does, but with size limits.
+
+This module only checks that the document is an experiment; ``importing`` interprets it.
+"""
+
+from __future__ import annotations
+
+import datetime
+import json
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Any, NoReturn
+
+import yaml
+
+from runner import yaml_size
+from runner.scenario.yaml_parser import MAX_BYTES
+from runner.yaml_size import MAX_DEPTH, MAX_VALUES
+
+DEPTH = MAX_DEPTH - 10
+"""The nesting limit, which leaves room for the extra levels that a scenario adds."""
+DIGITS = 18
+"""The maximum number of digits that a scenario accepts in a number."""
+
+
+class ExperimentError(ValueError):
+    """An invalid experiment; the message gives the reason and, if known, the position."""
+
+
+def _duplicate_key(keys: list[str]) -> str:
+    """Return the first duplicate key, or an empty string."""
+    seen: set[str] = set()
+    return next((k for k in keys if k in seen or seen.add(k)), "")  # type: ignore[func-returns-value]
+
+
+class _Loader(yaml.CSafeLoader):
+    """Chaos Toolkit's safe YAML loader, except that duplicate keys are errors."""
+
+    def construct_mapping(self, node: Any, deep: bool = False) -> dict[Any, Any]:
+        if isinstance(node, yaml.MappingNode):
+            keys = [key.value for key, _ in node.value if isinstance(key, yaml.ScalarNode)]
+            if twice := _duplicate_key(keys):
+                raise yaml.constructor.ConstructorError(
+                    None, None, f"'{twice}' is given twice", node.start_mark
+                )
+        return super().construct_mapping(node, deep)
+
+
+def read(path: Path) -> dict[str, Any]:
+    """Read an experiment from a file. Raises ExperimentError."""
+    try:
+        with path.open("rb") as stream:
+            raw = stream.read(MAX_BYTES + 1)
+    except OSError as error:
+        raise ExperimentError(f"{path}: cannot be read: {error.strerror or type(error).__name__}") from None
+    return parse(raw, str(path))
+
+
+def parse(raw: bytes, file: str) -> dict[str, Any]:
+    """Parse an experiment; the extension of ``file`` selects the format. Raises ExperimentError."""
+    if len(raw) > MAX_BYTES:
+        raise ExperimentError(f"{file}: the file exceeds the size limit of 1 MiB")
+    try:
+        text = raw.decode("utf-8-sig")
+    except UnicodeDecodeError:
+        raise ExperimentError(f"{file}: not UTF-8 text") from None
+    data = _json(text, file) if file.endswith(".json") else _yaml(text, file)
+    budget = [MAX_VALUES]
+    plain = _plain(data, file, (), budget)
+    if not isinstance(plain, dict):
+        raise ExperimentError(f"{file}: not an experiment: expected a mapping with 'title' and 'method'")
+    if "seatrial" in plain or "timeline" in plain:
+        raise ExperimentError(f"{file}: this is already a scenario, not a Chaos Toolkit experiment")
+    if not isinstance(plain.get("method"), list):
+        raise ExperimentError(f"{file}: not an experiment: the list 'method' is missing (it may be empty)")
+    return plain
+
+
+def _json(text: str, file: str) -> Any:
+    def refuse(constant: str) -> NoReturn:
+        raise ExperimentError(f"{file}: {constant} is not a finite number")
+
+    def once(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
+        if twice := _duplicate_key([key for key, _ in pairs]):
+            raise ExperimentError(f"{file}: '{twice}' is given twice")
+        return dict(pairs)
+
+    try:
+        return json.loads(text, parse_constant=refuse, object_pairs_hook=once)
+    except json.JSONDecodeError as error:
+        raise ExperimentError(f"{file}:{error.lineno}:{error.colno}: not JSON: {error.msg}") from None
+    except RecursionError:
+        raise ExperimentError(f"{file}: nested deeper than {DEPTH} levels") from None
+    except ExperimentError:
+        raise
+    except ValueError:  # a number of thousands of digits
+        raise ExperimentError(f"{file}: a number of more than {DIGITS} digits: put it in quotes") from None
+
+
+def _yaml(text: str, file: str) -> Any:
+    try:
+        yaml_size.check(text, depth=DEPTH)
+        return yaml.load(text, Loader=_Loader)
+    except yaml.YAMLError as error:
+        mark = getattr(error, "problem_mark", None)
+        place = f"{file}:{mark.line + 1}:{mark.column + 1}" if mark else file
+        said = getattr(error, "problem", None) or str(error).splitlines()[0]
+        kind = "" if isinstance(error, yaml.constructor.ConstructorError) else "not YAML: "
+        raise ExperimentError(f"{place}: {kind}{said}") from None
+    except yaml_size.TooLarge as error:
+        raise ExperimentError(f"{file}: {error}") from None
+    except ValueError:
+        raise ExperimentError(
+            f"{file}: the file contains an invalid date or a number with too many digits"
+        ) from None
+
+
+def _plain(value: Any, file: str, way: tuple[str, ...], budget: list[int]) -> Any:
+    """Convert keys and dates to strings, and reject values that a scenario cannot represent."""
+    budget[0] -= 1
+    place = f"{file}: {'.'.join(way)}" if way else file
+    if budget[0] < 0:
+        raise ExperimentError(f"{file}: more than {MAX_VALUES} values")
+    if len(way) > DEPTH:
+        raise ExperimentError(f"{file}: nested deeper than {DEPTH} levels")
+    if isinstance(value, Mapping):
+        keys = {k if isinstance(k, str) else json.dumps(k, default=str): v for k, v in value.items()}
+        if "<<" in keys:
+            raise ExperimentError(f"{place}: '<<' cannot be a key")
+        return {_text(k, place): _plain(v, file, (*way, k), budget) for k, v in keys.items()}
+    if isinstance(value, list):
+        return [_plain(v, file, (*way, str(i)), budget) for i, v in enumerate(value)]
+    if isinstance(value, int) and not -(10 ** (DIGITS - 1)) < value < 10**DIGITS:
+        raise ExperimentError(f"{place}: a number of more than {DIGITS} digits: put it in quotes")
+    if isinstance(value, float) and (value != value or abs(value) == float("inf")):
+        raise ExperimentError(f"{place}: {value} is not a finite number")
+    if isinstance(value, datetime.date):
+        return value.isoformat()
+    if value is None or isinstance(value, bool | int | float):
+        return value
+    if isinstance(value, str):
+        return _text(value, place)
+    raise ExperimentError(f"{place}: unsupported value: expected a string, number, list or mapping")
+
+
+def _text(text: str, place: str) -> str:
+    if any("\ud800" <= c <= "\udfff" for c in text):
+        raise ExperimentError(f"{place}: invalid Unicode character (unpaired surrogate)")
+    return text

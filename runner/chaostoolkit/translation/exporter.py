@@ -1,0 +1,241 @@
+"""Exports a scenario as an experiment for the stock ``chaos`` command and Seatrial's extension.
+
+Expectations become the steady-state hypothesis, the timeline becomes the method, and healing becomes a
+rollback. A control holds the rest of the scenario and manages the network. Embedded Chaos Toolkit activities
+become ordinary activities.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any
+
+from faults.activity import Activity
+from runner.chaostoolkit.seatrial_activities import DEFAULT_DESCRIPTION, MODULES
+from runner.chaostoolkit.step_arguments import arguments_of, unescape_dollars
+from runner.chaostoolkit.translation.omission import Omission
+from runner.chaostoolkit.translation.step_order import in_order, without
+from runner.scenario.chaostoolkit_settings import variables
+from runner.scenario.model import Scenario, Step
+
+TOLERANCE = {"type": "regex", "target": "verdict", "pattern": "^(held|not due)$"}
+"""The tolerance of every expectation: neither violated nor unknown."""
+PROVED = "every fault took effect and is gone"
+_FOLDERS = frozenset({"run", "files", "setup", "bugs_path", "log", "data", "command"})
+"""Network keys whose values may contain relative paths."""
+
+
+@dataclass(frozen=True)
+class ExportResult:
+    """The experiment as plain data, and the parts of the scenario that were omitted."""
+
+    experiment: dict[str, Any]
+    left_out: tuple[Omission, ...]
+
+
+def export(scenario: Scenario) -> ExportResult:
+    """Convert a scenario to an experiment."""
+    one = _Export(scenario)
+    for kind in ("rollback", "control"):
+        for number, part in enumerate(getattr(scenario.chaostoolkit, f"{kind}s"), 1):
+            one.foreign_part(f"{kind} '{part.get('name', number)}'", part)
+    experiment = {
+        "title": scenario.name,
+        "description": scenario.about or DEFAULT_DESCRIPTION,
+        "tags": ["seatrial"],
+        "runtime": {"rollbacks": {"strategy": "always"}},
+        **one.around,
+        "controls": [one.control(), *scenario.chaostoolkit.controls],
+        "steady-state-hypothesis": {
+            "title": f"What {scenario.name} expects",
+            "probes": [
+                *one.probes(),
+                seatrial_activity("probe", PROVED, "probes.proved", tolerance=TOLERANCE),
+            ],
+        },
+        "method": list(one.method()),
+        "rollbacks": [seatrial_activity("action", "heal", "actions.heal"), *scenario.chaostoolkit.rollbacks],
+    }
+    if one.left_out:
+        listed = [{"what": item.what, "why": item.why} for item in one.left_out]
+        experiment["extensions"] = [{"name": "seatrial", "left_out": listed}]
+    return ExportResult(json.loads(json.dumps(experiment)), tuple(one.left_out))
+
+
+def seatrial_activity(
+    type_: str,
+    name: str,
+    func: str,
+    arguments: Mapping[str, Any] | None = None,
+    tolerance: Mapping[str, Any] | None = None,
+) -> dict[str, Any]:
+    """Build an activity that calls a Seatrial function, such as ``actions.heal``."""
+    module, _, func = func.partition(".")
+    provider = {"type": "python", "module": f"{MODULES}.{module}", "func": func}
+    return {
+        "type": type_,
+        "name": name,
+        **({"tolerance": tolerance} if tolerance else {}),
+        "provider": {**provider, **({"arguments": arguments} if arguments else {})},
+    }
+
+
+@dataclass
+class _Export:
+    """The state of an export in progress."""
+
+    scenario: Scenario
+    left_out: list[Omission] = field(default_factory=list)
+    around: dict[str, Any] = field(init=False)
+    """The configuration and secrets, if any."""
+    foreign: frozenset[str] = field(init=False)
+    """The steps that are Chaos Toolkit activities."""
+    reached: set[str] = field(default_factory=set)
+    """The steps that start only when the method reaches them."""
+
+    def __post_init__(self) -> None:
+        given = self.scenario.resolved.get("chaostoolkit") or {}
+        configuration = {**self._parameters(), **given.get("configuration", {})}
+        around = {"configuration": configuration, "secrets": given.get("secrets")}
+        self.around = {key: value for key, value in around.items() if value}
+        self.foreign = frozenset(s.name for s in self.scenario.timeline if isinstance(s.fault, Activity))
+
+    def omit(self, what: str, why: str) -> None:
+        """Record an item that is omitted from the experiment."""
+        self.left_out.append(Omission(what, why))
+
+    def _parameters(self) -> dict[str, Any]:
+        """Return the parameters that Chaos Toolkit parts use; the others are already inlined."""
+        used = set(variables(self.scenario.resolved))
+        for name, value in self.scenario.parameters.items():
+            if name not in used:
+                self.omit(f"parameter '{name}'", f"the value {value} is inlined; export again to change it")
+        return {name: value for name, value in self.scenario.parameters.items() if name in used}
+
+    def control(self) -> dict[str, Any]:
+        """Build the control, which holds the resolved scenario without timeline or expectations."""
+        ours = ("timeline", "expect", "about", "chaostoolkit", "resolved")
+        carried = {k: v for k, v in self.scenario.resolved.items() if k not in ours}
+        providers = [probe["provider"] for probe in _probes(self.scenario.resolved)]
+        if self.around and providers:
+            carried["chaostoolkit"] = self.around
+        folder = self.scenario.folder
+        beside = (
+            _local_module_path(p["module"], folder) if "module" in p else "/" in p.get("path", "")
+            for p in providers
+        )
+        if _keys(carried["network"]) & _FOLDERS or any(beside):
+            carried["resolved"] = {"folder": folder}
+        provider = {"type": "python", "module": f"{MODULES}.controls", "arguments": {"scenario": carried}}
+        return {"name": "seatrial", "provider": provider}
+
+    def probes(self) -> Iterator[dict[str, Any]]:
+        """Yield one probe per expectation."""
+        raw = self.scenario.resolved.get("expect", ())
+        for expectation, said in zip(self.scenario.expect, raw, strict=True):
+            if expectation.of in self.foreign:
+                why = (
+                    f"'{expectation.of}' is run by Chaos Toolkit, "
+                    "which does not report its end time to Seatrial"
+                )
+                self.omit(f"expectation '{expectation.name}'", why)
+            else:
+                arguments = self._literal(unescape_dollars(said))
+                yield seatrial_activity(
+                    "probe", expectation.name, "probes.expect", arguments, tolerance=TOLERANCE
+                )
+
+    def method(self) -> Iterator[dict[str, Any]]:
+        """Yield the timeline's steps as activities, in start order.
+
+        Seatrial's actions start at their scheduled times and return once the fault is active. Third-party
+        activities and their dependents start when the method reaches them, so pauses provide their timing.
+        """
+        names = (step.name for step in self.scenario.timeline)
+        raw = dict(zip(names, self.scenario.resolved.get("timeline", ()), strict=True))
+        now, last, slow = 0.0, "", ""
+        for start, step in in_order(self.scenario):
+            if (at := self._schedule_fields(step)) is not None:
+                func, arguments = arguments_of({**raw[step.name], **at, "name": step.name})
+                yield seatrial_activity("action", step.name, f"actions.{func}", self._literal(arguments))
+                slow = ""
+            else:
+                self.reached.add(step.name)
+                after = step.at.name if step.at is not None and step.at.anchor == "end" else ""
+                if unsure := (after if after != last else "") if after in self.foreign else slow:
+                    self.omit(f"exact start time of '{step.name}'", f"the duration of '{unsure}' is unknown")
+                yield self._sequential_activity(step, raw[step.name], start - now)
+                slow = step.name if step.name in self.foreign else slow
+            now, last = start, step.name
+
+    def _schedule_fields(self, step: Step) -> dict[str, Any] | None:
+        """Return field overrides for a step that can be scheduled, or None if it cannot be."""
+        if step.name in self.foreign:
+            return None
+        if step.at is None or step.at.anchor not in ("start", "end") or step.at.name not in self.reached:
+            return {}
+        other = next(s for s in self.scenario.timeline if s.name == step.at.name)
+        moment = without(step, other)
+        return None if moment is None or moment.name in self.reached else {"at": str(moment)}
+
+    def _sequential_activity(self, step: Step, raw: Mapping[str, Any], wait_s: float) -> dict[str, Any]:
+        """Build an activity that starts ``wait_s`` after the method reaches it."""
+        if isinstance(step.fault, Activity):
+            activity = {"type": step.fault.type, **step.fault.activity}
+            self.foreign_part(f"'{step.name}'", activity)
+            for key in ("when", "roll", "repeat"):
+                if key in raw:
+                    self.omit(
+                        f"'{key}' of '{step.name}'", "Chaos Toolkit runs each activity once, in method order"
+                    )
+        else:
+            func, arguments = arguments_of({**{k: v for k, v in raw.items() if k != "at"}, "name": step.name})
+            activity = seatrial_activity("action", step.name, f"actions.{func}", self._literal(arguments))
+        wait_s = round(wait_s, 3)
+        pause = {"before": int(wait_s) if wait_s.is_integer() else wait_s} if wait_s else {}
+        pauses = {**pause, **activity.get("pauses", {})}
+        return {**activity, **({"pauses": pauses} if pauses else {})}
+
+    def foreign_part(self, what: str, activity: Mapping[str, Any]) -> None:
+        """Record the features of an embedded activity that Chaos Toolkit does not support."""
+        provider = activity["provider"]
+        if "timeout" in activity:
+            advice = "" if provider["type"] == "python" else "; set 'timeout' on the provider instead"
+            self.omit(f"'timeout' of {what}", f"Chaos Toolkit waits until an activity ends{advice}")
+        if provider["type"] == "python" and (
+            path := _local_module_path(provider["module"], self.scenario.folder)
+        ):
+            why = f"to import {path}, run 'chaos' with PYTHONPATH={self.scenario.folder}"
+            self.omit(f"module '{provider['module']}' of {what}", why)
+
+    def _literal(self, arguments: Any) -> Any:
+        """Escape ``$`` if configuration or secrets exist, since they enable substitution."""
+        if isinstance(arguments, Mapping):
+            return {k: self._literal(v) for k, v in arguments.items()}
+        if isinstance(arguments, list):
+            return [self._literal(v) for v in arguments]
+        return arguments.replace("$", "$$") if self.around and isinstance(arguments, str) else arguments
+
+
+def _local_module_path(module: str, folder: str) -> str:
+    """Return a module's path in the scenario's directory, or an empty string."""
+    first = Path(folder, module.partition(".")[0])
+    return next((str(p) for p in (first.with_suffix(".py"), first) if p.exists()), "")
+
+
+def _probes(raw: Any) -> Iterator[Mapping[str, Any]]:
+    """Yield all Chaos Toolkit probes nested in part of a scenario."""
+    if isinstance(raw, Mapping) and isinstance(raw.get("probe"), Mapping):
+        yield raw["probe"]
+    for part in raw.values() if isinstance(raw, Mapping) else raw if isinstance(raw, list | tuple) else ():
+        yield from _probes(part)
+
+
+def _keys(raw: Any) -> set[str]:
+    """Return all keys nested in part of a scenario."""
+    if isinstance(raw, Mapping):
+        return {str(k) for k in raw}.union(*map(_keys, raw.values()))
+    return set().union(*map(_keys, raw)) if isinstance(raw, list | tuple) else set()

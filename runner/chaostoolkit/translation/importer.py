@@ -1,0 +1,296 @@
+"""Imports a Chaos Toolkit experiment as a readable scenario, listing anything omitted.
+
+This module maps experiment sections to scenario sections. ``method`` and ``hypothesis`` convert the
+activities, and ``yaml_writer`` formats the YAML.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any
+
+from faults.activity import Activity
+from faults.fields import CLOCK_UNITS
+from runner.chaostoolkit import seatrial_activities
+from runner.chaostoolkit.step_arguments import escape_dollars
+from runner.chaostoolkit.translation import third_party, yaml_writer
+from runner.chaostoolkit.translation.experiment_parser import ExperimentError
+from runner.chaostoolkit.translation.hypothesis import STEADY, Hypothesis
+from runner.chaostoolkit.translation.method import Method
+from runner.chaostoolkit.translation.omission import Omission
+from runner.scenario import load
+from runner.scenario.chaostoolkit_settings import ControlFields
+from runner.scenario.name_resolution import AMOUNTS, RESERVED
+from runner.scenario.top_level import TOP_KEYS
+from runner.scenario.validation import RESOLVED
+
+PLACEHOLDER_NETWORK = {
+    "driver": "kubernetes",
+    "namespace": "nowhere",
+    "observe": "devnet",
+    "nodes": {"group": "nobody", "find": {"statefulset": "nobody"}},
+}
+"""A placeholder with undiscovered nodes, for validating a scenario that has no network."""
+NO_NETWORK = (
+    "A scenario needs a network, which experiments do not define: write 'network: FILE' here, or name the "
+    "file with --network."
+)
+UNREACHABLE_NOTE = (
+    "If a service does not respond, its probe is unknown and the run is inconclusive; Chaos Toolkit "
+    "reports 'deviated' instead."
+)
+FAILED_PROBE_NOTE = (
+    "A failed probe in the timeline makes the run inconclusive; Chaos Toolkit only logs the failure."
+)
+_KNOWN = frozenset(
+    {"title", "description", "method", "steady-state-hypothesis", "rollbacks"}
+    | {"configuration", "secrets", "controls", "runtime"}
+)
+_STRATEGIES = (
+    *("default", "before-method-only", "after-method-only", "during-method-only"),
+    *("continuously", "skip"),
+)
+_OMISSION_REASONS = {
+    "contributions": "scenarios have no equivalent setting",
+    "dry": "use 'seatrial plan' for a dry run",
+    "version": "the experiment format version does not apply to scenarios",
+}
+
+
+@dataclass(frozen=True)
+class ImportResult:
+    """The scenario text, the omitted items, and notes on differences in behaviour.
+
+    ``complete`` is true if the scenario has a network.
+    """
+
+    text: str
+    left_out: tuple[Omission, ...]
+    notes: tuple[str, ...] = ()
+    complete: bool = False
+
+
+@dataclass
+class _Import:
+    """The state of an import in progress; ``data`` is the scenario so far."""
+
+    experiment: Mapping[str, Any]
+    data: dict[str, Any]
+    activities: dict[str, Any] = field(default_factory=dict)
+    """The activities by name, for resolving ``ref``."""
+    left_out: list[Omission] = field(default_factory=list)
+    notes: list[str] = field(default_factory=list)
+
+    def omit(self, what: str, why: str) -> None:
+        """Record an item that is omitted from the scenario."""
+        self.left_out.append(Omission(what, why))
+
+    def items(self, key: str) -> list[Any]:
+        """Return the experiment's list under ``key``; record any other type as omitted."""
+        given = self.experiment.get(key)
+        if given is not None and not isinstance(given, list):
+            self.omit(f"'{key}'", "not a list")
+        return given if isinstance(given, list) else []
+
+
+def import_(experiment: Mapping[str, Any], *, network: str = "", file: str = "scenario.yaml") -> ImportResult:
+    """Convert an experiment, as returned by ``experiment_parser.read``, to a scenario.
+
+    ``network`` is the path of a network file, relative to the output ``file``. A scenario without a network
+    gets a comment that asks for one. Raises ExperimentError if the result is not a valid scenario.
+    """
+    one = _Import(experiment, _control_scenario(experiment))
+    one.data["seatrial"] = 1
+    if network:
+        one.data["network"] = network
+        one.data.pop(RESOLVED, None)
+    taken = _reserved_names(one.data.get("network"), file)
+    _title(one)
+    _timeline(one, taken)
+    _toolkit(one)
+    _omit_remaining_keys(one)
+    text = _text(one)
+    _check(text, file, "network" in one.data)
+    return ImportResult(text, tuple(one.left_out), tuple(one.notes), "network" in one.data)
+
+
+def _control_scenario(experiment: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the partial scenario in the experiment's control, inline or loaded from a file."""
+    named = seatrial_activities.scenario_argument(experiment)
+    if not isinstance(named, str):
+        return seatrial_activities.inline_scenario(experiment)
+    loaded = load(Path(named))
+    if loaded.scenario is None:
+        raise ExperimentError(str(loaded.problems[0]))
+    kept = {k: v for k, v in loaded.scenario.resolved.items() if k not in ("timeline", "expect", "about")}
+    return {**kept, RESOLVED: {"folder": loaded.scenario.folder}}
+
+
+def _reserved_names(network: Any, file: str) -> set[str]:
+    """Return the names that steps cannot use."""
+    words = {*RESERVED, *AMOUNTS, *CLOCK_UNITS, STEADY}
+    if network is None:
+        return words
+    loaded = load({"seatrial": 1, "network": network}, file=file)
+    if loaded.scenario is None:
+        first = loaded.problems[0]
+        raise ExperimentError(first.message if first.file == file else str(first))
+    described = loaded.scenario.network
+    units = {word for unit in described.units for word in (unit, f"{unit}s")}
+    return words.union(units, *({group.name, *group.members} for group in described.groups))
+
+
+def _title(one: _Import) -> None:
+    """Set the scenario's ``name`` and ``about`` from the title and description."""
+    title = " ".join(str(one.experiment.get("title") or "").split())
+    about = " ".join(str(one.experiment.get("description") or "").split())
+    if "name" not in one.data:
+        if name := third_party.Names().make(title, "").replace("_", "-"):
+            one.data["name"] = name
+        if title and title != name and title not in about:
+            about = f"{title}{'' if title[-1] in '.?!' else '.'} {about}".strip()
+    if about and about != seatrial_activities.DEFAULT_DESCRIPTION:
+        one.data["about"] = escape_dollars(about)
+
+
+def _timeline(one: _Import, taken: set[str]) -> None:
+    """Convert the method and hypothesis to ``timeline`` and ``expect``."""
+    given = one.experiment.get("steady-state-hypothesis") or {}
+    around = given if isinstance(given, Mapping) else {"probes": given}
+    probes = around.get("probes")
+    probes = probes if isinstance(probes, list) else []
+    rollbacks = one.experiment.get("rollbacks")
+    everything = [*probes, *one.experiment["method"], *(rollbacks if isinstance(rollbacks, list) else [])]
+    one.activities |= {
+        str(a["name"]): a for a in reversed(everything) if isinstance(a, Mapping) and a.get("name")
+    }
+    arguments = seatrial_activities.Arguments.of(one.experiment)
+    names = third_party.Names(taken | seatrial_activities.names(one.experiment["method"]))
+    method = Method(names, one.activities, one.left_out, arguments)
+    hypothesis = Hypothesis(one.activities, one.left_out, arguments)
+    for number, raw in enumerate(probes, 1):
+        hypothesis.take(raw, number)
+    for number, raw in enumerate(one.experiment["method"], 1):
+        (hypothesis if seatrial_activities.func_of(raw).startswith("probes.") else method).take(raw, number)
+    strategy = _strategy(one, "hypothesis")
+    if strategy not in _STRATEGIES:
+        why = f"treated as 'default'; the known strategies are {', '.join(_STRATEGIES)}"
+        one.omit(f"the strategy '{strategy}' of the hypothesis", why)
+    hypothesis.add_expectations(strategy, method.steps, method.pause_s)
+    if any(p["probe"]["provider"]["type"] == "http" for p in hypothesis.predicates):
+        one.notes.append(UNREACHABLE_NOTE)
+    if any(step.get("activity", {}).get("type") == "probe" for step in method.steps):
+        one.notes.append(FAILED_PROBE_NOTE)
+    for key in around:
+        if key not in ("title", "probes"):
+            one.omit(f"'{key}' of the hypothesis", "controls run only around activities and probes")
+    if hypothesis.predicates:
+        one.data["define"] = {**one.data.get("define", {}), STEADY: hypothesis.predicates}
+    one.data |= {k: v for k, v in (("timeline", method.steps), ("expect", hypothesis.expect)) if v}
+
+
+def _strategy(one: _Import, of: str) -> str:
+    """Return the runtime strategy for the hypothesis or the rollbacks."""
+    runtime = one.experiment.get("runtime")
+    about = runtime.get(of) if isinstance(runtime, Mapping) else None
+    return str(about.get("strategy") or "default") if isinstance(about, Mapping) else "default"
+
+
+def _toolkit(one: _Import) -> None:
+    """Convert configuration, secrets, controls and rollbacks to the ``chaostoolkit`` section."""
+    out: dict[str, Any] = {}
+    for key in ("configuration", "secrets"):
+        given = one.experiment.get(key)
+        if given and not isinstance(given, Mapping):
+            one.omit(f"'{key}'", "not a mapping")
+        elif given:
+            out[key] = given
+    controls = [c for i, c in enumerate(one.items("controls"), 1) if _control(one, c, i)]
+    taken = (_rollback(one, r, i) for i, r in enumerate(one.items("rollbacks"), 1))
+    rollbacks = [r for r in taken if r is not None]
+    if _strategy(one, "rollbacks") not in ("default", "always"):
+        one.omit("the strategy of the rollbacks", "rollbacks always run at the end of a run")
+    out |= {k: v for k, v in (("controls", controls), ("rollbacks", rollbacks)) if v}
+    one.data.pop("chaostoolkit", None)
+    if out:
+        one.data["chaostoolkit"] = out
+
+
+def _control(one: _Import, raw: Any, number: int) -> bool:
+    """Return whether to keep a control; Seatrial's own control is not needed."""
+    if seatrial_activities.func_of(raw) == "controls":
+        return False
+    called = raw.get("name") if isinstance(raw, Mapping) else None
+    if why := third_party.problems(raw, ControlFields):
+        one.omit(f"control '{called}'" if called else f"control {number}", why)
+    return not why
+
+
+def _rollback(one: _Import, raw: Any, number: int) -> dict[str, Any] | None:
+    if seatrial_activities.func_of(raw) == "actions.heal":
+        return None
+    raw = third_party.resolve_ref(raw, one.activities)
+    called = raw.get("name") if isinstance(raw, Mapping) else None
+    what = f"rollback '{called}'" if called else f"rollback {number}"
+    if isinstance(raw, Mapping) and raw.get("background") is True:
+        one.omit(f"'background' of {what}", "rollbacks are run one after another")
+        raw = {k: v for k, v in raw.items() if k != "background"}
+    kept = third_party.supported_fields(raw, Activity, what, one.left_out)
+    return kept and {k: v for k, v in kept.items() if (k, v) != ("type", "action")}
+
+
+def _omit_remaining_keys(one: _Import) -> None:
+    """Record the remaining top-level keys as omitted."""
+    for key, value in one.experiment.items():
+        if key == "tags":
+            tags = (
+                [str(tag) for tag in value if tag != "seatrial"] if isinstance(value, list) else [str(value)]
+            )
+            if tags:
+                one.omit(f"tags {', '.join(tags)}", "scenarios do not support tags")
+        elif key == "extensions":
+            for extension in one.items(key):
+                name = extension.get("name") if isinstance(extension, Mapping) else extension
+                if name != "seatrial":
+                    one.omit(f"extension '{name}'", "the extension belongs to another tool")
+        elif key not in _KNOWN:
+            one.omit(f"'{key}'", _OMISSION_REASONS.get(key, "unknown experiment key"))
+
+
+def _text(one: _Import) -> str:
+    """Render the scenario, with omissions and notes as leading comments."""
+    title = " ".join(str(one.experiment.get("title") or "").split())
+    which = f"the experiment '{title}'" if title else "an experiment"
+    out = yaml_writer.comment(f"Generated by 'seatrial import' from {which} (Chaos Toolkit).")
+    out += ["# Left out:"] if one.left_out else []
+    for item in one.left_out:
+        first, *rest = yaml_writer.comment(str(item))
+        out += [f"# - {first[2:]}", *(f"#   {line[2:]}" for line in rest)]
+    for note in one.notes:
+        out += yaml_writer.comment(f"Note: {note}")
+    for key in (*TOP_KEYS, RESOLVED):
+        if key in ("timeline", "expect") and key in one.data:
+            out += yaml_writer.items(key, one.data[key])
+        elif key in one.data:
+            out += yaml_writer.lines(key, one.data[key])
+        elif key == "network":
+            out += yaml_writer.comment(NO_NETWORK)
+    return "\n".join(out) + "\n"
+
+
+def _check(text: str, file: str, complete: bool) -> None:
+    """Raise ExperimentError if the scenario is invalid; ``PLACEHOLDER_NETWORK`` fills a missing network."""
+    if not complete:
+        text += "\n".join(yaml_writer.lines("network", PLACEHOLDER_NETWORK)) + "\n"
+    found = load(text.encode(), file=file).problems
+    if found:
+        more = f" (and {len(found) - 1} more)" if len(found) > 1 else ""
+        where = text.splitlines()[found[0].line - 1].strip() if found[0].line else ""
+        said = re.sub(r"\s+", " ", found[0].message)
+        said += "" if complete else " (define the nodes with --network FILE)"
+        raise ExperimentError(
+            f"cannot convert the experiment to a scenario: {said}{more}{f', in: {where}' if where else ''}"
+        )

@@ -1,0 +1,258 @@
+"""``seatrial run``: runs one or more trials and shows their progress."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import replace
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated
+
+import typer
+
+from runner.cli.shared import console, inputs, manifest
+from runner.cli.shared.export_targets import event_callback, open_exports, validate_targets
+from runner.cli.shared.options import (
+    AllowExec,
+    Evidence,
+    Export,
+    Files,
+    Image,
+    JsonFlag,
+    NetworkFile,
+    NoColor,
+    Params,
+    Quiet,
+    Seed,
+    Sets,
+    Sign,
+)
+from runner.cli.shared.plan_preview import format_plan, make_plan
+from runner.cli.shared.trial_results import TrialOptions, TrialResult, finish, placeholder_verdict
+from runner.cli.shared.trial_runner import duration_s, run_trial
+from runner.limits import MAX_JOBS, MAX_TRIALS
+from runner.records import exit_codes
+from runner.reports.formatting import clean
+
+if TYPE_CHECKING:
+    from runner.scenario.model import Scenario
+
+
+EPILOG = (
+    "\b\nExamples:\n"
+    "  seatrial run halves.yaml\n"
+    "  seatrial run halves.yaml --seed 7 --set network.nodes.count=20\n"
+    "  seatrial run scenarios/devnet/*.yaml --jobs 2 --junit report.xml\n"
+    "  seatrial run halves.yaml --repeat 30 --fail-fast --json > runs.json\n\n"
+    "\b\nExit codes: 0 held, 1 violated, 2 bad input (nothing was started), 3 inconclusive,\n"
+    "4 aborted or could not run, 5 a fault could not be healed.\n"
+    "With several trials, the order of precedence is 5, 4, 1, 3, 0."
+)
+
+
+def register(app: typer.Typer) -> None:
+    """Add the command."""
+    app.command(epilog=EPILOG, short_help="Run trials of scenario files.")(run)
+
+
+def run(
+    files: Files,
+    out: Annotated[
+        Path, typer.Option("--out", metavar="DIR", help="Directory in which to create run directories.")
+    ] = Path("runs"),
+    seed: Seed = None,
+    network: NetworkFile = None,
+    param: Params = [],  # noqa: B006 - typer copies it
+    sets: Sets = [],  # noqa: B006
+    keep: Annotated[
+        bool, typer.Option("--keep", help="Leave the network running when the trial is over, until Ctrl-C.")
+    ] = False,
+    keep_on_violation: Annotated[
+        bool,
+        typer.Option("--keep-on-violation", help="Like --keep, but only if an expectation was violated."),
+    ] = False,
+    repeat: Annotated[
+        int,
+        typer.Option(
+            "--repeat",
+            metavar="N",
+            min=1,
+            max=MAX_TRIALS,
+            help="Run each file N times. An explicit seed is reused for every trial.",
+        ),
+    ] = 1,
+    jobs: Annotated[
+        int,
+        typer.Option("--jobs", metavar="N", min=1, max=MAX_JOBS, help="Number of trials to run in parallel."),
+    ] = 1,
+    fail_fast: Annotated[
+        bool, typer.Option("--fail-fast", help="Start no further trial after one that did not hold.")
+    ] = False,
+    timeout: Annotated[
+        str | None,
+        typer.Option("--timeout", metavar="DURATION", help="Heal and abort a trial after this time."),
+    ] = None,
+    lease: Annotated[
+        str | None,
+        typer.Option(
+            "--lease",
+            metavar="DURATION",
+            help="Heal faults automatically after the runner has been unreachable for this long. "
+            "Default: 30s for local networks, otherwise 45s.",
+        ),
+    ] = None,
+    junit: Annotated[
+        Path | None,
+        typer.Option("--junit", metavar="FILE", help="Also write a JUnit report of all trials to this file."),
+    ] = None,
+    dry_run: Annotated[
+        bool, typer.Option("--dry-run", help="Print the planned faults and targets without running.")
+    ] = False,
+    brief: Annotated[
+        bool, typer.Option("--brief", help="End the trial once all recovery expectations have held.")
+    ] = False,
+    fail_early: Annotated[
+        bool,
+        typer.Option(
+            "--fail-early", help="End the trial at the first definite violation (implied by --brief)."
+        ),
+    ] = False,
+    undisturbed: Annotated[
+        bool,
+        typer.Option("--undisturbed", help="Run a control trial, which injects no faults."),
+    ] = False,
+    evidence: Evidence = False,
+    sign: Sign = None,
+    export: Export = [],  # noqa: B006
+    events: Annotated[int | None, typer.Option("--events", hidden=True)] = None,
+    run_name: Annotated[str, typer.Option("--run-name", hidden=True)] = "",
+    allow_exec: AllowExec = False,
+    in_cluster: Annotated[
+        bool,
+        typer.Option("--in-cluster", help="Run as a Kubernetes Job that continues if you disconnect."),
+    ] = False,
+    image: Image = "",
+    json: JsonFlag = False,
+    quiet: Quiet = False,
+    no_color: NoColor = False,
+) -> None:
+    """Run trials: start the network, inject the timeline's faults, heal them and report a verdict.
+
+    Progress goes to standard error, the summary to standard output. With --json, the output is the content of
+    verdict.json, or a list of verdicts if several trials were requested.
+    """
+    options = TrialOptions(
+        out=out,
+        seed=seed,
+        keep="always" if keep else "on_violation" if keep_on_violation else "never",
+        lease_s=None if lease is None else _parse_lease(lease),
+        timeout_s=None if timeout is None else inputs.seconds("--timeout", timeout),
+        json=json,
+        quiet=quiet,
+        color=not no_color,
+        early="decided" if brief else "violated" if fail_early else "",
+        undisturbed=undisturbed,
+        evidence=evidence or sign is not None,
+        sign=sign,
+        name=Path(run_name).name,
+        allow_exec=allow_exec,
+    )
+    manifest.validate_key(sign)
+    validate_targets(export, json=json)
+    allowed = allow_exec or dry_run
+    scenarios = inputs.load(files, network=network, params=param, sets=sets, allow_exec=allowed)
+    inputs.require_plannable(zip(files, scenarios, strict=True), seed)
+    if dry_run:
+        _print_dry_run(zip(files, scenarios, strict=True), seed)
+        return
+    also = {"--brief": brief, "--fail-early": fail_early, "--undisturbed": undisturbed}
+    if in_cluster:
+        from runner.cli.shared import cluster_trial
+
+        if len(files) * repeat > 1 or options.keep != "never":
+            console.fail(
+                "--in-cluster runs a single trial, and cannot be used with --keep or --keep-on-violation"
+            )
+        given = {"--seed": seed, "--timeout": timeout, "--lease": lease}
+        words = [str(word) for option in given.items() if option[1] is not None for word in option]
+        words += ["--allow-exec"] if allow_exec else []
+        words += [w for w, wanted in also.items() if wanted]
+        with open_exports(export) as exports:
+            cluster_trial.run(scenarios[0], replace(options, exports=exports), words, image=image)
+    if options.keep != "never" and len(files) * repeat > 1:
+        console.fail("--keep and --keep-on-violation are for a single trial")
+    work = [(file, scenario) for file, scenario in zip(files, scenarios, strict=True) for _ in range(repeat)]
+    options = replace(options, several=len(work) > 1)
+    interrupted = False
+    if jobs > 1 and len(work) > 1:
+        from runner.campaigns.gate.gate_file import shared_network
+        from runner.cli.shared import parallel_trials
+
+        extra = [*(["--network", str(network)] if network else [])]
+        extra += ["--allow-exec"] if allow_exec else []
+        extra += [w for w, wanted in also.items() if wanted]
+        extra += [w for p in param for w in ("--param", p)] + [w for s in sets for w in ("--set", s)]
+        shared = [shared_network(s.network) for _, s in work]
+        with open_exports(export) as exports:
+            done, interrupted = parallel_trials.run_all(
+                [f for f, _ in work], options, extra,
+                jobs=jobs, fail_fast=fail_fast, shared=shared, heard=event_callback(exports),
+            )  # fmt: skip
+    else:
+        with open_exports(export, events) as exports:
+            options = replace(options, exports=exports)
+            done = _run_serially([(str(f), s) for f, s in work], options, fail_fast=fail_fast)
+    if junit is not None:
+        _write_junit(junit, done, out)
+    finish(done, options, interrupted=interrupted)
+
+
+def _print_dry_run(scenarios: Iterable[tuple[Path, Scenario]], seed: int | None) -> None:
+    """Print each plan and the resources that its run would create."""
+    from runner.networks import drivers
+    from runner.networks.base import NetworkError
+
+    for file, scenario in scenarios:
+        console.out(format_plan(make_plan(file, scenario, seed), seed), end="")
+        try:
+            lines = drivers.foretell(scenario.network)
+        except NetworkError as error:
+            console.fail(str(error), exit_codes.ABORTED)
+        console.out("\ntemporary resources that the run would create")
+        for line in lines or ("only the node processes on this machine",):
+            console.out(f"  {clean(line)}")
+
+
+def _parse_lease(text: str) -> float:
+    seconds = inputs.seconds("--lease", text)
+    if seconds < 1:
+        console.fail(f"--lease: '{text}' is too short and could expire on a busy machine: use at least 1s")
+    return seconds
+
+
+def _run_serially(
+    work: list[tuple[str, Scenario]], options: TrialOptions, *, fail_fast: bool
+) -> list[TrialResult]:
+    done: list[TrialResult] = []
+    for number, (label, scenario) in enumerate(work, 1):
+        if len(work) > 1 and not options.quiet:
+            console.note(f"--- {label} ({number} of {len(work)})")
+        done.append(run_trial(label, scenario, options))
+        if done[-1].exit_code and fail_fast and number < len(work):
+            console.note(f"seatrial: {len(work) - number} more not started (--fail-fast)")
+            break
+        if done[-1].interrupted:
+            break
+    return done
+
+
+def _write_junit(file: Path, done: list[TrialResult], out: Path) -> None:
+    from runner.reports.junit import junit
+
+    verdicts = [d.verdict or placeholder_verdict(d) for d in done]
+    folders = [d.directory or out / str(v.get("run", "")) for d, v in zip(done, verdicts, strict=True)]
+    took = [duration_s(inputs.read_events(f)) if (f / "journal.jsonl").is_file() else 0.0 for f in folders]
+    try:
+        file.parent.mkdir(parents=True, exist_ok=True)
+        file.write_text(junit(verdicts, took_s=took), encoding="utf-8")
+    except OSError as error:
+        console.note(f"seatrial: {file} could not be written: {error.strerror}")

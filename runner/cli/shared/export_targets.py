@@ -1,0 +1,71 @@
+"""``--export``: streams trial events to monitoring systems, without delaying or failing a trial."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
+from typing import TYPE_CHECKING
+
+from runner.cli.shared import console
+from runner.reports.formatting import clean
+
+if TYPE_CHECKING:
+    from runner.campaigns.trial_processes import EventCallback
+    from runner.exporters.dispatcher import Exports
+
+
+def validate_targets(export: Sequence[str], *, json: bool) -> None:
+    """Exit before anything starts if an export target is invalid."""
+    if not export:
+        return
+    from runner.exporters.targets import BadTarget, exporter_of, label
+
+    for text in export:
+        try:
+            exporter_of(text)
+        except BadTarget as error:
+            console.fail(f"--export {label(text)}: {error}")
+    if json and "ecs:-" in export:
+        console.fail("--json and --export ecs:- both write to standard output: name a file for one of them")
+
+
+@contextmanager
+def open_exports(export: Sequence[str], events: int | None = None) -> Iterator[Exports | None]:
+    """Open the export targets, and report undelivered events on exit.
+
+    ``events`` is a file descriptor for sending events to the parent process instead.
+    """
+    if not export and events is None:
+        yield None
+        return
+    from runner.exporters.dispatcher import Exports
+
+    exports = Exports(export) if events is None else Exports.to_parent(events)
+    try:
+        yield exports
+    finally:
+        lost = exports.finish()
+        # a parent takes the last stderr line as the trial's error
+        for text in lost if events is None else ():
+            console.note(f"seatrial: {clean(text)}")
+
+
+def event_callback(exports: Exports | None) -> EventCallback | None:
+    """Return the callback for events from trial subprocesses, if exporting."""
+    return exports.feed if exports else None
+
+
+def outage_reporter(exports: Exports | None) -> Callable[[], None]:
+    """Return a function that reports targets that failed or recovered since its last call."""
+    told: dict[str, str] = {}
+
+    def tell() -> None:
+        away = exports.unavailable_targets() if exports else {}
+        for name in away.keys() - told.keys():
+            console.note(clean(f"seatrial: export to {name} is failing: {away[name]}; trials continue"))
+        for name in told.keys() - away.keys():
+            console.note(clean(f"seatrial: export to {name} has recovered"))
+        told.clear()
+        told.update(away)
+
+    return tell

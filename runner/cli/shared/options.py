@@ -1,0 +1,127 @@
+"""Options that several commands share."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Annotated
+
+import typer
+
+from runner.cli.shared import control_client
+
+
+def _complete(incomplete: str) -> list[str]:
+    """Return shell completions: the scenario files and directories with this prefix."""
+    folder = Path(incomplete).parent if not incomplete.endswith("/") else Path(incomplete)
+    try:
+        found = sorted(folder.iterdir())
+    except OSError:
+        return []
+    names = [f"{p}/" if p.is_dir() else str(p) for p in found if p.is_dir() or p.suffix in (".yaml", ".yml")]
+    return [n for n in names if n.startswith(incomplete)]
+
+
+Files = Annotated[
+    list[Path],
+    typer.Argument(metavar="FILE...", help="Scenario files.", autocompletion=_complete, show_default=False),
+]
+File = Annotated[
+    Path,
+    typer.Argument(metavar="FILE", help="A scenario file.", autocompletion=_complete, show_default=False),
+]
+RunFolder = Annotated[Path, typer.Argument(metavar="RUN", help="A run directory.", show_default=False)]
+Seed = Annotated[
+    int | None,
+    typer.Option(
+        "--seed",
+        metavar="N",
+        help="Random seed for target selection. Default: the scenario's 'seed', otherwise random.",
+    ),
+]
+NetworkFile = Annotated[
+    Path | None,
+    typer.Option("--network", metavar="FILE", help="Use this network instead of the scenario's own."),
+]
+Params = Annotated[
+    list[str],
+    typer.Option("--param", metavar="NAME=VALUE", help="Set a scenario parameter.", show_default=False),
+]
+Sets = Annotated[
+    list[str],
+    typer.Option(
+        "--set",
+        metavar="PATH=VALUE",
+        help="Override a value in the scenario file, such as network.nodes.count=20.",
+        show_default=False,
+    ),
+]
+Export = Annotated[
+    list[str],
+    typer.Option(
+        "--export",
+        metavar="TARGET",
+        help="Stream trial events to a monitoring system: prometheus:PORT, otlp:URL, elasticsearch:URL, "
+        "alertmanager:URL,MATCHERS, slack and others (docs/monitoring.md).",
+        show_default=False,
+    ),
+]
+AllowExec = Annotated[
+    bool,
+    typer.Option(
+        "--allow-exec",
+        help="Allow the scenario to run external programs: observer commands, workload clients, "
+        "and Chaos Toolkit activities and probes.",
+    ),
+]
+Image = Annotated[
+    str,
+    typer.Option(
+        "--image",
+        metavar="IMAGE",
+        help="Container image with Seatrial installed, for --in-cluster. Default: the agents' image.",
+        show_default=False,
+    ),
+]
+Evidence = Annotated[
+    bool,
+    typer.Option("--evidence", help="Write a manifest of file hashes (evidence.json) for 'seatrial verify'."),
+]
+Sign = Annotated[
+    Path | None,
+    typer.Option(
+        "--sign",
+        metavar="KEY",
+        help="Sign the manifest (evidence.json) with this SSH key; 'seatrial verify' checks it.",
+        show_default=False,
+    ),
+]
+JsonFlag = Annotated[bool, typer.Option("--json", help="Print the result as JSON.")]
+Quiet = Annotated[bool, typer.Option("--quiet", "-q", help="Hide progress; print a verdict as one line.")]
+NoColor = Annotated[bool, typer.Option("--no-color", help="Disable colours (or set NO_COLOR).")]
+
+
+RunOption = Annotated[
+    Path | None,
+    typer.Option(
+        "--run",
+        metavar="RUN",
+        envvar=control_client.RUN_VARIABLE,
+        help="Run directory of the live network. Default: the newest live run under runs/.",
+    ),
+]
+Output = Annotated[
+    Path | None,
+    typer.Option("--output", "-o", metavar="FILE", help="Write to this file instead of standard output."),
+]
+Csv = Annotated[
+    Path | None,
+    typer.Option(
+        "--csv", metavar="FILE", help="Also write a CSV file with one row per trial and expectation."
+    ),
+]
+Plot = Annotated[
+    Path | None, typer.Option("--plot", metavar="FILE", help="Also write an SVG plot to this file.")
+]
+Markdown = Annotated[
+    Path | None, typer.Option("--markdown", metavar="FILE", help="Append the summary to this Markdown file.")
+]

@@ -1,0 +1,117 @@
+"""Trial options, trial results, and the final output of commands that run trials."""
+
+from __future__ import annotations
+
+import json as jsonlib
+import sys
+from dataclasses import dataclass
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, Literal, NoReturn
+
+import typer
+
+from runner.cli.shared import console, manifest
+from runner.records import exit_codes
+from runner.reports.formatting import clean
+
+if TYPE_CHECKING:
+    from runner.exporters.dispatcher import Exports
+
+
+@dataclass(frozen=True)
+class TrialOptions:
+    """Command-line options for trials; times are in seconds."""
+
+    out: Path
+    seed: int | None = None
+    keep: Literal["never", "always", "on_violation"] = "never"
+    lease_s: float | None = None
+    timeout_s: float | None = None
+    json: bool = False
+    quiet: bool = False
+    color: bool = True
+    choices: Any = None
+    early: Literal["", "violated", "decided"] = ""
+    undisturbed: bool = False
+    evidence: bool = False
+    sign: Path | None = None
+    exports: Exports | None = None
+    name: str = ""
+    allow_exec: bool = False
+    several: bool = False
+    """Whether more than one trial was requested, regardless of how many ran."""
+
+
+@dataclass(frozen=True)
+class TrialResult:
+    """A finished trial. ``label`` names it in tables; ``verdict`` is the content of verdict.json."""
+
+    label: str
+    exit_code: int
+    verdict: dict[str, Any] | None
+    directory: Path | None
+    message: str = ""
+    interrupted: bool = False
+
+
+def finish(done: list[TrialResult], options: TrialOptions, *, interrupted: bool = False) -> NoReturn:
+    """Report the trials and exit with their combined code, which is never 0 if ``interrupted``."""
+    for one in done if options.evidence else ():
+        folder = one.directory or options.out / str((one.verdict or {}).get("run", ""))
+        if one.verdict is not None and folder.is_dir():
+            manifest.write(folder, options.sign)
+    if done:
+        _report(done, options)
+    raise typer.Exit(
+        exit_codes.worst([*(d.exit_code for d in done), *([exit_codes.ABORTED] if interrupted else [])])
+    )
+
+
+def _report(done: list[TrialResult], options: TrialOptions) -> None:
+    """Print the final results."""
+    from runner.reports import run_summary
+
+    if options.json:
+        found = [d.verdict or placeholder_verdict(d) for d in done]
+        console.out(jsonlib.dumps(found if options.several else found[0], indent=2, ensure_ascii=False))
+        for d in done:
+            if d.verdict is None:
+                console.note(f"seatrial: {d.label}: {clean(d.message)}")
+        return
+    paint = console.paint(sys.stdout, wanted=options.color)
+    if len(done) > 1:
+        rows = [(d.label, d.verdict, d.exit_code, d.message) for d in done]
+        console.out(run_summary.runs_table(rows, paint=paint), end="")
+        return
+    only = done[0]
+    if only.verdict is None:
+        console.note(f"seatrial: {clean(only.message) or 'there is no verdict'}")
+        return
+    if options.quiet:
+        console.out(run_summary.one_line(only.verdict, str(only.directory), paint))
+        return
+    width, height = console.size()
+    console.out()
+    console.out(
+        run_summary.summary(
+            only.verdict, directory=str(only.directory), width=width, height=height, paint=paint
+        ),
+        end="",
+    )
+    told = " ".join(map(str, only.verdict.get("reasons", ())))
+    if (
+        only.message
+        and only.message not in told
+        and only.exit_code in (exit_codes.ABORTED, exit_codes.NOT_HEALED)
+    ):
+        console.note(f"seatrial: {clean(only.message)}")
+
+
+def placeholder_verdict(done: TrialResult) -> dict[str, Any]:
+    """Return an inconclusive placeholder for a trial without a verdict, so that it cannot pass."""
+    return {
+        "scenario": {"name": Path(done.label).stem},
+        "verdict": "inconclusive",
+        "exit_code": done.exit_code,
+        "reasons": [done.message or "the trial produced no verdict"],
+    }

@@ -1,0 +1,248 @@
+"""``seatrial watch``: runs trials continuously against a long-lived testnet."""
+
+from __future__ import annotations
+
+import json as jsonlib
+from collections.abc import Callable, Sequence
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated, NoReturn, TypeVar
+
+import typer
+
+from runner.cli.shared import campaign_output, console, inputs
+from runner.cli.shared.export_targets import open_exports, outage_reporter, validate_targets
+from runner.cli.shared.options import AllowExec, Export, JsonFlag, NetworkFile, Quiet
+from runner.records import exit_codes
+from runner.reports.formatting import clean
+
+if TYPE_CHECKING:
+    from datetime import datetime
+
+    from runner.campaigns.model import Series
+    from runner.campaigns.watch.history import HistoryEntry
+    from runner.campaigns.watch.quiet_hours import QuietHours
+    from runner.campaigns.watch.scheduler import WatchScheduler
+    from runner.exporters.dispatcher import Exports
+    from runner.scenario.model import Scenario
+
+EPILOG = (
+    "\b\nExamples:\n"
+    "  seatrial watch halves.yaml kill-f.yaml --network testnet.yaml --every 1h\n"
+    "  seatrial watch gates/launch.yaml --quiet-hours 22:00-06:00 --days mon-fri\n"
+    "  seatrial watch halves.yaml --error-budget '2 in 24h' --error-budget '1h in 7d' --keep 10GB\n\n"
+    "\b\nExit codes: 1 an error budget is spent, 2 bad input (nothing was started), 4 interrupted or could\n"
+    "not continue, 5 a fault could not be healed. Run the same command again to resume."
+)
+Value = TypeVar("Value")
+
+
+def register(app: typer.Typer) -> None:
+    """Add the command."""
+    app.command(epilog=EPILOG, short_help="Run trials continuously on a long-lived testnet.")(watch)
+
+
+def watch(
+    files: Annotated[
+        list[Path],
+        typer.Argument(metavar="FILE...", help="Scenario files, or one gate file.", show_default=False),
+    ],
+    every: Annotated[
+        str,
+        typer.Option("--every", metavar="DURATION", help="Pause between trials, with up to 10% jitter."),
+    ] = "30m",
+    quiet_hours: Annotated[
+        list[str],
+        typer.Option(
+            "--quiet-hours",
+            metavar="FROM-TO",
+            help="Inject no faults during these hours, such as 22:00-06:00 (repeatable).",
+            show_default=False,
+        ),
+    ] = [],  # noqa: B006 - typer copies it
+    days: Annotated[
+        str, typer.Option("--days", metavar="DAYS", help="Inject faults only on these days, such as mon-fri.")
+    ] = "mon-sun",
+    time_zone: Annotated[
+        str,
+        typer.Option(
+            "--time-zone",
+            metavar="ZONE",
+            help="Time zone for --quiet-hours and --days, such as Europe/Berlin. Default: local time.",
+            show_default=False,
+        ),
+    ] = "",
+    error_budget: Annotated[
+        list[str],
+        typer.Option(
+            "--error-budget",
+            metavar="BUDGET",
+            help="Stop at this limit on violated trials ('3 in 24h') or unhealthy time ('2h in 7d').",
+        ),
+    ] = ["3 in 24h"],  # noqa: B006
+    keep: Annotated[
+        list[str],
+        typer.Option(
+            "--keep",
+            metavar="SIZE|DURATION",
+            help="Journal retention. Above a size (10GB), old journals are compressed, then deleted; "
+            "after a duration (14d), they are deleted. Verdicts are kept.",
+        ),
+    ] = ["10GB"],  # noqa: B006
+    network: NetworkFile = None,
+    out: Annotated[
+        Path, typer.Option("--out", metavar="DIR", help="Directory for the trials; reuse it to resume.")
+    ] = Path("runs/watch"),
+    export: Export = [],  # noqa: B006
+    allow_exec: AllowExec = False,
+    json: JsonFlag = False,
+    quiet: Quiet = False,
+) -> None:
+    """Run trials on an existing network, one at a time, until an error budget is spent.
+
+    While the network is unhealthy, no faults are injected; it is polled until it recovers. With --json, each
+    trial is printed as one line on standard output.
+    """
+    from runner.campaigns.scheduler import TrialProcesses
+    from runner.campaigns.watch import options
+    from runner.campaigns.watch.alert_deduplication import AlertDeduplicator
+    from runner.campaigns.watch.history import History, HistoryError
+    from runner.campaigns.watch.pacing import Pace
+    from runner.campaigns.watch.preconditions import watched_network
+    from runner.campaigns.watch.scheduler import WatchScheduler
+    from runner.records.run_directory import DirectoryError
+
+    validate_targets(export, json=json)
+    every_s = _parse_option("--every", options.parse_seconds, every)
+    hours, zone = _quiet_hours(quiet_hours, days, time_zone)
+    budgets = [_parse_option("--error-budget", options.error_budget, text) for text in error_budget]
+    kept = _parse_option("--keep", options.retention, keep)
+    series, scenarios, early = _load_series(files, network, allow_exec=allow_exec)
+    with inputs.exit_on_setup_error():
+        shares = watched_network(series, scenarios)
+    try:
+        history = History(out, shares)
+        with open_exports(export) as exports:
+            course = WatchScheduler(
+                series,
+                history,
+                Pace(every_s, hours),
+                budgets=budgets,
+                kept=kept,
+                limits={
+                    name: s.limits.time.seconds(s.network.units)
+                    for name, s in scenarios.items()
+                    if s.limits.time
+                },
+                words=[early, *(["--allow-exec"] if allow_exec else [])],
+                told=_trial_reporter(
+                    len(history.past), shares, outage_reporter(exports), json=json, quiet=quiet
+                ),
+                note=(lambda text: None) if quiet else lambda text: console.note(clean(text)),
+                waits=_wait_exporter(exports),
+                trials=lambda: TrialProcesses(AlertDeduplicator(exports.feed) if exports else None),
+            )
+            if not quiet:
+                _print_header(len(history.past), out, hours, zone, quiet_hours, days)
+            course.run()
+            if exports:
+                exports.emit("stopped", {"why": course.spent or course.ended_by})
+    except (HistoryError, DirectoryError) as error:
+        console.fail(str(error), exit_codes.ABORTED)
+    _finish(course)
+
+
+def _parse_option(
+    option: str, how: Callable[[str], Value] | Callable[[Sequence[str]], Value], given: object
+) -> Value:
+    """Parse an option's value; exit if it is invalid."""
+    try:
+        return how(given)  # type: ignore[arg-type]
+    except ValueError as error:
+        console.fail(f"{option}: {error}")
+
+
+def _quiet_hours(hours: Sequence[str], days: str, zone: str) -> tuple[QuietHours, str]:
+    from runner.campaigns.watch import options
+    from runner.campaigns.watch.quiet_hours import QuietHours
+
+    where, name = _parse_option("--time-zone", options.zone, zone)
+    spans = tuple(_parse_option("--quiet-hours", options.hours, text) for text in hours)
+    return QuietHours(where, spans, _parse_option("--days", options.days, days)), name
+
+
+def _load_series(
+    files: Sequence[Path], network: Path | None, *, allow_exec: bool
+) -> tuple[Sequence[Series], dict[str, Scenario], str]:
+    """Return the series, their scenarios, and the flag that lets a trial end early."""
+    from runner.campaigns.gate.gate_file import shared_network
+    from runner.campaigns.model import Series
+
+    gates = [file for file in files if inputs.is_gate(file)]
+    if gates and len(files) > 1:
+        console.fail(f"{gates[0]} is a gate file, which has its own scenarios: pass no other files with it")
+    if gates:
+        read = inputs.load_gate(gates[0], network, allow_exec=allow_exec)
+        assert read.gate is not None
+        return read.gate.series, dict(read.scenarios), "--brief" if read.gate.brief else "--fail-early"
+    found = inputs.load(files, network=network, allow_exec=allow_exec)
+    inputs.require_plannable(zip(files, found, strict=True), None)
+    place = str(network.absolute()) if network else ""
+    series = [
+        Series(s.name, str(file.absolute()), network=place, shares=shared_network(s.network))
+        for file, s in zip(files, found, strict=True)
+    ]
+    scenarios = {s.name: s for s in found}
+    if len(scenarios) < len(found):
+        console.fail("two scenarios have the same name: give each a unique 'name'")
+    return series, scenarios, "--fail-early"
+
+
+def _wait_exporter(exports: Exports | None) -> Callable[[datetime, str, str], None]:
+    """Return a callback that exports the next trial's start time and the reason for waiting."""
+
+    def tell(until: datetime, why: str, detail: str) -> None:
+        if exports:
+            exports.emit("waiting", {"until": until.isoformat(), "why": why, "detail": detail})
+
+    return tell
+
+
+def _trial_reporter(
+    count: int, network: str, away: Callable[[], None], *, json: bool, quiet: bool
+) -> Callable[[HistoryEntry], None]:
+    """Return a callback that reports a finished trial; ``away`` reports export target outages."""
+    from runner.campaigns.gate.tally import short_list
+    from runner.campaigns.watch.history import to_json
+
+    people = campaign_output.trial_reporter(count, quiet=quiet)
+
+    def told(past: HistoryEntry) -> None:
+        people(past.result)
+        if past.changes:
+            console.note(
+                clean(f"seatrial: inputs changed before {past.result.trial}: {short_list(past.changes)}")
+            )
+        away()
+        if json:
+            console.out(jsonlib.dumps(to_json(past, network), ensure_ascii=False))
+
+    return told
+
+
+def _print_header(
+    count: int, out: Path, hours: QuietHours, zone: str, quiet_hours: Sequence[str], days: str
+) -> None:
+    """Print the output directory, the schedule and its time zone."""
+    from runner.campaigns.watch.scheduler import wall_clock
+
+    console.note(clean(f"{f'{count} trials so far; ' if count else ''}{out}"))
+    there = f"{wall_clock().astimezone(hours.zone):%a %H:%M %Z}"
+    quiet = f"quiet hours {', '.join(quiet_hours)}; " if quiet_hours else ""
+    console.note(clean(f"{quiet}trials run {days}; time zone {zone} (now {there})"))
+
+
+def _finish(course: WatchScheduler) -> NoReturn:
+    """Print why watching stopped, and exit with the matching code."""
+    if course.spent:
+        console.fail(f"the error budget is spent: {course.spent}", exit_codes.VIOLATED)
+    console.fail(course.ended_by, exit_codes.NOT_HEALED if course.left_fault else exit_codes.ABORTED)

@@ -1,0 +1,134 @@
+"""The mempool. A transaction is a short string that is applied once, however often it is sent.
+
+A node persists a client's transaction before acknowledging it. Every known transaction is in the pool, in the
+canonical chain, or finalized. A reorg returns the transactions of dropped blocks to the pool, so none is
+lost.
+
+Transactions are piggybacked on frames that are sent anyway, because waking a hundred nodes for each would
+dominate the CPU cost.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from itertools import islice
+
+from runner.devnet.config import Config
+from runner.devnet.events import Store
+from runner.devnet.frames import MAX_TRANSACTIONS, Block, Frame
+from runner.devnet.ledger import Ledger
+from runner.devnet.peering import Peering, PeerLink
+
+POOL_LIMIT = 10_000
+"""Pool size at which client submissions are rejected."""
+GOSSIP_POOL_LIMIT = 10 * POOL_LIMIT
+"""Higher limit for gossiped transactions, because the sides' pools merge after a partition."""
+
+
+class Transactions(Peering):
+    """The part of the core that holds transactions until a block includes them.
+
+    ``line`` is the canonical chain by block hash, from a finalized block to the head, as of the last
+    ``follow``.
+    """
+
+    ledger: Ledger
+
+    def __init__(self, config: Config) -> None:
+        super().__init__(config)
+        self.pool: dict[str, None] = {}
+        self.line: dict[str, Block] = {}
+        self.included: set[str] = set()
+
+    # -- receiving --
+
+    def has_room(self) -> bool:
+        """Return whether the pool accepts more client transactions."""
+        return len(self.pool) < POOL_LIMIT
+
+    def on_submitted(self, key: str) -> None:
+        """Persist a client's transaction unless it is finalized, and pool it if it is new.
+
+        A known transaction is persisted too: it may have come only from gossip or a block that a reorg can
+        drop.
+        """
+        if key not in self.ledger.applied:
+            self.out.append(Store(["t", key]))
+        if self.is_new(key):
+            self.hold([key])
+
+    def on_transactions(self, link: PeerLink, keys: list[str]) -> None:
+        """Add a peer's gossiped transactions to the pool."""
+        if len(self.pool) < GOSSIP_POOL_LIMIT:
+            self.hold(key for key in keys if self.is_new(key))
+        self.spare(link, keys)
+
+    def is_new(self, key: str) -> bool:
+        """Return whether a transaction is in neither the pool nor the canonical chain."""
+        return key not in self.pool and not self.is_in_chain(key)
+
+    def is_in_chain(self, key: str) -> bool:
+        """Return whether the canonical chain includes a transaction."""
+        return key in self.included or key in self.ledger.applied
+
+    def hold(self, keys: Iterable[str]) -> None:
+        """Add transactions to the pool and queue them for gossip to all peers."""
+        fresh = dict.fromkeys(keys)
+        self.pool.update(fresh)
+        for link in self.links.values():
+            link.news.update(fresh)
+
+    # -- sending --
+
+    def spare(self, link: PeerLink, keys: Iterable[str]) -> None:
+        """Remove transactions from a peer's gossip queue."""
+        if link.news:
+            for key in keys:
+                link.news.pop(key, None)
+
+    def add_transactions(self, link: PeerLink, frame: Frame) -> None:
+        """Move up to ``MAX_TRANSACTIONS`` from the peer's gossip queue into a frame."""
+        frame.transactions = list(islice(link.news, MAX_TRANSACTIONS))
+        self.spare(link, frame.transactions)
+
+    def next_transactions(self) -> tuple[str, ...]:
+        """Return the transactions for a new block on the current head."""
+        self.follow()
+        return tuple(islice(self.pool, MAX_TRANSACTIONS))
+
+    # -- the chain --
+
+    def follow(self) -> None:
+        """Update the pool for a new head: remove included transactions, restore those of a reorg."""
+        ledger, line = self.ledger, self.line
+        if line and next(reversed(line)) == ledger.head.hash:
+            return
+        at: Block | None = ledger.head
+        fresh: list[Block] = []
+        while at is not None and at.hash not in line:
+            fresh.append(at)
+            at = ledger.get(at.parent) if at.height > ledger.finalized.height or line else None
+        dropped: list[Block] = []
+        while line and (at is None or next(reversed(line)) != at.hash):
+            dropped.append(line.popitem()[1])
+        for block in dropped:
+            self.included.difference_update(block.transactions)
+        for block in reversed(fresh):
+            line[block.hash] = block
+            self.included.update(block.transactions)
+            self._take_out(block.transactions)
+        if dropped:
+            self.on_dropped(dropped[::-1])
+        while (first := next(iter(line.values()))).height < ledger.finalized.height:
+            del line[first.hash]
+            self.included.difference_update(first.transactions)
+
+    def _take_out(self, keys: tuple[str, ...]) -> None:
+        for key in keys:
+            self.pool.pop(key, None)
+        for link in self.links.values():
+            self.spare(link, keys)
+
+    def on_dropped(self, blocks: list[Block]) -> None:
+        """Return the transactions of blocks dropped by a reorg (lowest first) to the pool."""
+        self.hold(key for block in blocks for key in block.transactions if self.is_new(key))

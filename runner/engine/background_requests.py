@@ -1,0 +1,47 @@
+"""Runs slow agent requests in a thread pool, and their callbacks in the engine's thread."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from concurrent.futures import Future, ThreadPoolExecutor
+from typing import Any
+
+from runner.networks.agents.fleet import Fleet
+from runner.networks.agents.link import LinkError
+
+MAX_WORKERS = 8
+
+Callback = Callable[[Any], None]
+
+
+class BackgroundRequests:
+    """Asynchronous agent requests. ``deliver_results`` delivers results, and passes errors to ``failed``."""
+
+    def __init__(self, fleet: Fleet, failed: Callable[[LinkError], None]) -> None:
+        self._fleet, self._failed = fleet, failed
+        self._pool = ThreadPoolExecutor(MAX_WORKERS, thread_name_prefix="measure")
+        self._waiting: list[tuple[Future[Any], Callback, Callable[[], None]]] = []
+
+    @property
+    def busy(self) -> bool:
+        """Whether a result is pending."""
+        return bool(self._waiting)
+
+    def ask(
+        self, do: str, then: Callback, *, otherwise: Callable[[], None] = lambda: None, **fields: Any
+    ) -> None:
+        """Submit a ``Fleet.request``; ``then`` gets the result, or ``otherwise`` runs on failure."""
+        self._waiting.append((self._pool.submit(self._fleet.request, do, **fields), then, otherwise))
+
+    def deliver_results(self) -> None:
+        """Run the callbacks of completed requests."""
+        done = [w for w in self._waiting if w[0].done()]
+        self._waiting = [w for w in self._waiting if w not in done]
+        for answer, then, otherwise in done:
+            try:
+                result = answer.result()
+            except LinkError as error:
+                otherwise()
+                self._failed(error)
+            else:
+                then(result)

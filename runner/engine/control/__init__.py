@@ -1,0 +1,1 @@
+"""The control socket of a live network: client, server and request handlers."""

@@ -1,0 +1,108 @@
+"""Handlers for control socket requests, which operate on a live network interactively."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from typing import Any, Protocol
+
+from faults.fault import ChoiceError
+from runner.engine.agent_events import AgentEvents
+from runner.engine.control.state import RequestRefused
+from runner.engine.control.timeline_handlers import TimelineContext, TimelineRequests
+from runner.engine.stop_signals import Stop
+from runner.networks.agents.link import LinkError
+from runner.networks.base import Driver
+from runner.plan import edits
+from runner.plan.model import PlanError
+
+Reply = Callable[[Mapping[str, Any]], None]
+TIMELINE_EDITS = ("inject", "heal", "withdraw")
+"""Requests that change the timeline."""
+
+
+class ControlContext(TimelineContext, Protocol):
+    """The parts of a run that control requests use."""
+
+    agent_events: AgentEvents
+    driver: Driver
+    stop: Stop
+    is_down: bool
+
+    @property
+    def is_ending(self) -> bool:
+        """Whether the run is ending and its network may be kept; injections are deferred meanwhile."""
+
+
+class ControlRequests:
+    """Handles control requests, each with exactly one reply."""
+
+    def __init__(self, live: ControlContext) -> None:
+        self._live = live
+
+    def handle(self, message: Mapping[str, Any], reply: Reply) -> None:
+        """Handle a request. Errors that it causes are sent as the reply, not raised."""
+        if message.get("do") in TIMELINE_EDITS and self._live.is_ending:
+            self._live.run_control.defer_reply(lambda: self._handle_after_run(message, reply))
+            return
+        try:
+            do = {
+                "status": self._status,
+                "exec": self._exec,
+                "wait": self._wait,
+                "down": self._down,
+                **TimelineRequests(self._live).requests(),
+            }
+            known = do.get(str(message.get("do")))
+            if known is None:
+                raise RequestRefused(f"unknown control request '{message.get('do')}'")
+            known(message, reply)
+        except LinkError as error:
+            reply({"error": str(error)})
+        except (RequestRefused, ChoiceError, PlanError, edits.InvalidStep) as error:
+            reply({"error": str(error), "refused": True})
+
+    def _handle_after_run(self, message: Mapping[str, Any], reply: Reply) -> bool:
+        """Defer a request until the run has ended; return whether it was handled.
+
+        A fault injected into a run that is ending would be healed with the run, or never.
+        """
+        if self._live.is_down:
+            reply({"error": "the run is over, and its network has been shut down", "refused": True})
+            return True
+        if self._live.is_ending:
+            return False
+        self.handle(message, reply)
+        return True
+
+    def _status(self, message: Mapping[str, Any], reply: Reply) -> None:
+        live = self._live
+        names = [n.name for n in live.driver.nodes]
+        members = live.driver.link.request("members", nodes=names)
+        nodes = {
+            n.name: {"address": n.address, "pids": [m["pid"] for m in members.get(n.name, ())]}
+            for n in live.driver.nodes
+        }
+        reply({"nodes": nodes, "state": live.scheduler.model.describe(), "agent": live.driver.agent_pid})
+
+    def _exec(self, message: Mapping[str, Any], reply: Reply) -> None:
+        fields = {
+            k: message[k] for k in ("node", "argv", "stdin", "stdout", "stderr", "env", "cwd") if k in message
+        }
+        if not fields.get("argv"):
+            raise RequestRefused("no command to execute was given")
+        started = self._live.driver.link.request("exec", **fields)
+        self._live.agent_events.waiting[started["pid"]] = []
+        reply({"pid": started["pid"]})
+
+    def _wait(self, message: Mapping[str, Any], reply: Reply) -> None:
+        pid = message.get("pid")
+        if pid in self._live.agent_events.codes:
+            reply({"code": self._live.agent_events.codes[pid]})
+        elif pid in self._live.agent_events.waiting:
+            self._live.agent_events.waiting[pid].append(reply)
+        else:
+            raise RequestRefused(f"no command with PID {pid} was started in this network")
+
+    def _down(self, message: Mapping[str, Any], reply: Reply) -> None:
+        self._live.stop.ask("stopped by 'seatrial down'")
+        reply({})

@@ -1,0 +1,86 @@
+"""The control socket server: threads accept requests, and the run's event loop handles them."""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import os
+import queue
+import socket
+import threading
+from collections.abc import Callable, Mapping
+from pathlib import Path
+from typing import Any
+
+from runner.engine.control.client import SOCKET_NAME, TIMEOUT_S, SocketAddress
+
+
+class ControlServer:
+    """Listens in a thread and passes each request and its reply callback to ``put``, the run's queue."""
+
+    def __init__(self, run: Path, put: Callable[[Mapping[str, Any]], None]) -> None:
+        self._put = put
+        self._path = run / SOCKET_NAME
+        self._socket = socket.socket(socket.AF_UNIX)
+        with contextlib.suppress(FileNotFoundError):
+            self._path.unlink()
+        before = os.umask(0o077)
+        try:
+            with SocketAddress(run) as address:
+                self._socket.bind(address)
+        finally:
+            os.umask(before)
+        self._socket.listen(8)
+        threading.Thread(target=self._serve, name="control", daemon=True).start()
+
+    def close(self) -> None:
+        """Stop listening and remove the socket."""
+        with contextlib.suppress(OSError):
+            self._socket.shutdown(socket.SHUT_RDWR)
+        self._socket.close()
+        with contextlib.suppress(OSError):  # the run directory may be gone, or read-only by now
+            self._path.unlink()
+
+    def _serve(self) -> None:
+        while True:
+            try:
+                link, _ = self._socket.accept()
+            except OSError:
+                return
+            threading.Thread(target=self._serve_connection, args=(link,), daemon=True).start()
+
+    def _serve_connection(self, link: socket.socket) -> None:
+        with link, contextlib.suppress(OSError):
+            link.settimeout(TIMEOUT_S)
+            data = b""
+            while not data.endswith(b"\n") and len(data) < 1 << 20:
+                more = link.recv(1 << 16)
+                if not more:
+                    return
+                data += more
+            try:
+                message = json.loads(data)
+                if not isinstance(message, dict):
+                    raise ValueError("expected a JSON object")
+            except ValueError as error:
+                link.sendall(json.dumps({"error": f"invalid control request: {error}"}).encode() + b"\n")
+                return
+            reply = self._await_reply(message)
+            if "whose" in reply:
+                reply = self._hold_session(link, reply)
+            link.sendall(json.dumps(reply).encode() + b"\n")
+
+    def _hold_session(self, link: socket.socket, reply: Mapping[str, Any]) -> Mapping[str, Any]:
+        """Confirm a session, wait for the client's EOF, and return the reply to ``leave``."""
+        with contextlib.suppress(OSError):
+            link.sendall(json.dumps(reply).encode() + b"\n")
+            link.settimeout(None)
+            while link.recv(1 << 16):
+                pass
+        return self._await_reply({"do": "leave", "whose": reply["whose"]})
+
+    def _await_reply(self, message: Mapping[str, Any]) -> Mapping[str, Any]:
+        """Queue a request for the event loop and wait for its reply."""
+        box: queue.SimpleQueue[Mapping[str, Any]] = queue.SimpleQueue()
+        self._put({"event": "control", "message": message, "reply": box.put})
+        return box.get()

@@ -1,0 +1,54 @@
+"""State for externally controlled runs, client sessions and deferred control replies.
+
+A run normally follows its plan. In a ``led`` run, a client of the control socket decides when the timeline
+starts and when the run ends.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+STEADY_AGAIN_TIMEOUT_S = 60.0
+"""Time allowed after ``begin`` for the steady state to return."""
+
+
+class RequestRefused(Exception):
+    """A control request cannot be fulfilled. The message is user-facing."""
+
+
+class RunControl:
+    """``led`` marks an externally controlled run. Deferred replies are available in any run."""
+
+    def __init__(self, *, led: bool) -> None:
+        self.led = led
+        self._begins_at = None if led else 0.0
+        self.was_steady = not led
+        """Whether the steady state was reached while waiting for ``begin``."""
+        self._waiting: list[Callable[[], bool]] = []
+        self.present: dict[str, set[str]] = {}
+        """Client session on a kept network → the names of its steps."""
+
+    def begin(self, now: float) -> None:
+        """Allow the timeline to start at the next steady state."""
+        if self._begins_at is None:
+            self._begins_at = now
+
+    def may_begin(self) -> bool:
+        """Record that the steady state is reached; return whether the timeline may start."""
+        self.was_steady = True
+        return self._begins_at is not None
+
+    def tolerates_unsteady(self, now: float) -> bool:
+        """Return whether the loss of a previously reached steady state is tolerated at ``now``."""
+        if not self.led or not self.was_steady:
+            return False
+        return self._begins_at is None or now < self._begins_at + STEADY_AGAIN_TIMEOUT_S
+
+    def defer_reply(self, answered: Callable[[], bool]) -> None:
+        """Call ``answered`` now, and then repeatedly until it returns True."""
+        if not answered():
+            self._waiting.append(answered)
+
+    def retry_replies(self) -> None:
+        """Retry the deferred replies."""
+        self._waiting = [answered for answered in self._waiting if not answered()]

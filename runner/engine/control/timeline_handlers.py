@@ -1,0 +1,380 @@
+"""Control requests for the timeline: inject, await, heal, expect, and begin or finish a run."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Mapping
+from dataclasses import replace
+from itertools import count
+from typing import Any, Protocol
+
+from faults.activity import IDLE
+from runner.engine import journal_entries
+from runner.engine.control.state import RequestRefused, RunControl
+from runner.engine.end_time import judged_at
+from runner.engine.interfaces import Timeline
+from runner.engine.observe.reachability import ReachabilityMonitor
+from runner.engine.triggers import Triggers
+from runner.judge.live import LiveJudge
+from runner.plan import edits
+from runner.plan.model import Plan
+from runner.plan.planner import opens_at, why_open
+from runner.predicates.predicate import Answer
+from runner.scenario import yaml_parser
+from runner.scenario.model import Expectation, Scenario
+from runner.scenario.windows import wait_deadline, within_and_hold
+
+TIME_TOLERANCE_S = 0.002
+"""Tolerance for matching a change to its scheduled time."""
+Reply = Callable[[Mapping[str, Any]], None]
+
+
+class TimelineContext(Timeline, Protocol):
+    """The parts of a run that timeline requests use."""
+
+    run_control: RunControl
+    triggers: Triggers
+    watch: LiveJudge
+    witness: ReachabilityMonitor
+    followed: Plan | None
+    judged: Scenario
+
+    @property
+    def expected(self) -> tuple[Expectation, ...]:
+        """The scenario's expectations."""
+
+    @property
+    def over(self) -> bool:
+        """Whether the run has ended; its network may still be there."""
+
+    @property
+    def why(self) -> str:
+        """The explanation of a premature end; empty if the run completed."""
+
+
+class TimelineRequests:
+    """Handles timeline requests, each with one immediate or deferred reply."""
+
+    def __init__(self, live: TimelineContext) -> None:
+        self._live = live
+
+    def requests(self) -> dict[str, Callable[[Mapping[str, Any], Reply], None]]:
+        """Return the handlers by request name."""
+        return {
+            "inject": self._inject,
+            "begun": self._begun,
+            "await": self._await,
+            "heal": self._heal,
+            "withdraw": self._withdraw,
+            "leave": self._leave,
+            "expect": self._expect,
+            "steady": self._steady,
+            "begin": self._begin,
+            "finish": self._finish,
+        }
+
+    def _inject(self, message: Mapping[str, Any], reply: Reply) -> None:
+        """Add steps to the timeline. A step without ``at`` starts, or awaits its condition, from now."""
+        live, now, soon = self._live, self._now(), self._earliest_start()
+        plan, since = live.scheduler.plan, float(message.get("since_s") or 0.0)
+        known = {s.name for s in plan.scenario.timeline}
+        known |= {t.step for t in live.watch.history.trials.values()}
+        steps = [_parse_step(s) for s in message.get("steps") or [message.get("step") or {}]]
+        session_steps = live.run_control.present.get(str(message["whose"])) if "whose" in message else set()
+        if session_steps is None:
+            raise RequestRefused("the experiment is over")
+        for step in steps:
+            step.setdefault("at", f"{(now if 'when' in step else soon) - since:.3f}s")
+            if step.setdefault("name", _unused_name(known)) in known:
+                raise RequestRefused(
+                    f"a step named '{step['name']}' already exists: choose another name (a later experiment"
+                    " can reuse the name once that step has ended)"
+                )
+            known.add(step["name"])
+        grown = edits.with_steps(
+            plan,
+            steps,
+            since_s=since,
+            seed=message.get("seed"),
+            unlimited=not live.run_control.led,
+        )
+        names = {s["name"] for s in steps}
+        if any(s.fault.beside for s in grown.scenario.timeline if s.name in names):
+            raise RequestRefused(
+                "an activity cannot be injected into a live network: add it to the scenario's timeline"
+            )
+        new = [t for t in grown.trials if t.step in names]
+        late = next((t for t in new if t.start_s < now), None)
+        if late is not None:
+            raise RequestRefused(
+                f"'{late.name}' is scheduled in the past: it starts at {late.start_s:g}s, and the timeline"
+                f" is at {now:.1f}s"
+            )
+        live.switch_plan(grown)
+        session_steps |= names
+        live.scheduler.send_ahead()
+        reply(_injection_reply(grown, steps[0]["name"]))
+
+    def _begun(self, message: Mapping[str, Any], reply: Reply) -> None:
+        """Reply with a step's targets and times once it is active."""
+        live, name, over = self._live, str(message.get("step")), self._live.over
+
+        def answered() -> bool:
+            history, plan = live.watch.history, live.scheduler.plan
+            trial = next((t for t in history.trials.values() if name in (t.step, t.name)), None)
+            change = history.line.near(trial.start, TIME_TOLERANCE_S) if trial else None
+            if trial is not None and change is not None:
+                reply(journal_entries.fault_started_reply(trial, change, live.clock))
+                return True
+            if live.over and not over:
+                raise RequestRefused(f"the run was over before '{name}' began: {live.why or 'it was ended'}")
+            if why := live.triggers.abandon_reason(name):
+                raise RequestRefused(why)
+            if name in plan.withdrawn:
+                raise RequestRefused(
+                    f"'{name}' will not start: this step, or a step that it depends on, was cancelled"
+                )
+            if trial is None and name not in plan.open_steps:
+                raise RequestRefused(f"there is no step '{name}'")
+            return False
+
+        self._defer(answered, reply)
+
+    def _await(self, message: Mapping[str, Any], reply: Reply) -> None:
+        """Reply at a time given in step syntax: ``at`` a time, or ``when`` a condition holds."""
+        live, name = self._live, "awaited"
+        since = float(message.get("since_s") or 0.0)
+        now = f"{self._now() - since:.3f}s"
+        step = {"at": now, **message["step"], "name": name, "activity": IDLE}
+        scenario = edits.scenario_with_steps(live.scheduler.plan, [step], since)
+        waits = scenario.timeline[-1]
+
+        def answered() -> bool:
+            plan, now = replace(live.scheduler.plan, scenario=scenario), self._now()
+            opens = opens_at(plan, name, live.triggers.genesis_s())
+            if opens is None or now < opens:
+                return False
+            found = live.watch.evaluate(waits.when, since=opens) if waits.when is not None else None
+            if found is None or found.answer is Answer.HELD:
+                reply({"now_s": round(now, 3), "reason": found.reason if found else ""})
+                return True
+            until = wait_deadline(waits.within, scenario.network.units, opens)
+            if now > until:
+                raise RequestRefused(f"condition not met within {until - opens:g} s: {found.reason}")
+            return False
+
+        self._defer(answered, reply)
+
+    def _heal(self, message: Mapping[str, Any], reply: Reply) -> None:
+        """End all active faults. Pending steps remain, except those of the session ``whose``."""
+        live, at = self._live, self._earliest_start()
+        session_steps = live.run_control.present.get(str(message.get("whose")), set())
+        plan = (
+            edits.cancel_steps(live.scheduler.plan, session_steps, at)
+            if session_steps
+            else live.scheduler.plan
+        )
+        self._end_with(edits.end_faults(plan, at), at, reply)
+
+    def _withdraw(self, message: Mapping[str, Any], reply: Reply) -> None:
+        """End a session's active faults and cancel its pending steps."""
+        live, at = self._live, self._earliest_start()
+        session_steps = live.run_control.present.get(str(message.get("whose")), set())
+        self._end_with(edits.cancel_steps(live.scheduler.plan, session_steps, at), at, reply)
+
+    def _leave(self, message: Mapping[str, Any], reply: Reply) -> None:
+        """Withdraw a session's steps and close the session."""
+        self._withdraw(message, reply)
+        self._live.run_control.present.pop(str(message.get("whose")), None)
+
+    def _end_with(self, after: Plan, at: float, reply: Reply) -> None:
+        """Switch to a plan that ends some faults at ``at``, and reply once they have ended."""
+        live = self._live
+        before = live.scheduler.plan
+        names = [t.name for t in after.trials if t not in before.trials and t.start_s <= at]
+        live.switch_plan(after)
+        live.scheduler.send_ahead()
+
+        def answered() -> bool:
+            history = live.watch.history
+            ends = [end for n in names if (end := history.trials[n].end) is not None]
+            if all(history.line.near(end, TIME_TOLERANCE_S) for end in ends):
+                reply({"healed": names})
+                return True
+            return False
+
+        self._defer(answered, reply)
+
+    def _expect(self, message: Mapping[str, Any], reply: Reply) -> None:
+        """Reply with the scenario reduced to this expectation (or none), and when it can be judged."""
+        live = self._live
+        plan = live.followed if live.followed is not None and live.run_control.led else live.scheduler.plan
+        wanted = [message["expect"]] if message.get("expect") else []
+        scenario = edits.load_document(
+            {**plan.scenario.resolved, "abort": [], "expect": wanted}, "the expectation"
+        )
+        now, over = self._now(), live.over and live.run_control.led
+        closes = now if over else judged_at(plan, scenario.expect, live.expected)
+        reply({"scenario": scenario.resolved, "closes_s": closes, "now_s": now, "over": over})
+
+    def _steady(self, message: Mapping[str, Any], reply: Reply) -> None:
+        """Reply once the network is in its steady state.
+
+        The scenario defines that state before the timeline starts; afterwards the request's ``expect`` does.
+        """
+        live = self._live
+        asked = live.clock.now()
+        if live.clock.zero is None:
+
+            def answered() -> bool:
+                self._refuse_if_over()
+                if live.watch.steady(live.clock.now()).reached:
+                    reply({"verdict": "held", "reason": "the network is in its steady state"})
+                    return True
+                return False
+
+            self._defer(answered, reply)
+            return
+        resolved = live.scheduler.plan.scenario.resolved
+        wanted = edits.load_document(
+            {**resolved, "abort": [], "expect": [message.get("expect")]}, "the expectation"
+        )
+        self._defer(self._poll_expectation(wanted.expect[0], asked, reply), reply)
+
+    def _poll_expectation(self, expectation: Expectation, asked: float, reply: Reply) -> Callable[[], bool]:
+        """Return a poll function that replies once the expectation has held long enough or timed out."""
+        live, units = self._live, self._live.scheduler.plan.scenario.network.units
+        within, hold = within_and_hold(expectation, units, live.watch.history.hold_s())
+        since: list[float] = []
+
+        def answered() -> bool:
+            now, seen = live.clock.now(), live.watch.history.snapshot
+            found = live.watch.evaluate(expectation.that, since=live.clock.timeline(asked))
+            if found.answer is not Answer.HELD or seen is None:
+                since.clear()
+            elif not since:
+                since.append(seen.t)
+            if since and seen is not None and seen.t - since[0] >= hold:
+                reply({"verdict": "held", "reason": found.reason})
+                return True
+            if now > asked + within and not (since and since[0] <= asked + within):
+                verdict = "unknown" if found.answer is Answer.UNKNOWN else "violated"
+                reply(
+                    {"verdict": verdict, "reason": f"condition not met within {within:g} s: {found.reason}"}
+                )
+                return True
+            return False
+
+        return answered
+
+    # -- externally controlled runs
+
+    def _begin(self, message: Mapping[str, Any], reply: Reply) -> None:
+        """Allow the timeline to start; once it has, reply with the origin of the client's times."""
+        live = self._live
+        live.run_control.begin(live.clock.now())
+
+        def answered() -> bool:
+            if live.clock.zero is None:
+                self._refuse_if_over()
+                return False
+            if live.followed is not None:
+                self._forget()
+            whose = {k: v for k, v in message.items() if k == "whose"}
+            live.run_control.present |= {str(v): set() for v in whose.values()}
+            reply({"since_s": 0.0 if live.run_control.led else live.clock.timeline(), **whose})
+            return True
+
+        self._defer(answered, reply)
+
+    def _forget(self) -> None:
+        """Drop finished steps when a new session starts on a kept network."""
+        live = self._live
+        before = live.scheduler.plan
+        until = min(live.scheduler.begun_until, live.clock.timeline())
+        after = edits.prune_finished(before, until)
+        steps = {s.name for s in before.scenario.timeline} - {s.name for s in after.scenario.timeline}
+        known = {t.name: t.step for t in live.watch.history.trials.values()}
+        stay = {t.step for t in after.trials}
+        trials = [name for name, step in known.items() if step not in stay]
+        live.scheduler.set_plan(after)
+        live.triggers.forget(steps)
+        live.witness.forget(trials)
+        live.write("anew", forgotten=trials)
+
+    def _finish(self, message: Mapping[str, Any], reply: Reply) -> None:
+        """Heal and judge the run, keeping its network. A ``why`` marks the run as interrupted.
+
+        ``expect`` lists the expectations added during the run, and ``failed`` the reasons why it is
+        inconclusive. ``skipped`` omits the scenario's own expectations.
+        """
+        live = self._live
+        if not live.run_control.led:
+            raise RequestRefused(
+                "this network has no externally controlled run to finish: use 'seatrial down' to stop it"
+            )
+        why = str(message.get("why") or "")
+        failed = "; ".join(map(str, message.get("failed") or ()))
+        if not live.over:
+            scenario, more = live.scheduler.plan.scenario, message.get("expect") or ()
+            live.judged = edits.with_expectations(scenario, more, skipped=bool(message.get("skipped")))
+            if failed and not why:
+                live.write("trigger", step="", when=failed, met=False)
+        live.end("interrupt" if why else "abort" if failed else "plan", why or failed)
+
+        def answered() -> bool:
+            if live.followed is not None:
+                reply({})
+            return live.followed is not None
+
+        self._defer(answered, reply)
+
+    def _defer(self, answered: Callable[[], bool], reply: Reply) -> None:
+        """Poll ``answered`` until it replies, turning RequestRefused into an error reply."""
+
+        def tried() -> bool:
+            try:
+                return answered()
+            except RequestRefused as error:
+                reply({"error": str(error), "refused": True})
+                return True
+
+        self._live.run_control.defer_reply(tried)
+
+    def _refuse_if_over(self) -> None:
+        if self._live.over:
+            raise RequestRefused(self._live.why or "the run is over")
+
+    def _now(self) -> float:
+        """Return the timeline time. Raises RequestRefused before the steady state."""
+        if self._live.clock.zero is None:
+            raise RequestRefused("the network is not in its steady state yet")
+        return self._live.clock.timeline()
+
+    def _earliest_start(self) -> float:
+        """Return the timeline time for a change that should start immediately."""
+        self._now()
+        return self._live.scheduler.earliest_start()
+
+
+def _parse_step(step: Mapping[str, Any] | str) -> dict[str, Any]:
+    """Convert a step, given as a mapping or as scenario YAML, to a dict."""
+    if not isinstance(step, str):
+        return dict(step)
+    document = yaml_parser.read(step, "step")
+    if document.problems or not isinstance(document.data, dict):
+        why = "; ".join([*map(str, document.problems), "not a valid step"])
+        raise RequestRefused(f"{why}: write partition=halves for=10s, or '{{for: 10s, partition: halves}}'")
+    return document.data
+
+
+def _unused_name(known: Collection[str]) -> str:
+    """Generate an unused step name."""
+    return next(name for n in count(1) if (name := f"injected-{n}") not in known)
+
+
+def _injection_reply(plan: Plan, step: str) -> dict[str, Any]:
+    """Describe a newly injected step."""
+    trial = next((t for t in plan.trials if t.step == step), None)
+    if trial is None:
+        return {"trial": step, "targets": [], "ends_s": None, "waits": why_open(plan, step)}
+    return {"trial": trial.name, "targets": list(trial.chosen.targets), "ends_s": trial.end_s}

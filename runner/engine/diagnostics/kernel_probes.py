@@ -1,0 +1,180 @@
+"""Probes the kernel features that local trials need, by using them in temporary namespaces.
+
+``python -m runner.engine.diagnostics.kernel_probes`` enters the same namespaces as the local agent, runs each
+probe once and prints ``{probe: {"ok": bool, "detail": text}}`` as JSON. If it cannot create the namespaces,
+it exits with the agent's code for that and one line on stderr. ``doctor`` interprets the results.
+"""
+
+from __future__ import annotations
+
+import ctypes
+import json
+import os
+import platform
+import signal
+import sys
+from collections.abc import Callable
+from contextlib import suppress
+
+from faults.agent.clock.supported_architectures import ARCHITECTURES
+from faults.agent.conditions.links.kernel_support import NETEM, NFQUEUE, shaping_support
+from faults.agent.kernel import nft
+from faults.agent.lab_network import Lab
+from faults.agent.local_startup import boot
+
+PTRACE_SEIZE, PTRACE_INTERRUPT, PTRACE_DETACH = 0x4206, 0x4207, 17
+WALL = 0x40000000
+Result = dict[str, "bool | str"]
+
+
+def probe_all(rootless: bool) -> int:
+    """Run all probes and print the results; ``boot`` calls this instead of the agent."""
+    results = {
+        "namespaces": {"ok": True, "detail": "as an ordinary user" if rootless else "as root"},
+        "links": _try(_links),
+        "nftables": _try(_nftables),
+        "ptrace": _try(_ptrace),
+        "vdso": _try(_vdso),
+        **_shaping(),
+    }
+    sys.stdout.write(json.dumps(results) + "\n")
+    sys.stdout.flush()
+    return 0
+
+
+def _try(probe: Callable[[], str]) -> Result:
+    try:
+        return {"ok": True, "detail": probe()}
+    except (OSError, ValueError) as error:
+        return {
+            "ok": False,
+            "detail": str(error.strerror if isinstance(error, OSError) and error.strerror else error),
+        }
+
+
+def _links() -> str:
+    lab = Lab()
+    try:
+        places = lab.add(2)
+        return f"{len(places)} nodes joined by a routed switch"
+    finally:
+        lab.close()
+
+
+def _nftables() -> str:
+    with_table = nft.Nft()
+    try:
+        with_table.commit([nft.table("probe"), nft.forward_chain("probe", "forward")])
+        with_table.commit([nft.delete_table("probe")])
+    finally:
+        with_table.close()
+    return "created a table with a forward chain"
+
+
+def _ptrace() -> str:
+    with _Target() as target:
+        _in_child(lambda: _seize(target.pid))
+    return "attached to a non-child process"
+
+
+def _vdso() -> str:
+    if platform.machine() not in ARCHITECTURES:
+        raise ValueError(
+            f"clock skew needs {' or '.join(ARCHITECTURES)}, but this CPU is {platform.machine()}"
+        )
+    with _Target() as target:
+        _in_child(lambda: _rewrite_vdso(target.pid))
+    return "patched a running process"
+
+
+def _shaping() -> dict[str, Result]:
+    """Probe netem, HTB and NFQUEUE, and report which will be used for traffic shaping."""
+    found = shaping_support()
+    names = {NETEM: "netem with HTB", NFQUEUE: "Seatrial's userspace shaper on NFQUEUE"}
+    chosen = names.get(found.mechanism)
+    queue = {"native": "via nftables 'queue'", "target": "via the NFQUEUE target"}.get(found.queue, "")
+    return {
+        "netem": _result(found.netem, "delay, jitter, loss, reordering"),
+        "htb": _result(found.htb, "bandwidth limits, priority classes"),
+        "nfqueue": _result(found.nfqueue, queue),
+        "shaping": {"ok": chosen is not None, "detail": f"uses {chosen}" if chosen else "not available"},
+    }
+
+
+def _result(why_not: str, detail: str) -> Result:
+    return {"ok": not why_not, "detail": why_not or detail}
+
+
+class _Target:
+    """A child process that sleeps until the context exits."""
+
+    def __enter__(self) -> _Target:
+        self.pid = os.fork()
+        if self.pid == 0:
+            while True:
+                signal.pause()
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        with suppress(ProcessLookupError):
+            os.kill(self.pid, signal.SIGKILL)
+        with suppress(ChildProcessError):  # pid 1 of the namespace may have reaped it
+            os.waitpid(self.pid, 0)
+
+
+def _in_child(work: Callable[[], None]) -> None:
+    """Run ``work`` in a separate process, like the clock tracer. Raises OSError or ValueError."""
+    pid = os.fork()
+    if pid == 0:
+        code = 0
+        try:
+            work()
+        except OSError as error:
+            code = error.errno or 255
+        except ValueError:
+            code = 255
+        os._exit(code)
+    code = os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1])
+    if code:
+        raise (
+            OSError(code, os.strerror(code))
+            if 0 < code < 255
+            else ValueError("the vDSO could not be patched")
+        )
+
+
+def _seize(pid: int) -> None:
+    _trace(PTRACE_SEIZE, pid)
+    _trace(PTRACE_INTERRUPT, pid)
+    os.waitpid(pid, WALL)
+    _trace(PTRACE_DETACH, pid)
+
+
+def _rewrite_vdso(pid: int) -> None:
+    """Write the last byte of the stopped target's vDSO (padding) through /proc/PID/mem, and read it back."""
+    _trace(PTRACE_SEIZE, pid)
+    _trace(PTRACE_INTERRUPT, pid)
+    os.waitpid(pid, WALL)
+    with open(f"/proc/{pid}/maps") as maps:
+        span = next((line.split()[0] for line in maps if line.rstrip().endswith("[vdso]")), None)
+    if span is None:
+        raise ValueError("no vDSO")
+    last = int(span.split("-")[1], 16) - 1
+    handle = os.open(f"/proc/{pid}/mem", os.O_RDWR)
+    os.pwrite(handle, b"\x5a", last)
+    if os.pread(handle, 1, last) != b"\x5a":
+        raise ValueError("the vDSO write had no effect")
+    _trace(PTRACE_DETACH, pid)
+
+
+def _trace(request: int, pid: int) -> None:
+    libc = ctypes.CDLL(None, use_errno=True)
+    libc.ptrace.argtypes = [ctypes.c_long, ctypes.c_long, ctypes.c_void_p, ctypes.c_void_p]
+    libc.ptrace.restype = ctypes.c_long
+    if libc.ptrace(request, pid, None, None) == -1:
+        number = ctypes.get_errno()
+        raise OSError(number, os.strerror(number))
+
+
+if __name__ == "__main__":
+    boot(probe_all)

@@ -1,0 +1,62 @@
+"""Computes when a run can end: after its last window has closed and its last fault has ended. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from faults.activity import Activity
+from faults.chaostoolkit_fields import activity_timeout_s
+from runner.plan.model import Plan, PlannedTrial
+from runner.plan.windows import trial_windows
+from runner.scenario.model import Expectation
+
+AFTER_LAST_S = 1.0
+"""Extra observation after the last window, so that the sample at its edge arrives."""
+RESULT_GRACE_S = 2.0
+"""Time allowed after an activity's timeout for its result to arrive."""
+
+
+def closes_at(plan: Plan, expectations: Iterable[Expectation]) -> float | None:
+    """Return the timeline time at which the run may end; None while a step or roll is undecided.
+
+    A fault without an end (``for: rest``) lasts until all other windows close. An unfinished activity is
+    awaited until its timeout.
+    """
+    if plan.open_steps or any(t.pending for t in plan.trials):
+        return None
+    last = max(map(_trial_end, plan.trials), default=0.0)
+    for expectation in expectations:
+        for window in trial_windows(plan, expectation):
+            last = max(last, window.opens_s, window.closes_s or 0.0)
+    return last + AFTER_LAST_S
+
+
+def _trial_end(trial: PlannedTrial) -> float:
+    """Return a trial's end time, or the deadline of an unfinished activity."""
+    if trial.awaited and isinstance(trial.fault, Activity):
+        return trial.start_s + activity_timeout_s(trial.fault.activity) + RESULT_GRACE_S
+    return trial.start_s if trial.end_s is None else trial.end_s
+
+
+def judged_at(plan: Plan, expectations: Iterable[Expectation], others: Iterable[Expectation]) -> float | None:
+    """Return the timeline time from which these expectations can be judged, or None if unknown.
+
+    Without expectations, return when the faults can be judged. Anything that lasts to the end of the run must
+    also wait for the windows of ``others``.
+    """
+    last = 0.0
+    whole = closes_at(plan, others)
+    wanted = tuple(expectations)
+    if not wanted:
+        stays = any(t.permanent or any(s.end_s is None for s in t.spans) for t in plan.trials)
+        return whole if stays else closes_at(plan, ())
+    for expectation in wanted:
+        windows = trial_windows(plan, expectation)
+        if not windows and expectation.phase != "before":
+            return whole
+        for window in windows:
+            closes = whole if window.closes_s is None else max(window.opens_s, window.closes_s) + AFTER_LAST_S
+            if closes is None:
+                return None
+            last = max(last, closes)
+    return last

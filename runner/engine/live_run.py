@@ -1,0 +1,430 @@
+"""A run's live network: its driver, journal and event loop.
+
+``agent_events`` handles events from agents, and ``healing`` performs the final heal.
+"""
+
+from __future__ import annotations
+
+import queue
+from collections.abc import Callable, Mapping
+from dataclasses import replace
+from types import TracebackType
+from typing import Any, Literal
+
+from faults.fields import Duration
+from runner.engine import credentials, journal_entries
+from runner.engine.activities import Activities
+from runner.engine.agent_events import AgentEvents
+from runner.engine.clock import Events, RunClock
+from runner.engine.control.handlers import ControlRequests
+from runner.engine.control.server import ControlServer
+from runner.engine.control.state import RunControl
+from runner.engine.early_end import EarlyEnd, EarlyEndMode
+from runner.engine.end_time import closes_at
+from runner.engine.healing import heal
+from runner.engine.journal_recorder import JournalRecorder
+from runner.engine.kept_network import keep_running
+from runner.engine.lease import LeaseRenewal
+from runner.engine.observe.final_audit import run_audit
+from runner.engine.observe.final_coverage import confirm_coverage
+from runner.engine.observe.logs import LogFollower
+from runner.engine.observe.polling import Observation
+from runner.engine.observe.reachability import ReachabilityMonitor
+from runner.engine.preflight import PreflightError, check_hosts
+from runner.engine.readiness import Readiness
+from runner.engine.scheduler import INTERACTIVE_LEAD_S, Scheduler
+from runner.engine.steady_state import SteadyStateWait
+from runner.engine.stop_signals import Stop
+from runner.engine.triggers import Triggers
+from runner.engine.workloads import WorkloadController
+from runner.judge.live import LiveJudge
+from runner.networks.agents.link import LinkError
+from runner.networks.drivers import driver_of, lease_of
+from runner.plan import edits
+from runner.plan.model import Plan, PlannedTrial
+from runner.plan.validate.host_requirements import faulted_disks, last_fault_end_s
+from runner.records.events.writing import Write
+from runner.records.machine import machine
+from runner.records.run_directory import RunDirectory
+from runner.redaction.log_files import redact_logs
+from runner.scenario.model import Expectation
+
+TICK_S = 0.05
+NO_SAMPLES_TIMEOUT_S = 60.0
+
+
+class _Interrupted(Exception):
+    """A signal came while the network was being started."""
+
+
+class LiveRun:
+    """The components of a run in progress. As a context manager, it always tears the network down."""
+
+    def __init__(
+        self,
+        plan: Plan,
+        directory: RunDirectory,
+        lease_s: float | None,
+        listener: Callable[[Mapping[str, Any]], None] | None,
+        stop: Stop,
+        *,
+        led: bool = False,
+        stays: bool = False,
+        early: EarlyEndMode = "",
+        clock: RunClock | None = None,
+    ) -> None:
+        self._scenario = plan.scenario
+        self._directory = directory
+        self._listener = listener
+        self.write: Write = self._write
+        self.stop = stop
+        self.run_control = RunControl(led=led)
+        self._plan = plan
+        self._for_hand = stays and not led and not plan.scenario.timeline
+        """Whether the network is only for interactive use, so the run ends after the steady state."""
+        self._names = tuple(n.name for n in plan.nodes)
+        self._events: Events = queue.SimpleQueue()
+        self.clock = clock or RunClock()
+        self.record = JournalRecorder(directory)
+        until_s = None if led else last_fault_end_s(plan)
+        network = replace(self._scenario.network, disks=faulted_disks(plan), lasts_s=until_s)
+        self.driver = driver_of(network, folder=self._scenario.folder)
+        self.watch = LiveJudge(self._scenario)
+        self.observation = Observation(self._scenario, self._names)
+        self.scheduler: Scheduler
+        self.witness: ReachabilityMonitor
+        self.logs = LogFollower(
+            self.driver,
+            self._names,
+            self.watch.patterns(),
+            self.write,
+            facts=self.observation.patterns,
+            time_of=self.clock.from_monotonic,
+        )
+        self.agent_events = AgentEvents(self)
+        self.readiness = Readiness(self.driver, self.clock, self.write, self._on_setup_failure)
+        self.triggers = Triggers(self.clock, self.watch, self.write, self._genesis)
+        log = directory.logs / "activities.log"
+        self.loads = WorkloadController(self, self._scenario, directory.path.name, plan.seed)
+        self._steady_state = SteadyStateWait(self)
+        self.activities = Activities(self, self._scenario, log, self._events.put)
+        self.lease = LeaseRenewal(
+            lease_s if lease_s is not None else lease_of(self._scenario.network),
+            self.clock,
+            lambda seconds: self.driver.link.request("renew", lease=seconds),
+        )
+        self._early_end = EarlyEnd(early, self._scenario, self.watch)
+        self._opened = self._ended = self.is_down = False
+        self._control: ControlServer | None = None
+        self._closes: tuple[Plan | None, float | None] = None, None
+        """Cache of a plan and the close of its last window, which every loop iteration needs."""
+        self.judged = plan.scenario
+        """The scenario to judge, including additions by an external controller."""
+        self.followed: Plan | None = None
+        """The plan of the finished run, while its network is kept."""
+        self._why = ("error", "ended early")
+        self._over = 0.0
+        """When observation of the network ended."""
+
+    def __enter__(self) -> LiveRun:
+        return self
+
+    def __exit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
+    ) -> None:
+        self.tear_down()
+        self.record.close()
+
+    def _write(self, event: str, /, *, t: float | None = None, **fields: Any) -> None:
+        """Journal an event and pass it to all subscribers."""
+        now = self.clock.now() if t is None else t
+        record = {"t": round(now, 6), "wall": self.clock.wall(now), "event": event, **fields}
+        self.record.write(record)
+        self.watch.feed(record)
+        self.observation.follow(record)
+        if self._listener is not None:
+            self._listener(record)
+
+    # -- up to the steady state
+
+    def bring_up(self) -> None:
+        """Start the network and the observation. Raises NetworkError, LinkError, Impossible."""
+        unusable = credentials.preload(self._scenario)
+        if problems := [*unusable, *self.activities.check(), *self.observation.check(), *self.loads.check()]:
+            raise PreflightError(problems)
+        if self.stop.asked:
+            self._write_header()
+            self.end("interrupt", self.stop.why)
+            return
+        self._opened = True
+        try:
+            self.driver.open(
+                self._directory.path,
+                run=self._directory.path.name,
+                lease_s=self.lease.lasts_s,
+                on_event=self._events.put,
+            )
+        finally:
+            self._write_header()
+        self._plan = replace(
+            self._plan, nodes=tuple(self.driver.nodes)
+        )  # now with addresses, which facts may refer to
+        link = self.driver.link
+        self.scheduler = Scheduler(self._plan, link, self.clock, lease_s=self.lease.lasts_s, write=self.write)
+        self.witness = ReachabilityMonitor(link, self.clock, self._names, self._plan.seed, self.write)
+        self.scheduler.on_begun.append(
+            lambda change, at: self.witness.on_change(change, self.scheduler.plan, self.scheduler.next_at())
+        )
+        self.scheduler.on_begun.append(lambda change, at: self.activities.on_change(change))
+        self.lease.renew()
+        check_hosts(self._plan, self.scheduler, link.capabilities)
+        self.scheduler.apply_baseline()
+        try:
+            self.driver.start(lambda text: self.write("progress", text=text), self._poll_during_start)
+        except _Interrupted:
+            self.end("interrupt", self.stop.why)
+            return
+        self._observe()
+        self.witness.watch(self._plan)
+        self._control = ControlServer(self._directory.path, self._events.put)
+
+    def _write_header(self) -> None:
+        header = journal_entries.header(self._plan, self.driver.nodes, self._directory.path.name)
+        header |= {
+            "log_patterns": list(self.watch.patterns()),
+            "watches_processes": True,
+            "machine": machine(),
+        }
+        if self.run_control.led:
+            header["led"] = True
+        self.write("run", **header)
+
+    def _poll_during_start(self) -> None:
+        """Process events during start-up, so that a signal need not wait for the last node."""
+        if self.stop.asked:
+            raise _Interrupted
+        self.process_events(0)
+        self.if_reachable(self.lease.renew_if_due)
+
+    def _observe(self) -> None:
+        self.observation.begin(self.driver, swept=self.witness.scans_every_sample)
+        self.logs.follow(anew=True)
+
+    # -- the timeline
+
+    def follow_timeline(self, timeout_s: float | None) -> None:
+        """Wait for the steady state, run the plan until its last window closes, and record why it ended."""
+        limit = timeout_s or self._limit("time")
+        blind = self._limit("blind") or NO_SAMPLES_TIMEOUT_S
+        self.agent_events.seen = self.clock.now()
+        while not self._ended:
+            self.process_events()
+            self.activities.poll_probes()
+            now = self.clock.now()
+            if self.stop.asked:
+                self.end("interrupt", self.stop.why)
+            elif self.agent_events.gone:
+                self.end("error", self.agent_events.gone)
+            elif lost := self.record.directory_problem():
+                self.write("problem", text=lost)
+                self.end("error", lost)
+            elif limit is not None and now > limit:
+                self.end("timeout", f"the run took longer than {limit:g} s")
+            elif now - self.agent_events.seen > blind:
+                self.end("abort", f"no samples arrived from the agents for {blind:g} s")
+            else:
+                self.if_reachable(self._tick)
+        if self.ended_by in ("plan", "decided"):
+            run_audit(self)
+
+    def _tick(self) -> None:
+        self.lease.renew_if_due()
+        self.readiness.poll()
+        if self.agent_events.moved:
+            self.lease.renew()
+            self._observe()
+            self.witness.watch(self.scheduler.plan, anew=True)
+            self.agent_events.moved = False
+        if self.clock.zero is None:
+            self._steady_state.check()
+        else:
+            self._advance_timeline()
+
+    def if_reachable(self, work: Callable[[], None]) -> None:
+        """Run ``work`` if an agent is reachable; a lost connection leaves it for a later call.
+
+        A reconnected host's events must be processed first, because its lease may have expired.
+        """
+        link = self.driver.link
+        if not link.reachable or self.agent_events.lost - link.awaited:
+            return
+        try:
+            work()
+        except LinkError as error:
+            if error.kind != "away":
+                raise
+
+    def _limit(self, name: Literal["time", "blind"]) -> float | None:
+        """Return one of the scenario's limits in seconds."""
+        limit: Duration | None = getattr(self._scenario.limits, name)
+        return None if limit is None else limit.seconds(self._scenario.network.units)
+
+    def begin_timeline(self, now: float, learnt: Any) -> None:
+        """Record the steady state as the timeline's origin, and journal the planned steps."""
+        self.clock.zero = now
+        self.write("steady", t=now, zero=now, learnt=learnt)
+        for trial in self._plan.trials:
+            self._write_step(trial)
+
+    def _advance_timeline(self) -> None:
+        self.witness.run_due()
+        self.scheduler.send_ahead()
+        if self._closes[0] is not self.scheduler.plan:
+            self._closes = self.scheduler.plan, closes_at(self.scheduler.plan, self._scenario.expect)
+        closes, late_s = self._closes[1], self.agent_events.restart_delay_s(self.clock.now())
+        is_over = closes is not None and self.clock.timeline() >= closes + late_s
+        if is_over and not self.run_control.led and not self.watch.awaits_progress:
+            self.process_events()
+            self.end("plan", "")
+        elif why := self._early_end.check(
+            self.scheduler.plan, self.clock.now(), self.clock.timeline(), self.record
+        ):
+            self.end(why, "")
+
+    def after_sample(self) -> None:
+        """Evaluate triggers and abort conditions against the latest observations."""
+        if self.clock.zero is None:
+            return
+        found = self.triggers.evaluate(self.scheduler.plan)
+        if found.step and self.followed is not None:  # a kept network has no run to abort
+            soon = self.clock.timeline() + INTERACTIVE_LEAD_S
+            self.switch_plan(edits.cancel_steps(self.scheduler.plan, {found.step}, soon))
+        elif found.abort or found.unmet:
+            self.end("abort", found.abort or found.unmet)
+        elif found.plan is not None:
+            self.switch_plan(found.plan)
+
+    def switch_plan(self, plan: Plan) -> None:
+        """Switch to a new plan, and journal its new or changed trials."""
+        before = {t.name: t for t in self.scheduler.plan.trials}
+        self.scheduler.set_plan(plan)
+        for trial in plan.trials:
+            if before.get(trial.name) != trial:
+                self._write_step(trial)
+        self.if_reachable(lambda: self.witness.watch(plan))
+
+    def _write_step(self, trial: PlannedTrial) -> None:
+        self.write("step", **journal_entries.step(trial, self.clock.zero or 0.0))
+
+    # -- events
+
+    def process_events(self, wait_s: float = TICK_S) -> None:
+        """Process all queued events, waiting up to ``wait_s`` for the first.
+
+        The lease is renewed between events, so a backlog cannot make it expire.
+        """
+        while (event := self.clock.next_event(self._events, wait_s)) is not None:
+            if event["event"] == "control":
+                ControlRequests(self).handle(event["message"], event["reply"])
+            else:
+                self.agent_events.dispatch(event)
+            if self.lease.is_active:
+                self.if_reachable(self.lease.renew_if_due)
+            wait_s = 0.0
+        self.run_control.retry_replies()
+
+    def _genesis(self) -> float | None:
+        """Return the genesis time on the run clock, or None if the driver does not know it."""
+        at = self.driver.genesis_at
+        return None if at is None else self.clock.from_monotonic(at)
+
+    # -- the end
+
+    def end(self, why: str, detail: str) -> None:
+        """Mark the run as ended; the first reason wins."""
+        if not self._ended:
+            self._ended = True
+            self._why = (why, detail)
+
+    def _on_setup_failure(self, why: str) -> None:
+        """End with an error, so that a node's failed set-up is not blamed on the network."""
+        self.write("problem", text=why)
+        self.end("error", why)
+
+    def lease_ended(self) -> None:
+        """End the run because the lease expired and the agents healed all faults."""
+        self.end("lease", journal_entries.lease_expired_message(self.lease.lasts_s))
+
+    @property
+    def agent_lost(self) -> bool:
+        """Whether an agent is permanently lost."""
+        return bool(self.agent_events.gone)
+
+    @property
+    def expected(self) -> tuple[Expectation, ...]:
+        """The scenario's expectations."""
+        return self._scenario.expect
+
+    @property
+    def is_listening(self) -> bool:
+        """Whether the control socket is listening."""
+        return self._control is not None
+
+    @property
+    def over(self) -> bool:
+        """Whether the run has ended; its network may still be there."""
+        return self._ended
+
+    @property
+    def is_ending(self) -> bool:
+        """Whether the run is ending and its network may be kept; injections are deferred meanwhile."""
+        soon = self._ended or (self._for_hand and self.clock.zero is not None)
+        return soon and self.followed is None
+
+    @property
+    def is_up(self) -> bool:
+        """Whether the agents have been connected."""
+        return hasattr(self, "scheduler")
+
+    @property
+    def ended_by(self) -> str:
+        """The end reason, as written to the journal."""
+        return self._why[0]
+
+    @property
+    def why(self) -> str:
+        """The explanation of a premature end; empty if the run completed."""
+        return self._why[1]
+
+    def heal(self) -> list[str]:
+        """Heal the network; describe anything left unhealed."""
+        try:
+            self.write("heal", why=self._why[0])
+            left = heal(self) if self.is_up else []
+        finally:
+            self._over = self.clock.now()
+        confirm_coverage(self, self.logs, self._over)
+        return left
+
+    def tear_down(self) -> list[str]:
+        """Tear down the network and its resources; describe anything left behind."""
+        self.is_down = True
+        self.run_control.retry_replies()
+        if self._control is not None:
+            self._control.close()
+            self._control = None
+        self.activities.close()
+        self.readiness.close()
+        left = self.driver.close() if self._opened else []
+        redact_logs(self._directory.logs)
+        return left
+
+    def finish(self, left: list[str], *, kept: bool) -> None:
+        """Journal how the run ended."""
+        self.write("healed", left=left)
+        self.write("end", why=self._why[0], detail=self._why[1], kept=kept, over=round(self._over, 6))
+
+    def keep_network(self) -> None:
+        """Keep the network up until a signal, ``seatrial down`` or the agent's exit."""
+        self.followed = self.scheduler.plan
+        keep_running(self, self.scheduler, self.readiness, self.witness)

@@ -1,0 +1,1 @@
+"""Observation of a running network: node queries, samples, logs, reachability and audits."""

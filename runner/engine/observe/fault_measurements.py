@@ -1,0 +1,148 @@
+"""Schedules the measurements that verify faults, phase by phase. Each claim defines its own.
+
+Slow measurements run in the background. Those that do not fit in a phase are journalled as missed.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Sequence
+from typing import Any
+
+from faults.model import NetworkModel
+from runner.engine.background_requests import BackgroundRequests
+from runner.engine.clock import RunClock
+from runner.judge.claims.claim import claims
+from runner.judge.claims.measurement import BEFORE_END_S, SETTLE_S, Job, Phase, Probe
+from runner.networks.agents.fleet import Fleet
+from runner.networks.agents.link import LinkError
+from runner.plan.changes import change_times
+from runner.plan.model import Plan, PlannedChange, PlannedTrial
+from runner.records.events.writing import Write
+
+FINAL_TIMEOUT_S = 2.5
+"""Time limit for measurements after the run ends."""
+
+Jobs = list[tuple[float, Job]]
+
+
+class Measurements:
+    """Implements ``Schedule`` for all measurements. Times are timeline seconds."""
+
+    def __init__(
+        self, fleet: Fleet, clock: RunClock, names: tuple[str, ...], seed: int, write: Write
+    ) -> None:
+        self.fleet, self.names, self.seed, self.write = fleet, names, seed, write
+        self._clock = clock
+        self._background = BackgroundRequests(fleet, lambda error: self.missed(str(error)))
+        self._jobs: Jobs = []
+        self._looks: Jobs = []
+        self._ahead: Jobs = []
+        self._foreseen: set[str] = set()
+        self._ending = False
+        kinds = dict.fromkeys(c.measure for c in claims().values() if c.measure)
+        self._kinds = [kind(self) for kind in kinds]
+        self._compared = {
+            kind: {name for name, c in claims().items() if type(kind) is c.measure}
+            for kind in self._kinds
+            if kind.compares
+        }
+        """Measurement kinds that need a pre-fault baseline → their claims."""
+
+    @property
+    def busy(self) -> bool:
+        """Whether a measurement is running or scheduled."""
+        return bool(self._jobs) or self._background.busy or (self._ending and bool(self._ahead))
+
+    def end(self) -> None:
+        """Drop scheduled jobs at the end of the run; the next phase is the last one measured."""
+        self._ending = True
+        self._jobs, self._looks, self._ahead = [], [], []
+
+    def run_due(self) -> None:
+        """Run the jobs that are due, and deliver background results."""
+        now = self.timeline()
+        due = [job for jobs in (self._looks, self._ahead, self._jobs) for job in jobs if job[0] <= now]
+        self._looks, self._ahead, self._jobs = (
+            [j for j in jobs if j[0] > now] for jobs in (self._looks, self._ahead, self._jobs)
+        )
+        for _, job in due:
+            try:
+                job()
+            except LinkError as error:
+                self.missed(str(error))
+        self._background.deliver_results()
+
+    def forget(self, trials: Collection[str]) -> None:
+        """Discard the state of these trials."""
+        self._foreseen -= set(trials)
+        for kind in self._kinds:
+            kind.forget(trials)
+
+    def schedule_baselines(self, plan: Plan) -> None:
+        """Schedule baseline measurements for newly planned faults."""
+        compared = frozenset().union(*self._compared.values())
+        fresh = [t for t in plan.trials if t.fault.claims() & compared and t.name not in self._foreseen]
+        self._foreseen |= {t.name for t in fresh}
+        for trial in plan.trials:
+            for kind in self._kinds:
+                kind.foresee(trial)
+        if fresh:
+            self.ahead(max(0.0, self.timeline()), lambda: self._before(plan, fresh))
+
+    def probes(self, plan: Plan, models: Sequence[NetworkModel]) -> list[Probe]:
+        """Return the ports that need their own heartbeats under any of these models."""
+        return [probe for kind in self._kinds for probe in kind.probes(plan, models)]
+
+    def _before(self, plan: Plan, trials: list[PlannedTrial]) -> None:
+        now = self.timeline()
+        room = min((t for t in change_times(plan) if t > now), default=float("inf")) - now - BEFORE_END_S
+        for kind, names in self._compared.items():
+            if mine := [t for t in trials if t.fault.claims() & names]:
+                kind.before(plan, mine, room)
+
+    def on_change(self, change: PlannedChange, plan: Plan, next_s: float | None) -> None:
+        """Schedule the measurements of the phase between this change and the next."""
+        now = self.timeline()
+        until = now + SETTLE_S + FINAL_TIMEOUT_S if self._ending else next_s
+        healed = self._ending and not change.model.describe()
+        self._jobs = []
+        self._looks = [j for j in self._looks if j[0] <= now + BEFORE_END_S]
+        phase = Phase(plan, change, now, next_s, until, healed)
+        for kind in self._kinds:
+            kind.begun(phase)
+
+    # -- the Schedule interface
+
+    def timeline(self) -> float:
+        """Return the seconds since the steady state."""
+        return self._clock.timeline()
+
+    def now(self) -> float:
+        """Return the run-clock time."""
+        return self._clock.now()
+
+    def journalled(self, at: float) -> float:
+        """Convert an agent's timestamp to the run clock."""
+        return self._clock.from_monotonic(at)
+
+    def at(self, at_s: float, job: Job) -> None:
+        """Schedule a job that is dropped if the phase ends first."""
+        self._jobs.append((at_s, job))
+
+    def look(self, at_s: float, job: Job) -> None:
+        """Schedule a quick job that still runs if the next phase has just begun."""
+        self._looks.append((at_s, job))
+
+    def ahead(self, at_s: float, job: Job) -> None:
+        """Schedule a job that runs regardless of phase changes."""
+        self._ahead.append((at_s, job))
+
+    def ask(
+        self, do: str, then: Callable[[Any], None], *, otherwise: Job = lambda: None, **fields: Any
+    ) -> None:
+        """Send a request to the agents in the background."""
+        self._background.ask(do, then, otherwise=otherwise, **fields)
+
+    def missed(self, why: str) -> None:
+        """Journal that something could not be measured."""
+        self.write("missed", what="measurement", why=why)

@@ -1,0 +1,58 @@
+"""Running the final audit on a live network: within a time limit, and without blocking the event loop."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from concurrent.futures import ThreadPoolExecutor, wait
+from typing import Any, Protocol
+
+from runner.engine.activities import Activities
+from runner.engine.interfaces import EventLoop
+from runner.engine.observe.polling import Observation
+from runner.engine.scheduler import Scheduler
+from runner.networks.agents.link import LinkError
+
+BUDGET = 3
+"""The time limit, in request timeouts."""
+POLL_S = 0.05
+
+
+class AuditContext(EventLoop, Protocol):
+    """The parts of a run that the final audit uses."""
+
+    activities: Activities
+    observation: Observation
+    scheduler: Scheduler
+
+
+def run_audit(live: AuditContext) -> None:
+    """Write an ``audit`` event for each fact that can be queried by height. A signal cuts the audit short."""
+    link, began, pool = live.driver.link, live.clock.now(), ThreadPoolExecutor(1, "audit")
+
+    def must_stop(timeout_s: float) -> bool:
+        late = live.clock.now() - began > BUDGET * timeout_s
+        return late or bool(live.stop.asked or live.agent_lost)
+
+    def fetch(gets: list[dict[str, Any]], timeout_s: float) -> Mapping[str, Any] | None:
+        if must_stop(timeout_s):
+            return None
+        within_s = BUDGET * timeout_s
+        reply = pool.submit(link.request, "fetch", eye=True, gets=gets, timeout=timeout_s, within_s=within_s)
+        try:
+            while not must_stop(timeout_s):
+                live.process_events(0)
+                live.activities.poll_probes()
+                live.if_reachable(live.lease.renew_if_due)
+                if wait([reply], POLL_S).done:
+                    return dict(reply.result())
+        except LinkError as error:
+            live.write("progress", text=f"the final audit failed: {error}")
+        return None
+
+    stopped = live.scheduler.model.describe().get("status", {})
+    running = [node.name for node in live.driver.nodes if node.name not in stopped]
+    try:
+        for fact, nodes in live.observation.audit(running, fetch).items():
+            live.write("audit", fact=fact, nodes=nodes)
+    finally:
+        pool.shutdown(wait=False)

@@ -1,0 +1,24 @@
+"""After the last window has closed: drain the logs, and confirm that processes were watched to the end."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+
+from runner.engine.interfaces import EventLoop
+from runner.engine.observe.logs import LogFollower
+from runner.networks.agents.link import LinkError
+
+DRAIN_WITHIN_S = 10.0
+
+
+def confirm_coverage(live: EventLoop, logs: LogFollower, until: float) -> None:
+    """Journal the coverage up to ``until``. A request that fails leaves a gap, which the verdict reports."""
+    if live.agent_lost or live.stop.urgent or live.clock.zero is None or not live.driver.link.reachable:
+        return
+    with suppress(LinkError):
+        live.write("watched", **live.driver.link.request("watched", within_s=5.0))
+    with suppress(LinkError):
+        while not (logs.drain(until) or live.stop.asked or live.clock.now() > until + DRAIN_WITHIN_S):
+            live.process_events(0)
+    with suppress(LinkError):
+        live.process_events(0)

@@ -1,0 +1,103 @@
+"""Has the agents follow the nodes' logs, and journals their matches, gaps and progress."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from typing import Any
+
+from runner.networks.base import Driver
+from runner.records.events.base import since
+from runner.records.events.writing import Write, relay
+
+DRAIN_STEP_S = 0.5
+"""The agents read for this long per request, so that the runner can react to signals in between."""
+_REPLY_WITHIN_S = 5.0
+_HANDOVER_S = 3.0
+"""A host that was silent for longer than this before its node moved has left lines unread."""
+
+
+class LogFollower:
+    """The logs of a run's nodes.
+
+    ``patterns`` (of predicates) and ``facts`` (of observers) map ids to regular expressions. ``time_of``
+    converts monotonic time to the run's clock.
+    """
+
+    def __init__(
+        self,
+        driver: Driver,
+        names: Sequence[str],
+        patterns: Mapping[str, str],
+        write: Write,
+        *,
+        facts: Mapping[str, str] | None = None,
+        time_of: Callable[[float], float] = float,
+    ) -> None:
+        self._driver, self._names, self._write, self._time_of = driver, names, write, time_of
+        self._judged = bool(patterns)
+        self._patterns: dict[str, Any] = {name: {"match": regex} for name, regex in patterns.items()}
+        self._patterns |= {name: {"match": regex, "facts": True} for name, regex in (facts or {}).items()}
+        self._attached = any(group.find for group in driver.network.groups)
+        """Whether the nodes were already running; their earlier lines are then skipped."""
+        self._followed: dict[str, str] | None = None
+        self._unread: list[str] = []
+        self._reports: dict[str, tuple[str, float]] = {}
+        """Node → the host that last reported its log, and the time up to which it was read."""
+        self._hosts: dict[str, float] = {}
+
+    def follow(self, *, anew: bool = False) -> None:
+        """Follow every log at its current path. Raises LinkError.
+
+        ``anew``: send the request even if no path changed, because hosts may have.
+        """
+        if not self._patterns:
+            return
+        logs = {name: self._driver.log_of(name) for name in self._names}
+        files = {name: str(log) for name, log in logs.items() if log is not None}
+        if files == self._followed and not anew:
+            return
+        fields: dict[str, Any] = {"files": files, "patterns": self._patterns}
+        if self._attached:
+            fields["from"] = "end" if self._followed is None else "undated"
+        absent = self._driver.link.request("tail", eye=True, **fields).get("absent", ())
+        unread = [n for n in self._names if n not in files or (self._attached and n in absent)]
+        if unread != self._unread:
+            self._write("unread", nodes=unread)
+        self._followed, self._unread = files, unread
+
+    def drain(self, until: float) -> bool:
+        """Read for one step; return whether all lines written before ``until`` are read. Raises LinkError."""
+        if not (self._followed and self._judged):
+            return True
+        reply = self._driver.link.request("logs", eye=True, within_s=_REPLY_WITHIN_S, limit_s=DRAIN_STEP_S)
+        return self._time_of(reply["at"]) >= until
+
+    def handle_event(self, event: Mapping[str, Any]) -> None:
+        """Journal an agent's ``line``, ``log_gap`` or ``log_read`` event, or the gap behind a ``lost``."""
+        if not self._judged:
+            return
+        kind, t, host = event["event"], self._time_of(event["at"]), event.get("host", "")
+        if kind == "log_read":
+            self._progress(event, t, host)
+        elif kind == "lost":
+            for node in (n for n, (reporter, _) in self._reports.items() if reporter == host):
+                self._unreported(node, t)
+        else:
+            keys = ("node", "pattern", "text", "count", "first_s", "last_s", "cause")
+            fields = {key: event[key] for key in keys if key in event}
+            fields["from"] = round(min(t, max(0.0, self._time_of(event["from"]))), 6)
+            relay(self._write, "log" if kind == "line" else kind, t=t, **fields)
+
+    def _progress(self, event: Mapping[str, Any], t: float, host: str) -> None:
+        # A local node has no log file until it is started.
+        nodes = {**dict.fromkeys(() if self._attached else event["absent"], 0), **event["nodes"]}
+        self._hosts[host] = t
+        for node in nodes:
+            if node in self._reports and t - self._hosts[self._reports[node][0]] > _HANDOVER_S:
+                self._unreported(node, t)
+            self._reports[node] = host, t - event["behind"].get(node, 0.0)
+        if nodes:
+            self._write("log_read", t=t, nodes=nodes, behind=event["behind"])
+
+    def _unreported(self, node: str, t: float) -> None:
+        self._write("log_gap", t=t, node=node, cause="unreachable", **since(round(self._reports[node][1], 6)))

@@ -1,0 +1,99 @@
+"""One point fact of one node: its tip, its anchors, and which height to query next. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+from runner.engine.observe.block_anchors import Anchors
+from runner.engine.observe.empty_slots import EmptySlots
+from runner.engine.observe.node_facts import QueryState
+from runner.engine.observe.queries import WatchedFacts
+from runner.engine.observe.reorg_tracer import ReorgTracer
+from runner.predicates.snapshot import EMPTY, Point
+
+
+class NodeChain:
+    """Follows the responses of a node's ``queries``."""
+
+    def __init__(self, fact: str, queries: Sequence[QueryState], watched: WatchedFacts) -> None:
+        self.fact = fact
+        self._sources = [one for one in queries if fact in one.question.observer.points]
+        self._lookups = [one for one in self._sources if one.question.about is not None]
+        self.lookup = self._lookups[0] if self._lookups else None
+        """The query by height, if there is one."""
+        self.spare = next((one for one in self._lookups if one.question.on_demand), None)
+        """A query by height that is not used for comparing nodes."""
+        self._has_tip_query = any(one.question.about is None for one in self._sources)
+        self._anchored = fact in watched.prefixes or fact != "head"
+        self.anchors = Anchors(watched=fact in watched.prefixes)
+        # Without a query by height, overlapping lists of recent blocks link the tip to the anchors.
+        traced = fact in watched.reorgs or (fact in watched.prefixes and self.lookup is None)
+        self._tracer = ReorgTracer() if traced else None
+        self._anchors_first = False
+        self.slots = EmptySlots()
+        self.tip: int | None = None
+        """The node's height in the latest sample; None if it is unknown."""
+        self.reached: int | None = None
+        """The latest height that the running process reported."""
+        self.first: int | None = None
+        """The first height that the node reported."""
+        self._point: Sequence[Any] | None = None
+
+    def anchor(self, name: str, t: float) -> None:
+        """Keep the last known block as the anchor of a fault that starts at ``t``."""
+        if self._anchored and self._point is not None:
+            self.anchors.add(name, (self._point[0], self._point[1]), t)
+
+    def restarted(self, t: float) -> None:
+        """Forget what only held for the previous process, and schedule a check of the anchors."""
+        self.anchors.restarted(t)
+        self.slots, self.tip, self.reached = EmptySlots(), None, None
+
+    def update(self, facts: Mapping[str, Any], t: float) -> None:
+        """Take the node's present facts, and correct the points of its response by height."""
+        point = facts.get(self.fact)
+        if isinstance(point, list):
+            self._point = point
+            if self._tracer is not None:
+                self._tracer.saw_tip((point[0], point[1]), t)
+        tip = (point[0] if isinstance(point, list) else None) if self._has_tip_query else facts.get("height")
+        self.tip = tip if isinstance(tip, int) else None
+        if self.tip is not None and self.tip != self.reached:
+            self.reached, self.first = self.tip, self.tip if self.first is None else self.first
+            self.slots.saw_tip(self.tip)
+        for lookup in self._lookups:
+            if lookup.asked is None:
+                continue
+            points = lookup.fresh.get(self.fact, [])
+            if (empty := self.slots.add_result(lookup.asked, lookup.result(self.fact))) is not None:
+                points.append([empty, EMPTY])
+            # A block above the tip is not final yet, or is on a chain that the node has left.
+            lookup.fresh[self.fact] = [p for p in points if self.reached is not None and p[0] <= self.reached]
+
+    def awaits_reread(self, t: float) -> bool:
+        """Return whether any known block may have to be read again by ``t``."""
+        return self.anchors.due <= t or self._tracer is not None
+
+    def confirmed(self, t: float) -> list[Point]:
+        """Return the blocks that the sample at ``t`` read again and found unchanged."""
+        found: set[Point] = set()
+        for one in (one for one in self._sources if one.responded):
+            points = one.points(self.fact)
+            found.update(self.anchors.check(points, one.sent))
+            found.update(self._tracer.check(points, one.sent) if self._tracer else ())
+        return sorted(found)
+
+    def reread_height(self, t: float) -> int | None:
+        """Choose a known block to read again. Former tips and watched anchors take turns."""
+        if self.tip is None:
+            return None
+        height = self.anchors.urgent_height(self.tip, t)
+        self._anchors_first = not self._anchors_first
+        if height is None and (self._anchors_first or self._tracer is None):
+            height = self.anchors.routine_height(self.tip, t)
+        return self._tracer.next_height(self.tip) if height is None and self._tracer else height
+
+    def idle_height(self) -> int | None:
+        """Choose the tip if no other query would notice that its block was replaced."""
+        return None if self._has_tip_query else self.tip

@@ -1,0 +1,295 @@
+"""Merges the responses to a node's queries into its current facts.
+
+A fact expires when the latest response lacks it, or when its query stops getting responses.
+"""
+
+from __future__ import annotations
+
+import json
+import math
+import re
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Any
+
+from runner.engine.observe.empty_slots import Lookup
+from runner.engine.observe.queries import NodeQuery
+from runner.observers.facts import inputs_of
+from runner.observers.observer import InvalidResponse, Reading
+from runner.predicates.snapshot import Point
+
+MAX_MISSED_POLLS = 2
+"""Number of consecutive missed polls after which a query's facts expire."""
+NO_RESPONSE_YET = "has not responded yet"
+OWN_LIMITS = {
+    "too large": "its response is too large for Seatrial; query a smaller endpoint",
+    "status 429": "status 429: it rate-limits Seatrial's polling; increase 'every'",
+}
+"""Outcomes that are no evidence about the node → the reason in the journal."""
+_NO_BLOCK = re.compile(r"not.?found|no (such )?block|unknown block|skipped|null round|empty", re.IGNORECASE)
+
+CLOCK_JITTER_S = 0.005
+"""Smaller changes in clock offset are ignored as response jitter; otherwise every sample would journal every
+node.
+"""
+
+WallOf = Callable[[str, float], float]
+
+
+@dataclass
+class QueryState:
+    """The state of one query. ``answers`` is None while it is unknown whether the node responds."""
+
+    question: NodeQuery
+    patience: int
+    """Number of consecutive samples without a response after which the facts expire."""
+    always_dated: bool = False
+    """Whether the query's facts are normally older than the sample."""
+    answers: bool | None = None
+    why: str = ""
+    facts: dict[str, Any] = field(default_factory=dict)
+    fresh: dict[str, list[Any]] = field(default_factory=dict)
+    """Recent points from the latest response."""
+    heard: bool = False
+    """Whether the query has ever completed, successfully or not."""
+    asked: int | None = None
+    """The height requested for the latest response."""
+    responded: bool = False
+    """Whether the latest sample brought a readable response."""
+    sent: float = -math.inf
+    """When the request behind ``facts`` was sent, on the run's clock."""
+    dated: bool = False
+    """Whether the journal must state ``sent``."""
+    _absent: bool = False
+    """Whether a block that the latest response lacks does not exist, according to the node."""
+    _logged: dict[str, float] = field(default_factory=dict)
+    """When each fact was logged."""
+    _body: str = ""
+    _awaited: int = 0
+    _read: tuple[str, int | None, Reading] | None = None
+
+    def update(self, sample: Mapping[str, Any], t: float, wall_of: WallOf) -> bool:
+        """Take this query's part of the sample at ``t``, and return whether anything changed."""
+        key = self.question.key
+        if self.question.on_demand and self.asked is None and key not in sample.get("answers", ()):
+            return False  # the usual case, at every node of a large network
+        before = self.answers, self.why, self.facts, self.dated
+        self.fresh, self.asked, self.responded = {}, None, False
+        self._body = sample.get("bodies", {}).get(key, self._body)
+        outcome = sample.get("answers", {}).get(key)
+        if outcome is None:
+            return self._on_missed_poll()
+        self._awaited, self.heard = 0, True
+        late = sample["sent"].get(key) if "sent" in sample else None
+        self.sent = t if late is None else round(t - (sample["at"] - late), 6)
+        self.dated = self.always_dated or late is not None
+        if self.question.about is not None:
+            self.asked, self._absent = _number(sample.get("asked", {}).get(key)), outcome == "status 404"
+        if outcome is not True and (limit := self._own_limit(outcome)):
+            self._set_status(None, limit)
+        elif outcome is True or (self.question.observer.tells_errors and outcome.startswith("status")):
+            self._take_body(sample, outcome, wall_of)
+        else:
+            self._set_status(False, str(outcome))
+        if self._absent and not self.facts:
+            self.facts = before[2]  # an empty slot leaves the latest block in place
+        is_news = self.dated or bool(self.fresh) or self.asked is not None
+        return is_news or before != (self.answers, self.why, self.facts, self.dated)
+
+    @property
+    def failed(self) -> bool:
+        """Whether there is no usable response, or only one with an error."""
+        return not self.answers or bool(self._read and self._read[2].error)
+
+    def points(self, fact: str) -> list[Point]:
+        """Return all points of a fact in the latest sample's response, changed or not."""
+        points = self.fresh.get(fact, [])
+        if self.asked is None and self.responded and self._read is not None:
+            points = [*self._read[2].points.get(fact, ()), self.facts.get(fact)]
+        return [(point[0], point[1]) for point in points if isinstance(point, list)]
+
+    def result(self, fact: str) -> Lookup:
+        """Classify the latest response of a query by height."""
+        if any(height == self.asked for height, _ in self.points(fact)):
+            return "found"
+        return "absent" if self._absent else "failed"
+
+    def read_again(self) -> None:
+        """Treat the points of the next response as new, even if its body is unchanged."""
+        self._read = None
+        if self.question.about is not None:
+            self.facts = {}
+
+    def discard(self, before: float) -> None:
+        """Drop a response that was requested before the node restarted."""
+        if self.sent < before:
+            self._read, self.responded, self.facts, self.fresh, self.asked = None, False, {}, {}, None
+            if self.answers and self.question.about is None:
+                self._set_status(None, NO_RESPONSE_YET)
+
+    def _own_limit(self, outcome: str) -> str:
+        if self.question.ask.command and outcome == "timeout":
+            return "the observer command timed out; increase 'timeout'"
+        return OWN_LIMITS.get(outcome, "")
+
+    def _take_body(self, sample: Mapping[str, Any], outcome: bool | str, wall_of: WallOf) -> None:
+        key, told = self.question.key, self._read[2].points if self._read else None
+        try:
+            reading = self._reading()
+        except InvalidResponse as why:
+            self._set_status(False, str(why) if outcome is True else str(outcome))
+            return
+        self.responded = True
+        # A repeated body has the same timestamp, so its clock offset must be recomputed.
+        stamp = sample.get("stamps", {}).get(key, sample.get("at"))
+        facts = _facts(reading, self.question.node, stamp, wall_of)
+        known, now = (of.get("clock_error") for of in (self.facts, facts))
+        if known is not None and now is not None and abs(now - known) < CLOCK_JITTER_S:
+            facts["clock_error"] = known
+        if reading.points is not told or self.asked is not None:
+            self.fresh = {name: list(points) for name, points in reading.points.items()}
+        if self.asked is not None:
+            self._absent = bool(_NO_BLOCK.search(reading.error)) if reading.error else outcome is True
+            facts = self._record_history(facts)
+        self._set_status(True, reading.why, facts)
+
+    def add_log_line(self, line: str, t: float, wall_of: WallOf) -> None:
+        """Extract facts from a matching log line."""
+        found = _facts(self.question.observer.reading(line), self.question.node, t, wall_of)
+        self.facts |= found
+        self._logged |= dict.fromkeys(found, t)
+
+    def forget(self, before: float) -> None:
+        """Drop facts that were logged before the current process started."""
+        self.facts = {name: value for name, value in self.facts.items() if self._logged[name] >= before}
+
+    def _on_missed_poll(self) -> bool:
+        """Date the facts if a response is late, then expire them; return whether either happened now.
+
+        Otherwise a hung node's old facts would count until the query timed out. A query that already failed
+        keeps its status. Queries by height never expire, because they are sent only on demand.
+        """
+        self._awaited += 1
+        if self.question.about is not None or not (self.heard and self.answers):
+            return False
+        if self._awaited >= self.patience:
+            self._set_status(None, NO_RESPONSE_YET)
+            return True
+        was_dated, self.dated = self.dated, True
+        return not was_dated
+
+    def _record_history(self, facts: Mapping[str, Any]) -> dict[str, Any]:
+        """Record points fetched by height as history, and keep the highest as the fact's value."""
+        out = dict(facts)
+        for name, value in facts.items():
+            if isinstance(value, list):
+                self.fresh.setdefault(name, [value])
+                out[name] = max(value, self.facts.get(name, value), key=lambda point: int(point[0]))
+        return out
+
+    def _reading(self) -> Reading:
+        """Parse the latest body, caching the result."""
+        if self._read is None or self._read[0] is not self._body or self._read[1] != self.asked:
+            before = self._read[2] if self._read else None
+            reading = self.question.observer.reading(self._body, self.asked, before)
+            self._read = self._body, self.asked, reading
+        return self._read[2]
+
+    def _set_status(self, answers: bool | None, why: str, facts: dict[str, Any] | None = None) -> None:
+        self.answers, self.why, self.facts = answers, why, facts or {}
+
+
+def _number(height: Any) -> int | None:
+    """Convert a requested height, which may be a hexadecimal string, to an integer."""
+    return int(height, 16) if isinstance(height, str) else height
+
+
+def _facts(reading: Reading, node: str, stamp: float | None, wall_of: WallOf) -> dict[str, Any]:
+    """Return a reading's facts, with timestamps converted to clock offset and ages in seconds."""
+    facts = {name: value for name, value in reading.facts.items() if value is not None}
+    if stamp is not None and reading.wall_s is not None:
+        facts["clock_error"] = round(reading.wall_s - wall_of(node, stamp), 3)
+    if stamp is not None and reading.since:
+        now = wall_of(node, stamp)
+        facts |= {name: round(now - since, 3) for name, since in reading.since.items()}
+    return facts
+
+
+def initial_states(questions: Sequence[NodeQuery], round_s: float) -> list[QueryState]:
+    """Create the initial state of each query; ``round_s`` is the sampling interval."""
+    out = []
+    for one in questions:
+        interval = max(1, round(one.every_s / round_s))
+        patience = MAX_MISSED_POLLS * interval + math.ceil((one.timeout_s or 0.0) / round_s)
+        out.append(QueryState(one, patience, always_dated=one.every_s > round_s or one.timeout_s is not None))
+    return out
+
+
+def incomplete_reason(said: Sequence[QueryState]) -> str:
+    """Return why a node's facts are incomplete; a failure of its first query takes precedence."""
+    first = said[0]
+    if first.answers is not True or first.why:
+        return first.why
+    for one in said[1:]:
+        if one.why and not one.question.on_demand:
+            return one.why if one.answers else f"query {one.question.observer.name} failed: {one.why}"
+    return ""
+
+
+def _by_precedence(said: Sequence[QueryState]) -> list[QueryState]:
+    return sorted(said, key=lambda one: (one.question.ask.is_derived, one.question.about is not None))
+
+
+def event_times(said: Sequence[QueryState]) -> dict[str, float]:
+    """Return when the facts that may be older than the sample were observed.
+
+    A derived fact is as old as its oldest input, including an input that a response lacked.
+    """
+    times: dict[str, float] = {}
+    lacking: dict[str, float] = {}
+    for one in _by_precedence(said):
+        if one.question.ask.is_derived:
+            known = lacking | times
+            for name in one.facts:
+                inputs = inputs_of(one.question.ask.facts[name], known)
+                times.setdefault(name, min((known[fact] for fact in inputs), default=math.inf))
+        else:
+            at = one.sent if one.dated else math.inf
+            times = dict.fromkeys(one.facts, at) | times
+            lacking = dict.fromkeys(one.question.observer.facts, at) | lacking
+    return {name: at for name, at in times.items() if at < math.inf}
+
+
+def _derived(query: QueryState, facts: Mapping[str, Any], said: Sequence[QueryState]) -> dict[str, Any]:
+    """Derive facts from others. The fact of a failed query is unknown, which is not the same as ``null``."""
+    failed = (one for one in said if one.question.is_polled and one.failed)
+    unknown = {name for one in failed for name in one.question.observer.facts} - facts.keys()
+    found = query.question.observer.reading(json.dumps(facts)).facts
+    return {name: v for name, v in found.items() if not inputs_of(query.question.ask.facts[name], unknown)}
+
+
+def merge_facts(said: Sequence[QueryState]) -> dict[str, Any]:
+    """Merge the facts of all queries; the first query that reports a fact wins.
+
+    Points fetched by height rank below the node's own report of its tip. A point above that tip belongs to an
+    abandoned fork and is dropped.
+    """
+    out: dict[str, Any] = {}
+    for one in _by_precedence(said):
+        if one.question.about is not None and one.facts:
+            # An old block must not stand in for a tip whose own query failed.
+            tips = {
+                f for other in said if other.question.about is None for f in other.question.observer.points
+            }
+            one.facts = {name: value for name, value in one.facts.items() if name not in tips}
+        if one.question.about is not None and one.facts and isinstance(top := out.get("height"), int):
+            one.facts = {
+                name: value
+                for name, value in one.facts.items()
+                if not isinstance(value, list) or value[0] <= top
+            }
+        if one.question.ask.is_derived:
+            one.facts = _derived(one, out, said)
+        for name, value in one.facts.items():
+            out.setdefault(name, value)
+    return out

@@ -1,0 +1,133 @@
+"""One node's entries in the journal's samples: only what changed, with the time it was observed. Pure."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+from runner.engine.observe.node_chain import NodeChain
+from runner.engine.observe.node_facts import QueryState, WallOf, event_times, incomplete_reason, merge_facts
+from runner.engine.observe.queries import WatchedFacts
+from runner.records.events.observations import NodeEntry
+
+NO_PROCESS = "no process is running"
+
+
+class NodeRecord:
+    """A node's state as journalled so far."""
+
+    def __init__(self, name: str, queries: Sequence[QueryState], watched: WatchedFacts) -> None:
+        self._name, self.queries = name, queries
+        self._polled = [one for one in queries if one.question.is_polled]
+        followed = {
+            fact
+            for one in self._polled
+            for fact in one.question.observer.points
+            if one.question.about is not None or fact == "finalized" or fact in watched.facts
+        }
+        self.chains = {f: NodeChain(f, self._polled, watched) for f in sorted(followed)}
+        self.facts: dict[str, Any] = {}
+        self.hashes: dict[str, dict[int, str]] = {}
+        """Fact → height → the hash last written in ``points``."""
+        self.restarted_at = math.inf
+        """When the node restarted, until the first sample after that."""
+        self._status: tuple[bool | None, str] | None = None
+        self._observed: dict[str, float] = {}
+        self._repeat_facts = False
+
+    @property
+    def why(self) -> str:
+        """Why the node does not report all its facts; empty if it does."""
+        return self._status[1] if self._status else ""
+
+    def entry(
+        self, sample: Mapping[str, Any], t: float, wall_of: WallOf, alive: bool | None, *, key: bool
+    ) -> NodeEntry:
+        """Return the node's entry for the sample at ``t``. A ``key`` frame repeats what is unchanged."""
+        polled = self._polled
+        restarted_at = self._restart() if self.restarted_at <= t else None
+        changes = [one.update(sample, t, wall_of) for one in polled]
+        if restarted_at is not None:
+            for one in polled:
+                one.discard(before=restarted_at)
+        if len(polled) < len(self.queries):
+            self._expire_logs(alive, (sample.get("born") or {}).get(self._name))
+        elif polled and not (key or restarted_at is not None or any(changes)):
+            return self._confirmed(t)
+        if not (polled[0].heard if polled else alive is not None):
+            return {}
+        status = (
+            (polled[0].answers, incomplete_reason(polled)) if polled else (alive, "" if alive else NO_PROCESS)
+        )
+        return self._changes(status, t, key) | self._confirmed(t)
+
+    def _changes(self, status: tuple[bool | None, str], t: float, key: bool) -> NodeEntry:
+        (answers, why), facts = status, merge_facts(self.queries)
+        for chain in self.chains.values():
+            chain.update(facts if answers else {}, t)
+        entry: NodeEntry = {}
+        if key or status != self._status:
+            entry["answers"] = answers
+            if why:
+                entry["why"] = why
+        self._status = status
+        if answers and (changed := self._changed_facts(facts, key)):
+            entry["facts"] = changed
+        if answers and (observed := self._changed_times(key)):
+            entry["observed"] = observed
+        if points := self._new_points():
+            entry["points"] = points
+        return entry
+
+    def _restart(self) -> float:
+        """Report everything again, because the judge forgets the past of a wiped node."""
+        at, self.restarted_at = self.restarted_at, math.inf
+        self.hashes, self._repeat_facts = {}, True
+        for one in self._polled:
+            one.read_again()
+        for chain in self.chains.values():
+            chain.anchor("(restart)", at)
+            chain.restarted(at)
+        return at
+
+    def _expire_logs(self, alive: bool | None, born: float | None) -> None:
+        for one in self.queries:
+            if one.question.ask.log is not None and (not alive or born):
+                one.forget(before=born or math.inf)
+
+    def _changed_facts(self, facts: dict[str, Any], key: bool) -> dict[str, Any]:
+        """Return the facts that changed; None for one that is no longer reported."""
+        known, self.facts = self.facts, facts
+        everything, self._repeat_facts = key or self._repeat_facts, False
+        changed = {name: value for name, value in facts.items() if everything or known.get(name) != value}
+        for name, hashes in self.hashes.items():
+            if isinstance(tip := changed.get(name), list) and hashes.get(tip[0], tip[1]) != tip[1]:
+                del hashes[tip[0]]  # the old hash is news again if it comes back
+        return changed | dict.fromkeys(known.keys() - facts.keys())
+
+    def _changed_times(self, key: bool) -> dict[str, float | None]:
+        """Return the event times that changed; None for a fact that is observed at every sample again."""
+        known = self._observed
+        if not known and not any(one.dated for one in self._polled):
+            return {}
+        times = self._observed = event_times(self.queries)
+        changed = {name: at for name, at in times.items() if key or known.get(name) != at}
+        return {**changed, **{name: None for name in known if name not in times}}
+
+    def _new_points(self) -> dict[str, list[Any]]:
+        out: dict[str, list[Any]] = {}
+        for one in self._polled:
+            for fact, points in one.fresh.items():
+                hashes = self.hashes.setdefault(fact, {})
+                if new := [p for p in points if hashes.get(p[0]) != p[1]]:
+                    hashes.update(new)
+                    out.setdefault(fact, []).extend(new)
+        return out
+
+    def _confirmed(self, t: float) -> NodeEntry:
+        found = {}
+        for fact, chain in self.chains.items():
+            if chain.awaits_reread(t) and (points := chain.confirmed(t)):
+                found[fact] = [[*point] for point in points]
+        return {"confirmed": found} if found else {}

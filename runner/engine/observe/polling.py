@@ -1,0 +1,220 @@
+"""Implements a scenario's ``observe``: configures the monitor processes and consumes their samples.
+
+``queries`` builds the queries, and ``sampler`` converts the responses.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterable, Mapping
+from functools import partial
+from pathlib import Path
+from typing import Any
+
+from runner.engine.credentials import CredentialUnavailable, Substitute, missing_variables
+from runner.engine.observe import queries
+from runner.engine.observe.chain_audit import Fetch, audit
+from runner.engine.observe.height_schedule import HeightSchedule
+from runner.engine.observe.queries import WatchedFacts
+from runner.engine.observe.sampler import Sampler
+from runner.judge.expressions import expressions, leaves
+from runner.networks import command_variables
+from runner.networks.agents.fleet import Fleet
+from runner.networks.agents.link import LinkError
+from runner.networks.base import Driver, NetworkError, group_of
+from runner.predicates.node_bounds import DEPTHS
+from runner.predicates.prefix_intact import PrefixIntact
+from runner.records.events.observations import NodeAudit, SampleEvent
+from runner.records.events.union import typed
+from runner.scenario.model import Named, Scenario
+
+AUTH_FAILURES = ("status 401", "status 403")
+"""Responses that suggest that a node's credentials have changed."""
+HEIGHTS_TIMEOUT_S = 0.5
+"""Timeout of a ``heights`` request, kept short so that it cannot delay faults."""
+PATTERN_PREFIX = "observe: "
+"""ID prefix that distinguishes observers' log patterns from those of predicates."""
+
+
+class Observation:
+    """Polls the nodes through the monitor processes and keeps their last known state."""
+
+    def __init__(self, scenario: Scenario, names: tuple[str, ...]) -> None:
+        self._scenario, self._names = scenario, names
+        self._folder = Path(scenario.folder)
+        self._asked = queries.build_queries(scenario, names)
+        self._round_s = queries.sampling_interval_s(self._asked)
+        self._sampler = Sampler(names, self._asked)
+        self._schedule = HeightSchedule(self._sampler.records)
+        self._sampled = 0.0
+        self._watched = _watched(scenario)
+        self._planned: dict[str, float] = {}
+        """Fault → its start."""
+        self._starts: dict[str, float] = {}
+        self._ends: dict[str, float] = {}
+        """The starts and ends that no sample has passed yet."""
+        self._begun = False
+        every = [one for of in self._asked.values() for one in of]
+        self._sent: list[dict[str, Any]] = []
+        self._unset: dict[str, str] = {}
+        """Query key → why its credentials are unavailable."""
+        self._refused = False
+        self.patterns = {
+            PATTERN_PREFIX + one.ask.log: one.ask.log for one in every if one.ask.log is not None
+        }
+        """The observers' log patterns by ID."""
+
+    def check(self) -> list[str]:
+        """Return a problem for each unset environment variable that the queries need."""
+        return missing_variables(one.ask for of in self._asked.values() for one in of)
+
+    def begin(self, driver: Driver, *, swept: bool) -> None:
+        """Start observing, or restart after nodes have moved. Raises LinkError, NetworkError."""
+        if not self._begun:
+            self._substitute_variables(driver)
+        self._sent = self._entries(driver)
+        driver.link.request(
+            "observe",
+            eye=True,
+            every=self._round_s,
+            fetch=self._sent,
+            sockets=True,
+            sweep=swept,
+            processes=True,
+        )
+
+    def _substitute_variables(self, driver: Driver) -> None:
+        """Rebuild the queries with each node's variables substituted in its fact paths."""
+        try:
+            self._asked = queries.build_queries(
+                self._scenario, self._names, node_substitutions(driver), self._watched
+            )
+        except command_variables.UnknownVariable as error:
+            raise NetworkError(f"'observe': {error}") from None
+        self._sampler, self._begun = Sampler(self._names, self._asked, self._watched), True
+        self._schedule = HeightSchedule(self._sampler.records)
+
+    def _entries(self, driver: Driver) -> list[dict[str, Any]]:
+        """Return all ``fetch`` entries, with current credentials where available."""
+        out = []
+        self._unset = {}
+        putters = node_substitutions(driver)
+        for node in driver.nodes:
+            put = putters[node.name]
+            for one in (one for one in self._asked[node.name] if one.is_polled):
+                try:
+                    made = queries.fetch_entry(one, self._round_s, self._folder, node.address, put)
+                except CredentialUnavailable as why:
+                    made = queries.entry_without_credentials(one, self._round_s, node.address, put)
+                    self._unset[one.key] = str(why)
+                except command_variables.UnknownVariable as error:
+                    raise NetworkError(f"'observe': {error}") from None
+                out.append(made)
+        return out
+
+    def convert_sample(
+        self,
+        sample: Mapping[str, Any],
+        t: float,
+        link: Fleet,
+        reach: Mapping[str, Any] | None,
+        runs: Mapping[str, bool],
+    ) -> SampleEvent:
+        """Convert a monitor process's sample to the fields of a journal event."""
+        self._sampled = t
+        self._pass_faults(t)
+        answers = sample.get("answers", {})
+        refused = {key: why for key, why in answers.items() if str(why).startswith(AUTH_FAILURES)}
+        self._refused = bool(refused)
+        told = {key: f"{why}: {self._unset[key]}" for key, why in refused.items() if key in self._unset}
+        return self._sampler.convert({**sample, "answers": {**answers, **told}}, t, link.wall, reach, runs)
+
+    def follow(self, record: Mapping[str, Any]) -> None:
+        """Take a journal event, to learn when faults start and end and when nodes restart."""
+        event = typed(record)
+        if event["event"] == "run" and event.get("led"):  # an experiment states its expectations later
+            self._watched = WatchedFacts(self._watched.prefixes | {"finalized"}, frozenset({"head"}))
+        elif event["event"] in ("steady", "anew"):
+            self._starts["(steady state)"] = event["t"]
+        elif event["event"] == "step":
+            name = event["trial"]
+            if self._planned.get(name) != event["start"]:
+                self._planned[name] = self._starts[name] = event["start"]
+            self._ends[name] = math.inf if event["end"] is None else event["end"]
+        elif event["event"] == "started" and event.get("why") != "first":
+            self._sampler.restarted(event["node"], event["t"])
+
+    def _pass_faults(self, t: float) -> None:
+        """Set the anchors of faults that started before ``t``; schedule checks for those that ended."""
+        started, ended = _pop_before(self._starts, t), _pop_before(self._ends, t)
+        for record in self._sampler.records.values() if started or ended else ():
+            for chain in record.chains.values():
+                for name, at in started.items():
+                    chain.anchor(name, at)
+                for name, at in ended.items():
+                    chain.anchors.fault_ended(name, at)
+
+    def audit(self, nodes: Iterable[str], fetch: Fetch) -> dict[str, dict[str, NodeAudit]]:
+        """Read blocks again from the running ``nodes``; return fact → the nodes of its ``audit`` event."""
+        records = {node: self._sampler.records[node] for node in nodes}
+        return audit(records, {request["key"]: request for request in self._sent}, fetch)
+
+    def add_log_line(self, event: Mapping[str, Any], link: Fleet) -> bool:
+        """Consume a log line if it matched an observer's pattern; return whether it did."""
+        if event["pattern"] not in self.patterns:
+            return False
+        self._sampler.add_log_line(
+            event["node"], self.patterns[event["pattern"]], event["text"], event["at"], link.wall
+        )
+        return True
+
+    def update_queries(self, driver: Driver, *, swept: bool) -> None:
+        """Request the next heights, and resend all queries if credentials have changed.
+
+        Raises LinkError, NetworkError.
+        """
+        if self._refused and self._entries(driver) != self._sent:
+            self.begin(driver, swept=swept)
+        wanted = self._schedule.choose(self._sampled)
+        if not wanted:
+            return
+        try:
+            driver.link.request("heights", eye=True, of=wanted, within_s=HEIGHTS_TIMEOUT_S)
+        except LinkError as error:
+            if error.kind != "late":  # a busy monitor process still handles the request later
+                raise
+
+
+def _pop_before(times: dict[str, float], t: float) -> dict[str, float]:
+    return {name: times.pop(name) for name in [name for name, at in times.items() if at < t]}
+
+
+def _watched(scenario: Scenario) -> WatchedFacts:
+    """Return the facts whose blocks the scenario's expectations need read again."""
+    used = [leaf for that in expressions(scenario) for leaf in leaves(that)]
+    predicates = [leaf.predicate for leaf in used if isinstance(leaf, Named)]
+    bounds = [leaf.bound for leaf in used if not isinstance(leaf, Named)]
+    return WatchedFacts(
+        prefixes=frozenset(one.fact for one in predicates if isinstance(one, PrefixIntact)),
+        reorgs=frozenset("head" for bound in bounds if bound.fact in DEPTHS),
+    )
+
+
+def node_substitutions(driver: Driver, kept: Iterable[str] = ("height",)) -> dict[str, Substitute]:
+    """Return each node's variable substitution function; variables in ``kept`` are left intact."""
+    data_of: Any = getattr(driver, "data_of", lambda name: None)
+    saved_of: Any = getattr(driver, "saved", lambda name: {})  # only drivers that support set-up
+    everyone = {
+        node.name: command_variables.node_variables(
+            node,
+            run="",
+            data=str(data_of(node.name) or ""),
+            ports=group_of(driver.network, node.name).ports,
+            saved={**{name: f"${name}" for name in kept}, **saved_of(node.name)},
+        )
+        for node in driver.nodes
+    }
+    return {
+        name: partial(command_variables.substitute, values=own, others=everyone)
+        for name, own in everyone.items()
+    }

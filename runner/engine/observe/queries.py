@@ -1,0 +1,218 @@
+"""Builds the queries for nodes' facts, with endpoints and intervals, for the monitor process.
+
+Credentials come from ``credentials``, and the heights of block queries from ``heights``.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, replace
+from pathlib import Path
+from typing import Any
+
+from runner.engine.credentials import Substitute, headers_of, resolve_credential
+from runner.networks.description import Group
+from runner.observers import commands, http_json, logs
+from runner.observers.facts import derived_observer
+from runner.observers.json_path import QUERIED_HEIGHT
+from runner.observers.observer import Observer, catalogue
+from runner.observers.prometheus import prometheus
+from runner.scenario.model import Observe, Scenario
+from runner.scenario.observe import DEVNET, queries_of
+from runner.scenario.observe_fields import MAX_TIMEOUT_S, MIN_TIMEOUT_S
+
+DEFAULT_EVERY_S = 0.5
+DEFAULT_PORT = "status"
+"""The port name that Python observers use if the scenario specifies none."""
+HEX = "0x" + QUERIED_HEIGHT
+COMMAND_TIMEOUT_S = 3.0
+"""Default timeout of observer commands. They are slow on a busy host, which is not the node's fault."""
+
+
+@dataclass(frozen=True)
+class NodeQuery:
+    """One observer's query to one node, polled every ``every_s``. ``key`` is its ID in the monitor."""
+
+    key: str
+    node: str
+    observer: Observer
+    every_s: float = DEFAULT_EVERY_S
+    ask: Observe = DEVNET
+    about: str | None = None
+    """The point fact that is queried by height; None for other queries."""
+    hexadecimal: bool = False
+    """Whether the height is sent in hexadecimal."""
+    timeout_s: float | None = None
+    """The ``timeout`` that the scenario sets, if any."""
+    on_demand: bool = False
+    """Whether this query by height only reads known blocks again."""
+
+    @property
+    def is_polled(self) -> bool:
+        """Whether the query polls the node, rather than reading its log or deriving facts."""
+        return self.ask.log is None and not self.ask.is_derived
+
+    def height(self, height: int) -> int | str:
+        """Format a height for this query."""
+        return f"{height:x}" if self.hexadecimal else height
+
+
+@dataclass(frozen=True)
+class WatchedFacts:
+    """The point facts whose blocks must be read again and again, to check ``prefixes`` or find ``reorgs``."""
+
+    prefixes: frozenset[str] = frozenset()
+    reorgs: frozenset[str] = frozenset()
+
+    @property
+    def facts(self) -> frozenset[str]:
+        """The facts of both kinds."""
+        return self.prefixes | self.reorgs
+
+
+UNWATCHED = WatchedFacts()
+Queries = Mapping[str, Sequence[NodeQuery]]
+"""Node → its queries. The first determines whether the node counts as responding."""
+
+
+def build_queries(
+    scenario: Scenario,
+    names: Sequence[str],
+    put_of: Mapping[str, Substitute] | None = None,
+    watched: WatchedFacts = UNWATCHED,
+) -> dict[str, tuple[NodeQuery, ...]]:
+    """Return each node's queries; none for a node that is observed only through the kernel.
+
+    ``put_of`` substitutes a node's variables in its fact paths, once they are known.
+    """
+    groups = {member: group for group in scenario.network.groups for member in group.members}
+    of_group: dict[str, list[NodeQuery]] = {}
+    out = {}
+    for name in names:
+        group = groups[name]
+        asks = queries_of(scenario.network, group)
+        if put_of is not None and any("$" in str(ask.facts) for ask in asks):
+            asks = tuple(replace(ask, facts=map_strings(ask.facts, put_of[name])) for ask in asks)
+            asked = _group_queries(asks, group, scenario.network.units, watched)
+        elif group.name in of_group:
+            asked = of_group[group.name]
+        else:
+            asked = of_group[group.name] = _group_queries(asks, group, scenario.network.units, watched)
+        out[name] = tuple(
+            replace(one, key=f"{name}/{index}" if index else name, node=name)
+            for index, one in enumerate(asked)
+        )
+    return out
+
+
+def _group_queries(
+    asks: Sequence[Observe], group: Group, units: Mapping[str, float], watched: WatchedFacts
+) -> list[NodeQuery]:
+    """Build the queries for the nodes of a group."""
+    out = []
+    for ask in asks:
+        observer = observer_of(ask, group)
+        every = ask.every.seconds(units) if ask.every else DEFAULT_EVERY_S
+        timeout_s = (
+            min(max(ask.timeout.seconds(units), MIN_TIMEOUT_S), MAX_TIMEOUT_S) if ask.timeout else None
+        )
+        out.append(NodeQuery("", "", observer, every, ask, *_height_fact(ask, observer), timeout_s))
+        for lookup in observer.by_height:
+            if (fact := lookup.facts[0]) == "finalized" or fact in watched.facts:
+                out.append(
+                    replace(out[-1], observer=replace(lookup, port=observer.port), about=fact, on_demand=True)
+                )
+    # A query has one request in flight, so watched facts get a second one: comparisons need the first.
+    polled = [one for one in out if one.about is not None and not one.on_demand]
+    return out + [replace(one, on_demand=True) for one in polled if one.observer.points & watched.facts]
+
+
+def _height_fact(ask: Observe, observer: Observer) -> tuple[str | None, bool]:
+    """Return the point fact that a query fetches by height, and whether the height is hexadecimal."""
+    request = json.dumps([observer.path, dict(observer.request)], default=str)
+    if QUERIED_HEIGHT not in request:
+        return None, False
+    return next((fact for fact in ask.facts if fact in observer.points), None), HEX in request
+
+
+def sampling_interval_s(asked: Queries) -> float:
+    """Return the sampling interval in seconds: the shortest interval of any query."""
+    return min((one.every_s for of in asked.values() for one in of), default=DEFAULT_EVERY_S)
+
+
+def fetch_entry(
+    question: NodeQuery, round_s: float, folder: Path, address: str, put: Substitute
+) -> dict[str, Any]:
+    """Build a ``fetch`` entry for an ``observe`` request with the sampling interval ``round_s``.
+
+    ``put`` substitutes the node's variables. Raises ``credentials.CredentialUnavailable``.
+    """
+    ask, out = question.ask, entry_without_credentials(question, round_s, address, put)
+    if ask.command:
+        env = {name: resolve_credential(value, folder, put) for name, value in ask.env.items()}
+        return {**out, "env": env, "cwd": str(folder)}
+    headers = headers_of(ask, folder, put)
+    return {**out, "headers": headers} if headers else out
+
+
+def entry_without_credentials(
+    question: NodeQuery, round_s: float, address: str, put: Substitute
+) -> dict[str, Any]:
+    """Build a ``fetch`` entry without credentials."""
+    ask, observer = question.ask, question.observer
+    out = {"key": question.key, "node": question.node, **map_strings(observer.request, put)}
+    if ask.command:
+        out["timeout"] = COMMAND_TIMEOUT_S
+    else:
+        out |= {"port": observer.port, "path": put(observer.path)}
+        if ask.at_address and address:
+            out["host"] = address
+    if question.timeout_s is not None:
+        out["timeout"] = question.timeout_s
+    if question.every_s > round_s:
+        out["every"] = question.every_s
+    return out
+
+
+def at_height(request: Mapping[str, Any], height: int | str) -> dict[str, Any]:
+    """Return a request with ``$height`` filled in. On its own, ``$height`` becomes a number."""
+
+    def put(text: str) -> int | str:
+        return height if text == QUERIED_HEIGHT else text.replace(QUERIED_HEIGHT, str(height))
+
+    return {k: map_strings(v, put) if k in ("path", "post", "command") else v for k, v in request.items()}
+
+
+def map_strings(value: Any, put: Callable[[str], Any]) -> Any:
+    """Apply ``put`` to every string value in a nested structure."""
+    if isinstance(value, str):
+        return put(value)
+    if isinstance(value, Mapping):
+        return {key: map_strings(one, put) for key, one in value.items()}
+    return [map_strings(one, put) for one in value] if isinstance(value, list | tuple) else value
+
+
+def observer_of(ask: Observe, group: Group) -> Observer:
+    """Create the observer for a query to a group's nodes."""
+    port = _port(ask, group)
+    if ask.use is not None:
+        program = catalogue()[ask.use]
+        return replace(program, port=port or program.port)
+    if ask.log is not None:
+        return logs.log(ask.log)
+    if ask.is_derived:
+        return derived_observer(ask.facts)
+    if ask.command:
+        return commands.command(ask.command[0], ask.facts, {"command": ask.command})
+    if ask.prometheus is not None:
+        return prometheus(ask.prometheus, port or 80, ask.facts)
+    if ask.rpc is not None:
+        return http_json.rpc(ask.rpc, ask.params, port or 80, ask.facts, path=ask.http or "/")
+    return http_json.http(ask.http or "/", port or 80, ask.facts, {"post": ask.sent[0]} if ask.sent else {})
+
+
+def _port(ask: Observe, group: Group) -> int | None:
+    """Return the port to query: the group's port of that name, otherwise the query's own."""
+    asked = next(iter(ask.ports), DEFAULT_PORT)
+    return group.ports.get(asked) or ask.ports.get(asked)

@@ -1,0 +1,188 @@
+"""Monitors reachability: selects node pairs for heartbeats and schedules all-pairs scans.
+
+The selection is seeded, so a replay watches the same pairs.
+"""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Collection, Iterable, Mapping
+from contextlib import suppress
+from typing import Any, cast
+
+from faults.conditions.ports import PortCut
+from faults.model import NetworkModel
+from runner.engine.clock import RunClock
+from runner.engine.observe.fault_measurements import Measurements
+from runner.judge.claims.link_sampling import link_tolerances
+from runner.judge.claims.measurement import SETTLE_S, Probe
+from runner.networks.agents.fleet import Fleet
+from runner.networks.agents.link import LinkError
+from runner.networks.agents.routing import group_into_blocks
+from runner.plan.changes import changes
+from runner.plan.membership import healthy_model
+from runner.plan.model import Plan, PlannedChange
+from runner.records.events.base import FromHost
+from runner.records.events.writing import Write
+
+PAIRS_PER_LINK = 2
+MAX_PAIRS = 160
+ALL_PAIRS_LIMIT = 56
+"""Up to this many ordered pairs, all of them are watched."""
+MAX_SCANNED_NODES = 16
+"""A single-host network up to this size gets an all-pairs scan with every sample."""
+
+Pair = tuple[str, str]
+
+
+def watched_pairs(models: Iterable[NetworkModel], names: tuple[str, ...], seed: int) -> list[Pair]:
+    """Choose two node pairs per ordered pair of groups in each model, or fewer above ``MAX_PAIRS``."""
+    if len(names) * (len(names) - 1) <= ALL_PAIRS_LIMIT:
+        return [(a, b) for a in names for b in names if a != b]
+    for each in (PAIRS_PER_LINK, 1):
+        pairs = _pairs(models, names, seed, each)
+        if len(pairs) <= MAX_PAIRS:
+            return pairs
+    return random.Random(seed).sample(pairs, MAX_PAIRS)
+
+
+def _pairs(models: Iterable[NetworkModel], names: tuple[str, ...], seed: int, each: int) -> list[Pair]:
+    order = {n: i for i, n in enumerate(names)}
+    out: dict[Pair, None] = {}
+    for model in models:
+        blocks = [sorted(b, key=order.__getitem__) for b in model.blocks()]
+        for sources in blocks:
+            for targets in blocks:
+                rng = random.Random(f"{seed} {sources} {targets}")
+                found = sum(1 for a, b in out if a in set(sources) and b in set(targets))
+                tries = 0
+                while found < min(each, len(sources) * len(targets)) and tries < 20:
+                    tries += 1
+                    pair = (rng.choice(sources), rng.choice(targets))
+                    if pair[0] != pair[1] and pair not in out:
+                        out[pair] = None
+                        found += 1
+    return list(out)
+
+
+def infer_reachability(model: NetworkModel, beats: Mapping[Pair, bool]) -> dict[str, Any] | None:
+    """Infer reachability between the model's node groups from the watched pairs.
+
+    Return None if a pair of groups, or a group's interior, has no watched pair or conflicting results. If all
+    pairs are watched, no inference is needed.
+    """
+    if len(beats) == len(model.nodes) * (len(model.nodes) - 1):
+        return group_into_blocks({pair for pair, passes in beats.items() if not passes}, model.nodes)
+    blocks = model.blocks()
+    of = {n: i for i, b in enumerate(blocks) for n in b}
+    through: dict[tuple[int, int], set[bool]] = {}
+    for (a, b), passes in beats.items():
+        through.setdefault((of[a], of[b]), set()).add(passes)
+    order = {n: i for i, n in enumerate(model.nodes)}
+    named = [sorted(b, key=order.__getitem__) for b in blocks]
+    size = range(len(blocks))
+    wanted = [(i, j) for i in size for j in size if i != j or len(blocks[i]) > 1]
+    if any(len(through.get(pair, ())) != 1 for pair in wanted):
+        return None
+    return {"blocks": named, "cut": sorted([i, j] for (i, j), passes in through.items() if passes == {False})}
+
+
+class ReachabilityMonitor:
+    """Monitors reachability with heartbeats and scans, and drives the run's other measurements."""
+
+    def __init__(self, link: Fleet, clock: RunClock, names: tuple[str, ...], seed: int, write: Write) -> None:
+        self._link, self._clock, self._names, self._seed, self._write = link, clock, names, seed, write
+        self._measurements = Measurements(link, clock, names, seed, write)
+        self._watched: list[Pair] = []
+        self._probed: list[Probe] = []
+        self._patience: dict[str, Any] | None = None
+        self._model = NetworkModel(names)
+        self._silent: list[Pair | Probe] = []
+        self.beats: dict[Pair, bool] = {}
+        self.changed_at = float("-inf")
+        """When a heartbeat last changed state, on the runner's CLOCK_MONOTONIC."""
+
+    @property
+    def scans_every_sample(self) -> bool:
+        """Whether every sample includes a reachability scan; otherwise heartbeats are used."""
+        return len(self._names) <= MAX_SCANNED_NODES and not self._link.several
+
+    def watch(self, plan: Plan, *, anew: bool = False) -> None:
+        """Configure heartbeats for all planned faults, keeping the pairs already watched.
+
+        ``anew`` resends an unchanged configuration, because nodes have moved.
+        """
+        models = [c.model for c in changes(plan)]
+        pairs = watched_pairs(models or [NetworkModel(self._names)], self._names, self._seed)
+        coming = self._measurements.probes(plan, models)
+        probes = [*self._probed, *(p for p in coming if p not in self._probed)]
+        pairs += [(a, b) for a, b, _ in probes if (a, b) not in pairs]
+        self._measurements.schedule_baselines(plan)
+        slow = link_tolerances([healthy_model(plan, 0.0), *models], self._names)
+        same = set(pairs) <= set(self._watched) and (probes, slow) == (self._probed, self._patience)
+        if same and not anew:
+            return
+        wanted = [*self._watched, *(p for p in pairs if p not in set(self._watched))]
+        asked = [list(p) for p in wanted]
+        ports: dict[str, Any] = {"ports": [list(p) for p in probes]} if probes else {}
+        self._link.request("watch", eye=True, pairs=asked, hz=20, patience=slow, within_s=20, **ports)
+        self._watched, self._probed, self._patience = wanted, probes, slow
+        self._expect_silence(resend=anew)
+
+    def _expect_silence(self, *, resend: bool = False) -> None:
+        """Send the agents the heartbeats that are cut now.
+
+        If a link is lossy at any time in the plan, only a long run of lost heartbeats is reported. A shorter
+        cut of that link would otherwise look as if packets had passed.
+        """
+        if self._patience is None:
+            return
+        model = self._model
+        cut: list[Pair | Probe] = [pair for pair in self._watched if model.is_cut(*pair)]
+        for a, b, port in self._probed:
+            if (closed := model.on_link(a, b, PortCut)) and port in closed.ports:
+                cut.append((a, b, port))
+        if resend or cut != self._silent:
+            with suppress(LinkError):  # the cut then stays unverified
+                self._link.request("silence", eye=True, cut=cut, within_s=2)
+                self._silent = cut
+
+    def forget(self, trials: Collection[str]) -> None:
+        """Discard these trials' state, so that trials that reuse their names are measured again."""
+        self._measurements.forget(trials)
+
+    def on_heartbeat(self, event: Mapping[str, Any]) -> None:
+        """Record and journal a change in a heartbeat's state."""
+        pair = (event["pair"][0], event["pair"][1])
+        self.beats[pair] = event["through"]
+        self.changed_at = max(self.changed_at, event["since"])
+        since = self._clock.from_monotonic(event["since"])
+        told = cast("FromHost", {k: event[k] for k in ("host", "raw") if k in event})
+        self._write("beat", pair=list(pair), through=event["through"], since=since, **told)
+
+    def on_change(self, change: PlannedChange, plan: Plan, until_s: float | None) -> None:
+        """Schedule the measurements between this change and the next one, at ``until_s``."""
+        self._measurements.on_change(change, plan, until_s)
+        self._model = change.model
+        self._expect_silence()
+        now = self._clock.timeline()
+        if not self.scans_every_sample and (until_s is None or until_s - now > 2.0):
+            self._measurements.look(now + SETTLE_S, self.scan)
+
+    def run_due(self) -> None:
+        """Run the measurements that are due."""
+        self._measurements.run_due()
+
+    def end(self) -> None:
+        """Enter the final phase; measurements of the last heal continue while ``busy`` is true."""
+        self._measurements.end()
+
+    @property
+    def busy(self) -> bool:
+        """Whether something is still being measured."""
+        return self._measurements.busy
+
+    def scan(self) -> None:
+        """Probe every ordered pair once."""
+        swept = self._link.request("sweep", eye=True, within_s=30)
+        self._write("sweep", reach=swept["reach"], at=self._clock.from_monotonic(swept["at"]))

@@ -1,0 +1,142 @@
+"""Converts monitor samples to delta-encoded journal samples: bodies to facts, sockets to an overlay.
+
+The overlay contains the connections whose endpoints can reach each other, according to the reachability scan
+or the heartbeats. Without either, a connection counts if it had a TCP ACK within ``FRESH_MS``.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Mapping
+from typing import Any
+
+from runner.engine.observe.node_facts import WallOf, initial_states
+from runner.engine.observe.node_record import NodeRecord
+from runner.engine.observe.queries import UNWATCHED, Queries, WatchedFacts, sampling_interval_s
+from runner.networks.agents.heartbeats import KNOWN_AFTER_S
+from runner.records.events.observations import SampleEvent
+
+FRESH_MS = 3000
+KEY_FRAME_S = 60.0
+SAME_START_S = 0.1
+SCAN_AGE_S = 0.05
+"""A reachability scan that precedes its sample by more than this gets its own timestamp."""
+
+Edges = list[list[str]]
+
+
+class Sampler:
+    """Keeps the last known state of every node and of the connection graph."""
+
+    def __init__(self, names: tuple[str, ...], asked: Queries, watched: WatchedFacts = UNWATCHED) -> None:
+        interval_s = sampling_interval_s(asked)
+        self.records = {
+            n: NodeRecord(n, initial_states(asked.get(n, ()), interval_s), watched) for n in names
+        }
+        self._graph: dict[str, Edges] | None = None
+        self._raw_sockets: Mapping[str, Any] | None = None
+        self._reach: Mapping[str, Any] | None = None
+        self._processes: dict[str, str] = {}
+        self._born: dict[str, float | None] = {}
+        self._restarts: dict[str, float] = {}
+        self._key_at = float("-inf")
+        self._count = 0
+
+    def convert(
+        self,
+        sample: Mapping[str, Any],
+        t: float,
+        wall_of: WallOf,
+        reach: Mapping[str, Any] | None,
+        runs: Mapping[str, bool] | None = None,
+    ) -> SampleEvent:
+        """Convert one monitor sample to the fields of a journal event.
+
+        ``wall_of`` gives the true wall-clock time (s) on a node's host. ``reach`` is the reachability from
+        heartbeats; if given, it overrides any scan in the sample. ``runs`` maps nodes to process liveness,
+        which replaces responsiveness for nodes that are not polled.
+        """
+        runs = runs or {}
+        self._count += 1
+        key = t - self._key_at >= KEY_FRAME_S
+        if key:
+            self._key_at = t
+        born = self._process_starts(sample, t)
+        nodes = {}
+        for name, record in self.records.items():
+            entry = record.entry(sample, t, wall_of, runs.get(name), key=key)
+            if entry:
+                nodes[name] = entry
+        out: SampleEvent = {"n": self._count, "key": key, "nodes": nodes}
+        self._add_graphs(out, sample, reach, key)
+        swept = sample.get("swept") if reach is None else sample["at"] - KNOWN_AFTER_S
+        if swept is not None and sample["at"] - swept > SCAN_AGE_S:
+            out["swept"] = round(t - (sample["at"] - swept), 6)
+        changed = sample.get("processes") or {}
+        self._processes.update(changed)
+        if looked := self._processes if key else changed:
+            out["processes"] = dict(looked)
+            out["born"] = dict(self._born if key else born)
+        return out
+
+    def add_log_line(self, node: str, pattern: str, line: str, t: float, wall_of: WallOf) -> None:
+        """Pass a log line to the node's queries that use this pattern."""
+        for one in self.records[node].queries:
+            if one.question.ask.log == pattern:
+                one.add_log_line(line, t, wall_of)
+
+    def restarted(self, node: str, t: float) -> None:
+        """Note a restart. Both the agent and the process table may report the same one."""
+        if node in self.records and t > self._restarts.get(node, -math.inf) + SAME_START_S:
+            self.records[node].restarted_at = self._restarts[node] = t
+
+    def _process_starts(self, sample: Mapping[str, Any], t: float) -> dict[str, float | None]:
+        """Return the changed process start times. They also reveal restarts by a node's own supervisor."""
+        born: dict[str, float | None] = {}
+        for name, at in (sample.get("born") or {}).items():
+            since = born[name] = None if at is None else round(t - (sample["at"] - at), 2)
+            if since is not None and name in self._born:
+                self.restarted(name, since)
+            elif since is not None:
+                self._restarts[name] = since
+        self._born.update(born)
+        return born
+
+    def _add_graphs(
+        self, out: SampleEvent, sample: Mapping[str, Any], beats: Mapping[str, Any] | None, key: bool
+    ) -> None:
+        is_new = key or self._graph is None
+        if sample.get("sockets") is not None:
+            self._raw_sockets, is_new = sample["sockets"], True
+        reach = sample.get("reach") if beats is None else beats
+        if reach is not None and (key or reach != self._reach):
+            out["reach"] = reach
+            self._reach, is_new = reach, True
+        if "unread_s" in sample:  # earlier connections are no evidence; the judge excuses short gaps
+            if key or self._graph is not None:
+                out["graph"] = self._graph = None
+        elif self._raw_sockets is not None and is_new:
+            edges = self._raw_sockets["edges"]
+            passes = _passes(self._reach)
+            graph = {
+                "overlay": [[a, b] for a, b, ack_ms, _ in edges if passes(a, b, ack_ms)],
+                "sockets": [[a, b] for a, b, _, _ in edges],
+            }
+            if key or graph != self._graph:
+                out["graph"] = graph
+                self._graph = graph
+
+
+def _passes(reach: Mapping[str, Any] | None) -> Any:
+    if reach is None:
+        return lambda a, b, ack_ms: ack_ms <= FRESH_MS
+    block = {n: i for i, names in enumerate(reach["blocks"]) for n in names}
+    cut = {(i, j) for i, j in reach["cut"]}
+
+    def passes(a: str, b: str, ack_ms: float) -> bool:
+        i, j = block.get(a), block.get(b)
+        if i is None or j is None:
+            return ack_ms <= FRESH_MS
+        return (i, j) not in cut and (j, i) not in cut
+
+    return passes

@@ -1,0 +1,210 @@
+"""Translates a scenario's workloads into agent requests for sending and read-back.
+
+``loads`` decides when to send them.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, field
+from math import ceil
+from pathlib import Path
+from typing import Any
+
+from faults.agent.workload.keys import DOLLAR, MAX_FANOUT
+from faults.fault import NodeInfo
+from runner.engine.credentials import CredentialUnavailable, Substitute, headers_of, resolve_credential
+from runner.engine.observe import queries
+from runner.engine.observe.polling import node_substitutions
+from runner.networks.base import Driver, NetworkError, group_of
+from runner.records.events.workloads import WorkloadEvent
+from runner.workload.config import REQUEST_VARIABLES, RequestTemplate, Workload
+
+PAIR_EVERY_S = 0.5
+"""Each writer-reader pair is read this often, as far as the rate and ``MAX_FANOUT`` allow."""
+RELAY_S = 1.0
+"""The interval at which agents report acknowledgements, which the runner relays to other hosts."""
+
+
+@dataclass
+class RunningWorkload:
+    """A running workload: one stream per node in ``senders``, read back at ``readers``.
+
+    ``at`` is the run-clock time of the first request. Request i of stream k is due ``k / rate + i * every``
+    later.
+    """
+
+    load: Workload
+    prefix: str
+    at: float
+    timeout: float
+    senders: tuple[str, ...]
+    readers: tuple[str, ...]
+    ids: list[str] = field(default_factory=list)
+    """The workload's IDs at the agents: its name, plus one ID per hand-over."""
+    acked: dict[str, list[str]] = field(default_factory=dict)
+    """Node → the numbers that it acknowledged, as ranges."""
+    headers: dict[str, Any] = field(default_factory=dict)
+    """Node → the HTTP headers in use."""
+    read_at: tuple[str, ...] = ()
+    """The nodes that ``read`` goes to."""
+    several_hosts: bool = False
+
+    @property
+    def nodes(self) -> tuple[str, ...]:
+        """All nodes that get requests."""
+        return tuple(dict.fromkeys((*self.senders, *self.readers, *self.read_at)))
+
+    @property
+    def fanout(self) -> int:
+        """The number of nodes at which each write is read."""
+        return max(1, min(MAX_FANOUT, ceil(len(self.read_at) * self.every / PAIR_EVERY_S)))
+
+    @property
+    def every(self) -> float:
+        """Seconds between two requests to a node."""
+        return len(self.senders) / self.load.rate_hz
+
+    def phase(self, node: str) -> float:
+        """Return the offset of a node's stream from the first stream, in seconds."""
+        return round(self.senders.index(node) / self.load.rate_hz, 9)
+
+    def number(self, node: str, t: float) -> int:
+        """Return the number of the node's first request that is due at or after ``t``."""
+        return max(0, ceil((t - self.at - self.phase(node)) / self.every))
+
+    def journal_fields(self) -> WorkloadEvent:
+        """Return the fields of the ``workload`` event."""
+        find = self.load.find
+        lookups = {"find": find, "read": self.load.read}
+        return {
+            "load": self.load.name,
+            "prefix": self.prefix,
+            "every": self.every,
+            "timeout": self.timeout,
+            "at": self.at,
+            "streams": {name: [k, self.phase(name)] for k, name in enumerate(self.senders)},
+            "readers": list(self.readers),
+            "walks": find is not None and find.by_height,
+            "counts": find is not None and (find.by_height or find.counts),
+            "reads": self.load.read is not None,
+            "about": self.load.about,
+            "audits": True,
+            "values": [name for name, lookup in lookups.items() if lookup and lookup.value],
+            "read_at": list(self.read_at),
+            "fanout": self.fanout,
+            "rotation_s": RELAY_S * ceil(len(self.read_at) / MAX_FANOUT) if self.several_hosts else 0.0,
+        }
+
+
+class WorkloadRequests:
+    """Builds workload requests for a driver's nodes. Relative paths resolve against ``folder``."""
+
+    def __init__(self, driver: Driver, folder: Path) -> None:
+        self._driver, self._folder = driver, folder
+        self._puts = node_substitutions(driver, kept=REQUEST_VARIABLES)
+        self._nodes = {node.name: node for node in driver.nodes}
+
+    def load(
+        self, sending: RunningWorkload, nodes: Iterable[str], start: int, of: Mapping[str, int]
+    ) -> dict[str, Any]:
+        """Return the fields of a ``load`` request for these nodes. Raises NetworkError.
+
+        ``of`` gives each stream's first request number. Blocks are read from height ``start`` even if another
+        host has read them, because detecting duplicates takes the whole chain.
+        """
+        load, nodes = sending.load, set(nodes)
+        senders = [name for name in sending.senders if name in nodes]
+        walks = load.find is not None and load.find.by_height
+        return {
+            "streams": [
+                {
+                    "node": name,
+                    "stream": sending.senders.index(name),
+                    "phase": sending.phase(name),
+                    "number": of.get(name, 0),
+                    **self._build_request(load.send, name),
+                }
+                for name in senders
+            ],
+            "walks": [
+                {**self.read_back_request(load, name), "from": start}
+                for name in (sending.readers if walks else ())
+                if name in nodes
+            ],
+            "finds": [
+                self.read_back_request(load, name) for name in sending.readers if name in nodes and not walks
+            ],
+            "reads": [
+                {"node": name, **self._build_request(load.read, name)}
+                for name in sending.read_at
+                if load.read and name in nodes
+            ],
+            "fanout": sending.fanout,
+            "own_writes": len(sending.read_at) == 1,
+        }
+
+    def headers(self, load: Workload, node: str) -> list[Any]:
+        """Return a node's request headers with its current credentials. Raises NetworkError."""
+        return [
+            self._build_request(one, node).get("headers") for one in (load.send, load.find, load.read) if one
+        ]
+
+    def read_back_request(self, load: Workload, node: str) -> dict[str, Any]:
+        """Return a node's read-back request. Raises NetworkError."""
+        assert load.find is not None
+        out = {"node": node, **self._build_request(load.find, node)}
+        if load.find.by_height:
+            out |= {"behind": load.find.behind, "coded": load.find.coded}
+        if load.find.hash is not None:
+            out["hash"] = {"jsonrpc": "2.0", "id": 1, "method": load.find.hash, "params": ["$height"]}
+            # The agent uses one placeholder for both heights and hashes.
+            out["post"] = json.loads(json.dumps(out["post"]).replace("$hash", "$height"))
+        return out
+
+    def _build_request(self, request: RequestTemplate, name: str) -> dict[str, Any]:
+        try:
+            out = self._transport_fields(request, self._nodes[name], self._puts[name])
+        except (CredentialUnavailable, ValueError) as error:
+            raise NetworkError(f"'workload': {error}") from None
+        if request.value is not None:
+            out["value"] = {
+                "place": list(request.value.place),
+                "text": request.value.text.replace("$$", DOLLAR),
+            }
+        if request.errors:
+            out["errors"] = [list(path) for path in request.errors]
+        return out
+
+    def _transport_fields(self, request: RequestTemplate, node: NodeInfo, put: Substitute) -> dict[str, Any]:
+        ask = request.ask
+
+        def asked(text: str) -> str:
+            """Substitute the node's variables, keeping ``$$`` from starting a placeholder."""
+            return put(text if request.by_height else text.replace("$$", DOLLAR))
+
+        if words := request.program or ask.command:
+            env = {name: resolve_credential(value, self._folder, put) for name, value in ask.env.items()}
+            key = "program" if request.program else "command"
+            made = [put(word) if request.program else asked(word) for word in words]
+            return {key: made, "env": env, "cwd": str(self._folder)}
+        observer = queries.observer_of(ask, group_of(self._driver.network, node.name))
+        out = {"port": observer.port, "path": put(observer.path.replace("$$", "%24"))}
+        out |= queries.map_strings(observer.request, asked)
+        if ask.rpc is not None:
+            out["rpc"] = True
+        if request.body is not None:
+            out["body"] = asked(request.body)
+        if request.method is not None:
+            out["method"] = request.method
+        if ask.at_address and node.address:
+            out["host"] = node.address
+        if request.ok is not None:
+            out["ok"] = {
+                "place": list(request.ok.place),
+                "op": request.ok.op,
+                "value": request.ok.value,
+            }
+        headers = headers_of(ask, self._folder, put)
+        return {**out, "headers": headers} if headers else out

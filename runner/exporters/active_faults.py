@@ -1,0 +1,64 @@
+"""Derives from journal events which faults are active: scheduled, and applied by the hosts."""
+
+from __future__ import annotations
+
+from typing import cast
+
+from runner.exporters.exporter import Event
+from runner.judge.state.occurrences import Interval, Occurrence, occurrence_of
+from runner.plan.control_trial import CLAIM
+from runner.records.events.run import StepEvent
+
+SLACK_S = 0.001
+"""The tolerance for rounded journal timestamps."""
+
+
+class ActiveFaults:
+    """Tracks the active faults and their target nodes."""
+
+    def __init__(self) -> None:
+        self.trials: dict[str, Occurrence] = {}
+        self.hit: dict[str, frozenset[str]] = {}
+        """Active occurrence of a step → its target nodes."""
+        self._healing = False
+
+    def feed(self, event: Event) -> None:
+        """Process one event. On a change, ``hit`` is replaced instead of mutated."""
+        match event["event"]:
+            case "run":
+                self.trials, self.hit, self._healing = {}, {}, False
+            case "step":
+                self.trials[str(event["trial"])] = occurrence_of(cast("StepEvent", event))
+            case "heal":
+                self._healing = True
+            case "healed" if not event.get("left"):
+                self._set_active({})
+            case "model":
+                if not self._healing:
+                    self._set_active(self._at(float(event.get("asked", event["t"])) + SLACK_S))
+                elif not event.get("problems"):
+                    self._set_active({})
+
+    def _set_active(self, hit: dict[str, frozenset[str]]) -> None:
+        if hit != self.hit:
+            self.hit = hit
+
+    def _at(self, t: float) -> dict[str, frozenset[str]]:
+        done = {name: trial for name, trial in self.trials.items() if CLAIM not in trial.claims}
+        return {
+            name: nodes for name, trial in done.items() if (nodes := _affected_nodes(trial, t)) is not None
+        }
+
+
+def _affected_nodes(trial: Occurrence, t: float) -> frozenset[str] | None:
+    """Return the nodes that an occurrence affects at time ``t``, or None if it is inactive."""
+    on = [i for i in trial.intervals if _covers(i, t)]
+    if not on:
+        return None
+    if any(i.units is None for i in on):
+        return trial.touched
+    return frozenset().union(*(i.units or () for i in on))
+
+
+def _covers(interval: Interval, t: float) -> bool:
+    return interval.start <= t and (interval.end is None or t < interval.end)

@@ -1,0 +1,217 @@
+"""Maintains an Alertmanager silence during planned faults and a recovery period.
+
+One silence covers all of the command's faults. It is short and renewed regularly, so it expires soon if the
+runner is killed and never hides a fault that could not be healed.
+API v2: https://github.com/prometheus/alertmanager/blob/main/api/v2/openapi.yaml
+"""
+
+from __future__ import annotations
+
+import json
+import re
+import time
+from collections.abc import Callable, Collection, Mapping, Sequence
+from contextlib import suppress
+from datetime import UTC, datetime, timedelta
+from email.utils import parsedate_to_datetime
+from typing import Any
+
+from pydantic_core import PydanticCustomError
+
+from faults.fields import parse_duration
+from runner.exporters.alertmanager_matchers import Matcher, matchers
+from runner.exporters.exporter import BadTarget, Event, Exporter, PermanentError, RetryableError
+from runner.exporters.http_client import (
+    HttpStatusError,
+    authorization,
+    parse_server_url,
+    reason,
+    request_with_headers,
+)
+from runner.exporters.notifications import Notice, Notices, names
+
+SECRETS = {"SEATRIAL_ALERTMANAGER_TOKEN": "Bearer", "SEATRIAL_ALERTMANAGER_LOGIN": "Basic"}
+SILENCE_TTL_S = 60.0
+"""The lifetime of a silence that is not renewed."""
+RENEW_S = 15.0
+EARLY_S = 2.0
+"""The tolerance beyond which a silence that ended early counts as expired by an operator."""
+RECOVER_S = 300.0
+SHOWN_FAULTS = 5
+
+
+class Silences:
+    """Silences the matching alerts. Raises OSError if a secret cannot be read."""
+
+    def __init__(
+        self,
+        url: str,
+        chosen: Sequence[Matcher],
+        recover_s: float,
+        *,
+        clock: Callable[[], float] = time.monotonic,
+    ) -> None:
+        self._api = f"{url.rstrip('/')}/api/v2"
+        self._matchers = [matcher.to_json() for matcher in chosen]
+        self._recover_s, self._clock = recover_s, clock
+        self._headers = {"Content-Type": "application/json", **authorization(SECRETS)}
+        self._notices = Notices()
+        self._given: Sequence[Event] = ()
+        self._on: dict[tuple[str, str], str] = {}
+        """(run, occurrence) → a description of each active fault."""
+        self._comment = ""
+        self._recovered_at = 0.0
+        self._fits = True
+        """Whether the silence in Alertmanager is believed to match the desired state."""
+        self._renewed_at = 0.0
+        self._unwanted = False
+        """Whether an operator expired the silence; it is not recreated until the next run."""
+        self._id, self._ends_at = "", 0.0
+        self._zero: datetime | None = None
+        """Alertmanager's time at local clock zero. Its clock decides expiry, even if skewed."""
+
+    def send(self, events: Sequence[Event]) -> float | None:
+        """Update the silence from the events and renew it when due. Raises Later, Refused."""
+        if events is not self._given:
+            self._given = events
+            for event in events:
+                for notice in self._notices.of(event):
+                    self._handle_notice(notice)
+        if self._on and self._clock() >= self._renewed_at + RENEW_S:
+            self._fits = False
+        self._reconcile()
+        return self._renewed_at + RENEW_S - self._clock() if self._on else None
+
+    def close(self) -> None:
+        """Leave the silence active for the recovery period. Raises Later, Refused."""
+        if self._on:
+            self._end(list(self._on))
+        self._reconcile()
+
+    def _handle_notice(self, notice: Notice) -> None:
+        """Update the desired state from one notice."""
+        key = (notice.run, str(notice.about.get("trial", "")))
+        match notice.event:
+            case "run-began":
+                self._unwanted = False
+            case "fault-began" | "fault-done":
+                about = notice.about
+                self._on[key] = (
+                    f"scenario {notice.scenario}, fault {about['trial']} ({about['kind']}) on "
+                    f"{names(about['nodes'])}, run {notice.run}"
+                )
+                self._comment, self._fits = _comment(self._on.values()), False
+                if notice.event == "fault-done":
+                    self._end([key])
+            case "fault-ended":
+                self._end([key])
+            case "run-lost":
+                self._end([k for k in self._on if k[0] == notice.run])
+                self._recovered_at += SILENCE_TTL_S  # the faults last until the agents' leases expire
+            case "left-behind":
+                self._end([k for k in self._on if k[0] == notice.run])
+                self._recovered_at = 0.0
+
+    def _end(self, over: Sequence[tuple[str, str]]) -> None:
+        """Mark faults as ended and start the recovery period."""
+        for key in over:
+            self._on.pop(key, None)
+        self._recovered_at, self._fits = self._clock() + self._recover_s, False
+
+    def _reconcile(self) -> None:
+        """Reconcile the silence with the desired state. Raises Later, Refused."""
+        if self._fits:
+            return
+        try:
+            self._update_silence()
+        except HttpStatusError as error:
+            why = reason(error.body)
+            raise PermanentError(f"{error}: {why}" if why else str(error)) from None
+        self._fits, self._renewed_at = True, self._clock()
+
+    def _update_silence(self) -> None:
+        there = self._fetch_silence()
+        now = self._clock()
+        ends_at = now + SILENCE_TTL_S if self._on else self._recovered_at
+        if self._unwanted:
+            return
+        if ends_at <= now:
+            if there:
+                self._request("DELETE", f"/silence/{self._id}")
+                self._id = ""
+            return
+        silence = {
+            "matchers": self._matchers,
+            "startsAt": there["startsAt"] if there else self._timestamp(now),
+            "endsAt": self._timestamp(ends_at),
+            "createdBy": "Seatrial",
+            "comment": self._comment,
+            **({"id": self._id} if there else {}),
+        }
+        self._id = self._request("POST", "/silences", silence)["silenceID"]
+        self._ends_at = ends_at
+
+    def _fetch_silence(self) -> Mapping[str, Any]:
+        """Fetch the silence; return an empty mapping if it is absent or expired."""
+        if not self._id:
+            if self._zero is None:
+                self._request("GET", "/status")
+            return {}
+        try:
+            found: Mapping[str, Any] = self._request("GET", f"/silence/{self._id}")
+        except HttpStatusError as error:
+            if error.status != 404:
+                raise
+            return {}  # Alertmanager restarted and lost the silence
+        if found["status"]["state"] != "expired":
+            return found
+        self._id = ""
+        self._unwanted |= datetime.fromisoformat(found["endsAt"]) < self._at(self._ends_at - EARLY_S)
+        return {}
+
+    def _request(self, method: str, path: str, body: Mapping[str, Any] | None = None) -> Any:
+        text = None if body is None else json.dumps(body).encode()
+        answer, headers = request_with_headers(method, self._api + path, text, self._headers)
+        with suppress(TypeError, ValueError):
+            self._zero = parsedate_to_datetime(headers["Date"]) - timedelta(seconds=self._clock())
+        try:
+            return json.loads(answer or b"null")
+        except ValueError:
+            raise RetryableError("the server's response is not a valid Alertmanager response") from None
+
+    def _at(self, moment: float) -> datetime:
+        """Convert a local monotonic time to Alertmanager's wall clock."""
+        zero = self._zero or datetime.now(UTC) - timedelta(seconds=self._clock())
+        return zero + timedelta(seconds=moment)
+
+    def _timestamp(self, moment: float) -> str:
+        return self._at(moment).isoformat()
+
+
+def _comment(faults: Collection[str]) -> str:
+    more = len(faults) - SHOWN_FAULTS
+    told = [*list(faults)[:SHOWN_FAULTS], *([f"{more} more"] if more > 0 else [])]
+    return f"Planned fault injection by Seatrial: {'; '.join(told)}"
+
+
+def alertmanager(where: str) -> Callable[[], Exporter]:
+    """Return the exporter factory for an ``alertmanager`` target. Raises BadTarget."""
+    found = re.match(r"[^\s,]*", where)
+    address = found[0] if found else ""
+    expected = "expected a URL and label matchers, such as 'alertmanager:https://HOST:9093,testnet=alpha'"
+    url = parse_server_url(address, expected, SECRETS, asks=True)
+    chosen = matchers(where[len(address) :])
+    recover_s = _recover_s(url.query)
+    return lambda: Silences(f"{url.scheme}://{url.netloc}{url.path}", chosen, recover_s)
+
+
+def _recover_s(query: str) -> float:
+    """Parse the recovery period, in seconds, from the URL's query. Raises BadTarget."""
+    if not query:
+        return RECOVER_S
+    name, _, text = query.partition("=")
+    with suppress(PydanticCustomError):
+        duration = parse_duration(text)
+        if name == "recover" and not duration.is_protocol:
+            return duration.seconds()
+    raise BadTarget(f"'?{name}' is not valid: expected a recovery period, such as ?recover=10m")

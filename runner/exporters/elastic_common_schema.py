@@ -1,0 +1,127 @@
+"""Converts events to Elastic Common Schema documents (https://www.elastic.co/guide/en/ecs/8.11/).
+
+Custom fields are under ``seatrial``: searchable names, and the original event in ``seatrial.data``, which is
+stored but not indexed.
+"""
+
+from __future__ import annotations
+
+import uuid
+from collections.abc import Iterator, Mapping
+from typing import Any
+
+from runner.exporters.active_faults import ActiveFaults
+from runner.exporters.exporter import RUN_KEY, Event
+from runner.exporters.notifications import names
+
+VERSION = "8.11.0"
+OUTCOMES = {
+    **{"held": "success", "violated": "failure", "inconclusive": "unknown"},
+    **{"launch": "success", "do not launch": "failure", "cannot tell": "unknown"},
+}
+CAMPAIGN_EVENTS = frozenset(("waiting", "gate", "stopped"))
+
+
+class Documents:
+    """Converts events, also from concurrent trials, and adds ``fault-began`` and ``fault-ended``."""
+
+    def __init__(self) -> None:
+        self._own = uuid.uuid4().hex[:12]
+        """A random ID component, since runs on different machines may have the same name."""
+        self._runs: dict[str, _Run] = {}
+        self._command = _Run(self._own)
+
+    def of(self, event: Event) -> Iterator[dict[str, Any]]:
+        """Yield the documents for one event."""
+        kind, whose = event["event"], str(event.get(RUN_KEY, ""))
+        if kind in CAMPAIGN_EVENTS:
+            yield from self._command.of(event)
+            return
+        known = self._runs.get(whose)
+        if known is None or (kind == "run" and event["run"] != known.name):
+            known = self._runs[whose] = _Run(self._own)
+        yield from known.of(event)
+        if kind == "exit":
+            del self._runs[whose]
+
+
+class _Run:
+    """Builds the documents for one run, or for command-level events that have no run."""
+
+    def __init__(self, own: str) -> None:
+        self._own = own
+        self._run: Event = {}
+        self._faults = ActiveFaults()
+        self._number = 0
+
+    @property
+    def name(self) -> str:
+        """The run's name; empty until its ``run`` event arrives."""
+        return str(self._run.get("run", ""))
+
+    def of(self, event: Event) -> Iterator[dict[str, Any]]:
+        """Yield the event's document, then one for each fault that began or ended."""
+        if event["event"] == "run":
+            self._run = event
+        before, trials = self._faults.hit, self._faults.trials
+        self._faults.feed(event)
+        now = self._faults.hit
+        yield self._document(event, str(event["event"]), _message(event), _searchable_fields(event))
+        for name in sorted(now.keys() ^ before.keys()):
+            word, hit = ("began", now[name]) if name in now else ("ended", before[name])
+            trial, nodes = trials[name], sorted(hit)
+            about = {"fault": trial.step, "trial": name, "kind": trial.kind, "nodes": nodes}
+            text = f"{name} ({trial.kind}) {word}: {names(nodes)}"
+            yield self._document(event, f"fault-{word}", text, about)
+
+    def _document(self, event: Event, action: str, message: str, about: Mapping[str, Any]) -> dict[str, Any]:
+        self._number += 1
+        told: dict[str, Any] = {
+            "id": f"{self.name}-{self._own}-{self._number}",
+            "kind": "event",
+            "module": "seatrial",
+            "dataset": "seatrial.trial",
+            "action": action,
+            "sequence": self._number,
+        }
+        if action == "verdict":
+            told["outcome"] = OUTCOMES[event["verdict"]]
+        elif action == "gate":
+            told["outcome"] = OUTCOMES[event["answer"]]
+        scenario = (self._run.get("scenario") or {}).get("name")
+        data = {k: v for k, v in event.items() if k not in ("event", "wall", RUN_KEY)}
+        own = {"run": self.name, "scenario": scenario, "seed": self._run.get("seed"), **about}
+        if not action.startswith("fault-"):
+            own["data"] = data
+        return {
+            "@timestamp": event["wall"],
+            "ecs": {"version": VERSION},
+            "event": told,
+            "message": message,
+            "seatrial": own,
+        }
+
+
+def _searchable_fields(event: Event) -> dict[str, Any]:
+    """Return an event's searchable fields."""
+    about: dict[str, Any] = {}
+    if event["event"] == "step":
+        about |= {"fault": event["step"], "trial": event["trial"], "kind": event["kind"]}
+    elif event["event"] == "verdict":
+        about["verdict"] = event["verdict"]
+    if isinstance(event.get("node"), str):
+        about["nodes"] = [event["node"]]
+    return about
+
+
+def _message(event: Event) -> str:
+    """Summarize an event for the ``message`` field."""
+    kind = str(event["event"])
+    if kind == "verdict":
+        return f"{event['scenario']['name']}: {event['verdict']}: {'; '.join(event['reasons'])}"
+    if kind == "gate":
+        return f"{event['gate']}: {event['answer']}: {'; '.join(event['reasons'])}"
+    said = [
+        str(event[k]) for k in ("node", "host", "trial", "why", "text", "detail", "until") if event.get(k)
+    ]
+    return f"{kind}: {', '.join(said)}" if said else kind

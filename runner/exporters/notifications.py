@@ -1,0 +1,181 @@
+"""Reduces trial events to a few one-line notifications. The module is pure.
+
+A flapping or rolling fault produces only one start notice and one end notice.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field
+from typing import Any
+
+from runner.exporters.active_faults import SLACK_S, ActiveFaults
+from runner.exporters.exporter import RUN_KEY, UNHEALTHY_NETWORK, Event
+from runner.judge.state.occurrences import Occurrence
+
+SHOWN_NODES = 10
+
+
+@dataclass(frozen=True)
+class Notice:
+    """A notification about a run or, if ``run`` is empty, about a multi-trial command.
+
+    For runs, ``event`` is ``run-began``, ``fault-began``, ``fault-ended``, ``fault-done`` (an instantaneous
+    fault), ``left-behind``, ``undone`` (the leftovers were healed), ``verdict`` or ``run-lost``. For
+    commands, it is ``gate`` (the decision), ``unwell`` (trials are paused until the network is healthy) or
+    ``stopped``.
+    """
+
+    event: str
+    time: str
+    run: str
+    scenario: str
+    seed: int | None
+    text: str
+    """A human-readable, one-line summary."""
+    about: Mapping[str, Any] = field(default_factory=dict)
+
+
+class Notices:
+    """Converts events to notices in order, including events from concurrent trials."""
+
+    def __init__(self) -> None:
+        self._runs: dict[str, _Run] = {}
+        self._unwell = False
+
+    def of(self, event: Event) -> Iterator[Notice]:
+        """Yield the notices for one event."""
+        whose, kind = str(event.get(RUN_KEY, "")), event["event"]
+        if kind == "waiting":
+            was_unwell, self._unwell = self._unwell, event["why"] == UNHEALTHY_NETWORK
+            if self._unwell and not was_unwell:
+                yield _campaign_notice(event)
+            return
+        if kind in ("gate", "stopped"):
+            yield _campaign_notice(event)
+            return
+        known = self._runs.get(whose)
+        if kind in ("run", "verdict") and (known is None or known.event.get("run") != event.get("run")):
+            known = self._runs[whose] = _Run(event)
+            if kind == "run":
+                yield known.notice(event, "run-began", f"begins on {len(event.get('nodes') or ())} nodes")
+        if known is not None:
+            yield from known.of(event)
+        if kind == "exit" and (lost := self._runs.pop(whose, None)) and not lost.ended:
+            yield lost.notice(
+                event,
+                "run-lost",
+                "the trial process exited unexpectedly; the agents remove its faults automatically",
+            )
+
+
+class _Run:
+    """The notification state of one run."""
+
+    def __init__(self, event: Event) -> None:
+        self.event = event
+        self.ended = False
+        self._faults = ActiveFaults()
+        self._on: dict[str, frozenset[str]] = {}
+        self._told: set[str] = set()
+        self._heals = False
+        self._left: list[str] = []
+
+    def of(self, event: Event) -> Iterator[Notice]:
+        self._faults.feed(event)
+        kind = event["event"]
+        self._heals |= kind == "heal"
+        self.ended |= kind in ("end", "verdict")
+        if kind == "verdict":
+            yield self._judged(event)
+        elif "t" in event:
+            yield from self._changed(event)
+        if kind == "healed":
+            yield from self._healed(event)
+
+    def notice(self, event: Event, what: str, text: str, **about: Any) -> Notice:
+        """Build a notice about this run, with the event's timestamp."""
+        run = self.event
+        name = str(run.get("run", ""))
+        return Notice(
+            what,
+            event["wall"],
+            name,
+            str(run["scenario"]["name"]),
+            run.get("seed"),
+            f"{name}: {_line(text)}",
+            about,
+        )
+
+    def _changed(self, event: Event) -> Iterator[Notice]:
+        """Yield notices for the faults that began or ended since the previous event."""
+        now = float(event.get("asked", event["t"])) + SLACK_S
+        hit, trials = self._faults.hit, self._faults.trials
+        for name in [
+            n for n in self._on if n not in hit and (self._heals or not _will_recur(trials[n], now))
+        ]:
+            yield self._fault(event, "fault-ended", trials[name], self._on.pop(name))
+        for name, nodes in hit.items():
+            if name not in self._on:
+                self._told.add(name)
+                yield self._fault(event, "fault-began", trials[name], nodes)
+            self._on[name] = self._on.get(name, frozenset()) | nodes
+        if event["event"] != "model" or self._heals:
+            return
+        for name, trial in trials.items():
+            if name not in self._told and any(i.start == i.end and i.start <= now for i in trial.intervals):
+                self._told.add(name)
+                yield self._fault(event, "fault-done", trial, trial.touched)
+
+    def _fault(self, event: Event, what: str, trial: Occurrence, hit: frozenset[str]) -> Notice:
+        nodes = sorted(hit)
+        words = {"fault-began": "is active on", "fault-ended": "ended on", "fault-done": "was applied to"}
+        text = f"{trial.name} ({trial.kind}) {words[what]} {names(nodes)}"
+        return self.notice(
+            event, what, text, fault=trial.step, trial=trial.name, kind=trial.kind, nodes=nodes
+        )
+
+    def _healed(self, event: Event) -> Iterator[Notice]:
+        before, self._left = self._left, [str(text) for text in event.get("left") or ()]
+        if self._left and self._left != before:
+            text = f"some faults could not be undone (run 'seatrial heal' to retry): {'; '.join(self._left)}"
+            yield self.notice(event, "left-behind", text, left=self._left)
+        elif before and not self._left:
+            yield self.notice(event, "undone", "all remaining faults have been removed")
+
+    def _judged(self, event: Event) -> Notice:
+        verdict, reasons = str(event["verdict"]), [str(r) for r in event["reasons"]]
+        text = f"{verdict}: {'; '.join(reasons)}"
+        return self.notice(event, "verdict", text, verdict=verdict, reasons=reasons)
+
+
+def _campaign_notice(event: Event) -> Notice:
+    """Build the notice for a gate's decision, or for ``watch`` stopping or pausing."""
+    if event["event"] == "waiting":
+        why = str(event["detail"])
+        text = _line(f"trials are paused until the network is healthy: {why}")
+        return Notice("unwell", event["wall"], "", "", None, text, {"why": why})
+    if event["event"] == "stopped":
+        why = str(event["why"])
+        return Notice(
+            "stopped", event["wall"], "", "", None, _line(f"no further trials: {why}"), {"why": why}
+        )
+    name, answer, reasons = str(event["gate"]), str(event["answer"]), [str(r) for r in event["reasons"]]
+    text = _line(f"{name}: {answer}: {'; '.join(reasons)}")
+    return Notice(
+        "gate", event["wall"], "", "", None, text, {"gate": name, "answer": answer, "reasons": reasons}
+    )
+
+
+def names(nodes: list[str]) -> str:
+    """Join node names, truncating a long list."""
+    more = len(nodes) - SHOWN_NODES
+    return ", ".join(nodes[:SHOWN_NODES]) + (f" and {more} more" if more > 0 else "")
+
+
+def _will_recur(trial: Occurrence, now: float) -> bool:
+    return any(i.start > now for i in trial.intervals)
+
+
+def _line(text: str) -> str:
+    return " ".join(text.split())

@@ -1,4 +1,0 @@
-"""Random search for a fault schedule that breaks a network, with shrinking of the first one found.
-
-``space`` generates schedules and ``shrink`` minimizes them; both are pure. ``search`` runs the trials.
-"""

@@ -1,0 +1,251 @@
+"""Evidence that specific ports are blocked between nodes while all other traffic passes.
+
+Each port is probed as destination and as source port, over TCP and UDP, on the nodes that have it. A dropped
+probe counts only while the pair's ordinary heartbeats pass, because absent or fully partitioned nodes are
+silent on every port.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from functools import partial
+from random import Random
+
+from faults.conditions.ports import Port, PortCut
+from faults.model import NetworkModel
+from runner.judge.claims.claim import Claim
+from runner.judge.claims.heartbeats import Heartbeats, cut_by, monitoring_gap, verify_heal
+from runner.judge.claims.measurement import Probe
+from runner.judge.claims.partitions import StreamMeasurement, active_midpoint, bypass_reason, traffic_across
+from runner.judge.claims.result import TOLERANCE_S, ClaimResult
+from runner.judge.state.index import JournalIndex
+from runner.judge.state.occurrences import Interval, Occurrence
+from runner.plan.model import Plan
+from runner.plan.ports import ports_of
+from runner.predicates.share import names
+from runner.records.verdict import Evidence
+
+PAIRS_PER_LINK = 2
+"""The number of node pairs probed per pair of partition blocks and port."""
+MAX_PROBES = 60
+"""The maximum number of probes; each costs up to four packets per heartbeat.
+
+If it would be exceeded, only one node pair is probed per pair of blocks.
+"""
+MAX_CANDIDATES = 8
+"""The maximum number of candidate nodes sampled from a block."""
+
+Pair = tuple[str, str]
+
+
+@dataclass(frozen=True, eq=False)
+class PortHeartbeats(Heartbeats):
+    """Heartbeats on one port. ``side`` is ``to`` (destination port) or ``from`` (source port)."""
+
+    port: Port
+    side: str
+    others: Heartbeats
+    """The pair's ordinary heartbeats."""
+
+    def state(self, t: float) -> bool | None:
+        """Return whether probes passed at ``t``; None if unknown or if no other traffic passed."""
+        found = super().state(t)
+        return None if found is False and self.others.state(t) is not True else found
+
+    def works(self, start: float, end: float) -> bool:
+        """Check whether probes ever pass while the port is open.
+
+        A probe set up just before the fault may not pass until after the heal.
+        """
+        return self.passed_before(start) or self.first(True, end, self.account.last_t) is not None
+
+    def is_closed_alone(self, start: float, end: float) -> bool:
+        """Check whether probes were dropped in the interval while ordinary heartbeats passed."""
+        return any(
+            min(b, d, end) - max(a, c, start) > TOLERANCE_S
+            for a, b in self.spans(False)
+            for c, d in self.others.spans(True)
+        )
+
+    def is_hidden(self, start: float, end: float) -> bool:
+        """Check whether no ordinary heartbeats passed in the interval."""
+        return not any(min(b, end) - max(a, start) > TOLERANCE_S for a, b in self.others.spans(True))
+
+
+def port_claim(account: JournalIndex, trial: Occurrence, interval: Interval) -> ClaimResult:
+    """Verify the blocked ports in one interval of an occurrence."""
+    start, end = interval.start, account.closed if interval.end is None else interval.end
+    middle = active_midpoint(account, trial, interval, end)
+    probed = cut_by(list(_probes(account, trial, middle)), start, end)
+    usable = [w for w in probed if w.works(start, end)]
+    passed = [e for w in usable for e in w.passed(trial.name, start, end)]
+    moved, _ = traffic_across(account, trial, start, end)
+    silent = [w for w in usable if w.is_closed_alone(start, end)]
+    begun = [t for w in silent if (t := w.first(False, start, end)) is not None]
+    evidence = [*_excluded_probes(probed, usable, start, end), *passed, *moved]
+    if silent:
+        text = (
+            f"{len(silent)} of {len(usable)} port probes were dropped while other traffic passed: "
+            f"{_describe_probes(silent)}"
+        )
+        evidence.append(Evidence("blocked ports", "none pass", text, min(begun, default=None), not passed))
+    healed, healed_at, left = _verify_heal(account, usable, end)
+    if left:
+        agrees = False if healed is False else None
+        evidence.append(Evidence("blocked ports after the heal", "all pass", left, end, agrees))
+    why = (
+        _unverified_port(account, trial, middle, probed, silent)
+        or next((_unverified_probe(w) for w in usable if w not in silent and not w.is_hidden(start, end)), "")
+        or monitoring_gap(account, start, end)
+        or bypass_reason(account, trial, start, end)
+    )
+    effective = False if passed or moved else (None if why else True)
+    return ClaimResult(
+        effective,
+        healed,
+        max(begun, default=None),
+        healed_at,
+        tuple(evidence),
+        why=why if effective is None else "",
+        why_left=left,
+    )
+
+
+def _probes(account: JournalIndex, trial: Occurrence, middle: float) -> Iterator[PortHeartbeats]:
+    """Yield the probes that involve the occurrence and whose port is blocked at ``middle``."""
+    for (a, b, port, way), told in account.port_beats.items():
+        if {a, b} & trial.touched and _is_closed(account, (a, b), port, middle):
+            name = f"{a}→{b}"
+            others = Heartbeats(account, name, (a, b), account.beats.get((a, b), ()), lambda _: False)
+            drops = partial(_drops, account, (a, b), port)
+            side = way.split()[-1]
+            yield PortHeartbeats(
+                account, f"{name} at {port} ({way})", (a, b), told, drops, port, side, others
+            )
+
+
+def _is_closed(account: JournalIndex, pair: Pair, port: Port, t: float) -> bool:
+    closed = PortCut.between(account.line.state(t), *pair)
+    return closed is not None and port in closed.ports
+
+
+def _drops(account: JournalIndex, pair: Pair, port: Port, t: float) -> bool:
+    """Check whether the model blocks the port, or the whole link, at ``t``."""
+    return account.line.is_cut(t, *pair) or _is_closed(account, pair, port, t)
+
+
+def _excluded_probes(
+    probed: Sequence[PortHeartbeats], usable: Sequence[PortHeartbeats], start: float, end: float
+) -> list[Evidence]:
+    """Return evidence entries that list the uninformative probes and the reasons."""
+    never = [w.name for w in probed if w not in usable]
+    hidden = [w.name for w in usable if w.is_hidden(start, end)]
+    return [
+        Evidence("excluded ports", expected, f"{why}: {names(whose, 5)}", start)
+        for whose, expected, why in (
+            (never, "open without the fault", "never open"),
+            (hidden, "other traffic passes", "no traffic passes between the nodes"),
+        )
+        if whose
+    ]
+
+
+def _describe_probes(silent: Sequence[PortHeartbeats]) -> str:
+    """Format probes as ``p2p from n1 to n3, p2p from n2 to n4``."""
+    return names(list(dict.fromkeys(f"{w.port} from {w.pair[0]} to {w.pair[1]}" for w in silent)), 5)
+
+
+def _unverified_port(
+    account: JournalIndex,
+    trial: Occurrence,
+    t: float,
+    probed: Sequence[PortHeartbeats],
+    silent: Sequence[PortHeartbeats],
+) -> str:
+    """Describe a blocked port that has no evidence, or return an empty string.
+
+    Each port needs a dropped probe for each pair of blocks: as both destination and source port if both sides
+    have the port.
+    """
+    state = account.line.state(t).get(PortCut.key) or {"blocks": [], PortCut.pairs: []}
+    blocks = [frozenset(b) for b in state["blocks"]]
+    for i, j, ports in state[PortCut.pairs]:
+        if not (blocks[i] | blocks[j]) & trial.touched:
+            continue
+        asked, shown = (
+            {(w.port, w.side) for w in some if w.pair[0] in blocks[i] and w.pair[1] in blocks[j]}
+            for some in (probed, silent)
+        )
+        for port in ports:
+            if not any(port == one for one, _ in shown) or any(one == port for one, _ in asked - shown):
+                here, there = (names(sorted(blocks[k]), 3) for k in (i, j))
+                return f"no probe confirmed that only port {port} is blocked from {here} to {there}"
+    return ""
+
+
+def _unverified_probe(probe: PortHeartbeats) -> str:
+    return f"no probe confirmed that {probe.name} is blocked while other traffic passes"
+
+
+def _verify_heal(
+    account: JournalIndex, usable: Sequence[PortHeartbeats], end: float
+) -> tuple[bool | None, float | None, str]:
+    """Check the heal like ``verify_heal``, but be inconclusive if a pair has stayed unreachable."""
+    healed, healed_at, left = verify_heal(account, usable, end)
+    away = [
+        w.name
+        for w in usable
+        if w.state(account.last_t) is None and w.first(True, end, account.last_t) is None
+    ]
+    if healed and away:
+        return (
+            None,
+            None,
+            f"the heal cannot be verified because these nodes are unreachable on all ports: {names(away, 5)}",
+        )
+    return healed, healed_at, left
+
+
+class PortMeasurement(StreamMeasurement):
+    """Measurement of heartbeats and connection traffic on the ports that will be blocked."""
+
+    of = PortCut.key
+
+    def probes(self, plan: Plan, models: Sequence[NetworkModel]) -> list[Probe]:
+        """Choose seeded node pairs per pair of blocks, for each port that either node has."""
+        if not any("port_cut" in trial.fault.claims() for trial in plan.trials):
+            return []
+        for each in (PAIRS_PER_LINK, 1):
+            found = self._choose_probes(plan, models, each)
+            if len(found) <= MAX_PROBES:
+                return found
+        return Random(self._run.seed).sample(found, MAX_PROBES)
+
+    def _choose_probes(self, plan: Plan, models: Sequence[NetworkModel], each: int) -> list[Probe]:
+        """Choose ``each`` pairs per link and port, preferring pairs that are not fully cut."""
+        ports = ports_of(plan)
+        found: dict[Probe, None] = {}
+        for model in models:
+            blocks, closed = model.on_links(PortCut)
+            for (i, j), cut in closed.items():
+                rng = Random(f"{self._run.seed} {sorted(blocks[i])} {sorted(blocks[j])}")
+                here, there = (_sample_nodes(rng, blocks[k]) for k in (i, j))
+                pairs = [(a, b) for a in here for b in there if a != b]
+                pairs = [p for p in pairs if not model.is_cut(*p)] or pairs
+                for port in cut.ports:
+                    able = [
+                        p for p in pairs if isinstance(port, int) or any(port in ports.get(n, ()) for n in p)
+                    ]
+                    known = [p for p in able if (*p, port) in found]
+                    new = [p for p in able if p not in known]
+                    chosen = rng.sample(new, min(max(0, each - len(known)), len(new)))
+                    found |= dict.fromkeys((a, b, port) for a, b in chosen)
+        return list(found)
+
+
+def _sample_nodes(rng: Random, block: frozenset[str]) -> list[str]:
+    return rng.sample(sorted(block), min(MAX_CANDIDATES, len(block)))
+
+
+CLAIMS = (Claim("port_cut", port_claim, of=PortCut.key, lapses=("cuts",), measure=PortMeasurement),)

@@ -1,0 +1,131 @@
+"""Evidence of connection resets: the agents' counts, and that the old connections are gone."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping
+from functools import partial
+from typing import Any
+
+from runner.judge.claims.claim import Claim
+from runner.judge.claims.measurement import SETTLE_S, Measurement, Schedule
+from runner.judge.claims.result import TOLERANCE_S, ClaimResult
+from runner.judge.state.index import JournalIndex
+from runner.judge.state.occurrences import Interval, Occurrence
+from runner.plan.membership import event_of
+from runner.plan.model import PlannedTrial
+from runner.predicates.share import names
+from runner.records.events import base
+from runner.records.verdict import Evidence
+
+AHEAD_S = 0.25
+"""The lead time with which connections are listed before a reset."""
+WITHIN_S = 2.0
+"""The maximum delay between a reset's scheduled time and its report."""
+
+Connection = tuple[str, str, str]
+
+
+def reset_claim(account: JournalIndex, trial: Occurrence, interval: Interval) -> ClaimResult:
+    """Verify one connection reset. A reset leaves nothing to heal."""
+    since, until = interval.start - TOLERANCE_S, interval.start + WITHIN_S
+    mine = [
+        e
+        for e in account.resets
+        if e["event"] == "reset" and since <= float(e["t"]) <= until and _concerns(e.get("pairs"), trial)
+    ]
+    looked = [e for e in account.resets if e["event"] == "reset_check" and e.get("trial") == trial.name]
+    looked = [e for e in looked if abs(float(e["to"]) - interval.start) < WITHIN_S + TOLERANCE_S]
+    if not mine:
+        return ClaimResult(None, None, why="the agent did not report resetting any connections")
+    at = float(mine[-1]["t"])
+    destroyed = sum(int(e.get("destroyed") or 0) for e in mine)
+    left = sum(int(e.get("left") or 0) for e in mine)
+    still = [f"{a}–{b}" for e in looked for a, b in e.get("left", ())]
+    seen = f"{destroyed} destroyed, {left} left" if left else f"{destroyed} destroyed"
+    evidence = [
+        Evidence(
+            "connections", "none left", seen, at, bool(destroyed) and not left if destroyed or left else None
+        )
+    ]
+    if looked:
+        before = sum(int(e.get("before") or 0) for e in looked)
+        text = (
+            f"of {before} earlier connections, {names(still, 5)} survived"
+            if still
+            else f"none of {before} earlier connections survived"
+        )
+        evidence.append(
+            Evidence("connections before and after the reset", "none survives", text, at, not still)
+        )
+    if left or still:
+        return ClaimResult(False, None, at, None, tuple(evidence), f"connections survived the reset: {seen}")
+    if not destroyed:
+        return ClaimResult(None, None, at, None, tuple(evidence), "there was no connection to reset")
+    if not any(int(e.get("before") or 0) for e in looked):
+        why = "no connection was observed before the reset" if looked else "the connections were not sampled"
+        return ClaimResult(None, None, at, None, tuple(evidence), why)
+    return ClaimResult(True, True, at, at, tuple(evidence))
+
+
+def _concerns(pairs: object, trial: Occurrence) -> bool:
+    """Check whether a reset concerns the occurrence's nodes. A reset without pairs matches all."""
+    if not isinstance(pairs, list) or not pairs:
+        return True
+    return any({str(a), str(b)} <= trial.touched for a, b in pairs)
+
+
+class ResetMeasurement(Measurement):
+    """Measurement of the connections that exist shortly before and after a reset."""
+
+    def __init__(self, schedule: Schedule) -> None:
+        super().__init__(schedule)
+        self._foreseen: set[tuple[str, float]] = set()
+
+    def forget(self, trials: Collection[str]) -> None:
+        """Discard the state of these occurrences."""
+        self._foreseen = {(name, at) for name, at in self._foreseen if name not in trials}
+
+    def foresee(self, trial: PlannedTrial) -> None:
+        """Schedule one measurement for each reset of the occurrence."""
+        for moment in trial.spans if "reset" in trial.fault.claims() else ():
+            event = event_of(trial, moment)
+            key = (trial.name, moment.start_s)
+            if key not in self._foreseen and event is not None and "pairs" in event:
+                self._foreseen.add(key)
+                of = {"blocks": event["pairs"]["blocks"], "cut": event["pairs"]["pairs"]}
+                look = partial(self._before, trial.name, of, moment.start_s)
+                self._run.ahead(moment.start_s - AHEAD_S, look)
+
+    def _before(self, trial: str, of: Mapping[str, Any], at_s: float) -> None:
+        if self._run.timeline() < at_s:
+            self._run.ask("streams", partial(self._seen_before, trial, of, at_s), eye=True, of=of)
+
+    def _seen_before(self, trial: str, of: Mapping[str, Any], at_s: float, found: Mapping[str, Any]) -> None:
+        before, since = _connections(found), self._run.journalled(found["at"])
+        then = partial(self._seen_after, trial, before, since)
+        self._run.ahead(at_s + SETTLE_S, lambda: self._run.ask("streams", then, eye=True, of=of))
+
+    def _seen_after(
+        self, trial: str, before: set[Connection], since: float, found: Mapping[str, Any]
+    ) -> None:
+        left = before & _connections(found)
+        self._run.write(
+            "reset_check",
+            trial=trial,
+            before=len(before),
+            left=sorted({(a, b) for a, b, _ in left}),
+            **base.since(since),
+            to=self._run.journalled(found["at"]),
+        )
+
+
+def _connections(found: Mapping[str, Any]) -> set[Connection]:
+    """Deduplicate streams into connections, identified by the sorted nodes and their ports."""
+    out = set()
+    for a, b, key, _ in found["streams"]:
+        here, _, there = str(key).partition(">")
+        out.add((a, b, f"{here}>{there}") if a <= b else (b, a, f"{there}>{here}"))
+    return out
+
+
+CLAIMS = (Claim("reset", reset_claim, at_once=True, measure=ResetMeasurement),)

@@ -1,0 +1,61 @@
+"""Nodes that temporarily escaped a fault through a new process, namespace or address.
+
+The agent reapplies the fault and reports the duration of the escape. Detection takes time, so only an escape
+longer than ``REAPPLY_S`` disproves the fault.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from runner.judge.claims.claim import claims
+from runner.judge.claims.result import format_span
+from runner.judge.state.index import JournalIndex
+from runner.judge.state.occurrences import Interval, Occurrence
+from runner.records.verdict import Evidence
+
+REAPPLY_S = 1.0
+"""The time allowed for the agent to reapply a fault to an escaped node."""
+SCAN_S = 0.25
+"""The time allowed for a reachability scan."""
+
+
+def escaped(account: JournalIndex, trial: Occurrence, interval: Interval) -> list[tuple[str, float, float]]:
+    """Return the escapes in the interval as (node, start, end), in run-clock seconds."""
+    found = []
+    held = any(c in claims() and claims()[c].lapses for c in trial.claims)
+    end = float("inf") if interval.end is None else interval.end
+    for event in account.places:
+        until = float(event["t"])
+        since = max(until - float(event.get("leaked_s") or 0.0), interval.start)
+        if event.get("node") in trial.touched and held and min(until, end) > since:
+            found.append((str(event["node"]), since, min(until, end)))
+    return found
+
+
+def escaped_at(account: JournalIndex, t: float) -> frozenset[str]:
+    """Return the nodes that had escaped the faults within one scan duration of ``t``."""
+    return frozenset(
+        str(e["node"])
+        for e in account.places
+        if (leaked_s := float(e.get("leaked_s") or 0.0))
+        and e["t"] - leaked_s - SCAN_S <= t <= e["t"] + SCAN_S
+    )
+
+
+def escape_evidence(
+    account: JournalIndex, trial: Occurrence, intervals: Iterable[Interval]
+) -> tuple[Evidence, ...]:
+    """Return one piece of evidence for each escape while the fault should have been active."""
+    found: dict[tuple[str, float], Evidence] = {}
+    for interval in intervals:
+        for node, since, until in escaped(account, trial, interval):
+            seen = f"escaped '{trial.name}' {format_span(since, until, account.start)}"
+            found[node, since] = Evidence(
+                f"fault reapplied to {node}",
+                f"within {REAPPLY_S:g} s",
+                seen,
+                since,
+                until - since <= REAPPLY_S,
+            )
+    return tuple(found.values())

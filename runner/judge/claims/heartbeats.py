@@ -1,0 +1,166 @@
+"""Heartbeat evidence that fully or partly cut links drop packets, and pass them again later.
+
+On deliberately slow or lossy links, the monitor process reports silence only after enough consecutive
+heartbeats are missing (see ``watch`` in the protocol). This module adds the transit time to its tolerances,
+because a packet sent just before a partition ends may arrive after the end.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass
+from itertools import pairwise
+from typing import TypeVar
+
+from runner.judge.claims.packet_stats import max_transit_s, slack
+from runner.judge.claims.result import TOLERANCE_S, format_span
+from runner.judge.state.index import JournalIndex
+from runner.predicates.share import names
+from runner.records.verdict import Evidence
+
+MAX_GAP_S = 1.0
+"""The longest tolerated monitoring gap. It equals the time allowed to re-fault an escaped node."""
+SEEN_AFTER_S = 1.0
+"""The minimum observation time after a heal before silence means that the cut persists."""
+
+Pair = tuple[str, str]
+
+
+@dataclass(frozen=True, eq=False)
+class Heartbeats:
+    """One kind of heartbeat from one node to another. Times are on the run clock."""
+
+    account: JournalIndex
+    name: str
+    pair: Pair
+    told: Sequence[tuple[float, bool | None]]
+    """Transitions in time order, as (since, passing). None means unobservable."""
+    is_cut: Callable[[float], bool]
+    """A function that checks whether the model drops the heartbeats at a given time."""
+
+    def passed_before(self, start: float) -> bool:
+        """Check whether heartbeats ever passed before ``start``."""
+        return any(through and since < start for since, through in self.told)
+
+    def state(self, t: float) -> bool | None:
+        """Return whether heartbeats passed at ``t``, or None if unknown."""
+        state = None
+        for since, through in self.told:
+            if since <= t:
+                state = through
+        return state
+
+    def first(self, through: bool, start: float, end: float) -> float | None:
+        """Return the time of the first transition to the state ``through`` in the range."""
+        found = [s for s, t in self.told if t is through and start - TOLERANCE_S <= s <= end]
+        return found[0] if found else None
+
+    def spans(self, through: bool) -> Iterator[tuple[float, float]]:
+        """Yield the time ranges spent in the state ``through``."""
+        last = (self.account.last_t, None)
+        for (since, fared), (until, _) in pairwise([*self.told, last]):
+            if fared is through:
+                yield since, until
+
+    def passed(self, trial: str, start: float, end: float) -> Iterator[Evidence]:
+        """Yield evidence of heartbeats that passed although the model drops them."""
+        account = self.account
+        for cut_from, cut_to in _merge_spans(self._cut_spans(start, end)):
+            for i, (since, through) in enumerate(self.told):
+                until = self.told[i + 1][0] if i + 1 < len(self.told) else account.last_t
+                a, b = max(since, cut_from), min(until, cut_to)
+                if through and b > a:
+                    shown = max(since, start), min(until, end)
+                    text = f"packets passed {self.name} {format_span(*shown, account.start)}"
+                    yield Evidence(
+                        f"heartbeats {self.name}",
+                        f"none while '{trial}' is active",
+                        f"{text} while '{trial}' should have been active",
+                        shown[0],
+                        False,
+                    )
+
+    def free_from(self, end: float) -> float | None:
+        """Return the first time from ``end`` on at which the model passes heartbeats, or None."""
+        if not self.is_cut(end + 2 * TOLERANCE_S):
+            return end
+        later = (c.done for c in self.account.line.changes if c.at > end + 2 * TOLERANCE_S)
+        return next((t for t in later if not self.is_cut(t)), None)
+
+    def _cut_spans(self, start: float, end: float) -> Iterator[tuple[float, float]]:
+        """Yield the ranges in which the model drops heartbeats, less a tolerance at each change."""
+        changes = self.account.line.between(start, end)
+        for i, change in enumerate(changes):
+            a = max(start, change.done) + TOLERANCE_S
+            b = min(end, changes[i + 1].at if i + 1 < len(changes) else end) - TOLERANCE_S
+            b -= slack(change.state, *self.pair)
+            if b > a and self.is_cut(max(start, change.at)):
+                yield a, b
+
+
+Kind = TypeVar("Kind", bound=Heartbeats)
+
+
+def _merge_spans(spans: Iterator[tuple[float, float]]) -> list[tuple[float, float]]:
+    """Merge spans separated only by tolerances: the pair stayed cut across that change."""
+    out: list[tuple[float, float]] = []
+    for a, b in spans:
+        if out and a - out[-1][1] <= 2 * TOLERANCE_S + 0.1:
+            out[-1] = (out[-1][0], b)
+        else:
+            out.append((a, b))
+    return out
+
+
+def cut_by(cut: Sequence[Kind], start: float, end: float) -> list[Kind]:
+    """Exclude pairs that other faults also cut before and after, unless no pair would remain."""
+    own = [w for w in cut if not (w.is_cut(start - 0.01) and w.is_cut(end + 2 * TOLERANCE_S))]
+    return own or list(cut)
+
+
+def verify_heal(
+    account: JournalIndex, watched: Sequence[Heartbeats], end: float
+) -> tuple[bool | None, float | None, str]:
+    """Check that heartbeats pass again after ``end``. Return (result, time of the last, problem)."""
+    free = [(w, t) for w in watched if (t := w.free_from(end)) is not None]
+    if not free:
+        return (
+            None,
+            None,
+            "other partitions still separate the node pairs"
+            if watched
+            else "no node pair was monitored with heartbeats",
+        )
+    # Pairs that other faults still cut can only be checked later, so they are a fallback.
+    chosen = [(w, t) for w, t in free if t == end] or free
+    back = [w.first(True, t, account.last_t) for w, t in chosen]
+    out = [(w, t) for (w, t), passed in zip(chosen, back, strict=True) if passed is None]
+    silent = [(w, t) for w, t in out if w.state(account.last_t) is False]
+    passing = [t for t in back if t is not None]
+    if not silent and not passing and any(w.state(account.last_t) is None for w, _ in chosen):
+        return None, None, "reachability between the nodes could no longer be observed"
+    if not silent:
+        return True, max(passing, default=end), ""
+    text = f"heartbeats {names([w.name for w, _ in silent], 5)} still blocked"
+    seen = account.last_t - max(t for _, t in silent)
+    if seen < SEEN_AFTER_S + TOLERANCE_S + longest_transit_s(account):
+        return None, None, f"the run ended {seen:.1f} s after the heal, too soon to verify it"
+    return False, None, f"{text} {account.last_t - end:.1f} s after the heal"
+
+
+def monitoring_gap(account: JournalIndex, start: float, end: float) -> str:
+    """Describe a monitoring gap long enough to hide a leak, or return an empty string."""
+    for since, until in account.blind:
+        a, b = max(since, start), min(until, end)
+        if b - a > MAX_GAP_S:
+            return (
+                f"no heartbeat was sent {format_span(a, b, account.start)}: the host or the monitor process "
+                "was stalled"
+            )
+    return ""
+
+
+def longest_transit_s(account: JournalIndex) -> float:
+    """Return the longest modeled packet transit time of the run, in seconds."""
+    parts = [p for c in account.line.changes for _, _, p in (c.state.get("links") or {}).get("shaped", ())]
+    return max((max_transit_s(p) for p in parts), default=0.0)

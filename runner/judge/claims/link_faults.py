@@ -1,0 +1,413 @@
+"""Evidence of link faults: packet statistics during and after a fault, compared with the model.
+
+The expected value is the pair's combined condition: the network's base links plus all overlapping faults.
+Only the parameters that this fault changes are checked. Pairs that are partitioned, or whose condition
+changed during the measurement, are ignored.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from functools import partial
+from typing import Any
+
+from faults.model import SHAPES, LinkCondition, NetworkModel
+from runner.judge.claims.claim import Claim
+from runner.judge.claims.link_sampling import MAX_BASELINE_PAIRS, Request, chosen_pairs, own_effect, requests
+from runner.judge.claims.measurement import (
+    BEFORE_END_S,
+    SETTLE_S,
+    Measurement,
+    Phase,
+    Schedule,
+    future_activations,
+)
+from runner.judge.claims.packet_stats import (
+    CONFIDENCE,
+    LABELS,
+    PROBABILITIES,
+    Match,
+    MeasuredPair,
+    PacketStats,
+    ambiguity_reason,
+    compare_parameter,
+    condition,
+    format_parameter,
+)
+from runner.judge.claims.result import TOLERANCE_S, ClaimResult, as_commanded
+from runner.judge.state.index import JournalIndex
+from runner.judge.state.occurrences import Interval, Occurrence
+from runner.plan.changes import active_units, model_at
+from runner.plan.model import Plan, PlannedTrial
+from runner.predicates.share import names
+from runner.records.events.base import since
+from runner.records.events.evidence import LinksCheckEvent
+from runner.records.verdict import Evidence
+
+Pair = tuple[str, str]
+MIN_DURATION_S = 0.5
+"""The minimum duration of each measurement when links are measured twice in a phase."""
+SHOWN = 3
+"""The maximum number of mismatching pairs reported individually."""
+
+
+@dataclass(frozen=True)
+class ParameterResult:
+    """The result for one link parameter in one measurement, with the reason if inconclusive."""
+
+    part: str
+    agrees: bool | None
+    evidence: tuple[Evidence, ...]
+    why: str = ""
+
+
+def link_claim(account: JournalIndex, trial: Occurrence, interval: Interval) -> ClaimResult:
+    """Verify the link conditions in one interval of an occurrence."""
+    end = account.closed if interval.end is None else interval.end
+    during = [
+        c for c in _checks(account, interval.start, end + TOLERANCE_S) if c.event.get("trial") == trial.name
+    ]
+    cases = [(check, list(_cases(account, trial, check, interval, end))) for check in during]
+    found = [f for check, of in cases for f in _findings(check, of, times=len(cases))]
+    effective, why = _combine(found)
+    if not found:
+        why = (
+            "the affected links are partitioned and cannot be measured"
+            if any(_cut(account, c) for c in during)
+            else "the affected links were not measured"
+        )
+    healed, left, after = _verify_heal(account, trial, [c for _, of in cases for c in of], end)
+    evidence = tuple(e for f in (*found, *after) for e in f.evidence)
+    measured = ClaimResult(effective, healed, evidence=evidence, why=why, why_left=left)
+    return as_commanded(account, interval, end, measured)
+
+
+@dataclass(frozen=True)
+class _Check:
+    event: LinksCheckEvent
+    since: float
+    until: float
+    when: str = ""
+    """A label suffix for a measurement taken while the fault is not active."""
+
+    def figures(self) -> Iterator[tuple[Pair, PacketStats]]:
+        late, over = float(self.event.get("late_s") or 0.0), self.event.get("over") or self.until - self.since
+        for name, data in self.event["pairs"].items():
+            a, _, b = name.partition(" ")
+            yield (a, b), PacketStats.read(data, late, float(over))
+
+
+def _checks(account: JournalIndex, start: float, end: float, when: str = "") -> list[_Check]:
+    """Return the measurements that lie entirely within the time range."""
+    all_ = (_Check(e, float(e["from"]), float(e["to"]), when) for e in account.links)
+    return [c for c in all_ if start <= c.since and c.until <= end]
+
+
+def _constant(account: JournalIndex, check: _Check, pair: Pair) -> LinkCondition | None:
+    """Return the pair's condition during a measurement, or None if it was cut or changed."""
+    changes = [c.at for c in account.line.changes if check.since < c.at <= check.until]
+    moments = (check.since, *changes)
+    if any(account.line.is_cut(t, *pair) for t in moments):
+        return None
+    found = {condition(account.line.state(t), *pair) for t in moments}
+    return found.pop() if len(found) == 1 else None
+
+
+def _cut(account: JournalIndex, check: _Check) -> bool:
+    return any(account.line.is_cut(check.since, *pair) for pair, _ in check.figures())
+
+
+def _cases(
+    account: JournalIndex, trial: Occurrence, check: _Check, interval: Interval, end: float
+) -> Iterator[MeasuredPair]:
+    """Yield the measured pairs that the occurrence changes.
+
+    If any pairs involve the interval's units, consider only those.
+    """
+    found = []
+    for pair, figures in check.figures():
+        asked = _constant(account, check, pair)
+        if asked is not None:
+            other = _without(account, check, pair, interval.start)
+            found.append(
+                MeasuredPair(
+                    pair, figures, asked, other, *_baseline(account, trial, pair, interval.start, end)
+                )
+            )
+    units = interval.units
+    touched = [c for c in found if units is None or set(c.pair) & units]
+    yield from (c for c in touched or found if c.parts)
+
+
+def _without(account: JournalIndex, check: _Check, pair: Pair, start: float) -> LinkCondition:
+    """Return the pair's condition without this fault: as journaled, else as before the fault."""
+    noted = (check.event.get("without") or {}).get(" ".join(pair))
+    if noted is not None:
+        return LinkCondition(**{k: v for k, v in noted.items() if k in SHAPES})
+    return condition(account.line.state(start - 0.01), *pair)
+
+
+def _baseline(
+    account: JournalIndex, trial: Occurrence, pair: Pair, start: float, end: float
+) -> tuple[PacketStats | None, LinkCondition]:
+    """Return the pair's baseline measurement and its condition at that time.
+
+    Use the last valid measurement before the fault, otherwise the first one after it.
+    """
+    for check in (*reversed(_checks(account, 0.0, start + 0.01)), *_checks(account, end, float("inf"))):
+        for one, figures in check.figures():
+            if one == pair and not figures.doubt and figures.median is not None:
+                found = _constant(account, check, pair)
+                if found is not None:
+                    return figures, found
+    return None, LinkCondition()
+
+
+def _findings(check: _Check, cases: list[MeasuredPair], times: int = 1) -> Iterator[ParameterResult]:
+    """Yield a result per link parameter, grouping the pairs that have the same expected value.
+
+    ``times`` is the number of repeated measurements, for the Bonferroni correction of the confidence level.
+    """
+    chances = times * sum(p in PROBABILITIES for c in cases for p in c.parts)
+    level = 1 - (1 - CONFIDENCE) / max(1, chances)
+    groups: dict[tuple[str, Any, Any], list[MeasuredPair]] = {}
+    for case in cases:
+        for part in case.parts:
+            groups.setdefault((part, getattr(case.asked, part), getattr(case.other, part)), []).append(case)
+    for (part, *_), group in groups.items():
+        yield _finding(check, part, group, level)
+
+
+def _finding(check: _Check, part: str, group: list[MeasuredPair], level: float) -> ParameterResult:
+    answers = [(c, compare_parameter(part, c, level)) for c in group]
+    wrong = [(c, a) for c, a in answers if a.agrees is False]
+    good = [(c, a) for c, a in answers if a.agrees]
+    if wrong:
+        shown = tuple(_evidence(check, part, [c], a) for c, a in wrong[:SHOWN])
+        return ParameterResult(part, False, shown)
+    why = next((a.why for _, a in answers if a.agrees is None), "")
+    if good and part in PROBABILITIES and not why:
+        why = ambiguity_reason(part, [c for c, _ in good], level)
+    told = good or answers
+    answer = (
+        told[0][1] if len(told) == 1 else _summarize_pairs(part, [a for _, a in told], [c for c, _ in told])
+    )
+    agrees = True if good and (part not in PROBABILITIES or not why) else None
+    evidence = _evidence(check, part, [c for c, _ in told], Match(agrees, answer.seen))
+    return ParameterResult(part, agrees, (evidence,), "" if agrees else why)
+
+
+def _summarize_pairs(part: str, answers: list[Match], cases: list[MeasuredPair]) -> Match:
+    """Summarize several pairs as the first pair's result and a count of the others."""
+    return Match(
+        answers[0].agrees,
+        f"{cases[0].pair[0]}→{cases[0].pair[1]}: {answers[0].seen}; similar on {len(cases) - 1} more links",
+    )
+
+
+def _evidence(check: _Check, part: str, cases: list[MeasuredPair], answer: Match) -> Evidence:
+    pairs = names([f"{a}→{b}" for a, b in (c.pair for c in cases)], 4)
+    by = f", by {check.event['by']}" if check.event.get("by") else ""
+    expected = format_parameter(part, cases[0].asked)
+    return Evidence(
+        f"{LABELS.get(part, part)} {pairs}{check.when}",
+        expected,
+        answer.seen + by,
+        check.since,
+        answer.agrees,
+    )
+
+
+def _combine(found: list[ParameterResult]) -> tuple[bool | None, str]:
+    """Return (result, reason): False on any mismatch, True if every parameter was confirmed."""
+    if any(f.agrees is False for f in found):
+        return False, ""
+    shown = {f.part for f in found if f.agrees}
+    open_ = next((f for f in found if f.part not in shown), None)
+    if open_ is not None:
+        return None, f"{LABELS.get(open_.part, open_.part)}: {open_.why}"
+    return (True, "") if found else (None, "")
+
+
+def _verify_heal(
+    account: JournalIndex, trial: Occurrence, cases: list[MeasuredPair], end: float
+) -> tuple[bool | None, str, list[ParameterResult]]:
+    """Check that the pairs match the model after the fault. Return (result, problem, findings)."""
+    if trial.permanent:
+        return None, "", []
+    left = {c.pair: c for c in cases}
+    found: list[ParameterResult] = []
+    for check in _checks(account, end, float("inf"), " after the heal"):
+        now = []
+        for pair, figures in check.figures():
+            was = left.get(pair)
+            asked = _constant(account, check, pair) if was else None
+            if was is not None and asked is not None and asked != was.asked:
+                now.append(MeasuredPair(pair, figures, asked, was.asked, was.base, was.base_condition))
+                del left[pair]
+        found += _findings(check, now)
+    agrees, why = _combine(found)
+    if agrees is False:
+        wrong = next(e for f in found for e in f.evidence if e.agrees is False)
+        return False, f"{wrong.what}: {wrong.seen}", found
+    if not found:
+        return None, "the affected links were not measured after the heal", []
+    return agrees, why, found
+
+
+class LinkMeasurement(Measurement):
+    """Measurement of links: before the first fault, at the start and end of a phase, and after."""
+
+    compares = True
+
+    def __init__(self, schedule: Schedule) -> None:
+        super().__init__(schedule)
+        self._known: dict[str, dict[Pair, LinkCondition]] = {}
+        """Conditions by pair, for each occurrence that is active or awaits its heal check."""
+        self._measured_as: dict[str, dict[Pair, tuple[LinkCondition, bool]]] = {}
+        """Per occurrence and pair: the condition at the last measurement, and whether it was cut."""
+
+    def forget(self, trials: Collection[str]) -> None:
+        """Discard the state of these occurrences."""
+        for trial in trials:
+            self._known.pop(trial, None)
+            self._measured_as.pop(trial, None)
+
+    def before(self, plan: Plan, trials: Sequence[PlannedTrial], room_s: float) -> None:
+        """Measure the links that these occurrences will change, as a baseline."""
+        pairs: dict[Pair, LinkCondition] = {}
+        for trial in trials:
+            for t in future_activations(trial, self._run.timeline()):
+                total = model_at(plan, t)
+                found = self._pairs(trial, total, t)
+                pairs |= {p: total.link(*p) for p in found if p not in pairs}
+        if pairs:
+            self._measure("", dict(list(pairs.items())[:MAX_BASELINE_PAIRS]), room_s, {})
+
+    def begun(self, phase: Phase) -> None:
+        """Schedule measurements of the links that changed since they were last measured."""
+        for trial in phase.plan.trials:
+            if "shaped" not in trial.fault.claims():
+                continue
+            if phase.has(trial):
+                self._during(trial, phase)
+            elif self._known.get(trial.name):
+                # Only a packet train faster than the old bandwidth limit shows that the limit is gone.
+                after = {
+                    p: _with_rate(phase.change.model.link(*p), was.rate_bit_s)
+                    for p, was in self._known[trial.name].items()
+                }
+                measure = partial(self._measure_after, trial.name, after, phase.available_s)
+                self._run.at(phase.now_s + SETTLE_S, measure)
+
+    def _pairs(self, trial: PlannedTrial, total: NetworkModel, t: float) -> list[Pair]:
+        own = own_effect(trial, self._run.names, t)
+        return chosen_pairs(own, total, self._run.seed, self._same_host)
+
+    def _during(self, trial: PlannedTrial, phase: Phase) -> None:
+        model, at_s, room, until = phase.change.model, phase.change.at_s, phase.available_s, phase.until_s
+        pairs = self._pairs(trial, model, at_s)
+        wanted = {p: model.link(*p) for p in pairs}
+        others = model_at(phase.plan, at_s, among=[t for t in phase.plan.trials if t.name != trial.name])
+        without = {p: others.link(*p) for p in pairs}
+        self._known.setdefault(trial.name, {}).update(wanted)
+        last = (
+            None
+            if until is None or active_units(trial.spans, until)
+            else self._last_time(wanted, until, room)
+        )
+        met = {p: (wanted[p], model.is_cut(*p)) for p in pairs}
+        each = room if last is None else room / 2
+        measure = partial(self._measure_phase, trial.name, met, each, without)
+        if pairs and self._measured_as.get(trial.name) != met:
+            self._run.at(phase.now_s + SETTLE_S, measure)
+        if pairs and last is not None:
+            self._run.at(last, measure)
+
+    def _last_time(self, wanted: Mapping[Pair, LinkCondition], until: float, room: float) -> float | None:
+        """Return the time for a second measurement, which detects early removal of the fault.
+
+        Return None if it does not fit in the phase. Probabilistic parameters need their full packet count.
+        """
+        whole, half = (requests(wanted, s, self._run.fleet.host_of) for s in (room, room / 2))
+        by_chance = any(getattr(c, part) for c in wanted.values() for part in PROBABILITIES)
+        fits = sum(len(r.pairs) for r in half) == len(wanted) and all(
+            r.over_s >= MIN_DURATION_S for r in half
+        )
+        if not fits or (by_chance and [r.count for r in half] != [r.count for r in whole]):
+            return None
+        return until - BEFORE_END_S - sum(r.lasts_s for r in half)
+
+    def _measure_phase(
+        self,
+        trial: str,
+        met: dict[Pair, tuple[LinkCondition, bool]],
+        room: float,
+        without: Mapping[Pair, LinkCondition],
+    ) -> None:
+        self._measured_as[trial] = met
+        if not self._measure(trial, {p: wanted for p, (wanted, _) in met.items()}, room, without):
+            del self._measured_as[trial]
+
+    def _measure_after(self, trial: str, after: Mapping[Pair, LinkCondition], room: float) -> None:
+        self._measured_as.pop(trial, None)
+        if self._measure(trial, after, room, {}):
+            self._known.pop(trial, None)
+
+    def _same_host(self, a: str, b: str) -> bool:
+        return self._run.fleet.host_of(a) == self._run.fleet.host_of(b)
+
+    def _measure(
+        self,
+        trial: str,
+        conditions: Mapping[Pair, LinkCondition],
+        room: float,
+        without: Mapping[Pair, LinkCondition],
+    ) -> bool:
+        """Request measurements within ``room`` seconds. Return whether all pairs fit."""
+        asked = requests(conditions, room, self._run.fleet.host_of)
+        for one in asked:
+            self._run.ask(
+                "measure",
+                partial(self._measured, trial, one, without),
+                otherwise=lambda: self._measured_as.update({trial: {}}),
+                eye=True,
+                within_s=one.within_s,
+                pairs=[list(p) for p in one.pairs],
+                count=one.count,
+                over=one.over_s,
+                rate=one.rate,
+                wait=one.wait_s,
+            )
+        fit = sum(len(r.pairs) for r in asked) == len(conditions)
+        if not fit:
+            what = f"the links affected by '{trial}'" if trial else "links before the first fault"
+            self._run.missed(f"the phase is too short to measure {what}: {max(0.0, room):.1f} s")
+        return fit
+
+    def _measured(
+        self, trial: str, asked: Request, without: Mapping[Pair, LinkCondition], found: Mapping[str, Any]
+    ) -> None:
+        self._run.write(
+            "links_check",
+            trial=trial or None,
+            pairs=found["pairs"],
+            without={" ".join(p): without[p].describe() for p in asked.pairs if p in without},
+            over=asked.over_s,
+            late_s=found.get("late_s") or 0.0,
+            by=str(self._run.fleet.hello.get("capabilities", {}).get("links") or ""),
+            **since(self._run.journalled(found["at"])),
+            to=self._run.journalled(found["until"]),
+        )
+
+
+def _with_rate(condition: LinkCondition, rate: float | None) -> LinkCondition:
+    return (
+        condition
+        if rate is None or condition.rate_bit_s is not None
+        else condition | LinkCondition(rate_bit_s=rate)
+    )
+
+
+CLAIMS = (Claim("shaped", link_claim, of=LinkCondition.key, lapses=("links",), measure=LinkMeasurement),)

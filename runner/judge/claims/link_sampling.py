@@ -1,0 +1,161 @@
+"""Planning of link measurements: the pairs, packet counts and send rates.
+
+This module also derives the tolerances that heartbeats and reachability scans need on degraded links. It is
+pure; random choices depend on the seed.
+"""
+
+from __future__ import annotations
+
+import math
+import random
+from collections.abc import Callable, Iterable, Mapping
+from dataclasses import dataclass
+from typing import Any
+
+from faults.fault import Hit
+from faults.model import LinkCondition, NetworkModel
+from runner.plan.changes import active_units
+from runner.plan.model import PlannedTrial
+
+Pair = tuple[str, str]
+
+PAIRS_PER_LINK = 2
+MAX_PAIRS = 16
+"""The maximum number of pairs measured per fault. Beyond it, each link gets fewer pairs."""
+MAX_BASELINE_PAIRS = 48
+"""Pairs measured before the first fault, for all faults together."""
+PACKETS = 400
+MAX_PAIR_PPS, MAX_TOTAL_PPS = 200, 2000
+"""The maximum packets per second, per pair and for all pairs of a measurement."""
+MIN_PACKETS = 20
+SHORTEST_S = 0.2
+WAIT_S = 0.5
+TRAIN_S, TRAIN_BITS, TRAIN_MAX_S, TRAIN_TOTAL_BIT_S = 0.75, 40 * 1500 * 8, 3.0, 40e6
+"""The monitor process's packet trains: minimum time, bits, maximum time, and total bits/s."""
+
+FALSE_ALARM = 1e-6
+"""The accepted probability that consecutive random losses are mistaken for a partition."""
+MAX_LOSS_RUN = 200
+QUEUE_S, QUEUE_LOSS_RUN = 0.5, 20
+"""Allowances for a saturated bandwidth limit: queueing delay and consecutive drops."""
+
+
+def own_effect(trial: PlannedTrial, names: Iterable[str], t: float) -> NetworkModel:
+    """Return the effect at ``t`` of one occurrence on a network without other conditions."""
+    model = NetworkModel(tuple(names))
+    for since, units in active_units(trial.spans, t).items() if not trial.fault.momentary else ():
+        model = trial.fault.effect(model, Hit(trial.chosen, since, units))
+    return model
+
+
+def chosen_pairs(
+    own: NetworkModel, total: NetworkModel, seed: int, together: Callable[[str, str], bool]
+) -> list[Pair]:
+    """Choose seeded node pairs for each pair of ``total``'s blocks whose links ``own`` changes.
+
+    Take two pairs per link. Above ``MAX_PAIRS``, take one per link, and then only a sample of the links.
+    Only nodes that are ``together`` (on one host) can be measured.
+    """
+    order = {n: i for i, n in enumerate(total.nodes)}
+    blocks, shaped = total.on_links(LinkCondition)
+    named = [sorted(b, key=order.__getitem__) for b in blocks]
+    found: dict[tuple[int, int], list[Pair]] = {}
+    links = random.Random(seed).sample(list(shaped), len(shaped))
+    for i, j in links:
+        if sum(map(bool, found.values())) == MAX_PAIRS:
+            break
+        rng = random.Random(f"{seed} measure {named[i]} {named[j]}")
+        for _ in range(20):
+            a, b = rng.choice(named[i]), rng.choice(named[j])
+            had = found.setdefault((i, j), [])
+            if a != b and (a, b) not in had and together(a, b) and own.link(a, b):
+                had.append((a, b))
+            if len(had) == PAIRS_PER_LINK:
+                break
+    pairs = [p for some in found.values() for p in some]
+    return pairs if len(pairs) <= MAX_PAIRS else [some[0] for some in found.values() if some]
+
+
+@dataclass(frozen=True)
+class Request:
+    """A ``measure`` request: pairs, packets per pair, duration, bandwidth to test and timeout."""
+
+    pairs: tuple[Pair, ...]
+    count: int
+    over_s: float
+    rate: float | None
+    wait_s: float
+
+    @property
+    def lasts_s(self) -> float:
+        """The maximum duration of the measurement."""
+        trains = 0.0 if self.rate is None else _trains_s(len(self.pairs), self.rate, self.wait_s)
+        return self.over_s + self.wait_s + trains
+
+    @property
+    def within_s(self) -> float:
+        """The timeout for the response."""
+        return 10.0 + 2 * self.lasts_s
+
+
+def requests(
+    conditions: Mapping[Pair, LinkCondition], room_s: float, host_of: Callable[[str], str]
+) -> list[Request]:
+    """Plan one request per host and bandwidth limit, omitting those that exceed ``room_s``."""
+    alike: dict[tuple[str, float | None], list[Pair]] = {}
+    for pair, condition in conditions.items():
+        alike.setdefault((host_of(pair[1]), condition.rate_bit_s), []).append(pair)
+    found = []
+    for (_, rate), pairs in alike.items():
+        late = max(conditions[p].delay_s + conditions[p].jitter_s for p in pairs)
+        wait = WAIT_S + 2 * late
+        room = room_s - late - (0.0 if rate is None else _trains_s(len(pairs), rate, late))
+        over = min(room, max(PACKETS / MAX_PAIR_PPS, PACKETS * len(pairs) / MAX_TOTAL_PPS))
+        count = min(PACKETS, int(MAX_PAIR_PPS * over), int(MAX_TOTAL_PPS * over / len(pairs)))
+        if over >= SHORTEST_S and count >= MIN_PACKETS:
+            found.append(Request(tuple(pairs), count, over, rate, wait))
+    return found
+
+
+def _trains_s(pairs: int, rate: float, wait_s: float) -> float:
+    """Return the duration of the packet trains for this number of pairs."""
+    length = min(max(TRAIN_S, TRAIN_BITS / rate), TRAIN_MAX_S)
+    return math.ceil(pairs / max(1, TRAIN_TOTAL_BIT_S // rate)) * (length + wait_s + 0.3)
+
+
+def link_tolerances(models: Iterable[NetworkModel], names: tuple[str, ...]) -> dict[str, Any] | None:
+    """Return each ordered pair's worst-case delay and loss tolerance across these models.
+
+    Heartbeats and reachability scans use them (see ``watch`` in the protocol). Return None if no link is
+    degraded.
+    """
+    rules = [tuple(r for r in m.rules if isinstance(r.condition, LinkCondition)) for m in models]
+    distinct = [NetworkModel(names, rules=r) for r in dict.fromkeys(rules) if r]
+    if not distinct:
+        return None
+    joint = NetworkModel(names, rules=tuple(dict.fromkeys(r for m in distinct for r in m.rules)))
+    order = {n: i for i, n in enumerate(names)}
+    blocks = [sorted(b, key=order.__getitem__) for b in joint.blocks()]
+    worst: dict[tuple[int, int], tuple[float, int]] = {}
+    for model in distinct:
+        parted, shaped = model.on_links(LinkCondition)
+        place = {n: i for i, members in enumerate(parted) for n in members}
+        needed = {link: (_slack(c), _loss_run(c)) for link, c in shaped.items()}
+        at = [place[b[0]] for b in blocks]
+        for i, j in ((i, j) for i in range(len(blocks)) for j in range(len(blocks))):
+            if (i != j or len(blocks[i]) > 1) and (found := needed.get((at[i], at[j]))):
+                slack, row = worst.get((i, j), (0.0, 1))
+                worst[i, j] = max(slack, found[0]), max(row, found[1])
+    pairs = [[i, j, round(slack, 6), row] for (i, j), (slack, row) in worst.items() if slack or row > 1]
+    return {"blocks": blocks, "pairs": pairs}
+
+
+def _slack(link: LinkCondition) -> float:
+    return link.delay_s + link.jitter_s + (QUEUE_S if link.rate_bit_s else 0.0)
+
+
+def _loss_run(link: LinkCondition) -> int:
+    """Return the run of losses that is too long to be random. Corrupt datagrams count as lost."""
+    lost = 1 - (1 - link.loss) * (1 - link.corrupt)
+    row = 1 if lost <= 0 else MAX_LOSS_RUN if lost >= 1 else math.ceil(math.log(FALSE_ALARM) / math.log(lost))
+    return min(max(row, QUEUE_LOSS_RUN if link.rate_bit_s else 1), MAX_LOSS_RUN)

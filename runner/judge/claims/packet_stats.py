@@ -1,0 +1,315 @@
+"""Comparison of a node pair's packet statistics with two link conditions. Pure.
+
+``asked`` is the modeled condition. ``other`` is the alternative: the condition without the fault or, after
+the heal, with it. A measurement is evidence if it is consistent with ``asked`` and rules out ``other``.
+
+Probabilities are tested with exact binomial intervals, delays by medians against a baseline of the same pair,
+and bandwidth by the throughput of a packet train.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any
+
+from faults.model import LinkCondition
+from faults.quantities import format_bit_rate, format_percent
+from runner.judge.claims.binomial import confidence_interval
+
+CONFIDENCE = 0.99
+"""The joint confidence level for all probabilities in one measurement."""
+MIN_PACKETS = 20
+"""The minimum number of packets for a conclusive measurement."""
+NOISE_FRACTION = 0.002
+"""The fraction of packets that any network may lose or reorder."""
+DELAY_S, DELAY_SHARE = 0.002, 0.10
+JITTER_SHARE = 0.25
+RATE_SHARE = 0.10
+RATE_FREE = 1.2
+"""The factor by which throughput must exceed a bandwidth limit to show that it is absent."""
+QUEUE_S = 0.5
+"""The maximum queueing delay on a bandwidth-limited link."""
+HEADER_FRACTION = 0.1
+"""The fraction of corrupted packets that count as lost because their header is damaged."""
+PROBABILITIES = ("loss", "duplicate", "reorder", "corrupt")
+LABELS = {
+    "delay_s": "delay",
+    "jitter_s": "jitter",
+    "rate_bit_s": "rate",
+    "duplicate": "duplicates",
+    "reorder": "reordering",
+    "corrupt": "corruption",
+}
+
+
+@dataclass(frozen=True)
+class PacketStats:
+    """The packet statistics of one pair (see ``measure`` in the protocol).
+
+    ``late_s`` is the measurement's scheduling delay, and ``gap_s`` the mean interval between packets.
+    """
+
+    sent: int
+    received: int
+    duplicated: int = 0
+    reordered: int = 0
+    corrupted: int = 0
+    median: float | None = None
+    p90: float | None = None
+    rate: float | None = None
+    offered: float | None = None
+    doubt: str = ""
+    late_s: float = 0.0
+    gap_s: float = 0.0
+
+    @classmethod
+    def read(cls, data: Mapping[str, Any], late_s: float, over_s: float) -> PacketStats:
+        """Parse journal data. ``over_s`` is the period over which the packets were sent."""
+        delay = data.get("delay_s") or {}
+        sent = int(data.get("sent") or 0)
+        return cls(
+            sent,
+            int(data.get("received") or 0),
+            int(data.get("duplicated") or 0),
+            int(data.get("reordered") or 0),
+            int(data.get("corrupted") or 0),
+            delay.get("median"),
+            delay.get("p90"),
+            data.get("rate_bit_s"),
+            data.get("offered_bit_s"),
+            str(data.get("doubt") or ""),
+            late_s,
+            over_s / sent if sent else 0.0,
+        )
+
+
+@dataclass(frozen=True)
+class MeasuredPair:
+    """One pair in one measurement. ``base`` is another measurement of it, under ``base_condition``."""
+
+    pair: tuple[str, str]
+    figures: PacketStats
+    asked: LinkCondition
+    other: LinkCondition
+    base: PacketStats | None = None
+    base_condition: LinkCondition = LinkCondition()
+
+    @property
+    def parts(self) -> list[str]:
+        """The parameters in which ``asked`` and ``other`` differ."""
+        found = {**self.asked.describe(), **self.other.describe()}
+        return [p for p in found if getattr(self.asked, p) != getattr(self.other, p)]
+
+
+@dataclass(frozen=True)
+class Match:
+    """The result for one link parameter. If ``agrees`` is None, ``why`` gives the reason."""
+
+    agrees: bool | None
+    seen: str
+    why: str = ""
+
+
+def condition(state: Mapping[str, Any], a: str, b: str) -> LinkCondition:
+    """Return the link condition from ``a`` to ``b`` in a state, ignoring partitions."""
+    links = state.get("links") or {}
+    block = {n: i for i, members in enumerate(links.get("blocks", ())) for n in members}
+    for i, j, parts in links.get("shaped", ()):
+        if block.get(a) == i and block.get(b) == j and a != b:
+            return LinkCondition(**parts)
+    return LinkCondition()
+
+
+def slack(state: Mapping[str, Any], a: str, b: str) -> float:
+    """Return the maximum transit time from ``a`` to ``b`` in a state, in seconds."""
+    return max_transit_s(condition(state, a, b).describe())
+
+
+def max_transit_s(parts: Mapping[str, float]) -> float:
+    """Return a link's maximum transit time in seconds, including any queueing delay."""
+    queue = QUEUE_S if parts.get("rate_bit_s") else 0.0
+    return parts.get("delay_s", 0.0) + parts.get("jitter_s", 0.0) + queue
+
+
+def compare_parameter(part: str, case: MeasuredPair, level: float = CONFIDENCE) -> Match:
+    """Compare one pair's measurement with the expected value of one link parameter.
+
+    A probability is only checked for consistency. ``ambiguity_reason`` pools all pairs to rule out the
+    alternative.
+    """
+    f = case.figures
+    if f.doubt:
+        return Match(None, f.doubt, f.doubt)
+    if f.sent < MIN_PACKETS:
+        return Match(None, f"{f.sent} packets sent", f"{f.sent} packets are too few for a measurement")
+    if part in PROBABILITIES:
+        return _probability(part, case, level)
+    if part == "rate_bit_s":
+        return _rate(case)
+    return _time(part, case)
+
+
+def ambiguity_reason(part: str, cases: Sequence[MeasuredPair], level: float = CONFIDENCE) -> str:
+    """Return why the pooled packets do not rule out the alternative; empty if they do.
+
+    All pairs must have the same expected value and the same alternative.
+    """
+    counts = [_count(part, c) for c in cases]
+    count, of = (sum(x) for x in zip(*counts, strict=True))
+    low, high = confidence_interval(count, of, level)
+    least, most = _range(part, cases[0].other, cases[0])
+    if low > most or high < least:
+        return ""
+    asked, other = (format_percent(getattr(c, part)) for c in (cases[0].asked, cases[0].other))
+    return f"{of} packets are too few to distinguish {LABELS.get(part, part)} of {asked} from {other}"
+
+
+def format_parameter(part: str, condition: LinkCondition) -> str:
+    """Format one parameter of a link condition."""
+    found = getattr(condition, part)
+    if part in PROBABILITIES:
+        return format_percent(found)
+    if part == "rate_bit_s":
+        return format_bit_rate(found) if found else "unbounded"
+    return _ms(found)
+
+
+def _ms(seconds: float) -> str:
+    return f"{seconds * 1000:.4g} ms"
+
+
+# -- probabilities
+
+
+def _count(part: str, case: MeasuredPair) -> tuple[int, int]:
+    f = case.figures
+    if part == "loss":
+        return f.sent - f.received, f.sent
+    if part == "duplicate":
+        return f.duplicated, f.sent
+    return (f.reordered if part == "reorder" else f.corrupted), f.received
+
+
+def _range(part: str, c: LinkCondition, case: MeasuredPair) -> tuple[float, float]:
+    """Return the range of fractions expected under a condition, whose parameters can interact."""
+    if part == "loss":
+        most = 1 - (1 - c.loss) * (1 - HEADER_FRACTION * c.corrupt)
+        base = case.base
+        if base is not None and base.sent >= MIN_PACKETS and not case.base_condition.loss:
+            # Add the network's baseline packet loss.
+            most = 1 - (1 - most) * (base.received / base.sent)
+        return c.loss * (1 - c.duplicate), most
+    if part == "duplicate":
+        return c.duplicate * (1 - c.loss) ** 2, c.duplicate
+    if part == "corrupt":
+        return c.corrupt * (1 - HEADER_FRACTION), c.corrupt
+    if not c.reorder:
+        return 0.0, 1.0 if c.jitter_s > case.figures.gap_s / 2 else 0.0
+    ahead = int(c.delay_s / case.figures.gap_s) if case.figures.gap_s else 1
+    # The probability that no earlier packet is queued, so that reordering is invisible.
+    alone = (c.reorder + c.loss * (1 - c.reorder)) ** max(1, ahead)
+    return c.reorder * (1 - alone), 1.0 if c.jitter_s > case.figures.gap_s / 2 else c.reorder
+
+
+def _probability(part: str, case: MeasuredPair, level: float) -> Match:
+    count, of = _count(part, case)
+    if of < MIN_PACKETS:
+        return Match(None, f"{of} packets arrived", f"only {of} packets arrived, too few for a measurement")
+    both = case.asked, case.other
+    if part == "reorder" and max(c.delay_s for c in both) < 2 * case.figures.gap_s:
+        return Match(None, f"{count} of {of}", "the delay is too short for packets to be reordered")
+    low, high = confidence_interval(count, of, level)
+    least, most = _range(part, case.asked, case)
+    seen = (
+        f"{100 * count / of:.3g}% of {of} packets (confidence interval {100 * low:.3g}% to {100 * high:.3g}%)"
+    )
+    return Match(low <= most + NOISE_FRACTION and high >= least - NOISE_FRACTION, seen)
+
+
+# -- delay and jitter
+
+
+def quantile(c: LinkCondition, q: float) -> float:
+    """Return the ``q`` quantile of the packet delay under a condition, in seconds."""
+    if q < c.reorder:
+        return 0.0
+    return c.delay_s - c.jitter_s + 2 * c.jitter_s * (q - c.reorder) / (1 - c.reorder)
+
+
+def _time(part: str, case: MeasuredPair) -> Match:
+    f, base = case.figures, case.base
+    if f.median is None or f.p90 is None:
+        return Match(None, "nothing arrived", "no packet arrived, so the delay could not be measured")
+    if base is None or base.median is None or base.p90 is None:
+        return Match(None, _ms(f.median), "no measurement without the fault to compare with")
+    if part == "delay_s":
+        seen = f.median - base.median
+        asked, other = (
+            quantile(c, 0.5) - quantile(case.base_condition, 0.5) for c in (case.asked, case.other)
+        )
+        slack = max(DELAY_S, DELAY_SHARE * abs(asked)) + 3 * case.asked.jitter_s / f.sent**0.5
+    else:
+        seen = f.p90 - f.median - (base.p90 - base.median)
+        asked, other = (_spread(c) - _spread(case.base_condition) for c in (case.asked, case.other))
+        slack = max(DELAY_S, JITTER_SHARE * abs(asked))
+    slack += f.late_s
+    # A bandwidth limit adds queueing delay, which does not disprove the fault.
+    queue = float("inf") if case.asked.rate_bit_s else 0.0
+    text = f"{_ms(seen)} more" if part == "delay_s" else f"{_ms(seen)} more spread between p50 and p90"
+    text += f" than without the fault, ±{_ms(slack)}" if part == "delay_s" else f", ±{_ms(slack)}"
+    if not asked - slack <= seen <= asked + slack + queue:
+        return Match(False, text)
+    if abs(seen - asked) >= abs(seen - other):
+        return Match(None, text, f"{LABELS[part]} of {_ms(asked)} cannot be distinguished from {_ms(other)}")
+    return Match(True, text)
+
+
+def _spread(c: LinkCondition) -> float:
+    return quantile(c, 0.9) - quantile(c, 0.5)
+
+
+# -- rate
+
+
+def _rate(case: MeasuredPair) -> Match:
+    f, asked, other = case.figures, case.asked.rate_bit_s, case.other.rate_bit_s
+    if f.rate is None:
+        return Match(None, "no test traffic arrived", "throughput was not measured")
+    seen = f"{_bits(f.rate)} throughput"
+    if asked is None:
+        assert other is not None
+        if f.rate > RATE_FREE * other:
+            return Match(True, seen)
+        if f.rate <= (1 + RATE_SHARE) * other:
+            return Match(False, f"only {seen}")
+        return Match(
+            None,
+            seen,
+            f"{seen}, too close to the former limit of {format_bit_rate(other)} to verify its removal",
+        )
+    if f.rate > (1 + RATE_SHARE) * asked:
+        return Match(False, seen)
+    passes = (1 - case.asked.loss) * (1 - HEADER_FRACTION * case.asked.corrupt)
+    if f.offered is not None and f.offered * passes < RATE_FREE * asked:
+        return Match(
+            None,
+            seen,
+            f"the test could send only {_bits(f.offered)}, too little to exceed the bandwidth limit",
+        )
+    if f.rate < (1 - RATE_SHARE) * asked * passes:
+        why = f"only {seen}: the nodes' own traffic used the rest, or the link is slower than the limit"
+        return Match(None, seen, why)
+    base = case.base
+    if base is not None and base.rate is not None and base.rate < (1 + RATE_SHARE) * asked:
+        return Match(
+            None,
+            seen,
+            f"throughput was only {_bits(base.rate)} without the limit, so the limit has no effect",
+        )
+    return Match(True, seen)
+
+
+def _bits(rate: float) -> str:
+    """Format a measured rate with three significant digits."""
+    return format_bit_rate(float(f"{rate:.3g}"))

@@ -1,0 +1,246 @@
+"""Evidence of network partitions: heartbeats, reachability scans and connection traffic."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping
+from functools import partial
+from typing import Any, ClassVar
+
+from faults.conditions.cuts import LinkCut
+from runner.judge.claims.claim import Claim
+from runner.judge.claims.escapes import escaped_at
+from runner.judge.claims.heartbeats import Heartbeats, cut_by, longest_transit_s, monitoring_gap, verify_heal
+from runner.judge.claims.measurement import (
+    BEFORE_END_S,
+    OPEN_PHASE_SAMPLE_S,
+    SETTLE_S,
+    Measurement,
+    Phase,
+    Schedule,
+)
+from runner.judge.claims.partition_traffic import PartitionTraffic, sample_times
+from runner.judge.claims.result import TOLERANCE_S, ClaimResult, format_span
+from runner.judge.state.index import JournalIndex
+from runner.judge.state.occurrences import Interval, Occurrence
+from runner.predicates.graph_algorithms import block_of
+from runner.predicates.share import names
+from runner.records.verdict import Evidence
+
+SCAN_MARGIN_S = 0.5
+"""Margin at phase boundaries. A reachability scan takes time and may span two phases."""
+Pair = tuple[str, str]
+
+
+def cut_claim(account: JournalIndex, trial: Occurrence, interval: Interval) -> ClaimResult:
+    """Verify the partition in one interval of an occurrence."""
+    end = account.closed if interval.end is None else interval.end
+    middle = active_midpoint(account, trial, interval, end)
+    pairs = _pairs(account, trial, interval.start, end, middle)
+    usable = [w for w in pairs if w.passed_before(interval.start)]
+    excluded = [w for w in pairs if w not in usable]
+    evidence: list[Evidence] = []
+    if excluded:
+        text = names([w.name for w in excluded], 5)
+        evidence.append(
+            Evidence(
+                "excluded node pairs",
+                "reachable before the fault",
+                f"unreachable before the fault: {text}",
+                interval.start,
+            )
+        )
+    passed = [e for w in usable for e in w.passed(trial.name, interval.start, end)]
+    swept, disproved = _scan_evidence(account, trial, interval.start, end)
+    moved, streams = traffic_across(account, trial, interval.start, end)
+    evidence += passed + disproved + moved
+    begun = [t for w in usable if (t := w.first(False, interval.start, end)) is not None]
+    silent = [w for w in usable if w.state(middle) is False]
+    if silent:
+        text = f"heartbeats stopped on {len(silent)} of {len(usable)} monitored node pairs"
+        evidence.append(Evidence("heartbeats", "none pass", text, min(begun, default=None), not passed))
+    healed, healed_at, left = verify_heal(account, usable, end)
+    if left:
+        evidence.append(
+            Evidence("heartbeats after the heal", "all pass", left, end, False if healed is False else None)
+        )
+    if not usable and not swept and not streams:
+        why = (
+            "no heartbeat, reachability scan or connection tested the partition"
+            if not pairs
+            else "the node pairs were already unreachable before the fault"
+        )
+        return ClaimResult(None, healed, evidence=tuple(evidence), why=why, why_left=left)
+    disproof = bool(passed or disproved or moved)
+    unseen = len(silent) < len(usable) and not disproof
+    effective = False if disproof else (None if unseen and not silent and not swept else True)
+    seen = {w.pair for w in (*silent, *excluded)}
+    unproved = "" if swept or disproof else _unmonitored_link(account, trial, middle, seen)
+    unproved = (
+        unproved
+        or monitoring_gap(account, interval.start, end)
+        or bypass_reason(account, trial, interval.start, end)
+    )
+    if effective and unproved:
+        effective = None
+    return ClaimResult(
+        effective,
+        healed,
+        max(begun, default=None) if begun else (swept[0] if swept else None),
+        healed_at,
+        tuple(evidence),
+        why=""
+        if effective is not None
+        else unproved or "the partition was too short to verify with heartbeats",
+        why_left=left,
+    )
+
+
+def active_midpoint(account: JournalIndex, trial: Occurrence, interval: Interval, end: float) -> float:
+    """Return the midpoint of the time in which the partition is both applied and observable."""
+    known = min((since for n, since in account.hidden.items() if n in trial.touched), default=end)
+    change = account.line.near(interval.start)
+    return (max(interval.start, change.done if change else interval.start) + min(end, known)) / 2
+
+
+def _pairs(
+    account: JournalIndex, trial: Occurrence, start: float, end: float, middle: float
+) -> list[Heartbeats]:
+    """Return the monitored pairs that involve the occurrence and are cut in the model."""
+    cut = [
+        Heartbeats(account, f"{p[0]}→{p[1]}", p, told, partial(_is_cut, account, p))
+        for p, told in account.beats.items()
+        if set(p) & trial.touched and account.line.is_cut(middle, *p)
+    ]
+    return cut_by(cut, start, end)
+
+
+def _is_cut(account: JournalIndex, pair: Pair, t: float) -> bool:
+    return account.line.is_cut(t, *pair)
+
+
+def _unmonitored_link(account: JournalIndex, trial: Occurrence, t: float, seen: set[Pair]) -> str:
+    """Describe a link cut at ``t`` that has no evidence, or return an empty string.
+
+    Each ordered pair of partition blocks needs at least one observed node pair.
+    """
+    cuts = account.line.state(t).get("cuts") or {}
+    blocks = [frozenset(b) for b in cuts.get("blocks", ())]
+    for i, j in cuts.get("cut", ()):
+        if not (blocks[i] | blocks[j]) & trial.touched or (i == j and len(blocks[i]) < 2):
+            continue
+        if not any(a in blocks[i] and b in blocks[j] for a, b in seen):
+            here, there = (names(sorted(blocks[k]), 3) for k in (i, j))
+            return f"no heartbeat or reachability scan confirmed that {here} could not reach {there}"
+    return ""
+
+
+def bypass_reason(account: JournalIndex, trial: Occurrence, start: float, end: float) -> str:
+    """Describe two nodes that could bypass the partition, or return an empty string.
+
+    Dropped heartbeats do not prove that such nodes were isolated.
+    """
+    for event in account.streams:
+        inside = start <= float(event["from"]) and float(event["to"]) <= end + TOLERANCE_S
+        if event.get("trial") == trial.name and inside:
+            for a, b, why in event.get("beyond", ()):
+                return f"{a} and {b} {why}"
+    return ""
+
+
+def _scan_evidence(
+    account: JournalIndex, trial: Occurrence, start: float, end: float
+) -> tuple[list[float], list[Evidence]]:
+    """Return the times of usable reachability scans and up to three counterexamples from them."""
+    times, wrong = [], []
+    touched = trial.touched
+    order = [n.name for n in account.nodes]
+    margin = SCAN_MARGIN_S + 2 * longest_transit_s(account)
+    for t, reach in account.sweeps:
+        if not start + margin <= t <= end - margin or len(account.line.between(t - margin, t + margin)) > 1:
+            continue
+        block = block_of(reach)
+        # Nodes that briefly escaped the partition are reported separately.
+        here = [n for n in order if n not in escaped_at(account, t)]
+        crossing = [
+            (a, b)
+            for a in here
+            for b in here
+            if (a in touched or b in touched) and account.line.is_cut(t, a, b)
+        ]
+        if not crossing:
+            continue
+        times.append(t)
+        passed = [
+            (a, b) for a, b in crossing if a in block and b in block and (block[a], block[b]) not in reach[1]
+        ]
+        if passed:
+            text = names([f"{a}→{b}" for a, b in passed], 5)
+            should = f"while '{trial.name}' should have been active"
+            seen = f"at {t - account.start:.2f} s packets passed {text} {should}"
+            wrong.append(Evidence("reachability scan", "no packet crosses the partition", seen, t, False))
+    return times, wrong[:3]
+
+
+def traffic_across(
+    account: JournalIndex, trial: Occurrence, start: float, end: float
+) -> tuple[list[Evidence], bool]:
+    """Return evidence of traffic across the partition, and whether any connection was observed."""
+    wrong, looked = [], False
+    for event in account.streams:
+        since, until = float(event["from"]), float(event["to"])
+        if event.get("trial") != trial.name or since < start or until > end + TOLERANCE_S:
+            continue
+        moved = [f"{a}–{b}" for a, b in event.get("moved", ())]
+        looked = looked or bool(moved or event.get("idle"))
+        if moved:
+            seen = f"data was transferred on {names(moved, 5)} {format_span(since, until, account.start)}"
+            wrong.append(
+                Evidence("connections across the partition", "no byte is acknowledged", seen, since, False)
+            )
+    return wrong, looked
+
+
+class StreamMeasurement(Measurement):
+    """Measurement of connection traffic across partitions. Heartbeats and scans run separately."""
+
+    of: ClassVar[str] = LinkCut.key
+    """The key of the model state that holds the cuts."""
+
+    def __init__(self, schedule: Schedule) -> None:
+        super().__init__(schedule)
+        self._looking: dict[PartitionTraffic, str] = {}
+        """Connection samples in progress, mapped to the name of their occurrence."""
+
+    def forget(self, trials: Collection[str]) -> None:
+        """Stop sampling the connections of these occurrences."""
+        self._looking = {looks: trial for looks, trial in self._looking.items() if trial not in trials}
+
+    def begun(self, phase: Phase) -> None:
+        """Schedule several samples if the phase is long enough."""
+        for trial in phase.present:
+            cuts = phase.state_of(trial).get(self.of)
+            if cuts and phase.length_s > 2 * SETTLE_S + BEFORE_END_S:
+                self._plan(trial.name, cuts, phase)
+
+    def _plan(self, trial: str, cuts: Mapping[str, Any], phase: Phase) -> None:
+        end = phase.now_s + OPEN_PHASE_SAMPLE_S if phase.next_s is None else phase.next_s - BEFORE_END_S
+        looks = PartitionTraffic()
+        self._looking[looks] = trial
+        *early, last = sample_times(phase.now_s + SETTLE_S, end)
+        for at_s in early:
+            self._run.look(at_s, partial(self._sample, looks, cuts))
+        self._run.look(last, partial(self._sample, looks, cuts, last=True))
+
+    def _sample(self, looks: PartitionTraffic, cuts: Mapping[str, Any], *, last: bool = False) -> None:
+        """Sample the connections across a partition. Journal the traffic after the last sample."""
+        if looks not in self._looking:
+            return
+        seen = self._run.fleet.request("streams", eye=True, of=cuts)
+        at = self._run.journalled(seen["at"])
+        streams = [*seen["streams"], *seen.get("relayed", ())]
+        looks.record(at, streams, seen.get("unix", ()), seen.get("together", ()))
+        if last:
+            self._run.write("streams", trial=self._looking.pop(looks), **looks.journal_fields())
+
+
+CLAIMS = (Claim("cut", cut_claim, of=LinkCut.key, lapses=("cuts", "cut"), measure=StreamMeasurement),)

@@ -1,0 +1,45 @@
+"""Verification of reported process starts against observed process start times.
+
+If an agent reports "started" without acting, the old processes remain, or there are none. The monitor process
+records the start time of each node's oldest process. If that is later than the fault, a new process exists
+and no old one survived.
+"""
+
+from __future__ import annotations
+
+from runner.judge.claims.result import TOLERANCE_S
+from runner.judge.state.index import JournalIndex
+from runner.judge.state.process_samples import ProcessSample
+
+
+def verify_new_processes(
+    account: JournalIndex, node: str, since: float, told: float
+) -> tuple[bool | None, str]:
+    """Check that all of a node's processes started at ``since`` or later.
+
+    ``told`` is when the start was reported; both are run-clock seconds. Return the result and an explanation.
+    Processes that exited again before the next sample are assumed to have existed.
+    """
+    look = first_sample_after(account, node, told)
+    if look is None:
+        return None, f"the processes of {node} were not sampled after the start"
+    if look.state == "none":
+        if _ended(account, node, told, look.t):
+            return True, "the new processes exited immediately"
+        return False, f"no process was running at {look.t - account.start:.2f} s"
+    if look.born is None:
+        return None, f"the start time of the processes of {node} was not observed"
+    if look.born < since - TOLERANCE_S:
+        return False, f"an old process, started at {look.born - account.start:.2f} s, was still running"
+    return True, f"the oldest process started at {look.born - account.start:.2f} s"
+
+
+def first_sample_after(account: JournalIndex, node: str, t: float) -> ProcessSample | None:
+    """Return the node's first process sample more than the tolerance after ``t``."""
+    return next((look for look in account.looks.get(node, ()) if look.t > t + TOLERANCE_S), None)
+
+
+def _ended(account: JournalIndex, node: str, start: float, end: float) -> bool:
+    """Check whether the node exited or was killed in the time range."""
+    ends = (e for e in account.life if e.get("node") == node and e["event"] in ("exited", "down"))
+    return any(start < float(e["t"]) <= end + TOLERANCE_S for e in ends)

@@ -1,0 +1,52 @@
+"""The result of verifying one claim of a fault, and the formatting of time ranges."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+
+from runner.judge.state.index import JournalIndex
+from runner.judge.state.occurrences import Interval
+from runner.records.verdict import Evidence
+
+TOLERANCE_S = 0.15
+"""Tolerance around commanded changes. Heartbeats are 50 ms apart, and kernel changes take time."""
+
+
+@dataclass(frozen=True)
+class ClaimResult:
+    """The result for one claim in one interval. Times are on the run clock.
+
+    ``effective`` and ``healed`` are None if not measured. ``why`` explains an unproved effect, and
+    ``why_left`` a failed or unproved heal.
+    """
+
+    effective: bool | None
+    healed: bool | None
+    effective_at: float | None = None
+    healed_at: float | None = None
+    evidence: tuple[Evidence, ...] = ()
+    why: str = ""
+    why_left: str = ""
+
+
+def all_healed(lefts: Sequence[tuple[bool | None, str]]) -> tuple[bool | None, str]:
+    """Combine (healed, reason) pairs by three-valued conjunction."""
+    answers = [gone for gone, _ in lefts]
+    healed = False if False in answers else (True if answers and None not in answers else None)
+    return healed, next((why for gone, why in lefts if gone is healed), "")
+
+
+def as_commanded(account: JournalIndex, interval: Interval, end: float, measured: ClaimResult) -> ClaimResult:
+    """Timestamp a proved effect and heal with the kernel changes, the most precise times known."""
+    begun, ended = account.line.near(interval.start), account.line.near(end)
+    return replace(
+        measured,
+        effective_at=(begun.done if begun else interval.start) if measured.effective else None,
+        healed_at=(ended.done if ended else end) if measured.healed else None,
+    )
+
+
+def format_span(start: float, end: float, zero: float) -> str:
+    """Format a range in timeline seconds, as in ``from 12.31 s to 14.02 s``."""
+    return f"from {start - zero:.2f} s to {end - zero:.2f} s"

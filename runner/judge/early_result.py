@@ -1,0 +1,42 @@
+"""The early result of an ``after`` window that is still open but whose hold is complete."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import replace
+
+from faults.fields import Duration
+from runner.judge.judge import judge
+from runner.judge.state.occurrences import Event
+from runner.records.verdict import FaultVerdict, Verdict
+from runner.scenario.model import Scenario
+from runner.scenario.windows import within_and_hold
+
+SPARE_S = 1.5
+"""Extra hold time, because the last second's data and the sampling interval can still change."""
+
+
+def held_early(scenario: Scenario, events: Iterable[Event]) -> Verdict | None:
+    """Return the verdict on the scenario's only expectation once its hold is complete, else None.
+
+    The result has a caveat, because the rest of the window is not watched for a relapse. The window's start
+    must be final. With ``missing`` there is no early result, because later samples decide which gaps are
+    excused.
+    """
+    [expectation] = scenario.expect
+    if expectation.phase != "after" or expectation.missing:
+        return None
+    _, hold = within_and_hold(expectation, scenario.network.units)
+    longer = replace(expectation, name=f"{expectation.name}, longer", hold=Duration(hold + SPARE_S))
+    found = judge(replace(scenario, expect=(expectation, longer)), events)
+    asked = found.expectations[: len(found.expectations) // 2]
+    of = {e.of for e in asked}
+    settled = all(is_proved(f) for f in found.faults if f.name in of or "faults" in of)
+    if not settled or any(e.verdict != "held" for e in found.expectations):
+        return None
+    return replace(found, expectations=asked)
+
+
+def is_proved(fault: FaultVerdict) -> bool:
+    """Check whether a fault took effect and, unless it is permanent, was healed."""
+    return fault.effective is True and (fault.healed is True or fault.permanent)

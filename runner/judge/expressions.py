@@ -1,0 +1,169 @@
+"""Evaluation of ``that``, ``when`` and ``until`` expressions: bounds, predicates, not and all."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import replace
+from functools import partial
+from typing import Any
+
+from faults.fields import Targets
+from runner.predicates import soundness
+from runner.predicates.bounds import examine_bound, needs_of
+from runner.predicates.evidence import Evidence
+from runner.predicates.log import Log
+from runner.predicates.logic import applicable, conjunction, negation
+from runner.predicates.predicate import Answer, Finding
+from runner.predicates.probe import Probe
+from runner.predicates.progress import Progress, Stalled
+from runner.predicates.view import View
+from runner.predicates.where import over_selections
+from runner.scenario.model import All, Is, Named, Not, Scenario, That
+
+
+def evaluate(that: That, view: View) -> Finding:
+    """Evaluate an expression at the view's instant. A predicate that raises gives unknown."""
+    if isinstance(that, All):
+        return conjunction(applicable([evaluate(part, view) for part in that.parts]))
+    found = _evaluate(that, view)
+    silent = found.silent_since if found.answer is Answer.UNKNOWN and view.phase == "after" else None
+    if silent is not None and soundness.is_overdue(view, silent):
+        # A silent node misses a recovery deadline whose condition needs it.
+        failed = (n for n in found.nodes if view.node(n).answers is False)
+        nodes = {**found.nodes, **{n: (Answer.VIOLATED, found.nodes[n][1]) for n in failed}}
+        return found._replace(answer=Answer.VIOLATED, nodes=nodes, polled=None)
+    return found
+
+
+def _evaluate(that: That, view: View) -> Finding:
+    if isinstance(that, All):
+        return conjunction([_evaluate(part, view) for part in that.parts])
+    if isinstance(that, Not):
+        # 'within' allows a forbidden event until the window opens, but a required one may come before that.
+        return negation(_evaluate(that.inner, replace(view, counted=None, negated=not view.negated)))
+    try:
+        if filtered := _filtered(that):
+            return over_selections(filtered, view, partial(_decide, that), cumulative=is_cumulative(that))
+        return _decide(that, view)
+    except Exception as e:
+        what = that.bound if isinstance(that, Is) else (that.text or that.predicate.name)
+        reason = f"'{what}' could not be judged: {type(e).__name__}: {e}"
+        return Finding(Answer.UNKNOWN, reason, remedy="report this as a bug, with the run's journal")
+
+
+def _decide(leaf: Is | Named, view: View) -> Finding:
+    if isinstance(leaf, Is):
+        return soundness.decide(examine_bound(view, leaf.bound, leaf, leaf.share), view, needs_of(leaf.bound))
+    evidence, needs = leaf.predicate.examine(view), leaf.predicate.needs()
+    if isinstance(evidence, Evidence):
+        return soundness.decide(evidence, view, needs)
+    return conjunction([soundness.decide(part, view, needs) for part in evidence or [Evidence()]])
+
+
+def _filtered(leaf: Is | Named) -> list[Targets]:
+    """Return the sets of nodes in a predicate that have a ``where``."""
+    subject = leaf if isinstance(leaf, Is) else leaf.predicate
+    sets = (subject, vars(subject).get("peers"))
+    return [one for one in sets if one is not None and isinstance(one, Targets) and one.where is not None]
+
+
+def conjuncts(that: That) -> Iterator[That]:
+    """Yield the parts that must each hold."""
+    if isinstance(that, All):
+        for part in that.parts:
+            yield from conjuncts(part)
+    elif isinstance(that, Not) and isinstance(that.inner, Not):
+        yield from conjuncts(that.inner.inner)
+    else:
+        yield that
+
+
+def is_cumulative(that: That) -> bool:
+    """Return whether the result at the end of a window covers the whole window."""
+    return all(isinstance(leaf, Named) and leaf.predicate.is_cumulative() for leaf in leaves(that))
+
+
+def awaits_witness(that: That, *, negated: bool = False) -> bool:
+    """Return whether a cumulative expression asks for an event, so that it can still come true."""
+    if isinstance(that, All):
+        return any(awaits_witness(part, negated=negated) for part in that.parts)
+    if isinstance(that, Not):
+        return awaits_witness(that.inner, negated=not negated)
+    return (isinstance(that, Named) and isinstance(that.predicate, Log | Progress)) is not negated
+
+
+def is_irreversible(that: That) -> bool:
+    """Return whether an expression forbids an event, so that it stays violated once it is."""
+    sliding = any(isinstance(leaf, Named) and leaf.predicate.afterwards for leaf in leaves(that))
+    return is_cumulative(that) and not sliding and not awaits_witness(that)
+
+
+def has_where(that: That) -> bool:
+    """Return whether an expression selects nodes by their facts."""
+    return any(map(_filtered, leaves(that)))
+
+
+def is_clean(that: That, view: View) -> bool:
+    """Return whether a cheap check shows that an expression is not violated."""
+    return isinstance(that, Named) and that.predicate.is_clean(view)
+
+
+def leaves(that: That) -> Iterator[Is | Named]:
+    """Yield the bounds and predicates in an expression."""
+    if isinstance(that, All):
+        for part in that.parts:
+            yield from leaves(part)
+    elif isinstance(that, Not):
+        yield from leaves(that.inner)
+    else:
+        yield that
+
+
+def expressions(scenario: Scenario) -> Iterator[That]:
+    """Yield every expression of a scenario."""
+    yield from (e.that for e in scenario.expect)
+    yield from (a.when for a in scenario.abort)
+    for step in scenario.timeline:
+        found = (step.when, step.until, step.roll.next if step.roll else None)
+        yield from (that for that in found if that is not None)
+
+
+def patterns(scenario: Scenario) -> dict[str, str]:
+    """Map each declared log pattern to the regular expression to watch for."""
+    return {
+        leaf.predicate.pattern: leaf.predicate.expression
+        for that in expressions(scenario)
+        for leaf in leaves(that)
+        if isinstance(leaf, Named) and isinstance(leaf.predicate, Log)
+    }
+
+
+def required_facts(scenario: Scenario) -> frozenset[str]:
+    """Return a superset of the facts whose history the scenario needs."""
+    found = {"height", "head", "finalized"}
+    for that in expressions(scenario):
+        for leaf in leaves(that):
+            values = vars(leaf.predicate).values() if isinstance(leaf, Named) else [leaf.bound.fact]
+            found.update(value for value in values if isinstance(value, str))
+    return frozenset(found)
+
+
+def facts_needing_interval(scenario: Scenario) -> tuple[str, ...]:
+    """Return the facts whose interval must be learned before their progress can be judged."""
+    throughout = {id(leaf) for e in scenario.expect if e.phase == "always" for leaf in leaves(e.that)}
+    facts = []
+    for leaf in (leaf for that in expressions(scenario) for leaf in leaves(that)):
+        if isinstance(leaf, Named) and isinstance(p := leaf.predicate, Progress | Stalled) and not p.interval:
+            exempt = p.gain if isinstance(p, Progress) else id(leaf) in throughout
+            facts += [] if exempt else [p.fact]
+    return tuple(dict.fromkeys(facts))
+
+
+def probes(scenario: Scenario) -> dict[str, dict[str, Any]]:
+    """Return the scenario's Chaos Toolkit probe definitions by key."""
+    return {
+        leaf.predicate.key: leaf.predicate.activity
+        for that in expressions(scenario)
+        for leaf in leaves(that)
+        if isinstance(leaf, Named) and isinstance(leaf.predicate, Probe)
+    }

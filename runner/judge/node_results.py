@@ -1,0 +1,37 @@
+"""A compact record of one node's results in a window of any length."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+
+from runner.predicates.predicate import Answer
+
+
+@dataclass(slots=True)
+class NodeResults:
+    """Run-length encoded results. The record grows only when the result changes."""
+
+    reason: str = ""
+    """The latest reason."""
+    first: dict[Answer, str] = field(default_factory=dict)
+    """The first reason for each result that occurred."""
+    last: dict[Answer, str] = field(default_factory=dict)
+    """The latest reason for each result that occurred."""
+    _spans: list[tuple[float, Answer]] = field(default_factory=list)
+    """The start time and result of each period, in order."""
+    _ends: list[float] = field(default_factory=list)
+    """The time of each period's last sample."""
+
+    def feed(self, t: float, answer: Answer, reason: str) -> None:
+        """Record the result of one sample."""
+        self.reason = self.last[answer] = reason
+        if self._spans and self._spans[-1][1] is answer:
+            self._ends[-1] = t
+            return
+        self.first.setdefault(answer, reason)
+        self._spans.append((t, answer))
+        self._ends.append(t)
+
+    def periods(self) -> list[tuple[float, float, Answer]]:
+        """Return the first and last sample of each period with one result."""
+        return [(start, end, answer) for (start, answer), end in zip(self._spans, self._ends, strict=True)]

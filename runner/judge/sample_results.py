@@ -1,0 +1,111 @@
+"""The results of an expression over time, and the rules for gaps between them."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from itertools import groupby
+from typing import NamedTuple
+
+from runner.predicates.evidence import Coverage
+from runner.predicates.predicate import Answer, Finding
+from runner.predicates.visibility import Span, exceeds_resolution
+
+EPSILON = 1e-6
+NOT_SAMPLED = "reduce the load on the runner's machine, or allow gaps with 'missing'"
+
+
+class SampleResult(NamedTuple):
+    """The result at one sample."""
+
+    t: float
+    finding: Finding
+
+    @property
+    def answer(self) -> Answer:
+        """The finding's result."""
+        return self.finding.answer
+
+    @property
+    def is_gap(self) -> bool:
+        """Whether a result was due at this sample, but is unknown."""
+        return self.finding.answer is Answer.UNKNOWN and not self.finding.neutral
+
+
+class Resolution(NamedTuple):
+    """The result of a window. ``start`` is when its hold began, on the run's clock."""
+
+    answer: Answer
+    reason: str
+    start: float | None = None
+    distance: float | None = None
+    unit: str = ""
+    remedy: str = ""
+    coverage: tuple[Coverage, ...] = ()
+    caveats: tuple[str, ...] = ()
+
+
+def unknown(reason: str, remedy: str) -> Resolution:
+    """Return an unknown result, which always names its gap and how to close it."""
+    return Resolution(Answer.UNKNOWN, reason, remedy=remedy)
+
+
+def append(marks: list[SampleResult], t: float, found: Finding) -> None:
+    """Add a result. Once a silence has outlasted the tolerance, its result applies from its start."""
+    if found.nodes:
+        found = found._replace(nodes={})
+    if found.silent_since is not None and found.answer is not Answer.UNKNOWN:
+        for index in range(len(marks) - 1, -1, -1):
+            if not marks[index].is_gap or marks[index].t <= found.silent_since:
+                break
+            marks[index] = SampleResult(marks[index].t, found)
+    marks.append(SampleResult(t, found))
+
+
+def runs(
+    marks: Sequence[SampleResult], belongs: Callable[[SampleResult], bool]
+) -> Iterator[list[SampleResult]]:
+    """Yield each sequence of consecutive marks that meet a condition."""
+    return (list(run) for meets, run in groupby(marks, belongs) if meets)
+
+
+def without_excused_gaps(
+    marks: Sequence[SampleResult], spans: Sequence[Span], missing: float, sample_s: float
+) -> list[SampleResult]:
+    """Drop gaps that are shorter than the resolution, and all gaps if ``missing`` covers the longer ones."""
+    kept: list[SampleResult] = []
+    gaps_s = 0.0
+    for opens, closes in spans:
+        previous = opens
+        gap: list[SampleResult] = []
+        for mark in [*(m for m in marks if opens - EPSILON <= m.t <= closes + EPSILON), None]:
+            if mark and mark.is_gap:
+                gap.append(mark)
+                continue
+            t = mark.t if mark else closes
+            if exceeds_resolution(t - previous, sample_s):
+                gaps_s += t - previous - sample_s
+                kept += gap or [_unsampled(previous, t)]
+            kept += [mark] if mark else []
+            previous, gap = t, []
+    if gaps_s <= missing * sum(closes - opens for opens, closes in spans) + EPSILON:
+        return [mark for mark in kept if not mark.is_gap]
+    return kept
+
+
+def _unsampled(start: float, end: float) -> SampleResult:
+    return SampleResult(
+        start, Finding(Answer.UNKNOWN, f"no sample was taken for {end - start:.1f} s", remedy=NOT_SAMPLED)
+    )
+
+
+def nothing_examined(marks: Sequence[SampleResult]) -> Resolution:
+    """Explain a window in which no sample had a result."""
+    if not marks:
+        return unknown("no sample was taken in the window", "lengthen the window")
+    return unknown(marks[-1].finding.reason, marks[-1].finding.remedy)
+
+
+def samples(marks: Sequence[SampleResult]) -> Coverage:
+    """Count the samples that had a result, out of those at which a result was due."""
+    known = sum(mark.answer is not Answer.UNKNOWN for mark in marks)
+    return Coverage("samples", known, known + sum(mark.is_gap for mark in marks))

@@ -1,0 +1,1 @@
+"""Node, network and workload state, rebuilt from journal events."""

@@ -1,0 +1,121 @@
+"""The commanded network state over time. Times are on the run clock."""
+
+from __future__ import annotations
+
+from bisect import bisect_right
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
+from typing import Any
+
+from runner.predicates.graph_algorithms import Reach, as_reach, block_of
+from runner.records.events.run import ModelEvent
+
+
+@dataclass(frozen=True)
+class AppliedState:
+    """A commanded state, requested for ``asked`` and applied between ``at`` and ``done``."""
+
+    at: float
+    done: float
+    asked: float
+    state: Mapping[str, Any]
+    key: str = ""
+    events: tuple[Mapping[str, Any], ...] = ()
+    problems: tuple[str, ...] = ()
+    """The errors reported while the change was applied."""
+
+    def status(self) -> Mapping[str, str]:
+        """Return the nodes that should not run, mapped to ``paused`` or ``down``."""
+        return {n: s["is"] for n, s in self.state.get("status", {}).items()}
+
+    def wiped(self) -> set[str]:
+        """Return the nodes whose disks this change wipes."""
+        found = {n for n, s in self.state.get("status", {}).items() if s.get("wipe")}
+        return found.union(*(order.get("nodes", ()) for order in self.events if order.get("wipe")))
+
+    def restarted(self, before: Mapping[str, Any]) -> set[str]:
+        """Return the nodes that this change restarts, including version changes from ``before``."""
+        now, old = self.state.get("versions") or {}, before.get("versions") or {}
+        found = {n for n in (*now, *old) if now.get(n) != old.get(n)} if now != old else set()
+        return found.union(*(order.get("nodes", ()) for order in self.events if order.get("do") == "restart"))
+
+
+class ModelTimeline:
+    """The sequence of commanded states, indexed by time."""
+
+    def __init__(self, changes: Iterable[AppliedState] = ()) -> None:
+        self.changes: list[AppliedState] = []
+        self._ats: list[float] = []
+        self._reach: dict[int, tuple[Mapping[str, int], Reach]] = {}
+        for change in sorted(changes, key=lambda c: c.at):
+            self.add(change)
+
+    def add(self, change: AppliedState) -> None:
+        """Append a later change."""
+        self.changes.append(change)
+        self._ats.append(change.at)
+
+    def index(self, t: float) -> int:
+        """Return the index of the change active at ``t``, or -1 before the first change."""
+        return bisect_right(self._ats, t) - 1
+
+    def state(self, t: float) -> Mapping[str, Any]:
+        """Return the state active at ``t``; it is fault-free before the first change."""
+        i = self.index(t)
+        return self.changes[i].state if i >= 0 else {}
+
+    def between(self, start: float, end: float) -> list[AppliedState]:
+        """Return the changes active in ``[start, end]``, including the one active at ``start``."""
+        return self.changes[max(0, self.index(start)) : self.index(end) + 1]
+
+    def states(self, start: float, end: float) -> list[Mapping[str, Any]]:
+        """Return the states active in ``[start, end]``; fault-free before the first change."""
+        healthy: list[Mapping[str, Any]] = [{}] if self.index(start) < 0 else []
+        return healthy + [c.state for c in self.between(start, end)]
+
+    def restarted(self, start: float, end: float) -> set[str]:
+        """Return the nodes restarted by changes in ``(start, end]``."""
+        found = set[str]()
+        for i in range(self.index(start) + 1, self.index(end) + 1):
+            found |= self.changes[i].restarted(self.changes[i - 1].state if i else {})
+        return found
+
+    def near(self, asked: float, slack: float = 0.05) -> AppliedState | None:
+        """Return the change requested closest to ``asked``, within ``slack`` seconds."""
+        found = [c for c in self.changes if abs(c.asked - asked) <= slack]
+        return min(found, key=lambda c: abs(c.asked - asked)) if found else None
+
+    def is_cut(self, t: float, a: str, b: str) -> bool:
+        """Check whether the model drops packets from ``a`` to ``b`` at ``t``."""
+        i = self.index(t)
+        if i < 0 or not self.changes[i].state.get("cuts"):
+            return False
+        if i not in self._reach:
+            reach = as_reach(self.changes[i].state["cuts"])
+            self._reach[i] = block_of(reach), reach
+        block, reach = self._reach[i]
+        return a != b and a in block and b in block and (block[a], block[b]) in reach[1]
+
+    def status(self, t: float, node: str) -> str:
+        """Return a node's commanded status at ``t``: running, paused or down."""
+        found = self.state(t).get("status", {}).get(node)
+        return str(found["is"]) if found else "running"
+
+
+def model_of(event: ModelEvent) -> AppliedState:
+    """Parse a ``model`` event."""
+    at = float(event.get("at", event["t"]))
+    return AppliedState(
+        at,
+        float(event.get("done", at)),
+        float(event.get("asked", at)),
+        event.get("state") or {},
+        str(event.get("key", "")),
+        tuple(event.get("events") or ()),
+        tuple(map(str, event.get("problems") or ())),
+    )
+
+
+def wiped(line: ModelTimeline, start: float, end: float) -> dict[str, float]:
+    """Return the time of each node's last commanded disk wipe in the time range."""
+    return {node: c.at for c in line.changes if start <= c.at <= end for node in c.wiped()}

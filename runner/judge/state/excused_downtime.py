@@ -1,0 +1,38 @@
+"""The intervals in which a node need not serve a workload: it is stopped, or has no quorum."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from math import inf
+
+from runner.judge.state.desired_state import AppliedState, ModelTimeline
+from runner.predicates.graph_algorithms import as_reach, block_of
+from runner.predicates.visibility import STARTUP_GRACE_S, Span
+from runner.records.events.run import RunEvent
+
+
+def excused_intervals(line: ModelTimeline, header: RunEvent) -> dict[str, list[Span]]:
+    """Return each node's excused intervals, including the grace, in order of their start."""
+    stakes = {node["name"]: float(node.get("stake", 1.0)) for node in header.get("nodes", ())}
+    needed = float(header.get("quorum") or 2 / 3) * sum(stakes.values()) * (1 + 1e-9)
+    found: dict[str, list[Span]] = {}
+    for index, change in enumerate(line.changes):
+        end = line.changes[index + 1].done if index + 1 < len(line.changes) else inf
+        for node in change.restarted(line.changes[index - 1].state if index else {}):
+            found.setdefault(node, []).append((change.at, change.done + STARTUP_GRACE_S))
+        if change.status() or change.state.get("cuts"):
+            for node in stakes.keys() - _with_quorum(change, stakes, needed):
+                found.setdefault(node, []).append((change.at, end + STARTUP_GRACE_S))
+    return found
+
+
+def _with_quorum(change: AppliedState, stakes: Mapping[str, float], needed: float) -> set[str]:
+    """Return the running nodes that have two-way links to more than the ``needed`` stake."""
+    reach = as_reach(change.state.get("cuts") or {"blocks": [], "cut": []})
+    block, cut = block_of(reach), reach[1]
+    running = stakes.keys() - change.status().keys()
+    stake: dict[int, float] = {}
+    for node in running:
+        stake[block.get(node, -1)] = stake.get(block.get(node, -1), 0.0) + stakes[node]
+    linked = {a: sum(s for b, s in stake.items() if (a, b) not in cut and (b, a) not in cut) for a in stake}
+    return {node for node in running if linked[block.get(node, -1)] > needed}

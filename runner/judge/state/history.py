@@ -1,0 +1,335 @@
+"""Journal replay: builds the snapshots and the memory that predicates evaluate.
+
+Events are fed one at a time, in the same way for a stored journal and for a live run.
+"""
+
+from __future__ import annotations
+
+import itertools
+import statistics
+from collections import deque
+from collections.abc import Iterable, Mapping
+from dataclasses import replace
+
+from runner.judge.state.desired_state import model_of
+from runner.judge.state.host_outages import UnlocatedNodes
+from runner.judge.state.index import JournalIndex, node_of
+from runner.judge.state.nodes import NodeTracker
+from runner.judge.state.occurrences import Event, Occurrence
+from runner.judge.state.scan_times import ScanTimes
+from runner.judge.state.timeline import Timeline
+from runner.judge.state.workload_writes import record_baseline_period
+from runner.predicates import graph_algorithms
+from runner.predicates.block_interval import INTERVALS, Interval
+from runner.predicates.fact_history import FactHistory
+from runner.predicates.log_index import LOG_EVENTS
+from runner.predicates.process_index import PROCESS_EVENTS
+from runner.predicates.snapshot import Snapshot
+from runner.predicates.targets import Roster
+from runner.records.events.nodes import PlaceEvent, ProblemEvent
+from runner.records.events.observations import AuditEvent, MissedEvent, SampleEvent
+from runner.records.events.run import AnewEvent, ModelEvent, RunEvent, SteadyEvent, StepEvent
+from runner.records.events.union import JournalEvent, typed
+from runner.scenario.windows import HOLD_S
+
+GAP = 2.5
+"""The number of sampling intervals beyond which a gap between samples counts as unobserved."""
+MIN_GAP_S = 1.5
+CHAIN_FACTS = ("height", "head", "finalized")
+AHEAD = frozenset(
+    ["model", "probe", "link", "place", "workload", "load", "found", "read", "sought", "load_control"]
+)
+"""The events for which a snapshot may need to look ahead in the journal."""
+AHEAD |= LOG_EVENTS | PROCESS_EVENTS
+
+
+class History(Timeline):
+    """The state of a run up to the latest event.
+
+    ``ahead`` is the index of the whole journal, if stored; a live run builds its index incrementally.
+    ``about`` names the facts whose history is kept (None: all).
+    """
+
+    def __init__(self, ahead: JournalIndex | None = None, about: frozenset[str] | None = None) -> None:
+        super().__init__()
+        self._is_ahead = ahead is not None
+        self._account = ahead if ahead is not None else JournalIndex()
+        self.line = self._account.line
+        self.roster = Roster(())
+        self.memory = FactHistory(about)
+        self.memory.replies, self.memory.loads = self._account.replies, self._account.loads
+        self.memory.logs, self.memory.processes = self._account.logs, self._account.processes
+        self.units: Mapping[str, float] = {}
+        self.snapshot: Snapshot | None = None
+        self.first_sample: float | None = None
+        self._unfollowed = UnlocatedNodes()
+        self._nodes = NodeTracker(self.line, self.memory, self._account.start)
+        self._paced: set[str] = set()
+        """The facts whose interval the steady state showed."""
+        self._hidden: set[str] = set()
+        self._taken: Snapshot | None = None
+        self._times: deque[float] = deque(maxlen=24)
+        self._recent: deque[Snapshot] = deque(maxlen=64)
+        """The graphs of the latest samples."""
+        self._reach: graph_algorithms.Reach | None = None
+        self._sweeps = ScanTimes()
+
+    # -- events
+
+    def feed(self, record: Event) -> tuple[Snapshot, ...]:
+        """Process one event and return its snapshots. A sampling gap adds an unobserved snapshot."""
+        event = typed(record)
+        if event["event"] == "sample":
+            return self._sample(event)
+        if event["event"] in AHEAD and not self._is_ahead:
+            self._account.feed(record)
+        if event["event"] == "missed":
+            return self._missed(event)
+        self._follow_timeline(event)
+        self._follow_nodes(event)
+        return ()
+
+    def _follow_timeline(self, event: JournalEvent) -> None:
+        if event["event"] == "run":
+            self._run(event)
+        elif event["event"] == "steady":
+            self._steady(event)
+        elif event["event"] == "step":
+            self._step(event)
+        elif event["event"] == "anew":
+            self._anew(event)
+        elif event["event"] == "model":
+            self._model(event)
+        elif event["event"] == "activity":
+            self._activity(event)
+
+    def _follow_nodes(self, event: JournalEvent) -> None:
+        if event["event"] == "started":
+            self._nodes.started(event)
+        elif event["event"] == "exited":
+            self._nodes.exited(event)
+        elif event["event"] == "down":
+            self._nodes.down(event)
+        elif event["event"] == "ready":
+            self._nodes.ready(event)
+        elif event["event"] == "audit":
+            self._audit(event)
+        elif event["event"] == "problem" or event["event"] == "place":
+            self._moved(event)
+        elif event["event"] == "sweep":
+            self._sweeps.record(event)
+
+    def _run(self, event: RunEvent) -> None:
+        self.roster = Roster(tuple(map(node_of, event.get("nodes", ()))))
+        self.units = event.get("units") or {}
+        self.memory.audits = bool(event.get("audits"))
+        self._nodes.record_header(event)
+
+    def _steady(self, event: SteadyEvent) -> None:
+        super()._steady(event)
+        self._learn_degrees()
+        for pace in self.memory.paces.values():
+            pace.freeze(float(event["zero"]))
+        self._paced = {fact for fact, pace in self.memory.paces.items() if pace.learned}
+
+    def _step(self, event: StepEvent) -> None:
+        super()._step(event)
+        self._disturbed()
+        self.roster = Roster(self.roster.nodes, {**self.roster.hits, **_hits(self.trials[event["trial"]])})
+
+    def _disturbed(self) -> None:
+        """Update the workloads' pre-fault baseline period after the set of faults changed."""
+        if not self._is_ahead:
+            record_baseline_period(self.memory.loads, self.trials.values(), self.begun)
+
+    def _anew(self, event: AnewEvent) -> None:
+        super()._anew(event)
+        self._disturbed()
+        hits = {name: hit for trial in self.trials.values() for name, hit in _hits(trial).items()}
+        self.roster = Roster(self.roster.nodes, hits)
+
+    def _model(self, event: ModelEvent) -> None:
+        change = model_of(event)
+        if self.zero is not None and change.at < self.memory.first_fault and (change.state or change.events):
+            self.memory.first_fault = change.at
+            for pace in self.memory.paces.values():
+                pace.freeze(change.at)
+                pace.disturbed = True
+        self._nodes.changed(change)
+
+    def _audit(self, event: AuditEvent) -> None:
+        """Compare the blocks that were read again at the end with all earlier reports."""
+        fact, nodes = event["fact"], event["nodes"]
+        self.memory.audited.add(fact)
+        self.memory.record(float(event["t"]), [(n, {}, {fact: of["points"]}) for n, of in nodes.items()])
+        for node, of in nodes.items():
+            if not of["points"] and of.get("why"):
+                self.memory.audit_failures[fact, node] = str(of["why"])
+
+    def _moved(self, event: ProblemEvent | PlaceEvent) -> None:
+        self._unfollowed.record(event)
+        self.memory.unfollowed = self._unfollowed.reasons()
+
+    # -- samples
+
+    def _missed(self, event: MissedEvent) -> tuple[Snapshot, ...]:
+        if event.get("what", "sample") != "sample":
+            return ()
+        return (self._unobserved_snapshot(float(event["t"])),)
+
+    def _unobserved_snapshot(self, t: float) -> Snapshot:
+        self.memory.visibility.interrupt(self.memory.looked[1])
+        before = self._taken.nodes if self._taken else {}
+        nodes = self._nodes.unobserved_views(t, self.roster.names, before)
+        self.snapshot = Snapshot(t, nodes, model=self.line.state(t))
+        return self.snapshot
+
+    def _sample(self, event: SampleEvent) -> tuple[Snapshot, ...]:
+        t = float(event["t"])
+        made = []
+        if len(self._times) > 1 and (gap := t - self._times[-1]) > max(GAP * self.memory.sample_s, MIN_GAP_S):
+            made.append(self._unobserved_snapshot(t - gap / 2))
+        self._times.append(t)
+        self.memory.sample_s = self._sampling_interval_s()
+        self.memory.visibility.resume(t)
+        self.memory.looked = self.memory.looked[1], t
+        if self.first_sample is None:
+            self.first_sample = t
+        before = self._taken
+        nodes = self._nodes.apply_sample(event, self.roster.names, before.nodes if before else {})
+        self._taken = Snapshot(
+            t,
+            nodes,
+            self._edges(event, "overlay", before.overlay if before else None),
+            self._edges(event, "sockets", before.sockets if before else None),
+            self._seen_reach(event, t),
+            self.line.state(t),
+            self._escaped(float(event.get("swept", t)), t),
+        )
+        self.snapshot = self._hide_unreachable(self._taken)
+        if self.zero is None:
+            self._recent.append(replace(self.snapshot, nodes={}))
+        made.append(self.snapshot)
+        return tuple(made)
+
+    def _hide_unreachable(self, seen: Snapshot) -> Snapshot:
+        """Mark nodes on unreachable hosts as unobserved. If there are any, drop the graphs too."""
+        zero = self.zero or 0.0
+        lost = self._account.outages.excuses(seen.t)
+        if lost is not None:
+            seen = replace(seen, lost=lost.text(zero))
+        hidden = {
+            n.name: o.text(zero)
+            for n in (self.roster.nodes if any(self._account.outages) else ())
+            if (o := self._account.outages.hides(n.host, seen.t))
+        }
+        for name, why in self._unfollowed.reasons().items():
+            view = seen.nodes.get(name)
+            if view and why and (view.status, view.answers) == ("running", False):
+                hidden.setdefault(name, why)
+        for name in hidden:
+            self.memory.visibility.interrupt(self.memory.looked[0], node=name)
+        for name in self._hidden - hidden.keys():
+            if seen.nodes[name].answers:
+                self.memory.visibility.resume(seen.t, node=name)
+        self._hidden = set(hidden)
+        if not hidden:
+            return seen
+        nodes = dict(seen.nodes)
+        for name, why in hidden.items():
+            nodes[name] = nodes[name]._replace(answers=None, why=why)
+        return replace(seen, nodes=nodes, overlay=None, sockets=None, reach=None)
+
+    def _escaped(self, start: float, end: float) -> frozenset[str]:
+        """Return the nodes that had escaped the faults at some time in the range."""
+        return frozenset(
+            str(e["node"])
+            for e in self._account.places
+            if (leaked_s := float(e.get("leaked_s") or 0.0)) and e["t"] >= start and e["t"] - leaked_s <= end
+        )
+
+    def _seen_reach(self, event: SampleEvent, t: float) -> graph_algorithms.Reach | None:
+        """Return the reachability at ``t``, or None if the cuts changed since the last scan."""
+        if event.get("reach"):
+            self._reach = graph_algorithms.as_reach(event["reach"])
+        cuts = [s.get("cuts") for s in self.line.states(self._sweeps.record(event), t)]
+        return None if any(c != cuts[0] for c in cuts) else self._reach
+
+    @staticmethod
+    def _edges(
+        event: SampleEvent, kind: str, before: graph_algorithms.Edges | None
+    ) -> graph_algorithms.Edges | None:
+        graph = event.get("graph", {})
+        if graph is None:  # The graph could not be observed.
+            return None
+        if graph.get(kind) is None:
+            return before
+        return graph_algorithms.Edges((a, b) for a, b in graph[kind])
+
+    # -- learned values
+
+    def _sampling_interval_s(self) -> float:
+        times = list(self._times)
+        gaps = [b - a for a, b in itertools.pairwise(times)]
+        return statistics.median(gaps) if gaps else 0.5
+
+    def interval_s(self) -> float | None:
+        """Return the block interval observed so far, or None if there were too few blocks."""
+        paces = (self.memory.paces.get(fact) for fact in CHAIN_FACTS)
+        known = next((pace for pace in paces if pace), None)
+        interval = known.interval() if known else None
+        return interval.unit_s if interval else None
+
+    def learned_late(self, facts: Iterable[str]) -> dict[str, Interval]:
+        """Return the intervals of these facts that became known only after the steady state."""
+        return {f: found for f in facts if f not in self._paced and (found := self.memory.interval(f))}
+
+    def hold_s(self) -> float:
+        """Return the default hold time.
+
+        Use the value learned in the steady state, otherwise the larger of 3 s and 3 block intervals.
+        """
+        known = self.learnt.get("hold_s")
+        if isinstance(known, int | float):
+            return float(known)
+        return max(HOLD_S, INTERVALS * (self.interval_s() or 0.0))
+
+    def _learn_degrees(self) -> None:
+        """Record each node's median degree in the steady state, for every graph."""
+        assert self.zero is not None
+        since = self.zero - self.hold_s() - 1e-6
+        steady = [seen for seen in self._recent if seen.t >= since] or list(self._recent)[-1:]
+        for kind in ("overlay", "sockets", "reach"):
+            samples = [d for seen in steady if (d := _degrees(seen, kind, self.roster.names)) is not None]
+            if samples:
+                self.memory.degrees[kind] = {
+                    n: statistics.median_low(d[n] for d in samples) for n in samples[0]
+                }
+
+
+def _degrees(seen: Snapshot, kind: str, nodes: tuple[str, ...]) -> dict[str, int] | None:
+    """Return each node's degree in a graph; None if the graph was not observed."""
+    if kind != "reach":
+        edges = seen.overlay if kind == "overlay" else seen.sockets
+        return (
+            None
+            if edges is None
+            else {n: len(near) for n, near in graph_algorithms.neighbours(edges, nodes).items()}
+        )
+    if seen.reach is None:
+        return None
+    blocks, cut = seen.reach
+    degrees = dict.fromkeys(nodes, 0)
+    for i, block in enumerate(blocks):
+        linked = (j for j in range(len(blocks)) if (i, j) not in cut and (j, i) not in cut)
+        degrees |= dict.fromkeys(block, sum(len(blocks[j]) - (i == j) for j in linked))
+    return degrees
+
+
+def _hits(trial: Occurrence) -> dict[str, tuple[str, ...]]:
+    """Map the names of an occurrence, its step and its sides to the nodes that they select."""
+    found = {}
+    for name in {trial.step, trial.name}:
+        found[name] = trial.targets
+        found |= {f"{name}.{side}": nodes for side, nodes in trial.sides.items()}
+    return found

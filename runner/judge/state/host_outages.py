@@ -1,0 +1,89 @@
+"""Unreachable hosts, and nodes that moved to a host on which no agent has found them yet.
+
+The behavior of these nodes is unknown. If a host itself was lost, the network is not blamed for later
+liveness failures.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+
+from runner.records.events.nodes import LinkEvent, PlaceEvent, ProblemEvent
+
+
+@dataclass(frozen=True)
+class Outage:
+    """A host that was unreachable from ``since`` until ``back``, if it returned (run-clock seconds).
+
+    ``why`` is set if the host itself was lost, meaning that other hosts could not reach it either.
+    """
+
+    host: str
+    since: float
+    back: float | None
+    why: str
+
+    def text(self, zero: float) -> str:
+        """Describe the outage, with times on the timeline."""
+        until = "on" if self.back is None else f"to {self.back - zero:.1f} s"
+        why = f": {self.why}" if self.why else ""
+        return f"host {self.host} was unreachable from {self.since - zero:.1f} s {until}{why}"
+
+
+class Outages:
+    """All host outages in a run's journal."""
+
+    def __init__(self) -> None:
+        self._all: dict[tuple[str, float], Outage] = {}
+
+    def __iter__(self) -> Iterator[Outage]:
+        """Yield the outages that affect the verdict: hosts that were lost or never reconnected."""
+        return (o for o in self._all.values() if o.why or o.back is None)
+
+    def record(self, event: LinkEvent) -> None:
+        """Record a ``link`` event. A later event for the same outage updates it."""
+        host, since, back = str(event["host"]), float(event["lost"]), event.get("back")
+        before = self._all.get((host, since))
+        why = str(event.get("why") or (before.why if before else ""))
+        self._all[host, since] = Outage(host, since, None if back is None else float(back), why)
+
+    def hides(self, host: str, t: float) -> Outage | None:
+        """Return the outage that makes a host's nodes unobservable at ``t``, if any.
+
+        A temporary loss of the agent connection hides nothing, because its events are delivered later.
+        """
+        return next(
+            (o for o in self if o.host == host and o.since <= t and (o.back is None or t < o.back)), None
+        )
+
+    def excuses(self, t: float) -> Outage | None:
+        """Return a host loss up to ``t``, if any. It may affect the network for the rest of the run."""
+        return next((o for o in self if o.why and o.since <= t), None)
+
+
+class UnlocatedNodes:
+    """Nodes that moved to another host, where no agent has found them yet.
+
+    Failed queries from the former host are no evidence about these nodes.
+    """
+
+    def __init__(self) -> None:
+        self._of: dict[str, tuple[float, str, str]] = {}
+
+    def record(self, event: ProblemEvent | PlaceEvent) -> None:
+        """Track a node on a ``problem`` marked ``unseen``, until a ``place`` event locates it."""
+        node = event.get("node")
+        if event["event"] == "problem":
+            if node and event.get("unseen"):
+                self._of.setdefault(node, (float(event["t"]), str(event.get("host")), str(event["text"])))
+        elif node in self._of and (event.get("pids") or event.get("host") == self._of[node][1]):
+            del self._of[node]
+
+    def since(self, node: str) -> float | None:
+        """Return the time since which a node is unobservable, or None if it has been found."""
+        return self._of[node][0] if node in self._of else None
+
+    def reasons(self) -> dict[str, str]:
+        """Return the nodes not yet found, with the reasons."""
+        return {node: why for node, (_, _, why) in self._of.items()}

@@ -1,0 +1,408 @@
+"""An index of the journal's events by kind. Times are on the run clock."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from typing import Any, cast
+
+from faults.fault import NodeInfo
+from runner.judge.state import workload_reads, workload_writes
+from runner.judge.state.desired_state import ModelTimeline, model_of
+from runner.judge.state.host_outages import Outages, UnlocatedNodes
+from runner.judge.state.occurrences import Event
+from runner.judge.state.process_samples import ProcessSample, ProcessSamples
+from runner.judge.state.scan_times import ScanTimes
+from runner.judge.state.timeline import Timeline
+from runner.predicates.fact_history import Replies, Reply
+from runner.predicates.graph_algorithms import Reach, as_reach
+from runner.predicates.log_index import LOG_EVENTS, LogIndex
+from runner.predicates.process_index import PROCESS_EVENTS, ProcessIndex
+from runner.records.events.evidence import (
+    BeatEvent,
+    BlindEvent,
+    ClockCheckEvent,
+    ClockEvent,
+    DnsCheckEvent,
+    LapsedEvent,
+    LinksCheckEvent,
+    PortBeatEvent,
+    ProcessesEvent,
+    ResetCheckEvent,
+    ResetEvent,
+    StreamsEvent,
+    SweepEvent,
+    UsageCheckEvent,
+)
+from runner.records.events.nodes import LeaseEvent, LifeEvent, LinkEvent, PlaceEvent, ProblemEvent, WipedEvent
+from runner.records.events.observations import SampleEvent
+from runner.records.events.run import (
+    AnewEvent,
+    EndEvent,
+    HealedEvent,
+    HealEvent,
+    ModelEvent,
+    Node,
+    ProbeEvent,
+    RunEvent,
+    StepEvent,
+    TriggerEvent,
+)
+from runner.records.events.union import typed
+from runner.records.events.workloads import (
+    FoundEvent,
+    LoadControlEvent,
+    LoadEvent,
+    ReadEvent,
+    SoughtEvent,
+    WorkloadEvent,
+)
+from runner.workload.history import WorkloadHistories
+
+HANDLED = {
+    *("run", "steady", "anew", "step", "model", "beat", "port_beat"),
+    *("sweep", "sample", "processes", "streams", "clock", "clock_check", "links_check"),
+    *("usage_check", "dns_check", "reset", "reset_check", "activity", "probe", "workload"),
+    *("load", "found", "read", "sought", "load_control", "place", "wiped"),
+    *("lapsed", "link", "blind", "problem", "trigger", "lease", "heal"),
+    *("healed", "end"),
+}
+MAX_NODES_SCANNED_PER_SAMPLE = 16
+"""The largest network that gets a reachability scan with every sample.
+
+Samples record the scan's result only when it changed.
+"""
+SETTLED_S = 1.0
+"""The time after a node's start from which its responses come from the new process."""
+LIFECYCLE_EVENTS = ("down", "paused", "resumed", "started", "exited")
+
+
+@dataclass
+class JournalIndex(Timeline):
+    """All events of a run by kind, in the order of the journal."""
+
+    header: RunEvent = field(default_factory=lambda: cast("RunEvent", {}))
+    """Empty until the first event."""
+    nodes: tuple[NodeInfo, ...] = ()
+    line: ModelTimeline = field(default_factory=ModelTimeline)
+    beats: dict[tuple[str, str], list[tuple[float, bool | None]]] = field(default_factory=dict)
+    """Heartbeat transitions per monitored pair, as (since, passing). None means unobservable."""
+    port_beats: dict[tuple[str, str, str | int, str], list[tuple[float, bool | None]]] = field(
+        default_factory=dict
+    )
+    """Transitions as in ``beats``, by source, destination, port and protocol with direction."""
+    outages: Outages = field(default_factory=Outages)
+    unfollowed: UnlocatedNodes = field(default_factory=UnlocatedNodes)
+    hidden: dict[str, float] = field(default_factory=dict)
+    """Per node, the time from which it stayed unobservable, e.g. because its host was lost."""
+    sweeps: list[tuple[float, Reach]] = field(default_factory=list)
+    _dates: ScanTimes = field(default_factory=ScanTimes)
+    streams: list[StreamsEvent] = field(default_factory=list)
+    life: list[LifeEvent] = field(default_factory=list)
+    clocks: list[ClockEvent | ClockCheckEvent] = field(default_factory=list)
+    links: list[LinksCheckEvent] = field(default_factory=list)
+    usages: list[UsageCheckEvent] = field(default_factory=list)
+    lookups: list[DnsCheckEvent] = field(default_factory=list)
+    resets: list[ResetEvent | ResetCheckEvent] = field(default_factory=list)
+    """The agents' connection resets, and the checks for surviving connections."""
+    replies: dict[str, Replies] = field(default_factory=dict)
+    """Probe results by probe key."""
+    loads: WorkloadHistories = field(default_factory=WorkloadHistories)
+    """The outcomes of all workload requests."""
+    logs: LogIndex = field(default_factory=LogIndex)
+    processes: ProcessIndex = field(default_factory=ProcessIndex)
+    places: list[PlaceEvent] = field(default_factory=list)
+    wipes: list[WipedEvent] = field(default_factory=list)
+    """Observations of the disks that were to be wiped."""
+    lapses: list[LapsedEvent] = field(default_factory=list)
+    blind: list[tuple[float, float]] = field(default_factory=list)
+    """The time ranges without heartbeats because the monitor process was not running."""
+    problems: list[ProblemEvent] = field(default_factory=list)
+    triggers: list[TriggerEvent] = field(default_factory=list)
+    heals: list[HealEvent] = field(default_factory=list)
+    healed: HealedEvent | None = None
+    end: EndEvent | None = None
+    last_t: float = 0.0
+    _last_reach: Reach | None = None
+    samples: list[float] = field(default_factory=list)
+    """The sample times, excluding missed samples."""
+    reports: dict[str, list[tuple[float, str]]] = field(default_factory=dict)
+    """Self-reported (time, version) per node, recorded on change and once after each start."""
+    _new: dict[str, float] = field(default_factory=dict)
+    looks: dict[str, ProcessSamples] = field(default_factory=dict)
+    """The monitor process's samples of each node's processes, in time order."""
+    _looked: dict[str, list[float]] = field(default_factory=dict)
+    """Per host, the times at which its processes were sampled."""
+    _between: dict[str, list[ProcessSample]] = field(default_factory=dict)
+
+    def process_samples(self, node: str) -> list[ProcessSample]:
+        """Return a node's process samples in time order, including those between regular samples."""
+        return sorted([*self.looks.get(node, ()), *self._between.get(node, ())], key=lambda look: look.t)
+
+    def settle(self) -> None:
+        """Finalize the index after the last event.
+
+        Observations of unreachable nodes are cut off at the outage, so that they are not extrapolated.
+        """
+        for node in self.nodes:
+            ends = [o.since for o in self.outages if o.host == node.host]
+            alone = self.unfollowed.since(node.name)
+            since = min([*ends, *([] if alone is None else [alone])], default=None)
+            if since is None:
+                continue
+            self.hidden[node.name] = since
+            if node.name in self.looks:
+                self.looks[node.name].until = since
+            between = self._between.get(node.name, [])
+            between[:] = [look for look in between if look.t < since]
+        for told in (*self.beats.items(), *self.port_beats.items()):
+            (a, b, *_), beats = told
+            since = min((self.hidden[n] for n in (a, b) if n in self.hidden), default=None)
+            if since is not None:
+                beats[:] = [*(beat for beat in beats if beat[0] < since), (since, None)]
+
+        for replies in self.replies.values():
+            replies.until = self.closed
+        workload_writes.finalize(self.loads, self.trials.values(), self.begun, self.closed)
+        workload_writes.excuse(self.loads, self.line, self.header)
+
+    def waits_for_no_node(self) -> bool:
+        """Check that no restarted node still has to confirm its version.
+
+        If so, the node entries of the next sample matter only if they contain a version.
+        """
+        return self.reports.keys().isdisjoint(self._new)
+
+    def feed(self, event: Event) -> None:
+        """Index one event."""
+        self.last_t = max(self.last_t, float(event["t"]))
+        kind = event["event"]
+        if kind in LOG_EVENTS:
+            self.logs.record(typed(event))
+        if kind in PROCESS_EVENTS:
+            self.processes.record(typed(event))
+        if kind in LIFECYCLE_EVENTS:
+            self.life.append(cast("LifeEvent", event))
+            if kind == "started":
+                self._new[event["node"]] = float(event["t"]) + SETTLED_S
+        elif kind in HANDLED:
+            getattr(self, f"_{kind}")(event)
+
+    def _run(self, event: RunEvent) -> None:
+        self.header = event
+        self.nodes = tuple(map(node_of, event.get("nodes", ())))
+        for node in self.nodes:
+            self._looked.setdefault(node.host, [])
+
+    def _anew(self, event: AnewEvent) -> None:
+        if self.end is not None:
+            return  # The judged run had already ended.
+        super()._anew(event)
+        gone = event["forgotten"]
+        self.streams = [e for e in self.streams if e.get("trial") not in gone]
+        self.links = [e for e in self.links if e.get("trial") not in gone]
+        self.resets = [e for e in self.resets if e.get("trial") not in gone]
+
+    def _step(self, event: StepEvent) -> None:
+        # Ignore faults injected into a network that was kept running after the judged run ended.
+        if self.end is None:
+            super()._step(event)
+
+    def _model(self, event: ModelEvent) -> None:
+        self.line.add(model_of(event))
+
+    def _beat(self, event: BeatEvent) -> None:
+        a, b = event["pair"]
+        self.beats.setdefault((a, b), []).append((float(event["since"]), bool(event["through"])))
+
+    def _port_beat(self, event: PortBeatEvent) -> None:
+        a, b = event["pair"]
+        key = (a, b, event["port"], event["way"])
+        self.port_beats.setdefault(key, []).append((float(event["since"]), bool(event["through"])))
+
+    def _sweep(self, event: SweepEvent) -> None:
+        self.sweeps.append((self._dates.record(event), as_reach(event["reach"])))
+
+    def _sample(self, event: SampleEvent) -> None:
+        t = float(event["t"])
+        self.samples.append(t)
+        for node, entry in (event.get("nodes") or {}).items():
+            facts = entry.get("facts") or {}
+            if "version" in facts or node in self._new:
+                self._report(t, node, facts)
+        self._look(t, event)
+        swept = self._dates.record(event)
+        if len(self.nodes) > MAX_NODES_SCANNED_PER_SAMPLE or len({node.host for node in self.nodes}) > 1:
+            return  # Reachability was derived from heartbeats, which already count as evidence.
+        if event.get("reach"):
+            self._last_reach = as_reach(event["reach"])
+        if self._last_reach is not None and (not self.sweeps or self.sweeps[-1][0] != swept):
+            self.sweeps.append((swept, self._last_reach))
+
+    def _look(self, t: float, event: SampleEvent) -> None:
+        """Record process states. A sample from one host covers only that host's nodes."""
+        told, born = event.get("processes") or {}, event.get("born") or {}
+        for host, times in self._looked.items():
+            if event.get("host") in (None, host):
+                times.append(t)
+        changed = told.keys() | born.keys()
+        for node in self.nodes if changed else ():
+            if node.name not in changed or event.get("host") not in (None, node.host):
+                continue
+            looks = self.looks.get(node.name)
+            if looks is None:
+                if node.name not in told:
+                    continue
+                looks = self.looks[node.name] = ProcessSamples(self._looked[node.host])
+            looks.add(told.get(node.name), born.get(node.name, looks.born))
+
+    def _report(self, t: float, node: str, facts: Mapping[str, Any]) -> None:
+        """Record a node's version.
+
+        Samples contain only changed facts. A responding node always has some, so any fact confirms an
+        unchanged version.
+        """
+        told = self.reports.get(node)
+        version = facts.get("version", told[-1][1] if told and facts else None)
+        if version is None:
+            return
+        if not told or told[-1][1] != str(version) or t >= self._new.get(node, float("inf")):
+            self.reports.setdefault(node, []).append((t, str(version)))
+            if t >= self._new.get(node, float("inf")):
+                del self._new[node]
+
+    def _processes(self, event: ProcessesEvent) -> None:
+        t = float(event.get("at", event["t"]))
+        for node, state in (event.get("nodes") or {}).items():
+            self._between.setdefault(node, []).append(ProcessSample(t, state, None))
+
+    def _streams(self, event: StreamsEvent) -> None:
+        self.streams.append(event)
+
+    def _clock(self, event: ClockEvent | ClockCheckEvent) -> None:
+        self.clocks.append(event)
+
+    _clock_check = _clock
+
+    def _links_check(self, event: LinksCheckEvent) -> None:
+        self.links.append(event)
+
+    def _usage_check(self, event: UsageCheckEvent) -> None:
+        self.usages.append(event)
+
+    def _dns_check(self, event: DnsCheckEvent) -> None:
+        self.lookups.append(event)
+
+    def _reset(self, event: ResetEvent | ResetCheckEvent) -> None:
+        self.resets.append(event)
+
+    _reset_check = _reset
+
+    def _probe(self, event: ProbeEvent) -> None:
+        self.replies.setdefault(event["key"], Replies()).said.append(reply_of(event))
+
+    def _workload(self, event: WorkloadEvent) -> None:
+        workload_writes.begin(self.loads, event)
+
+    def _load(self, event: LoadEvent) -> None:
+        workload_writes.record_outcomes(self.loads, event)
+
+    def _found(self, event: FoundEvent) -> None:
+        workload_reads.record_found(self.loads, event)
+
+    def _read(self, event: ReadEvent) -> None:
+        workload_reads.read_back(self.loads, event)
+
+    def _load_control(self, event: LoadControlEvent) -> None:
+        workload_reads.control(self.loads, event)
+
+    def _sought(self, event: SoughtEvent) -> None:
+        workload_reads.record_read_back_end(self.loads, event, self.line)
+
+    def _place(self, event: PlaceEvent) -> None:
+        self.places.append(event)
+        self.unfollowed.record(event)
+
+    def _wiped(self, event: WipedEvent) -> None:
+        self.wipes.append(event)
+
+    def _blind(self, event: BlindEvent) -> None:
+        self.blind.append((float(event["from"]), float(event["to"])))
+
+    def _link(self, event: LinkEvent) -> None:
+        self.outages.record(event)
+
+    def _lapsed(self, event: LapsedEvent) -> None:
+        self.lapses.append(event)
+
+    def _problem(self, event: ProblemEvent) -> None:
+        self.problems.append(event)
+        self.unfollowed.record(event)
+
+    def _trigger(self, event: TriggerEvent) -> None:
+        self.triggers.append(event)
+
+    def _lease(self, event: LeaseEvent) -> None:
+        self.heals.append({"t": event["t"], "why": "lease"})
+
+    def _heal(self, event: HealEvent) -> None:
+        self.heals.append(event)
+
+    def _healed(self, event: HealedEvent) -> None:
+        self.healed = event
+
+    def _end(self, event: EndEvent) -> None:
+        self.end = event
+
+    @property
+    def left_behind(self) -> list[str]:
+        """The objects that the final heal could not undo."""
+        return [str(one) for one in self.healed.get("left") or ()] if self.healed else []
+
+    @property
+    def start(self) -> float:
+        """The timeline's zero, or the start of the run if the steady state was never reached."""
+        return self.zero or 0.0
+
+    @property
+    def closed(self) -> float:
+        """The end of observation: an unplanned heal, else the end of the run or of the journal."""
+        for event in self.heals:
+            if event.get("why") != "plan":
+                return float(event["t"])
+        return float(self.end.get("over", self.end["t"])) if self.end else self.last_t
+
+    @property
+    def healing(self) -> float:
+        """The start of the final heal. An open-ended fault is active until then."""
+        return min([self.closed, *(float(h["t"]) for h in self.heals)])
+
+    @property
+    def end_reason(self) -> str:
+        """The reason for the end, e.g. ``plan`` or ``abort``; ``killed`` if the journal has none."""
+        return str(self.end.get("why", "plan")) if self.end else "killed"
+
+    def every(self) -> float:
+        """Return the median sampling interval in seconds."""
+        gaps = sorted(b - a for a, b in zip(self.samples, self.samples[1:], strict=False))
+        return gaps[len(gaps) // 2] if gaps else 0.5
+
+
+def node_of(data: Node) -> NodeInfo:
+    """Parse a node entry of the journal header."""
+    return NodeInfo(
+        data["name"],
+        data.get("group") or "nodes",
+        int(data.get("index") or 0),
+        data.get("zone") or "",
+        data.get("host") or "",
+        float(data.get("stake") or 1.0),
+        data.get("labels") or {},
+        data.get("address") or "",
+    )
+
+
+def reply_of(event: ProbeEvent) -> Reply:
+    """Parse a ``probe`` event."""
+    t, asked = float(event["t"]), float(event["from"] or 0.0)
+    return Reply(t, asked, event.get("met"), event.get("output"), str(event.get("why") or ""))

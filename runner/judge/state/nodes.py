@@ -1,0 +1,373 @@
+"""Tracking of each node's commanded status, responsiveness and facts across journal events."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from math import inf, nextafter
+from types import MappingProxyType
+from typing import Any, NamedTuple
+
+from faults.bounds import is_point
+from faults.model import ClockCondition
+from runner.judge.state.desired_state import AppliedState, ModelTimeline
+from runner.predicates.fact_history import FactHistory
+from runner.predicates.sample_changes import Change
+from runner.predicates.snapshot import NodeView
+from runner.predicates.visibility import STARTUP_GRACE_S
+from runner.records.events.nodes import DownEvent, ExitedEvent, ReadyEvent, StartedEvent
+from runner.records.events.observations import NodeEntry, SampleEvent
+from runner.records.events.run import RunEvent
+
+BEFORE_S = 0.5
+"""Lookahead: a sample in flight when a node is taken down may already show it unresponsive."""
+AFTERWARDS_S = 0.25
+STALE_S = 3.0
+"""A response is stale if its clock lags the modeled clock by more than this."""
+
+OWN_LIMITS = ("too large", "status 429")
+"""Failures that Seatrial causes, which old journals record as the node's silence."""
+
+NUMBERS = (int, float)
+NOTHING: Mapping[str, Any] = MappingProxyType({})
+
+Clocks = Sequence[Mapping[str, Any]]
+"""The clock conditions by node, for each of several consecutive model states."""
+
+
+class ParsedEntry(NamedTuple):
+    """A parsed sample entry, shared by nodes that have the same entry and previous facts."""
+
+    facts: Mapping[str, Any]
+    """All current facts."""
+    changed: Mapping[str, Any]
+    points: Mapping[str, Sequence[Sequence[Any]]]
+    is_new: bool
+    answers: Any
+    """Whether the node responds; ``...`` if the entry does not specify it."""
+    why: str | None
+    clock_error: float | None
+    requested: Mapping[str, float | None]
+    """The request time of each fact that is polled less often than the samples."""
+    routine_up_to: float
+    """The entry only updates values at nodes whose usual clock error is at most this; otherwise -inf."""
+    toggled: Sequence[str]
+    """The facts that have appeared or disappeared."""
+    confirms: bool
+
+    @classmethod
+    def of(cls, before: Mapping[str, Any], entry: NodeEntry, *, key: bool) -> ParsedEntry:
+        """Apply an entry to the facts in ``before``. ``key`` marks a keyframe, which has all facts."""
+        changed, points = entry.get("facts"), entry.get("points")
+        if key and "facts" in entry:
+            # A fact absent from a keyframe is no longer reported.
+            gone = {name: None for name in before if name not in (changed or ())}
+            changed = {**gone, **(changed or NOTHING)}
+        facts = {**before, **changed} if changed else before
+        why = str(entry.get("why") or "") if "answers" in entry or "why" in entry else None
+        shown, requested = facts.get("clock_error"), entry.get("observed") or NOTHING
+        toggled = [name for name, v in (changed or NOTHING).items() if v is None or before.get(name) is None]
+        if facts.get("height") is None:
+            if changed and "head" in changed:
+                changed = _with_height(changed)
+                toggled += ["height"] if "head" in toggled else []
+            if "head" in requested:
+                requested = {**requested, "height": requested["head"]}
+        routine = (changed or points) and why is None and not (toggled or requested)
+        return cls(
+            facts,
+            changed or NOTHING,
+            points or NOTHING,
+            bool(changed or points),
+            None if why in OWN_LIMITS else entry.get("answers", ...),
+            why,
+            shown if isinstance(shown, NUMBERS) else None,
+            requested,
+            (shown + STALE_S if isinstance(shown, NUMBERS) else inf) if routine else -inf,
+            toggled,
+            "confirmed" in entry,
+        )
+
+
+def _with_height(facts: Mapping[str, Any]) -> Mapping[str, Any]:
+    """Add the height of ``head`` to facts that have no ``height`` of their own."""
+    if facts.get("height") is not None:
+        return facts
+    return {**facts, "height": facts["head"][0] if is_point(facts.get("head")) else None}
+
+
+class NodeTracker:
+    """The state of all nodes. ``History`` supplies the events, the commanded states and the memory."""
+
+    def __init__(self, line: ModelTimeline, memory: FactHistory, zero: float = -inf) -> None:
+        self._zero = zero
+        """The end of the steady state, if known ahead. No fault can show in a sample up to then."""
+        self._reported: set[tuple[str, str]] = set()
+        self._line = line
+        self._memory = memory
+        self._starting: dict[str, float] = {}
+        self._ending: set[str] = set()
+        """Nodes due for a restart that have not exited yet. Their responses come from the old process."""
+        self._renewed: set[str] = set()
+        """Nodes restarted around the time of the latest sample."""
+        self._out: set[str] = set()
+        self._away: set[str] = set()
+        """Nodes that were down, paused or still starting at the latest sample."""
+        self._wiped: set[str] = set()
+        self._started: dict[str, float] = {}
+        self._answered: set[str] = set()
+        self._settled: set[str] = set()
+        """Nodes that were running from the beginning, or have completed their first start."""
+        self._whys: dict[str, str] = {}
+        """Per node, the reason why some of its queries fail."""
+        self._unready: dict[str, str] = {}
+        """Nodes whose readiness check has not passed since their start, with the reason."""
+        self._checked: frozenset[str] = frozenset()
+        """Nodes that have a readiness check."""
+        self._told: dict[str, bool | None] = {}
+        """The last reported responsiveness of each node. Samples contain only changes."""
+        self._usual: dict[str, float] = {}
+        """Each node's clock offset at its first response, in seconds."""
+
+    # -- events
+
+    def record_header(self, event: RunEvent) -> None:
+        """Record which nodes of a ``run`` event have a readiness check."""
+        self._checked = frozenset(n["name"] for n in event.get("nodes", ()) if n.get("ready"))
+
+    def ready(self, event: ReadyEvent) -> None:
+        """Record that a node's readiness check started or stopped passing."""
+        if event.get("up"):
+            self._unready.pop(event["node"], None)
+        else:
+            self._unready[event["node"]] = str(event.get("why") or "")
+
+    def down(self, event: DownEvent | ExitedEvent) -> None:
+        """Record that a node's process ended."""
+        self._ending.discard(event["node"])
+        if event["node"] in self._checked:
+            self._unready[event["node"]] = "its readiness check has not passed since it exited"
+
+    def changed(self, change: AppliedState) -> None:
+        """Record the nodes that a model change wipes or restarts."""
+        self._wiped |= change.wiped()
+        renewed = self._line.restarted(nextafter(change.at, -inf), change.at)
+        self._ending |= renewed
+        self._starting |= dict.fromkeys(renewed, change.at)
+
+    def started(self, event: StartedEvent) -> None:
+        """Record that a node's process started."""
+        node = event["node"]
+        self._ending.discard(node)
+        if node not in self._started:
+            self._started[node] = float(event["t"])
+            self._settled.clear()
+        if event.get("why") != "first":
+            self._memory.restarts.setdefault(node, []).append(float(event["t"]))
+
+    def exited(self, event: ExitedEvent) -> None:
+        """Record an exit. An expected exit starts the node's startup grace period."""
+        self.down(event)
+        if event.get("expected"):
+            self._starting[event["node"]] = float(event["t"])
+
+    # -- samples
+
+    def unobserved_views(
+        self, t: float, names: Iterable[str], before: Mapping[str, NodeView]
+    ) -> dict[str, NodeView]:
+        """Return the view of every node at a time without a sample."""
+        wanted = self._commanded_status(t)
+        return {
+            n: NodeView(
+                n,
+                self._status(n, t, wanted.get(n, "running"), None),
+                None,
+                before[n].facts if n in before else {},
+                "not observed",
+            )
+            for n in names
+        }
+
+    def apply_sample(
+        self, event: SampleEvent, names: Iterable[str], before: Mapping[str, NodeView]
+    ) -> dict[str, NodeView]:
+        """Apply a sample, which contains only changes, and return the view of every node."""
+        t, entries, key = float(event["t"]), event.get("nodes") or {}, bool(event.get("key"))
+        wanted = self._commanded_status(t)
+        self._renewed = self._line.restarted(t - AFTERWARDS_S, self._horizon(t))
+        states = self._line.states(t - STALE_S / 2, self._horizon(t))
+        clocks = [state.get("clocks") or {} for state in states]
+        clocks = clocks if any(clocks) else []
+        busy = bool(wanted or self._renewed or self._out or self._starting or self._unready or self._away)
+        found: dict[str, NodeView] = {}
+        changes: list[Change] = []
+        alike: dict[tuple[int, int], ParsedEntry] = {}  # Many nodes share their entry and previous facts.
+        calm = not (busy or clocks or self._wiped)
+        for name in names:
+            view, entry = before.get(name), entries.get(name)
+            if view is None:
+                view = NodeView(name, answers=None)
+            if entry is not None:
+                same = id(view.facts), id(entry)
+                said = alike.get(same) or alike.setdefault(same, ParsedEntry.of(view.facts, entry, key=key))
+                if calm and view.answers and self._usual.get(name, inf) <= said.routine_up_to:
+                    # Nearly every entry only updates values; this is '_take' without its calls.
+                    changes.append((name, said.changed, said.points))
+                    view = tuple.__new__(
+                        NodeView, (name, view.status, True, said.facts, view.why, view.unready)
+                    )
+                else:
+                    view = self._take(t, view, said, clocks, changes)
+            if busy or name not in self._settled or view.status != "running" or view.unready is not None:
+                view = self._by_model(t, view, wanted.get(name, "running"))
+            found[name] = view
+        self._memory.record(t, changes)
+        if any(said.confirms for said in alike.values()):
+            for name, entry in entries.items():
+                self._memory.confirm(t, name, entry.get("confirmed", NOTHING))
+        return found
+
+    def _by_model(self, t: float, view: NodeView, wanted: str) -> NodeView:
+        """Update a node's view with its commanded status and readiness."""
+        name = view.name
+        status = self._status(name, t, wanted, view)
+        if status != "running" or name in self._away:
+            self._note_down(name, t, status)
+        unready = self._unready.get(name)
+        if view.status == status and view.unready == unready:
+            return view
+        return view._replace(status=status, unready=unready)
+
+    def _take(
+        self, t: float, old: NodeView, said: ParsedEntry, clocks: Clocks, changes: list[Change]
+    ) -> NodeView:
+        """Return a node's view with its entry applied, and append new values to ``changes``."""
+        name, told = old.name, self._told.get(old.name)
+        answers = told if said.answers is ... else said.answers
+        if told is not True or not answers or self._starting:
+            self._answers(t, name, answers)
+        if self._wiped and answers and self._has_lost_its_disk(name, t):
+            self._wiped.discard(name)
+            self._memory.forget(name)
+            changes.append((name, _with_height(said.facts), said.points))
+        elif said.is_new:
+            changes.append((name, said.changed, said.points))
+        if said.toggled or said.requested:
+            self._date_facts(t, name, said)
+        if said.why is not None:
+            self._whys[name] = said.why
+        why = self._whys.get(name, "")
+        if answers and (shown := said.clock_error) is not None:
+            usual = self._usual.get(name)
+            # Without a clock fault, check only clocks that lag far behind their usual offset.
+            if clocks or usual is None or usual - shown > STALE_S:
+                age = self._age(t, name, shown, clocks)
+                if age > STALE_S:
+                    # A stale response proves nothing about the node's current state.
+                    answers, why = None, f"its response is {age:.0f} s old, or its clock is that far behind"
+        if answers is not old.answers:
+            self._date_response(t, name, answers)
+        return NodeView(name, old.status, answers, said.facts, why, old.unready)
+
+    def _has_lost_its_disk(self, node: str, t: float) -> bool:
+        """Return whether a response at ``t`` is the first one after a wipe, not a late one from before it."""
+        if node not in self._wiped or node in self._ending or t < self._starting.get(node, t):
+            return False
+        return self._line.status(t, node) != "down"
+
+    def _date_facts(self, t: float, node: str, said: ParsedEntry) -> None:
+        """Record when facts were polled, and when they appeared or disappeared."""
+        visibility = self._memory.visibility
+        visibility.polled(t, node, said.requested)
+        for fact in said.toggled:
+            if said.changed[fact] is None:
+                visibility.interrupt(self._memory.looked[0], node=node, fact=fact)
+                continue
+            if (node, fact) not in self._reported:
+                self._reported.add((node, fact))
+                if t > (due := self._started.get(node, 0.0) + STARTUP_GRACE_S):
+                    visibility.interrupt(due, node=node, fact=fact)
+            visibility.resume(t, node=node, fact=fact)
+
+    def _date_response(self, t: float, node: str, answers: bool | None) -> None:
+        """Record that a node has begun or ceased to respond."""
+        visibility, previous = self._memory.visibility, self._memory.looked[0]
+        if answers:
+            visibility.resume(t, node=node)
+        else:
+            visibility.interrupt(previous, node=node)
+        if answers is False:
+            visibility.fall_silent(node, previous)
+        else:
+            visibility.silent.pop(node, None)
+
+    def _answers(self, t: float, node: str, answers: bool | None) -> None:
+        """Record whether a node responds."""
+        self._told[node] = answers
+        if answers:
+            self._answered.add(node)
+            if self._is_back(node, t):
+                self._starting.pop(node, None)
+
+    def _age(self, t: float, node: str, shown: float, clocks: Clocks) -> float:
+        """Return the seconds by which a response's clock offset ``shown`` lags the model."""
+        of = [state.get(node) for state in clocks] if clocks else ()
+        if not of or not any(of):
+            return self._usual.setdefault(node, shown) - shown
+        moments = (t - 1.0, t - 0.5, t)
+        wanted = min(
+            ClockCondition.read(clock).error_at(at) if clock else 0.0 for clock in of for at in moments
+        )
+        return wanted + self._usual.get(node, 0.0) - shown
+
+    def _horizon(self, t: float) -> float:
+        """Return the time of the latest change that a sample may already show."""
+        return t if t <= self._zero else t + BEFORE_S
+
+    def _commanded_status(self, t: float) -> dict[str, str]:
+        """Return the nodes that the model has paused or down around ``t``, with their status."""
+        found: dict[str, str] = {}
+        for change in self._line.between(t - AFTERWARDS_S, self._horizon(t)):
+            for node, status in change.state.get("status", {}).items():
+                if status and found.get(node) != "down":
+                    found[node] = str(status["is"])
+        return found
+
+    def _status(self, node: str, t: float, wanted: str, view: NodeView | None) -> str:
+        if wanted != "running":
+            self._out.add(node)
+            return wanted
+        if node in self._out:
+            self._out.discard(node)
+            self._starting[node] = t
+        if node in self._renewed and view is not None and not view.answers:
+            return "starting"
+        begun = self._started.get(node)
+        if begun is not None and t < begun + AFTERWARDS_S:
+            return "down"  # The sample was taken before or during the start.
+        if self._started and begun is None and node not in self._answered:
+            return "down"  # A later step starts this node.
+        if node in self._starting:
+            answers_again = view is not None and view.answers and self._is_back(node, t)
+            if t - self._starting[node] <= STARTUP_GRACE_S and not answers_again:
+                return "starting"
+            self._starting.pop(node, None)
+            self._ending.discard(node)
+        self._settled.add(node)
+        return "running"
+
+    def _is_back(self, node: str, t: float) -> bool:
+        """Check whether a response at ``t`` is from the node after its restart.
+
+        Samples are journaled later than they are taken.
+        """
+        return not (node in self._unready or node in self._ending) and t >= self._starting.get(node, t)
+
+    def _note_down(self, node: str, t: float, status: str) -> None:
+        spans = self._memory.down.setdefault(node, [])
+        if status == "running":
+            self._away.discard(node)
+            spans[-1] = (spans[-1][0], t)
+        elif node not in self._away:
+            self._away.add(node)
+            spans.append((t, None))

@@ -1,0 +1,75 @@
+"""Fault occurrences, as journaled when they were scheduled. Times are on the run clock."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from typing import Any
+
+from runner.records.events.run import StepEvent
+
+Event = Mapping[str, Any]
+
+
+@dataclass(frozen=True)
+class Interval:
+    """A commanded active period of an occurrence. ``units`` are its nodes (None: all targets)."""
+
+    start: float
+    end: float | None
+    units: frozenset[str] | None = None
+
+
+@dataclass(frozen=True)
+class Occurrence:
+    """One occurrence of a step, as journaled when it was scheduled."""
+
+    step: str
+    name: str
+    kind: str
+    targets: tuple[str, ...]
+    sides: Mapping[str, tuple[str, ...]]
+    claims: frozenset[str]
+    start: float
+    end: float | None
+    intervals: tuple[Interval, ...]
+    permanent: bool = False
+
+    @property
+    def stays(self) -> bool:
+        """Whether some effect lasts to the end of the run, even if the occurrence has ended."""
+        return self.permanent or any(i.end is None for i in self.intervals)
+
+    @property
+    def touched(self) -> frozenset[str]:
+        """All nodes involved: the targets and the members of all sides."""
+        return frozenset(self.targets) | frozenset(n for side in self.sides.values() for n in side)
+
+    @property
+    def flaps(self) -> bool:
+        """Whether the whole fault is repeatedly applied and removed."""
+        return len(self.intervals) > 1 and all(i.units is None for i in self.intervals)
+
+
+def occurrence_of(event: StepEvent) -> Occurrence:
+    """Parse a ``step`` event. Each span becomes its own interval, even if spans overlap."""
+    spans = event.get("spans") or [[event["start"], event.get("end"), None]]
+    return Occurrence(
+        event["step"],
+        event["trial"],
+        event.get("kind", ""),
+        tuple(event.get("targets", ())),
+        {k: tuple(v) for k, v in (event.get("sides") or {}).items()},
+        frozenset(event.get("claims", ())),
+        float(event["start"]),
+        None if (end := event.get("end")) is None else float(end),
+        tuple(Interval(float(s), None if e is None else float(e), _units(units)) for s, e, units in spans),
+        bool(event.get("permanent", False)),
+    )
+
+
+def _units(units: Any) -> frozenset[str] | None:
+    """Return the nodes in ``units``. A directed link contributes both endpoints."""
+    if units is None:
+        return None
+    return frozenset(n for u in units for n in ([u] if isinstance(u, str) else u))

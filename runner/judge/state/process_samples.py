@@ -1,0 +1,48 @@
+"""The monitor process's samples of a node's processes, stored as changes."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, field
+from typing import NamedTuple
+
+
+class ProcessSample(NamedTuple):
+    """A sample of a node's processes at ``t``.
+
+    ``state`` is running, stopped or none. ``born`` is the start time of the oldest process, or None if that
+    is unknown or there is no process.
+    """
+
+    t: float
+    state: str
+    born: float | None
+
+
+@dataclass
+class ProcessSamples:
+    """One node's process samples. All nodes on a host share ``times``, the host's sample times."""
+
+    times: Sequence[float]
+    until: float = float("inf")
+    """The time from which samples are invalid."""
+    _changes: list[tuple[int, ProcessSample]] = field(default_factory=list)
+    """Each change, with the index into ``times`` at which it was first seen."""
+
+    def add(self, state: str | None, born: float | None) -> None:
+        """Record a change at the latest sample. If ``state`` is None, only ``born`` changed."""
+        last = self._changes[-1][1].state if self._changes else ""
+        look = ProcessSample(self.times[-1], last if state is None else state, born)
+        self._changes.append((len(self.times) - 1, look))
+
+    @property
+    def born(self) -> float | None:
+        """The start time of the oldest process in the latest sample."""
+        return self._changes[-1][1].born if self._changes else None
+
+    def __iter__(self) -> Iterator[ProcessSample]:
+        ends = [at for at, _ in self._changes[1:]] + [len(self.times)]
+        for (start, look), end in zip(self._changes, ends, strict=True):
+            for t in self.times[start:end]:
+                if t < self.until:
+                    yield look._replace(t=t)

@@ -1,0 +1,43 @@
+"""The journaled timeline of a run: its start, fault occurrences and finished activities.
+
+``JournalIndex`` (the whole journal) and ``History`` (the journal up to an instant) share this code.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from typing import Any
+
+from runner.judge.state.occurrences import Occurrence, occurrence_of
+from runner.records.events.run import ActivityEvent, AnewEvent, SteadyEvent, StepEvent
+
+
+@dataclass(eq=False)
+class Timeline:
+    """The timeline as known so far. Times are on the run clock."""
+
+    zero: float | None = None
+    begun: float | None = None
+    """The time from which observations count: ``zero``, or the latest ``anew`` event."""
+    learnt: Mapping[str, Any] = field(default_factory=dict)
+    trials: dict[str, Occurrence] = field(default_factory=dict)
+    activities: dict[str, ActivityEvent] = field(default_factory=dict)
+    """The outcome of each activity, by occurrence name."""
+
+    def _steady(self, event: SteadyEvent) -> None:
+        self.zero = self.begun = float(event["zero"])
+        self.learnt = event.get("learnt") or {}
+
+    def _step(self, event: StepEvent) -> None:
+        self.trials[event["trial"]] = occurrence_of(event)
+
+    def _anew(self, event: AnewEvent) -> None:
+        gone = set(event["forgotten"])
+        self.begun = float(event["t"])
+        self.trials = {name: trial for name, trial in self.trials.items() if name not in gone}
+        self.activities = {name: told for name, told in self.activities.items() if name not in gone}
+
+    def _activity(self, event: ActivityEvent) -> None:
+        if event.get("of", "step") == "step" and event["trial"] is not None:
+            self.activities[event["trial"]] = event

@@ -1,0 +1,138 @@
+"""Folds the journal events of a workload's lookups: ``load_control``, ``read``, ``record_found`` and
+``sought``.
+"""
+
+from __future__ import annotations
+
+from array import array
+from bisect import insort
+from collections.abc import Iterator, Mapping
+
+from runner.judge.state.desired_state import ModelTimeline, wiped
+from runner.judge.state.workload_writes import check_due
+from runner.records.events.workloads import FoundEvent, LoadControlEvent, ReadEvent, SoughtEvent
+from runner.workload.bitset import Bitset, parse_ranges
+from runner.workload.history import ACKNOWLEDGED, NodeReadBack, Stream, WorkloadHistories, WorkloadHistory
+from runner.workload.inclusion import SEEN_S
+from runner.workload.lookups import ReadTimes, StaleRead
+
+_STALE_BUCKET_S = 0.1
+
+
+def control(loads: WorkloadHistories, event: LoadControlEvent) -> None:
+    """Record the result of a control. The control of ``send`` marks the end of the warm-up."""
+    load = loads[event["load"]]
+    if event["request"] == "send":
+        load.ready = float(event["t"])
+        return
+    controls, node = load.controls[event["request"]], event["node"]
+    controls.finds_written |= bool(event.get("finds_written"))
+    controls.failure = str(event.get("why") or controls.failure)
+    if (rejects := event.get("rejects_unsent")) is not None:
+        controls.rejects_unsent[node] = bool(rejects) and controls.rejects_unsent.get(node, True)
+
+
+def read_back(loads: WorkloadHistories, event: ReadEvent) -> None:
+    """Record one reader's responses for newly acknowledged writes."""
+    load, t, reader = loads[event["load"]], float(event["t"]), event["node"]
+    if event.get("why"):
+        load.reads.failures[reader] = str(event["why"])
+    load.controls["read"].finds_written |= bool(event["there"])
+    results = {"there": event["there"], "missing": event.get("missing"), "wrong": event.get("wrong")}
+    for result, ranges in results.items():
+        for stream, first, last in _ranges(load, ranges, t):
+            times = load.reads.answered.setdefault(reader, {}).setdefault(stream.node, ReadTimes())
+            for sent, number, count in _read_times(stream, first, last, t):
+                at = sent if load.audits else t
+                times.add(at, count)
+                if result != "there":
+                    stale = StaleRead(at, reader, stream.number, number, result == "wrong", count)
+                    insort(load.reads.stale, stale)
+
+
+def _read_times(stream: Stream, first: int, last: int, t: float) -> Iterator[tuple[float, int, int]]:
+    """Yield the time, first number and size of groups of reads, which are sent on acknowledgement."""
+    step = max(1, int(_STALE_BUCKET_S / stream.every))
+    for number in range(first, last + 1, step):
+        known = number < len(stream.told) and stream.told[number] >= ACKNOWLEDGED
+        yield min(stream.acknowledged_at(number), t) if known else t, number, min(step, last + 1 - number)
+
+
+def record_found(loads: WorkloadHistories, event: FoundEvent) -> None:
+    """Record the keys that ``find`` returned at one node."""
+    load, t = loads[event["load"]], float(event["t"])
+    reading = load.read.setdefault(event["node"], NodeReadBack())
+    load.controls["find"].finds_written |= bool(event.get("of"))
+    height = event.get("height")
+    if height is not None and (not reading.heights or height > reading.heights[-1]):
+        reading.times.append(t)
+        reading.heights.append(int(height))
+    if event.get("audit"):
+        reading.before_audit, reading.audited_height = reading.found, height
+        reading.found, reading.twice, reading.wrong = {}, {}, {}
+    elif load.walks:
+        _note_waits(load, reading, event)
+    for ranges, kept in (
+        (event.get("of"), reading.found),
+        (event.get("twice"), reading.twice),
+        (event.get("wrong"), reading.wrong),
+        (event.get("missing"), reading.absent),
+        (event.get("unconfirmed"), reading.unconfirmed),
+    ):
+        for stream, first, last in _ranges(load, ranges, t):
+            kept.setdefault(stream.number, Bitset()).add(first, last)
+    for absent_age, seen_age, keys in event.get("blocks") or ():
+        earliest = load.at if absent_age is None else t - absent_age
+        for stream, first, last in _ranges(load, keys, t):
+            _note_inclusion(load, stream, range(first, last + 1), earliest, t - seen_age)
+
+
+def _note_waits(load: WorkloadHistory, reading: NodeReadBack, event: FoundEvent) -> None:
+    """Count the heights that new keys took to appear. Without an audit, this is also their inclusion time."""
+    t = float(event["t"])
+    for stream, first, last in _ranges(load, event.get("of"), t):
+        known = reading.found.get(stream.number, ())
+        if first in known and last in known:  # another host reads the same blocks
+            continue
+        if reading.heights:
+            load.waits[reading.heights[-1] - reading.height(stream.due(last))] += last - first + 1
+        if not load.audits:
+            _note_inclusion(load, stream, range(first, last + 1), t - SEEN_S, t)
+
+
+def _note_inclusion(
+    load: WorkloadHistory, stream: Stream, numbers: range, earliest: float, latest: float
+) -> None:
+    """Keep the interval in which the writes' block appeared, from the node at which it was seen first."""
+    by, after = (kept.setdefault(stream.number, array("I")) for kept in (load.came, load.came_after))
+    for column in (by, after):
+        column.frombytes(bytes(4 * max(numbers.stop - len(column), 0)))
+    by_ms, after_ms = (max(1, round((t - load.at) * 1000)) for t in (latest, earliest))
+    part = slice(numbers.start, numbers.stop)
+    if not any(by[part]) or min(by[part]) > by_ms:
+        by[part], after[part] = (array("I", [ms]) * len(numbers) for ms in (by_ms, after_ms))
+    elif not all(by[part]) or max(by[part]) > by_ms:
+        for number in numbers:
+            if not 0 < by[number] <= by_ms:
+                by[number], after[number] = by_ms, after_ms
+
+
+def record_read_back_end(loads: WorkloadHistories, event: SoughtEvent, line: ModelTimeline) -> None:
+    """Record the end of the final read-back, and the nodes at which it was complete."""
+    load, t = loads[event["load"]], float(event["t"])
+    load.until, load.sought = t, dict(event["nodes"])
+    load.within = float(event.get("within") or 0.0)
+    load.away = frozenset(node for node in load.readers if line.status(t, node) != "running")
+    load.wiped = {node: at for node, at in wiped(line, load.at, t).items() if node in load.readers}
+    controls = load.controls["find"]
+    controls.failure = controls.failure or next((w for w in load.sought.values() if isinstance(w, str)), "")
+
+
+def _ranges(
+    load: WorkloadHistory, keys: Mapping[str, str] | None, t: float
+) -> Iterator[tuple[Stream, int, int]]:
+    for number, text in (keys or {}).items():
+        stream = load.streams[load.nodes[int(number)]]
+        for first, last in parse_ranges(text):
+            check_due(stream, last, t)
+            yield stream, first, last

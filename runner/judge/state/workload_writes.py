@@ -1,0 +1,157 @@
+"""Folds the journal events of a workload's writes: ``workload`` and ``load``."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Iterable, Sequence
+from math import inf
+
+from runner.judge.state.desired_state import ModelTimeline
+from runner.judge.state.excused_downtime import excused_intervals
+from runner.judge.state.occurrences import Occurrence
+from runner.records.events.run import RunEvent
+from runner.records.events.workloads import LoadEvent, WorkloadEvent
+from runner.workload.bitset import parse_ranges
+from runner.workload.history import (
+    CLIENT_FAILED,
+    ERROR,
+    REFUSED,
+    UNKNOWN,
+    Codes,
+    Stream,
+    WorkloadHistories,
+    WorkloadHistory,
+    tally,
+)
+from runner.workload.lookups import Controls, Reads
+
+LATE_S = 0.02
+"""The minimum send delay of the load generator that is recorded."""
+BUSY = 0.5
+"""The CPU pressure above which the load generator's host may distort the median latency."""
+SLACK_S = 2.0
+"""Tolerance for host clock offsets, which are measured only periodically."""
+_CLIENT_FAILURE = re.compile(r"the program (has ended|was not ready)|too many programs|(\S+ )?cannot be run")
+"""The agent's reasons for requests that failed in the workload's own client."""
+_ERROR_RESPONSE = re.compile(r"status 50[0-3]|error(?!.*(time|deadline))")
+"""The agent's reasons for error responses that are not the node's own time-outs."""
+_codes = Codes()
+
+
+def begin(loads: WorkloadHistories, event: WorkloadEvent) -> None:
+    """Register the workload that a ``workload`` event announces."""
+    at, every = float(event["at"]), float(event["every"])
+    streams = {
+        node: Stream(node, int(number), at + float(phase), every, heard=at)
+        for node, (number, phase) in event["streams"].items()
+    }
+    walks = bool(event.get("walks"))
+    loads[event["load"]] = WorkloadHistory(
+        event["load"],
+        event["prefix"],
+        at,
+        every,
+        float(event["timeout"]),
+        streams,
+        tuple(event.get("readers") or ()),
+        walks,
+        bool(event.get("counts", walks)),
+        str(event.get("about") or ""),
+        audits=bool(event.get("audits")),
+        controls={name: Controls(name in event.get("values", ())) for name in ("find", "read")},
+        reads=Reads(
+            tuple(event.get("read_at") or ()),
+            max(1, int(event.get("fanout", 1))),
+            float(event.get("rotation_s", 0.0)),
+        ),
+    )
+
+
+def record_outcomes(loads: WorkloadHistories, event: LoadEvent) -> None:
+    """Record the requests and outcomes in a ``load`` event."""
+    load, t, late_s = loads[event["load"]], float(event["t"]), float(event.get("late_s") or 0.0)
+    if (busy := event.get("busy")) is not None:
+        load.busy.append((t, float(busy)))
+    for node, told in event["nodes"].items():
+        stream = load.streams[node]
+        if late_s >= LATE_S:
+            stream.late.append((stream.heard, t, late_s))
+        if float(event.get("busy") or 0.0) > BUSY:
+            since = stream.heard
+            if stream.busy and stream.busy[-1][1] == since:  # Merge adjacent periods to save memory.
+                since, _ = stream.busy.pop()
+            stream.busy.append((since, t))
+        stream.heard = t
+        check_due(stream, int(told["sent"]) - 1, t)
+        stream.sent = max(stream.sent, int(told["sent"]))
+        stream.told.extend(bytes(max(stream.sent - len(stream.told), 0)))
+        _acknowledge(load, stream, told.get("acked") or "", told.get("ms") or ())
+        for outcome, whys in ((REFUSED, told.get("refused")), (UNKNOWN, told.get("unknown"))):
+            for why, which in (whys or {}).items():
+                code = outcome
+                if load.audits and _CLIENT_FAILURE.match(why):
+                    code, load.client_failure = CLIENT_FAILED, why
+                elif outcome == UNKNOWN and _ERROR_RESPONSE.match(why):
+                    code = ERROR
+                for first, last in parse_ranges(which):
+                    check_due(stream, last, t)
+                    stream.whys[why] += last - first + 1
+                    _settle(stream, first, bytes([code]) * (last - first + 1))
+
+
+def _acknowledge(load: WorkloadHistory, stream: Stream, which: str, ms: Sequence[float]) -> None:
+    at = 0
+    for first, last in parse_ranges(which):
+        count = last - first + 1
+        took = ms[at : at + count]
+        check_due(stream, last, stream.heard)
+        if stream.due(first) + max(took) / 1000 > stream.heard + SLACK_S:
+            raise ValueError(
+                f"the acknowledgement of request {first} is later than the event that reports it"
+            )
+        _settle(stream, first, bytes(map(_codes.__getitem__, took)))
+        stream.serve(load.at, first, took)
+        stream.acknowledged.add(first, last)
+        at += count
+    if at != len(ms):
+        raise ValueError(f"{len(ms)} latencies were recorded for {at} acknowledged requests")
+
+
+def _settle(stream: Stream, first: int, codes: bytes) -> None:
+    if first + len(codes) > stream.sent:
+        raise ValueError(f"request {first + len(codes) - 1} has a response but was never sent")
+    stream.told[first : first + len(codes)] = codes
+
+
+def check_due(stream: Stream, number: int, t: float) -> None:
+    """Raise ValueError for a request that is not due yet; a huge number would exhaust the memory."""
+    if stream.due(number) > t + SLACK_S:
+        raise ValueError(f"request {number} was recorded before its scheduled time")
+
+
+def finalize(
+    loads: WorkloadHistories, trials: Collection[Occurrence], begun: float | None, closed: float
+) -> None:
+    """Derive what needs the whole journal: the extent of the faults, and the requests during each."""
+    record_baseline_period(loads, trials, begun)
+    loads.needed = max((min(t.end or t.start, closed) for t in trials), default=loads.needed)
+    loads.faults = {t.name: (t.start, closed if t.end is None else min(t.end, closed)) for t in trials}
+    for load in loads.values():
+        load.whole = True
+        load.during = {
+            fault: tally((stream, *span) for stream in load.streams.values())
+            for fault, span in loads.faults.items()
+        }
+
+
+def excuse(loads: WorkloadHistories, line: ModelTimeline, header: RunEvent) -> None:
+    """Note when nodes need not answer reads."""
+    if any(load.reads.readers for load in loads.values()):
+        loads.excused = excused_intervals(line, header)
+
+
+def record_baseline_period(
+    loads: WorkloadHistories, trials: Iterable[Occurrence], begun: float | None
+) -> None:
+    """Record the fault-free period before the first fault."""
+    loads.calm = begun or -inf, min((trial.start for trial in trials), default=inf)

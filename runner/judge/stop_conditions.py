@@ -1,0 +1,67 @@
+"""Checks that a run's ``abort`` and ``until`` conditions could be evaluated.
+
+A condition with an unknown result has no effect: the run continues for lack of data, not because the network
+is healthy.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+
+from runner.judge.expressions import evaluate
+from runner.judge.state.index import JournalIndex
+from runner.predicates.predicate import Answer, Finding
+from runner.predicates.view import View
+from runner.scenario.model import Scenario, That
+
+
+@dataclass
+class WatchedCondition:
+    """A condition monitored from ``start`` to ``end`` (run clock). ``what`` names its action."""
+
+    what: str
+    that: That
+    start: float
+    end: float
+    known: int = 0
+    unknown: int = 0
+    last: Finding | None = None
+    """The latest unknown result."""
+    held: bool = False
+
+    def feed(self, view: View) -> None:
+        """Evaluate a sample."""
+        found = evaluate(self.that, view)
+        self.held = found.answer is Answer.HELD
+        if found.answer is not Answer.UNKNOWN:
+            self.known += 1
+        elif not found.neutral or found.early:
+            self.unknown += 1
+            self.last = found
+
+    @property
+    def why_unknown(self) -> str:
+        """The reason why the condition could not be monitored.
+
+        Empty if its result was known in at least half of the samples, or if it held in the last one.
+        """
+        if self.last is None or self.held or self.known >= self.unknown:
+            return ""
+        return f"the condition {self.what} could not be evaluated: {self.last.reason}"
+
+
+def conditions(scenario: Scenario, account: JournalIndex) -> Iterator[WatchedCondition]:
+    """Yield a run's ``abort`` and ``until`` conditions.
+
+    ``when`` needs no check, because an unmet ``when`` ends the run.
+    """
+    if account.begun is None:
+        return
+    for abort in scenario.abort:
+        yield WatchedCondition("to abort the run", abort.when, account.begun, account.healing)
+    for step in scenario.timeline:
+        for trial in account.trials.values():
+            if step.until is not None and trial.step == step.name:
+                end = account.healing if trial.end is None else min(trial.end, account.healing)
+                yield WatchedCondition(f"to end '{step.name}' early", step.until, trial.start, end)

@@ -1,0 +1,197 @@
+"""The bounds of each expectation's windows, from actual rather than planned fault times."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
+from math import inf
+
+from runner.judge.claims.claim import instantaneous_claims
+from runner.judge.claims.result import TOLERANCE_S
+from runner.judge.fault_verification import Proof
+from runner.judge.outcome import abnormal_end
+from runner.judge.state.index import JournalIndex
+from runner.judge.state.occurrences import Occurrence
+from runner.judge.window import Frame
+from runner.scenario.model import Expectation
+from runner.scenario.windows import HOLD_S, window_times
+
+NOT_STEADY = (
+    "the steady state was never reached",
+    "check the nodes' logs, or raise 'within' of 'before: faults'",
+)
+EDGE_S = 0.3
+"""Margin at window edges. A sample's data can be this old, and sampling takes time."""
+
+
+def frames_of(
+    expectation: Expectation, account: JournalIndex, proofs: Mapping[str, Proof], units: Mapping[str, float]
+) -> Iterator[Frame]:
+    """Yield the windows of an expectation.
+
+    ``before``, ``always`` and ``after: faults`` have one window. Others have one per occurrence of their
+    step.
+    """
+    sample_s = account.every()
+    for frame in _frames(expectation, account, proofs, units):
+        is_short = account.closed < frame.closes - sample_s and expectation.phase in ("during", "after")
+        yield replace(
+            frame,
+            tolerate_s=expectation.tolerate.seconds(units) if expectation.tolerate else 0.0,
+            zero=account.start,
+            sample_s=sample_s,
+            ran_to_plan=expectation.phase != "always" or account.end_reason in ("plan", "end"),
+            run_end=account.closed,
+            cut_short=(abnormal_end(account) or "the run ended") if is_short else "",
+        )
+
+
+def _frames(
+    expectation: Expectation, account: JournalIndex, proofs: Mapping[str, Proof], units: Mapping[str, float]
+) -> Iterator[Frame]:
+    if expectation.phase == "before":
+        yield _before(expectation, account, units)
+    elif expectation.phase == "always":
+        yield _always(account)
+    elif expectation.of == "faults":
+        yield _after(expectation, account, [*proofs.values()], "faults", units)
+    else:
+        trials = [t for t in account.trials.values() if expectation.of in (t.step, t.name)]
+        if not trials:
+            yield _none(
+                expectation.of, f"'{expectation.of}' was never started", "check the step's 'at' or 'when'"
+            )
+        for trial in trials:
+            if expectation.phase == "during":
+                yield _during(expectation, account, proofs[trial.name], units)
+            else:
+                yield _after(expectation, account, [proofs[trial.name]], trial.name, units)
+
+
+def _none(trial: str, why: str, remedy: str = "repeat the run and let it finish") -> Frame:
+    return Frame(trial, 0.0, 0.0, 0.0, 0.0, 0.0, (), why, remedy)
+
+
+def _before(expectation: Expectation, account: JournalIndex, units: Mapping[str, float]) -> Frame:
+    if account.begun is None:
+        return _none("faults", *NOT_STEADY)
+    learnt = float(account.learnt.get("hold_s") or HOLD_S)
+    opens = window_times(expectation, units, account.begun, None, learnt).opens
+    if account.samples:
+        opens = max(opens, account.samples[0])
+    # The sample that completed the steady state counts; those after it belong to the faults.
+    closes = account.begun + 1e-3
+    return Frame("faults", opens, opens, closes, closes - opens, opens, ((opens - 1e-3, closes),))
+
+
+def _always(account: JournalIndex) -> Frame:
+    if account.begun is None:
+        return _none("", *NOT_STEADY)
+    closed = account.closed
+    return Frame("", account.begun, account.begun, closed, 0.0, account.begun, ((account.begun, closed),))
+
+
+def ended(account: JournalIndex, proof: Proof) -> float | None:
+    """Return the time by which a fault was removed and its targets ran again; None if never."""
+    if proof.trial.permanent or not proof.intervals or proof.trial.end is None:
+        return None
+    if account.closed < proof.trial.end and proof.ended_by != "plan":
+        return None
+    if "activity" in proof.trial.claims and all(i.healed is None for i in proof.intervals):
+        return None  # The activity's end was not reported.
+    change = account.line.near(proof.trial.end)
+    at = change.done if change else proof.trial.end
+    over = [i for i in proof.intervals if i.end is not None and i.end <= proof.trial.end]
+    last = max((i.end for i in over if i.end is not None), default=proof.trial.end)
+    claims = proof.trial.claims & {"activity", "down", "paused", "restarted", "started", "version"}
+    again = [m.healed_at for i in over if i.end == last for claim, m in i.measured if claim in claims]
+    hit = proof.trial.targets
+    if hit and not any(account.line.status(last + TOLERANCE_S, n) == "running" for n in hit):
+        again = []  # Do not wait for nodes that other faults keep down or paused.
+    # A lasting change ends once it is applied everywhere. Nodes that have left are not awaited.
+    stays = [i.effective for i in proof.intervals if i not in over and "version" in claims]
+    return max([at, *(t for t in (*again, *stays) if t is not None)])
+
+
+def _after(
+    expectation: Expectation,
+    account: JournalIndex,
+    proofs: Sequence[Proof],
+    trial: str,
+    units: Mapping[str, float],
+) -> Frame:
+    lasting = [p for p in proofs if not p.trial.permanent]
+    if not lasting:
+        return _none(trial, "there was no fault that ended", "give the fault a duration with 'for'")
+    ends = [ended(account, p) for p in lasting]
+    if None in ends:
+        late = next(p.trial.name for p, e in zip(lasting, ends, strict=True) if e is None)
+        return _none(trial, f"the run was over before '{late}' had ended")
+    begun = min(p.trial.start for p in lasting)
+    times = window_times(expectation, units, begun, max(e for e in ends if e is not None))
+    assert times.closes is not None
+    # One sample after the close shows whether the hold lasted to its end.
+    spans = ((times.opens, min(times.closes + account.every(), account.closed)),)
+    disturbed = _next_fault(account, {p.trial.name for p in lasting}, times.opens)
+    return Frame(
+        trial, times.opens, times.limit, times.closes, times.hold_s, begun, spans, disturbed=disturbed
+    )
+
+
+def _next_fault(account: JournalIndex, own: set[str], opens: float) -> float:
+    """Return the start of the first other fault that begins or ends after ``opens``."""
+    others = (i for trial in account.trials.values() if trial.name not in own for i in trial.intervals)
+    return min((i.start for i in others if (i.end or i.start) >= opens - EDGE_S), default=inf) - EDGE_S
+
+
+def _during(
+    expectation: Expectation, account: JournalIndex, proof: Proof, units: Mapping[str, float]
+) -> Frame:
+    trial = proof.trial
+    if not proof.intervals:
+        return _none(trial.name, f"the run was over before '{trial.name}' began")
+    spans, onsets = [], []
+    for start, end in _lasting(account, proof):
+        a, b = window_times(expectation, units, start, end).opens, end
+        if b - a > 3 * EDGE_S:
+            a, b = a + EDGE_S, b - EDGE_S
+        if b > a:
+            spans.append((a, b))
+            onsets.append(start)
+    if not spans:
+        return _none(
+            trial.name,
+            f"'{trial.name}' was over before its window opened",
+            "lengthen the fault, or shorten 'within'",
+        )
+    opens, closes = spans[0][0], spans[-1][1]
+    return Frame(trial.name, opens, opens, closes, 0.0, trial.start, tuple(spans), onsets=tuple(onsets))
+
+
+def _lasting(account: JournalIndex, proof: Proof) -> list[tuple[float, float]]:
+    """Return the time ranges in which the occurrence is fully active."""
+
+    def heals_at(end: float | None) -> float:
+        if end is None or end >= account.closed:
+            return account.healing if end is None else account.closed
+        change = account.line.near(end)
+        return change.at if change else end
+
+    trial = proof.trial
+    pairs = [(i.effective or i.commanded or i.start, heals_at(i.end)) for i in proof.intervals]
+    moments = any(i.start == i.end for i in proof.intervals) and bool(trial.claims - instantaneous_claims())
+    if trial.end is not None and (trial.stays or moments):
+        # With churn, or effects that outlast the step, use the step's own duration.
+        change = account.line.near(trial.start)
+        return [(change.done if change else trial.start, heals_at(trial.end))]
+    if trial.flaps or len(pairs) == 1:
+        return pairs
+    # Staggered units: use the time in which all are active or, without overlap, from the first to the last.
+    start, end = max(a for a, _ in pairs), min(b for _, b in pairs)
+    return [(start, end)] if start < end else [(pairs[0][0], max(b for _, b in pairs))]
+
+
+def overlaps(account: JournalIndex, trial: Occurrence, frame: Frame) -> bool:
+    """Check whether the occurrence overlaps the window."""
+    end = account.closed if trial.end is None else trial.end
+    return trial.start < frame.closes and end > frame.opens

@@ -1,0 +1,41 @@
+"""The result of a window from the results of its tracks."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from runner.judge.deadline import resolve_deadline
+from runner.judge.invariant import resolve_invariant
+from runner.judge.sample_results import Resolution, samples, unknown
+from runner.judge.window import Window
+from runner.predicates.logic import SEVERITY
+from runner.predicates.predicate import Answer
+
+
+def resolve(window: Window) -> Resolution:
+    """Resolve a window that has received all its samples."""
+    frame = window.frame
+    if frame.why_unknown:
+        return unknown(frame.why_unknown, frame.remedy)
+    resolve_track = resolve_deadline if window.phase == "after" else resolve_invariant
+    results = [resolve_track(window, track) for track in window.tracks()]
+    members = results[-len(window.members) :]
+    found = worst(results)
+    if window.phase == "before" and found.answer is Answer.VIOLATED:
+        # A network that was unhealthy to begin with shows nothing about its fault tolerance.
+        return unknown(f"no steady state: {found.reason}", "fix the network, or relax 'before: faults'")
+    if window.phase != "after" and found.answer is not Answer.UNKNOWN:
+        reasons = dict.fromkeys(
+            part.reason for part in members if part.answer is found.answer and part.reason
+        )
+        found = found._replace(reason="; ".join(reasons) or found.reason)
+    sampled = [samples(window.joint.marks)] if window.joint.marks else []
+    return found._replace(
+        coverage=tuple(dict.fromkeys([*(item for part in members for item in part.coverage), *sampled])),
+        caveats=tuple(dict.fromkeys(text for part in members for text in part.caveats)),
+    )
+
+
+def worst(results: Sequence[Resolution]) -> Resolution:
+    """Apply the rule that a list is never better than its worst member."""
+    return min(results, key=lambda result: SEVERITY[result.answer])

@@ -1,0 +1,112 @@
+"""Client-side workload statistics for the verdict."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from itertools import islice
+from math import ceil, inf
+
+from runner.judge.state.index import JournalIndex
+from runner.predicates.visibility import Span
+from runner.records.verdict import Anomaly, ClientOutage, Latency, WorkloadVerdict
+from runner.workload.history import SLOT_S, Stream, Tally, WorkloadHistory, tally
+from runner.workload.losses import affected_writes, count, duplicates, missing
+from runner.workload.read_back import MissingWrites
+
+SHORTEST_S = 0.5
+"""The minimum time without an acknowledgement that counts as an outage."""
+GAPS = 3
+"""The minimum length of an outage, in request intervals."""
+SHOWN = 5
+"""The maximum number of lost or duplicated writes listed by key."""
+
+
+def workload_stats(account: JournalIndex) -> dict[str, WorkloadVerdict]:
+    """Return the statistics of each workload."""
+    return {name: _statistics(load, account) for name, load in account.loads.items()}
+
+
+def _statistics(load: WorkloadHistory, account: JournalIndex) -> WorkloadVerdict:
+    streams = [*load.streams.values()]
+    whole = tally((s, s.first, s.due(s.sent)) for s in streams)
+    whys: dict[str, int] = {}
+    for stream in streams:
+        for why, many in stream.whys.items():
+            whys[why] = whys.get(why, 0) + many
+    outage = _outage(load, streams, account.start)
+    alone = [(_outage(load, [s], account.start), s.node) for s in streams]
+    known = [(o, node) for o, node in alone if o is not None]
+    worst, node = max(known, key=lambda one: one[0].to_s - one[0].from_s, default=(None, ""))
+    if worst is None or (outage and worst.to_s - worst.from_s <= outage.to_s - outage.from_s + SLOT_S):
+        worst = None
+    gone, again = missing(load), duplicates(load)
+    controls = load.controls["find"]
+    if not controls.finds_written:  # a lookup that never works proves no loss
+        gone = MissingWrites()
+    trusted = controls.finds_written and all(controls.rejects_unsent.values())
+    sure = trusted and load.sought is not None and not gone.unread
+    named = islice(affected_writes(load, gone.lost or again), SHOWN)
+    return WorkloadVerdict(
+        load.about,
+        sum(s.sent for s in streams),
+        whole.acknowledged,
+        whole.refused,
+        whole.unknown + whole.missed,
+        dict(sorted(whys.items(), key=lambda why: (-why[1], why[0]))),
+        outage,
+        worst and ClientOutage(worst.from_s, worst.to_s, node),
+        _latencies(load, account),
+        count(gone.lost) if gone.lost or (sure and not gone.coming) else None,
+        count(again) if again or (sure and load.counts) else None,
+        tuple(Anomaly(one.key, one.node, one.at - account.start, one.readers) for one in named),
+        load.late_s(load.streams, -inf, inf),
+    )
+
+
+def _outage(load: WorkloadHistory, streams: Sequence[Stream], zero: float) -> ClientOutage | None:
+    """Return the longest outage in which none of the streams got an acknowledgement, if any."""
+    slots = int((load.stopped - load.at) / SLOT_S) + 1
+    served = 0
+    for stream in streams:
+        served |= int.from_bytes(stream.served[:slots], "little")
+    warm_up = max(0, ceil((zero - load.at) / SLOT_S)) if load.audits else 0
+    silent = re.compile(rb"\0+").finditer(served.to_bytes(slots, "little"), warm_up)
+    start, end = max((found.span() for found in silent), key=lambda span: span[1] - span[0], default=(0, 0))
+    if (end - start) * SLOT_S < max(SHORTEST_S, GAPS * load.every / len(streams)):
+        return None
+    return ClientOutage(load.at + start * SLOT_S - zero, load.at + end * SLOT_S - zero)
+
+
+def _latencies(load: WorkloadHistory, account: JournalIndex) -> Mapping[str, Latency]:
+    """Return latencies before the first fault, during faults, and in later fault-free periods."""
+    end = load.stopped + load.every
+    faults = [
+        *_merge_spans((t.start, account.closed if t.end is None else t.end) for t in account.trials.values())
+    ]
+    edges = [load.ready or load.at, *(t for span in faults for t in span), end]
+    calm = [*zip(edges[::2], edges[1::2], strict=True)]
+    phases = {"before": calm[:1], "during": faults, "after": calm[1:]}
+    found = {
+        phase: tally((s, max(a, load.at), min(b, end)) for s in load.streams.values() for a, b in spans)
+        for phase, spans in phases.items()
+    }
+    return {phase: _latency(seen) for phase, seen in found.items() if seen.acknowledged}
+
+
+def _latency(seen: Tally) -> Latency:
+    return Latency(*(seen.quantile_ms(share) or 0.0 for share in (0.5, 0.95, 0.99)))
+
+
+def _merge_spans(spans: Iterable[Span]) -> Iterator[Span]:
+    """Merge overlapping time ranges."""
+    last: Span | None = None
+    for start, end in sorted(spans):
+        if last is not None and start <= last[1]:
+            last = last[0], max(last[1], end)
+            continue
+        if last is not None:
+            yield last
+        last = start, end
+    if last is not None:
+        yield last

@@ -1,0 +1,1 @@
+"""The runner's side of the agents: deployment, transports, links and request routing."""

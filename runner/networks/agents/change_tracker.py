@@ -1,0 +1,49 @@
+"""Tracks when a change has begun: every recipient host has confirmed it or is unreachable."""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Collection, Mapping, Set
+from typing import Any
+
+
+class ChangeTracker:
+    """A thread-safe collector of the hosts' ``began`` events."""
+
+    def __init__(self) -> None:
+        self._lock = threading.Lock()
+        self._asked: dict[int, frozenset[str]] = {}
+        """Generation → the hosts that received it."""
+        self._told: dict[tuple[Any, str], dict[str, Mapping[str, Any]]] = {}
+
+    def record_sent(self, generation: int, hosts: Collection[str]) -> None:
+        """Record which hosts receive the changes of a generation."""
+        self._asked[generation] = frozenset(hosts)
+
+    def record_began(self, host: str, event: Mapping[str, Any]) -> None:
+        """Record a host's ``began`` event."""
+        with self._lock:
+            key = (event.get("generation"), str(event.get("key", "")))
+            self._told.setdefault(key, {})[host] = event
+
+    def pop_confirmed(self, hosts: Set[str], away: Set[str]) -> list[dict[str, Any]]:
+        """Pop the changes that all recipients not in ``away`` have confirmed, one event each."""
+        with self._lock:
+            ready = [
+                key
+                for key, told in self._told.items()
+                if told.keys() >= self._asked.get(key[0], hosts) - away
+            ]
+            return [_merge_events(self._told.pop(key), several=len(hosts) > 1) for key in ready]
+
+
+def _merge_events(told: Mapping[str, Mapping[str, Any]], *, several: bool) -> dict[str, Any]:
+    """Merge per-host events, spanning the earliest start to the latest completion."""
+    return {
+        **list(told.values())[-1],
+        "asked": min(e["asked"] for e in told.values()),
+        "at": min(e["at"] for e in told.values()),
+        "done": max(e["done"] for e in told.values()),
+        "problems": [f"{h}: {p}" if several else p for h, e in told.items() for p in e.get("problems", ())],
+        "hosts": {h: {k: e[k] for k in ("at", "done", "raw")} for h, e in told.items()},
+    }

@@ -1,0 +1,97 @@
+"""Converts timestamps in the agent protocol between host clocks and the runner's clock.
+
+Each agent uses its host's CLOCK_MONOTONIC. The conversion error is bounded by half a round trip plus the
+possible drift since the offset was measured. The module is pure, except that ``ClockOffset`` stores its best
+measurement.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from typing import Any
+
+from faults.conditions.condition import node_condition_kinds
+
+DRIFT = 100e-6
+"""The assumed maximum drift between the clocks of two ordinary machines, in seconds per second."""
+TIMESTAMP_FIELDS = frozenset({"at", "from", "to", "since", "asked", "done", "until", "now", "swept"})
+BY_NAME = ("fetch", "usage")
+"""Requests that return a mapping of results, each with its own timestamps."""
+
+TimeConverter = Callable[[float], float]
+
+
+class ClockOffset:
+    """The best estimate so far of a host's monotonic clock minus the runner's."""
+
+    def __init__(self) -> None:
+        self.offset_s = 0.0
+        self._half_s = float("inf")
+        self._at = 0.0
+        self._behind_s = 0.0
+
+    def exchange(self, before: float, after: float, hello: Mapping[str, Any]) -> None:
+        """Update the estimate from a ``hello`` round trip, unless that would widen the error bound.
+
+        ``before`` and ``after`` are the runner's send and receive times.
+        """
+        half = (after - before) / 2
+        if half > self.error_s(after):
+            return
+        self.offset_s = float(hello["now"]) - (before + after) / 2
+        self._half_s, self._at = half, after
+        self._behind_s = float(hello["wall_ns"]) / 1e9 - float(hello["now"])
+
+    def error_s(self, now: float) -> float:
+        """Return the error bound of ``offset_s`` at ``now``; infinite before the first exchange."""
+        return self._half_s + DRIFT * max(0.0, now - self._at)
+
+    def to_runner(self, at: float) -> float:
+        """Convert a monotonic timestamp from the host's clock to the runner's."""
+        return at - self.offset_s
+
+    def to_host(self, at: float) -> float:
+        """Convert a monotonic timestamp from the runner's clock to the host's."""
+        return at + self.offset_s
+
+    def wall(self, at: float) -> float:
+        """Convert a runner monotonic timestamp to the host's CLOCK_REALTIME, in seconds."""
+        return self.to_host(at) + self._behind_s
+
+
+def convert_timestamps(message: Mapping[str, Any], move: TimeConverter) -> dict[str, Any]:
+    """Convert the timestamps of a reply or event, including those nested in a sample."""
+    out: dict[str, Any] = {
+        k: move(v) if k in TIMESTAMP_FIELDS and _is_number(v) else v for k, v in message.items()
+    }
+    for part in ("sockets", "reach"):
+        if isinstance(out.get(part), Mapping) and "at" in out[part]:
+            out[part] = {**out[part], "at": move(out[part]["at"])}
+    for part in ("stamps", "sent", "born"):
+        if isinstance(out.get(part), Mapping):
+            out[part] = {k: move(v) if _is_number(v) else v for k, v in out[part].items()}
+    return out
+
+
+def convert_reply(do: str, reply: Any, move: TimeConverter) -> Any:
+    """Convert the timestamps in the result of request ``do``."""
+    if not isinstance(reply, Mapping):
+        return reply
+    if do == "attach":
+        return {"nodes": {name: convert_timestamps(place, move) for name, place in reply["nodes"].items()}}
+    if do in BY_NAME:
+        return {k: convert_timestamps(v, move) if isinstance(v, Mapping) else v for k, v in reply.items()}
+    return convert_timestamps(reply, move)
+
+
+def moved_state(state: Mapping[str, Any], move: TimeConverter) -> dict[str, Any]:
+    """Convert the timestamps in a desired state (see ``NetworkModel.describe``)."""
+    own = node_condition_kinds()
+    return {
+        part: {node: own[part].moved(c, move) for node, c in told.items()} if part in own else told
+        for part, told in state.items()
+    }
+
+
+def _is_number(value: Any) -> bool:
+    return isinstance(value, int | float) and not isinstance(value, bool)

@@ -1,0 +1,52 @@
+"""One host's link and clock offset. Request timestamps are converted to the host's clock."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Mapping
+from typing import Any
+
+from runner.networks.agents.clock_offsets import ClockOffset, moved_state
+from runner.networks.agents.link import Link
+
+EXCHANGES = 5
+
+
+class Host:
+    """A member of the fleet; ``link`` is set once the host is connected."""
+
+    def __init__(self, name: str) -> None:
+        self.name = name
+        self.link: Link
+        self.offset = ClockOffset()
+
+    def measure_offset(self) -> None:
+        """Measure the clock offset with several ``hello`` round trips. Raises LinkError."""
+        for _ in range(EXCHANGES):
+            before = time.monotonic()
+            hello = self.link.request("hello")
+            self.offset.exchange(before, time.monotonic(), hello)
+
+    def prepare_request(
+        self,
+        do: str,
+        fields: Mapping[str, Any],
+        *,
+        within_s: float,
+        eye: bool = False,
+        meanwhile: Callable[[], None] | None = None,
+    ) -> Callable[[], Any]:
+        """Return a callable that sends the request; times in ``fields`` are on the runner's clock."""
+        theirs = self._to_host_clock(fields)
+        return lambda: self.link.request(do, within_s=within_s, eye=eye, meanwhile=meanwhile, **theirs)
+
+    def _to_host_clock(self, fields: Mapping[str, Any]) -> dict[str, Any]:
+        out = dict(fields)
+        theirs = self.offset.to_host
+        if "changes" in out:
+            out["changes"] = [
+                {**c, "at": theirs(c["at"]), "state": moved_state(c["state"], theirs)} for c in out["changes"]
+            ]
+        if "at" in out:
+            out["at"] = theirs(out["at"])
+        return out

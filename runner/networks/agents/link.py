@@ -1,0 +1,206 @@
+"""The runner's end of a pipe to an agent: requests, replies and asynchronous events.
+
+One reader thread parses lines into replies and events. Request routing and clock conversion are in ``fleet``;
+reconnection is in ``relay``.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import threading
+import time
+from collections.abc import Callable, Mapping
+from typing import Any, Protocol
+
+from runner.networks.agents import redaction
+from runner.redaction import redact
+
+MEANWHILE_S, STEP_S = 0.1, 0.5
+MAX_LINE_BYTES = 1 << 26
+"""The maximum size of an unterminated line, in bytes, before the connection is dropped."""
+
+Event = Mapping[str, Any]
+OnEvent = Callable[[Event], None]
+
+
+class LinkError(Exception):
+    """A request failed.
+
+    ``kind`` is ``refused``, ``missing``, ``held`` or ``failed`` if the agent reported the error; ``late`` for
+    a timeout; ``away`` for a disconnect that may be temporary; or ``lost`` if the agent is permanently gone.
+    """
+
+    def __init__(self, message: str, kind: str = "failed") -> None:
+        super().__init__(message)
+        self.kind = kind
+
+
+class Link(Protocol):
+    """A connection to one agent."""
+
+    hello: Mapping[str, Any]
+    """The agent's first ``hello`` reply."""
+
+    def request(
+        self,
+        do: str,
+        *,
+        within_s: float = 10.0,
+        eye: bool = False,
+        meanwhile: Callable[[], None] | None = None,
+        **fields: Any,
+    ) -> Any:
+        """Send a request and wait for its result. Raises LinkError."""
+
+    def close(self) -> None:
+        """Disconnect from the agent. Never raises."""
+
+
+class AgentLink:
+    """JSON lines over two file descriptors. ``on_event`` is called in the reader's thread; a last event
+    ``gone`` reports the end.
+    """
+
+    def __init__(self, read_fd: int, write_fd: int, on_event: OnEvent) -> None:
+        self._read, self._write = read_fd, write_fd
+        self._on_event = on_event
+        self._waiting: dict[int, tuple[threading.Event, list[Mapping[str, Any]]]] = {}
+        self._lock = threading.Lock()
+        self._next = 0
+        self.gone = False
+        """Whether the agent's end is closed."""
+        self.heard = time.monotonic()
+        """The monotonic time at which data last arrived."""
+        self._spoke = False
+        """Whether a valid message has arrived. Earlier lines may be a login banner."""
+        self.hello: Mapping[str, Any] = {}
+        self._thread = threading.Thread(target=self._run, name="agent-link", daemon=True)
+        self._thread.start()
+
+    def handshake(self, *, within_s: float = 15.0, **fields: Any) -> Mapping[str, Any]:
+        """Perform the ``hello`` handshake. Raises LinkError."""
+        self.hello = self.request("hello", within_s=within_s, **fields)
+        return self.hello
+
+    def request(
+        self,
+        do: str,
+        *,
+        within_s: float = 10.0,
+        eye: bool = False,
+        meanwhile: Callable[[], None] | None = None,
+        **fields: Any,
+    ) -> Any:
+        """Send a request and wait for its result. Raises LinkError.
+
+        ``meanwhile`` is called about ten times a second while waiting and can raise to abort.
+        """
+        done, box = threading.Event(), list[Mapping[str, Any]]()
+        with self._lock:
+            self._next += 1
+            number = self._next
+            self._waiting[number] = (done, box)
+        message = {"id": number, "do": do, **fields}
+        if eye:
+            message["eye"] = True
+        try:
+            self._send(message)
+            if not _await(done, within_s, meanwhile):
+                raise LinkError(f"the agent did not respond to '{do}' within {within_s:g} s", "late")
+        finally:
+            with self._lock:
+                self._waiting.pop(number, None)
+        if not box:
+            raise LinkError(f"the agent exited before it responded to '{do}'", "lost")
+        reply = box[0]
+        if "error" in reply:
+            raise LinkError(str(reply["error"]), str(reply.get("kind", "failed")))
+        return reply.get("ok")
+
+    def tell(self, do: str, **fields: Any) -> None:
+        """Send a message that has no reply. Raises LinkError if the agent is gone."""
+        self._send({"do": do, **fields})
+
+    def close(self) -> None:
+        """Close the pipe. A local agent exits immediately, along with every process it started."""
+        with self._lock:
+            if self._write >= 0:
+                os.close(self._write)
+            self._write = -1
+        if threading.current_thread() is not self._thread:
+            self._thread.join(timeout=5)
+
+    def _send(self, message: Mapping[str, Any]) -> None:
+        data = json.dumps(message, separators=(",", ":")).encode() + b"\n"
+        with self._lock:
+            if self.gone or self._write < 0:
+                raise LinkError("the connection to the agent is closed", "lost")
+            view = memoryview(data)
+            try:
+                while view:
+                    view = view[os.write(self._write, view) :]
+            except OSError as error:
+                raise LinkError(f"the connection to the agent is closed ({error.strerror})", "lost") from None
+
+    def _run(self) -> None:
+        rest = b""
+        while len(rest) < MAX_LINE_BYTES:
+            try:
+                data = os.read(self._read, 1 << 18)
+            except OSError:
+                data = b""
+            if not data:
+                break
+            self.heard = time.monotonic()
+            *lines, rest = (rest + data).split(b"\n")
+            for line in lines:
+                self._take(line)
+        with self._lock:
+            self.gone = True
+            waiting = list(self._waiting.values())
+        for done, _ in waiting:
+            done.set()
+        os.close(self._read)
+        self._on_event({"event": "gone"})
+
+    def _take(self, line: bytes) -> None:
+        if not line.strip():
+            return
+        try:
+            message = redaction.parse(line)
+        except (ValueError, RecursionError):
+            message = None
+        if not isinstance(message, dict):
+            if not self._spoke:
+                return
+            start = redact(line[:1000].decode(errors="replace")).encode()[:200]
+            text = f"the agent sent a line that is not a valid protocol message: {start!r}"
+            self._on_event({"event": "problem", "text": text})
+            return
+        self._spoke = True
+        if "event" in message:
+            self._on_event(message)
+        else:
+            number = message.get("id")
+            with self._lock:
+                waiting = self._waiting.get(number) if isinstance(number, int) else None
+            if waiting:
+                waiting[1].append(message)
+                waiting[0].set()
+
+
+def _await(done: threading.Event, within_s: float, meanwhile: Callable[[], None] | None) -> bool:
+    """Wait for ``done`` and return False on timeout.
+
+    Time during which this process is suspended does not count, because it cannot receive replies then.
+    """
+    left, part = within_s, STEP_S if meanwhile is None else MEANWHILE_S
+    while left > 0:
+        began = time.monotonic()
+        if done.wait(min(left, part)):
+            return True
+        if meanwhile is not None:
+            meanwhile()
+        left -= min(time.monotonic() - began, part + STEP_S)
+    return False

@@ -1,0 +1,230 @@
+"""A reconnecting link to a daemon agent, which keeps running when its connection breaks.
+
+The link reconnects with exponential backoff until the lease expires. The agent buffers unacknowledged events
+and replays them after a reconnect. When the lease expires, the agent heals on its own and the link emits
+``gone``.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import threading
+import time
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
+from typing import Any
+
+from runner.networks.agents.link import AgentLink, LinkError, OnEvent
+
+INITIAL_BACKOFF_S = 0.1
+MAX_BACKOFF_S = 3.0
+HANDSHAKE_TIMEOUT_S = 5.0
+START_WITHIN_S = 60.0
+"""The timeout of the first handshake, which includes starting the daemon on a busy host."""
+HOST_LOST_AFTER_S = 8.0
+"""The silence before a host is reported lost. A shorter one may be a cluster service restarting."""
+ACK_EVERY = 64
+"""The batch size for event acknowledgements. Each lease renewal also acknowledges pending events."""
+
+
+@dataclass(frozen=True)
+class Pipe:
+    """A new connection to an agent: two file descriptors and a function that ends the transport."""
+
+    read_fd: int
+    write_fd: int
+    end: Callable[[], None] = lambda: None
+    greets_within_s: float = HANDSHAKE_TIMEOUT_S
+    """The handshake timeout when the daemon is already running."""
+
+
+class HostLost(ConnectionError):
+    """The host itself is down, not just the runner's connection: its cluster cannot reach it either."""
+
+
+class Relay:
+    """A link to a host's daemon agent that reconnects automatically.
+
+    ``connect`` opens a pipe or raises OSError. ``greeting`` identifies the runner to the agent (``run``,
+    ``owner``).
+
+    Besides the agent's events, ``on_event`` receives ``link`` on disconnect and on reconnect: ``{"event",
+    "host", "lost": S, "back": S or None, "generation"}``, with S on the runner's monotonic clock. The event
+    is repeated with ``why`` if the host itself is down. When the relay gives up, it emits ``gone`` with
+    ``why``; ``healed`` means that the agent's lease has expired.
+    """
+
+    def __init__(
+        self,
+        host: str,
+        connect: Callable[[], Pipe],
+        on_event: OnEvent,
+        *,
+        greeting: Mapping[str, Any],
+        lease_s: float,
+    ) -> None:
+        self._host, self._connect, self._on_event = host, connect, on_event
+        self._lease_s = lease_s
+        self._greeting: dict[str, Any] = dict(greeting)
+        self._lock = threading.Lock()
+        self._link: AgentLink | None = None
+        self._pipe: Pipe | None = None
+        self._seen = self._acknowledged = 0
+        self._closing = threading.Event()
+        self._why = ""
+        """The reason that the link is permanently closed."""
+        self._generation: int | None = None
+        self.hello: Mapping[str, Any] = {}
+        if not self._establish(START_WITHIN_S):
+            raise LinkError(f"the agent on {host} exited before it responded", "lost")
+
+    def request(
+        self,
+        do: str,
+        *,
+        within_s: float = 10.0,
+        eye: bool = False,
+        meanwhile: Callable[[], None] | None = None,
+        **fields: Any,
+    ) -> Any:
+        """Call ``AgentLink.request``; while disconnected, fail immediately with kind ``away``."""
+        with self._lock:
+            link, pipe = self._link, self._pipe
+        if link is None or pipe is None:
+            raise self._absent()
+        began = time.monotonic()
+        if do == "renew":
+            self._acknowledge(link)
+        if do == "hello":
+            fields = {**self._greeting, **fields}
+        try:
+            return link.request(do, within_s=within_s, eye=eye, meanwhile=meanwhile, **fields)
+        except LinkError as error:
+            if error.kind == "late" and link.heard < began:
+                pipe.end()  # no data at all arrived, so the pipe is hung rather than the agent
+                raise self._absent() from None
+            if error.kind == "lost":
+                raise self._absent() from None
+            raise
+
+    def close(self) -> None:
+        """Disconnect. The agent keeps running until its lease expires."""
+        self._closing.set()
+        with self._lock:
+            link, pipe, self._link, self._pipe = self._link, self._pipe, None, None
+            self._why = self._why or "the connection to the agent was closed"
+        if link is not None:
+            link.close()
+        if pipe is not None:
+            pipe.end()
+
+    def _absent(self) -> LinkError:
+        if self._why:
+            return LinkError(self._why, "lost")
+        return LinkError(f"the connection to the agent on {self._host} is interrupted", "away")
+
+    def _acknowledge(self, link: AgentLink) -> None:
+        if self._seen > self._acknowledged:
+            with contextlib.suppress(LinkError):
+                link.tell("ack", seq=self._seen)
+                self._acknowledged = self._seen
+
+    # -- connecting and reconnecting
+
+    def _establish(self, within_s: float = 0.0) -> bool:
+        """Open a pipe and perform the handshake; return False if it breaks or times out.
+
+        Raises LinkError if the agent rejects the run or was replaced, and OSError if no pipe can be opened.
+        """
+        pipe = self._connect()
+        link = AgentLink(pipe.read_fd, pipe.write_fd, lambda event: self._take(pipe, event))
+        try:
+            within_s = max(within_s, pipe.greets_within_s)
+            hello = link.request("hello", seen=self._seen, within_s=within_s, **self._greeting)
+            link.request("hello", **self._greeting)  # this reply follows all replayed events
+            if self.hello and (why := self._replaced(hello)):
+                raise LinkError(why, "refused")
+        except LinkError as error:
+            link.close()
+            pipe.end()
+            if error.kind in ("late", "lost"):
+                return False
+            raise
+        self.hello = self.hello or hello
+        self._generation = hello.get("generation")
+        with self._lock:
+            alive = not (link.gone or self._closing.is_set())
+            if alive:
+                self._link, self._pipe = link, pipe
+        if not alive:
+            link.close()
+            pipe.end()
+        return alive
+
+    def _replaced(self, hello: Mapping[str, Any]) -> str:
+        """Explain how the original agent was replaced; return an empty string if it was not.
+
+        Comparing PIDs is not enough, because the agent often gets the same PID after a reboot.
+        """
+        if hello.get("boot") != self.hello.get("boot"):
+            return f"{self._host} rebooted: its agent and all of its active faults are gone"
+        if any(hello.get(key) != self.hello.get(key) for key in ("pid", "started")):
+            return f"the agent on {self._host} exited, which ended its active faults; a new agent was started"
+        return ""
+
+    def _take(self, pipe: Pipe, event: Mapping[str, Any]) -> None:
+        """Handle an event from a pipe; called in its reader thread."""
+        if event["event"] == "gone":
+            with self._lock:
+                if self._pipe is not pipe or self._link is None:
+                    return
+                heard = self._link.heard
+                self._link = self._pipe = None
+            pipe.end()
+            self._come_back(heard)
+            return
+        number = event.get("seq")
+        if isinstance(number, int):
+            if number <= self._seen:
+                return
+            self._seen = number
+        self._on_event(event)
+        link = self._link
+        if link is not None and self._seen - self._acknowledged >= ACK_EVERY:
+            self._acknowledge(link)
+
+    def _come_back(self, lost: float) -> None:
+        """Try to reconnect until the lease expires.
+
+        ``lost`` is when data last arrived, because the pipe may have been hung since then.
+        """
+        told: dict[str, Any] = {"event": "link", "host": self._host, "lost": lost}
+        self._on_event({**told, "back": None})
+        pause, why = INITIAL_BACKOFF_S, ""
+        while not self._closing.wait(pause):
+            try:
+                if time.monotonic() - lost < self._lease_s and self._establish():
+                    back = {"back": time.monotonic(), "generation": self._generation}
+                    self._on_event({**told, **back})
+                    return
+            except LinkError as error:
+                self._give_up(str(error))
+                return
+            except OSError as error:
+                missed = isinstance(error, HostLost) and time.monotonic() - lost > HOST_LOST_AFTER_S
+                if missed and "why" not in told:
+                    told["why"] = error.strerror
+                    self._on_event({**told, "back": None})
+                why = f" ({error.strerror})"
+            if time.monotonic() - lost >= self._lease_s:
+                text = f"the connection to the agent on {self._host} was down for longer than the lease of"
+                self._give_up(
+                    f"{text} {self._lease_s:g} s{why}: the agent has healed its faults automatically",
+                    healed=True,
+                )
+                return
+            pause = min(2 * pause, MAX_BACKOFF_S)
+
+    def _give_up(self, why: str, *, healed: bool = False) -> None:
+        self._why = why
+        self._on_event({"event": "gone", "why": why, "healed": healed})

@@ -1,0 +1,223 @@
+"""The state directories of agents on this machine, and healing from their undo records.
+
+A daemon agent keeps one directory per network, containing the lock owner, a socket and the undo records. The
+records are sufficient for healing even after all Seatrial processes have died.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import os
+import re
+import secrets
+import shutil
+import subprocess
+import sys
+from collections import Counter
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+from faults.agent.host.state_folder import FILES, FolderError, FolderLocked, StateFolder
+from faults.agent.undo import read_open
+from runner.networks.base import NetworkError
+
+AGENT = Path(__file__).resolve().parents[3] / "faults" / "agent" / "__main__.py"
+HEAL_WITHIN_S = 60.0
+RECORDS = "undo.jsonl"
+MAX_LISTED = 8
+LAB = "lab-"
+"""The name prefix of the ``local`` driver's state directories."""
+_NAMES = re.compile(rf"[0-9a-f]{{16}}|{LAB}.+-[0-9a-f]{{6}}")
+KINDS = {
+    "table": "packet filter rules",
+    "stopped": "a stopped process",
+    "clock": "clock skew",
+    "shape": "delay or loss on a link",
+    "group": "cgroup limits",
+    "ballast": "a filled disk",
+    "through": "disk I/O throttling",
+    "down": "a node kept down",
+}
+
+
+@dataclass(frozen=True)
+class HealResult:
+    """The result of healing a state directory, as human-readable lines.
+
+    ``holder`` (run, owner, pid, since) identifies a run that still holds the lock. ``former`` names the runs
+    that left the records.
+    """
+
+    undone: tuple[str, ...] = ()
+    left: tuple[str, ...] = ()
+    holder: Mapping[str, Any] | None = None
+    former: tuple[str, ...] = ()
+
+
+def roots() -> list[Path]:
+    """Return the parents of this user's state directories.
+
+    ``SEATRIAL_STATE`` overrides the defaults: ``/run/seatrial`` (root only) and
+    ``$XDG_RUNTIME_DIR/seatrial``.
+    """
+    if os.environ.get("SEATRIAL_STATE"):
+        return [Path(os.environ["SEATRIAL_STATE"]).absolute()]
+    out = [Path("/run/seatrial")] if os.geteuid() == 0 else []
+    if os.environ.get("XDG_RUNTIME_DIR"):
+        out.append(Path(os.environ["XDG_RUNTIME_DIR"]) / "seatrial")
+    return out
+
+
+def folder_for(sought: Iterable[tuple[str, str]]) -> Path:
+    """Return the state directory for a network with these (method, value) node selectors.
+
+    Runs with the same selectors share the directory. Raises NetworkError if this user has no state root.
+    """
+    if not roots():
+        raise NetworkError(
+            "no state directory for locks and undo records: run as root, or set "
+            "SEATRIAL_STATE to a writable directory"
+        )
+    return roots()[0] / key_for(sought)
+
+
+def key_for(sought: Iterable[tuple[str, str]]) -> str:
+    """Return the state directory name for these selectors, on any host."""
+    return hashlib.sha256(json.dumps(sorted(sought)).encode()).hexdigest()[:16]
+
+
+def lab_folder(run: str) -> Path | None:
+    """Return a unique state directory path for an agent of the ``local`` driver.
+
+    Return None if the user has no state root. Such a user also lacks the privileges for changes that outlive
+    the agent.
+    """
+    return roots()[0] / f"{LAB}{run}-{secrets.token_hex(3)}" if roots() else None
+
+
+def folders() -> list[Path]:
+    """List this user's state directories, ignoring entries that Seatrial did not name."""
+    found = [p for root in roots() if root.is_dir() for p in root.iterdir() if _NAMES.fullmatch(p.name)]
+    return sorted(p for p in found if p.is_dir() and not p.is_symlink())
+
+
+def describe_record(record: Mapping[str, Any]) -> str:
+    """Describe an undo record: the change, its node, and any reason that it was not undone."""
+    what = str(record.get("what"))
+    text = KINDS.get(what, what)
+    for key, put in (("node", " of {}"), ("pid", " (process {})"), ("path", " ({})"), ("why", ": {}")):
+        if record.get(key) is not None:
+            text += put.format(record[key])
+    return text
+
+
+def describe_owner(holder: Mapping[str, Any]) -> str:
+    """Describe a run from the owner information that its agents recorded."""
+    return (
+        f"run {holder.get('run')} of {holder.get('owner') or 'an unknown user'} since {holder.get('since')}"
+    )
+
+
+def owners(records: Iterable[Mapping[str, Any]]) -> tuple[str, ...]:
+    """Describe the distinct runs that wrote these records."""
+    return tuple(dict.fromkeys(describe_owner(r["of"]) for r in records if r.get("of")))
+
+
+def summarize_undone(records: Sequence[Mapping[str, Any]]) -> Iterator[str]:
+    """Yield one line per earlier run, summarizing its changes that were undone."""
+    for owner in (*owners(records), ""):
+        own = [r for r in records if (describe_owner(r["of"]) if r.get("of") else "") == owner]
+        counts = Counter(map(describe_record, own))
+        what = ", ".join(
+            f"{text} ({n} times)" if n > 1 else text for text, n in counts.most_common(MAX_LISTED)
+        )
+        more = f" and {len(counts) - MAX_LISTED} more" if len(counts) > MAX_LISTED else ""
+        if own:
+            yield (
+                "healed leftovers of "
+                f"{f'{owner}, which is dead' if owner else 'an earlier run'}: "
+                f"{what}{more}"
+            )
+
+
+def run_keeping_down(way: str, what: str) -> str:
+    """Describe the run that keeps the selected node down, or return an empty string.
+
+    Only undo records on this machine are searched.
+    """
+    for folder in folders():
+        for record in read_open(str(folder)):
+            if record["what"] == "down" and record.get("find") == [way, what] and record.get("of"):
+                return describe_owner(record["of"])
+    return ""
+
+
+def heal(folder: Path) -> HealResult:
+    """Apply a directory's undo records, or report the holder if a live agent has locked it."""
+    return run_heal_command([sys.executable, "-E", "-s", str(AGENT), "heal", "--state", str(folder)], folder)
+
+
+def run_heal_command(argv: Sequence[str], folder: Path, sent: bytes = b"") -> HealResult:
+    """Run a local or remote ``heal`` command with ``sent`` on stdin, and return its result."""
+    try:
+        done = subprocess.run(argv, input=sent, capture_output=True, timeout=HEAL_WITHIN_S, check=False)
+        return parse_heal_result(done.stdout)
+    except (OSError, subprocess.TimeoutExpired) as error:
+        return HealResult(left=(f"{folder} could not be healed: {error}",))
+    except (ValueError, AttributeError):
+        why = done.stderr.decode(errors="replace").strip().splitlines()[-1:] or [f"code {done.returncode}"]
+        return HealResult(left=(f"{folder} could not be healed: {why[0].removeprefix('seatrial: ')}",))
+
+
+def parse_heal_result(text: str | bytes) -> HealResult:
+    """Parse the last line of ``heal`` output; a login banner may precede it.
+
+    Raises ValueError or AttributeError if the line is malformed.
+    """
+    said = json.loads(text.splitlines()[-1] if text else text)
+    undone, left = (tuple(map(describe_record, said.get(key, ()))) for key in ("undone", "left"))
+    former = owners([*said.get("undone", ()), *said.get("left", ())])
+    return HealResult(undone, left, said.get("holder"), former)
+
+
+def heal_all() -> Iterator[tuple[Path, HealResult]]:
+    """Heal each state directory and yield its result, skipping live ``local`` driver agents."""
+    for folder in folders():
+        if not folder.name.startswith(LAB):
+            yield folder, heal(folder)
+        elif (folder / RECORDS).exists():
+            healed = heal(folder)
+            if healed.holder is None:
+                _remove(folder)
+                yield folder, healed
+        else:
+            _remove(folder)
+
+
+def _remove(folder: Path) -> None:
+    """Remove a state directory unless it is locked or has pending records or unknown files."""
+    try:
+        found = StateFolder(str(folder), make=False)
+        lock = found.lock({"run": "heal", "owner": f"process {os.getpid()}"})
+    except (FolderLocked, FolderError, OSError):
+        return
+    if set(os.listdir(found.path)) <= FILES and not read_open(found.path):
+        shutil.rmtree(folder, ignore_errors=True)
+    lock.release()
+    found.close()
+
+
+def heal_and_remove(folder: Path) -> list[str]:
+    """Heal and remove the state directory of an exited local agent.
+
+    If healing is incomplete, keep the directory and return descriptions of the leftovers.
+    """
+    left: list[str] = []
+    if (folder / RECORDS).exists():
+        left += heal(folder).left
+    if not left:
+        _remove(folder)
+    return left

@@ -1,0 +1,135 @@
+"""Transports to a host's daemon agent, and cleanup after an agent becomes unreachable.
+
+``local_transport`` is the transport for this machine. Remote hosts use another command or a driver-specific
+transport.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import inspect
+import os
+import subprocess
+import sys
+import time
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, replace
+from pathlib import Path
+from typing import Protocol
+
+from runner.networks.agents import state_directories
+from runner.networks.agents.relay import Pipe
+
+UPLOAD_TIMEOUT_S = 40.0
+"""The handshake timeout when the agent's code has to be uploaded first."""
+
+
+class AgentWay(Protocol):
+    """The transport to one host's agent."""
+
+    def pipe(self) -> Pipe:
+        """Open a relay to the host's daemon, starting the daemon if needed. Raises OSError."""
+
+    def left(self, within_s: float) -> list[str]:
+        """Describe the run's leftovers on a host whose agent no longer responds.
+
+        Wait up to ``within_s`` for an agent that is still healing.
+        """
+
+
+Way = AgentWay
+"""The first release's name for ``AgentWay``."""
+
+
+def leftovers(way: AgentWay, within_s: float) -> list[str]:
+    """Return what a run left on a host. In drivers written for the first release, ``left`` has no timeout."""
+    left: Callable[..., list[str]] = way.left
+    return left(within_s) if inspect.signature(left).parameters else left()
+
+
+def subprocess_pipe(argv: Sequence[str], complaints: Path) -> Pipe:
+    """Open a pipe through a subprocess, appending its stderr to ``complaints``. Raises OSError."""
+    to_agent, from_agent = os.pipe(), os.pipe()
+    try:
+        with complaints.open("ab") as errors:
+            child = subprocess.Popen(
+                argv,
+                stdin=to_agent[0],
+                stdout=from_agent[1],
+                stderr=errors,
+                start_new_session=True,
+                cwd="/",
+            )
+    except OSError:
+        for fd in (to_agent[1], from_agent[0]):
+            os.close(fd)
+        raise
+    finally:
+        os.close(to_agent[0])
+        os.close(from_agent[1])
+    return Pipe(from_agent[0], to_agent[1], lambda: _end(child))
+
+
+def _end(child: subprocess.Popen[bytes]) -> None:
+    """Kill a relay process; the daemon keeps running."""
+    with contextlib.suppress(OSError):
+        child.kill()
+    with contextlib.suppress(subprocess.TimeoutExpired):
+        child.wait(5)
+
+
+@dataclass(frozen=True)
+class CommandTransport:
+    """A transport that runs commands.
+
+    ``attach`` relays bytes to the daemon whose state directory is ``state``. ``heal`` applies that
+    directory's undo records.
+    """
+
+    attach: Sequence[str]
+    heal: Sequence[str]
+    state: Path
+    run: str
+    complaints: Path
+    sent: bytes = b""
+    """The bytes written first to the stdin of both commands."""
+
+    def pipe(self) -> Pipe:
+        """Start a relay as a child process."""
+        pipe = subprocess_pipe(self.attach, self.complaints)
+        if not self.sent:
+            return pipe
+        left = memoryview(self.sent)
+        with contextlib.suppress(BrokenPipeError):  # the relay exited, which the handshake will detect
+            while left:
+                left = left[os.write(pipe.write_fd, left) :]
+        return replace(pipe, greets_within_s=UPLOAD_TIMEOUT_S)
+
+    def left(self, within_s: float) -> list[str]:
+        """Heal from the daemon's undo records and describe the leftovers."""
+        return heal_and_list_leftovers(
+            lambda: state_directories.run_heal_command(self.heal, self.state, self.sent), self.run, within_s
+        )
+
+
+def heal_and_list_leftovers(
+    heal: Callable[[], state_directories.HealResult], run: str, within_s: float
+) -> list[str]:
+    """Heal a host and describe the leftovers, waiting up to ``within_s`` for the run's agent."""
+    until = time.monotonic() + within_s
+    while True:
+        healed = heal()
+        if healed.holder is None or healed.holder.get("run") != run:
+            return list(healed.left)
+        if time.monotonic() > until:
+            pid = healed.holder.get("pid")
+            return [f"the agent (pid {pid}) keeps the network locked until its lease expires"]
+        time.sleep(0.2)
+
+
+def local_transport(state: Path, run: str, complaints: Path) -> CommandTransport:
+    """Return the transport to the daemon on this machine."""
+    agent, folder = [sys.executable, "-E", "-s", str(state_directories.AGENT)], ["--state", str(state)]
+    return CommandTransport(
+        [*agent, "attach", *folder, "--run", run], [*agent, "heal", *folder], state, run, complaints
+    )

@@ -1,0 +1,59 @@
+"""The ``seatrial doctor`` check for the ``attach`` driver, using a real agent as a run does."""
+
+from __future__ import annotations
+
+import shutil
+import subprocess
+import tempfile
+from collections.abc import Callable, Mapping
+from pathlib import Path
+from typing import Any, Protocol
+
+from runner.networks.base import Driver, NetworkError
+from runner.networks.capability import Capability
+from runner.networks.description import Group, Network
+
+REMEDY = "run as root: changing the namespaces of existing nodes requires CAP_SYS_ADMIN and CAP_NET_ADMIN"
+
+
+class _DriverWithState(Driver, Protocol):
+    """A driver whose agent has a state directory on this machine."""
+
+    state: Path | None
+
+
+def check_attach(driver_class: Callable[..., _DriverWithState]) -> Capability:
+    """Start a local agent, attach it to a temporary process, and clean up."""
+    ok, detail, remedy = _attach_to_temporary_process(driver_class)
+    return Capability("attaching to existing nodes", ok, False, detail, remedy)
+
+
+def _attach_to_temporary_process(driver_class: Callable[..., _DriverWithState]) -> tuple[bool, str, str]:
+    with (
+        tempfile.TemporaryDirectory(prefix="seatrial-doctor-") as folder,
+        subprocess.Popen(["cat"], stdin=subprocess.PIPE, stdout=subprocess.DEVNULL) as process,
+    ):
+        pidfile = Path(folder) / "pid"
+        pidfile.write_text(str(process.pid))  # the runner itself cannot be a node
+        network = Network("attach", (Group("n1", ("n1",), find={"pidfile": str(pidfile)}),))
+        driver = driver_class(network, folder=folder)
+        try:
+            driver.open(Path(folder), run="doctor", lease_s=5.0, on_event=lambda event: None)
+            (can,) = driver.link.capabilities.values()
+        except NetworkError as error:
+            return False, str(error), REMEDY
+        finally:
+            left = driver.close()
+            if not left and driver.state is not None:
+                shutil.rmtree(driver.state, ignore_errors=True)
+    if left:
+        return False, "; ".join(left), "run 'seatrial heal' to retry the cleanup"
+    return True, f"the agent responds and can locate processes; {_describe_capabilities(can)}", ""
+
+
+def _describe_capabilities(can: Mapping[str, Any]) -> str:
+    able = sorted(name for name, value in can.items() if value is True)
+    lacking = sorted(name for name, value in can.items() if value is False)
+    return f"available: {', '.join(able) or 'none'}" + (
+        f"; unavailable: {', '.join(lacking)}" if lacking else ""
+    )

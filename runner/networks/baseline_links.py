@@ -1,0 +1,70 @@
+"""Converts a network's baseline link conditions (``links``) to model rules.
+
+Items that apply to the same link are additive, and faults add to the baseline.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from random import Random
+
+from faults.fault import ChoiceError, NodeInfo, Pool
+from faults.link_selection import bidirectional_links
+from faults.model import LinkCondition, LinkRule
+from faults.select import select
+from runner.networks.description import Links
+from runner.networks.regions import RegionSet, region_sets
+
+
+class LinksError(ValueError):
+    """An item of ``links`` does not match the nodes; ``index`` is its position in the list."""
+
+    def __init__(self, index: int, text: str) -> None:
+        super().__init__(text)
+        self.index = index
+
+
+def baseline_rules(links: Sequence[Links], nodes: Sequence[NodeInfo]) -> tuple[LinkRule, ...]:
+    """Return the rules for all items.
+
+    Raises LinksError if a selector matches no node or a node's zone is not in the region set.
+    """
+    rules: list[LinkRule] = []
+    for index, item in enumerate(links):
+        try:
+            rules += _of_item(item, nodes)
+        except ChoiceError as error:
+            raise LinksError(index, str(error)) from None
+    return tuple(rules)
+
+
+def _of_item(item: Links, nodes: Sequence[NodeInfo]) -> list[LinkRule]:
+    if item.use is not None:
+        return _of_regions(region_sets()[item.use], nodes)
+    assert item.between is not None
+    pool = Pool(tuple(nodes), Random(0))
+    one, two = (select(side, pool) for side in item.between)
+    condition = item.condition()
+    return [LinkRule(sources, targets, condition) for sources, targets in bidirectional_links(one, two)]
+
+
+def _of_regions(known: RegionSet, nodes: Sequence[NodeInfo]) -> list[LinkRule]:
+    zones: dict[str, list[str]] = {}
+    for node in nodes:
+        zones.setdefault(node.zone, []).append(node.name)
+    for zone, members in zones.items():
+        if zone not in known.places:
+            whose = ", ".join(members[:3]) + (f" and {len(members) - 3} more" if len(members) > 3 else "")
+            what = (
+                f"zone '{zone}' ({whose}) is not a region"
+                if zone
+                else f"{whose}: no zone is set; expected a region"
+            )
+            raise ChoiceError(f"{what} of '{known.name}', which has {', '.join(known.places)}")
+    members_of = {zone: frozenset(members) for zone, members in zones.items()}
+    return [
+        LinkRule(members_of[here], members_of[there], LinkCondition(delay_s=known.one_way_s(here, there)))
+        for here in zones
+        for there in zones
+        if here != there
+    ]

@@ -1,0 +1,174 @@
+"""Base classes for driver-specific scenario syntax: ``network`` keys and discovered groups.
+
+Each driver subclasses these, and ``drivers`` registers its ``DriverKeys`` class. This module imports no
+driver, to keep scenario parsing fast.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+from typing import Annotated, Any, ClassVar, NamedTuple
+
+from pydantic import Field, model_validator
+
+from faults.conditions.condition import OnLinks
+from faults.fields import NAME, Values, format_value, problem
+from runner.networks.description import Argument, Network, PortField, Ready
+
+Text = Annotated[Argument, Field(min_length=1)]
+NameField = Annotated[str, Field(pattern=f"^{NAME}$")]
+
+
+class SecretFields(Values):
+    """A reference to a secret outside the scenario. Set exactly one of ``env`` and ``file``."""
+
+    env: Annotated[str, Field(min_length=1)] | None = None
+    """Environment variable that holds the secret."""
+    file: Annotated[str, Field(min_length=1)] | None = None
+    """Path of the file that holds the secret."""
+
+    @model_validator(mode="after")
+    def _one_place(self) -> SecretFields:
+        if (self.env is None) == (self.file is None):
+            raise ValueError("a secret needs exactly one source: write {env: NAME} or {file: PATH}")
+        return self
+
+
+class Agent(Values):
+    """Settings for deploying the agent to the hosts of containers and pods."""
+
+    image: Text | None = None
+    """Any image with python3. Default: ``python:3.13-slim`` on Kubernetes; no container on Docker."""
+    namespace: Text | None = None
+    """Kubernetes namespace for the agent pods. Default: ``seatrial``."""
+
+
+class MetadataSource(Values):
+    """The source of a discovered node's zone or stake: ``{label: NAME}`` or ``{annotation: NAME}``."""
+
+    label: Text | None = None
+    """Name of the label that holds the value."""
+    annotation: Text | None = None
+    """Name of the annotation that holds the value; pods only."""
+
+    @model_validator(mode="before")
+    @classmethod
+    def _is_found(cls, value: Any) -> Any:
+        if not isinstance(value, dict):
+            raise problem(
+                "mark",
+                "expected the label to read the value from, got {v}: write {label: NAME}",
+                v=format_value(value),
+            )
+        return value
+
+
+class DiscoveredNode(Values):
+    """A discovered node. A run stores these in its scenario, so that discovery need not be repeated."""
+
+    name: Text
+    """Name of the node."""
+    zone: str = ""
+    """Zone of the node; empty if it has none."""
+    stake: Annotated[float, Field(gt=0)] = 1.0
+    """Voting weight of the node in quorum calculations."""
+    host: str = ""
+    """Host on which the node runs."""
+    labels: dict[str, str] = Field(default_factory=dict)
+    """Labels of the container or pod."""
+    comes_back: bool = True
+    """Whether the node can be restarted after it is killed."""
+
+
+class GroupProblem(NamedTuple):
+    """A validation error in a group: the message and the path of the offending key."""
+
+    text: str
+    way: tuple[str, ...]
+
+
+class DiscoveredGroup(Values):
+    """The base of groups whose nodes the driver discovers."""
+
+    one: ClassVar[str]
+    """The noun for a node in messages, such as "container" or "pod"."""
+    example: ClassVar[str]
+    """An example of ``find`` for error messages."""
+    starred: ClassVar[str]
+    """The key in ``find`` whose text may end in a ``*``."""
+    refused: ClassVar[Mapping[str, str]] = {}
+    """Group keys that this driver rejects → the reason."""
+
+    group: NameField | None = None
+    """Name of the group, for use as a target. Default: ``nodes``."""
+    find: Any
+    """Selector for the group's nodes."""
+    zone: MetadataSource | None = None
+    """Label or pod annotation that holds each node's zone."""
+    stake: MetadataSource | None = None
+    """Label or pod annotation that holds each node's stake. By default, every node has stake 1."""
+    ports: dict[Annotated[str, Field(pattern=r"^[a-z][a-z0-9_]*$")], PortField] | None = None
+    """Listening ports of the nodes, by name: ``{p2p: 7000}``."""
+    ready: Ready | None = None
+    """Readiness check, which decides when a node has started."""
+    found: list[DiscoveredNode] | None = None
+    """Result of discovery. Seatrial writes it into the scenario that it stores with a run."""
+
+    def wrong(self, network: Mapping[str, Any]) -> Iterator[GroupProblem]:
+        """Yield conflicts within the group or between the group and the ``network`` settings."""
+        yield from ()
+
+    def ways(self) -> list[str]:
+        """Return the keys of ``find`` that are set."""
+        return [way for way in type(self.find).model_fields if getattr(self.find, way) is not None]
+
+
+class DriverKeys(Values):
+    """A driver's keys in ``network`` and its static properties, available without importing the driver.
+
+    Fields must be optional; list required keys in ``needed``. The docstrings of a subclass and of its fields
+    become the driver's user documentation.
+    """
+
+    needed: ClassVar[Mapping[str, str]] = {}
+    """Required key → its description."""
+    instead: ClassVar[Mapping[str, tuple[str, ...]]] = {}
+    """Required key → alternative keys, any of which can replace it."""
+    groups: ClassVar[type[DiscoveredGroup] | None] = None
+    """The group model of a driver with discovery; None selects ``runner.scenario.groups``."""
+    starts_nodes: ClassVar[bool] = False
+    """Whether the driver starts nodes instead of attaching to existing ones."""
+    here: ClassVar[bool] = False
+    """Whether its nodes are on this machine."""
+    where: ClassVar[str] = "on this machine"
+    """A phrase for messages that describes where trials run."""
+    stays_down: ClassVar[str] = (
+        "{who} could not be started again, because the group has no start command: set 'run' in the "
+        "group, or use the 'restart' fault if a supervisor restarts the processes"
+    )
+    """The error message, with a remedy, for a fault that would leave nodes permanently down."""
+
+    @classmethod
+    def unable(cls, network: Network, condition: OnLinks) -> Iterable[str]:
+        """Describe the parts of a link condition that the driver cannot apply, without I/O.
+
+        This is for drivers that delegate link faults to another tool. Seatrial's agents report their
+        capabilities in ``hello``.
+        """
+        return ()
+
+
+class LocalSettings(DriverKeys):
+    """``driver: local`` starts the nodes on this machine, each in its own network namespace."""
+
+    starts_nodes = True
+    here = True
+
+    needs: dict[str, Text] | None = None
+    """Required programs, each with an installation hint: ``{etcd: sudo apt-get install etcd-server}``."""
+
+
+class AttachSettings(DriverKeys):
+    """``driver: attach`` attaches to existing processes on this machine (see 'nodes')."""
+
+    here = True

@@ -1,0 +1,86 @@
+"""Runs the agent in a container on the engine's host, for nodes that a local agent cannot reach.
+
+The container exits when idle, and the engine then removes it. The agent's code is sent through ``docker
+exec``, which already implies full control of that host.
+"""
+
+from __future__ import annotations
+
+import subprocess
+from pathlib import Path
+
+from runner.networks.agents import deployment
+from runner.networks.agents.transports import CommandTransport
+from runner.networks.base import NetworkError
+from runner.networks.docker.engine import DockerEngine
+
+LABEL = "seatrial.run"
+DELIVER_WITHIN_S = 60.0
+PULL_WITHIN_S = 600.0
+"""The timeout for ``docker run``, which may have to pull the image."""
+IDLE_TIMEOUT_S = 10.0
+"""How long the container outlives its daemon, which has healed by then."""
+_MOUNTS = (deployment.STATE, "/sys/fs/cgroup")
+
+
+class AgentContainer:
+    """The agent container of one run. The constructor starts it or raises NetworkError."""
+
+    def __init__(self, engine: DockerEngine, image: str, *, run: str, key: str) -> None:
+        self._engine, self._run = engine, run
+        self._state = f"{deployment.STATE}/{key}"
+        self._name = f"seatrial-{run}"
+        host = [*deployment.DOCKER_PRIVILEGES, *(f"--volume={path}:{path}" for path in _MOUNTS)]
+        main = deployment.guard(self._state, patience_s=IDLE_TIMEOUT_S)
+        words = [
+            "--detach",
+            "--rm",
+            "--name",
+            self._name,
+            "--label",
+            f"{LABEL}={run}",
+            "--entrypoint",
+            main[0],
+        ]
+        try:
+            engine.ask("run", *words, *host, image, *main[1:], within_s=PULL_WITHIN_S)
+            self._upload_agent()
+        except NetworkError as error:
+            self.remove()
+            raise NetworkError(f"cannot start the agent from the image '{image}': {error}") from None
+
+    def transport(self, complaints: Path) -> CommandTransport:
+        """Return the transport to the container's daemon."""
+        attach = deployment.attach(self._state, self._run)
+        return CommandTransport(
+            self._exec_command(attach),
+            self._exec_command(deployment.heal(self._state)),
+            Path(self._state),
+            self._run,
+            complaints,
+        )
+
+    def remove(self) -> None:
+        """Stop the container, which heals first. If this fails, it exits on its own later."""
+        try:
+            self._engine.ask("stop", "--time", "30", self._name, within_s=60)
+        except NetworkError:
+            return
+
+    def _exec_command(self, argv: list[str]) -> list[str]:
+        return self._engine.command("exec", "--interactive", self._name, *argv)
+
+    def _upload_agent(self) -> None:
+        try:
+            done = subprocess.run(
+                self._exec_command(deployment.unpack()),
+                input=deployment.archive(),
+                capture_output=True,
+                timeout=DELIVER_WITHIN_S,
+                check=False,
+            )
+        except subprocess.TimeoutExpired:
+            raise NetworkError(f"uploading the agent's code timed out after {DELIVER_WITHIN_S:g} s") from None
+        if done.returncode:
+            said = done.stderr.decode(errors="replace").strip().splitlines()[-1:] or ["no error output"]
+            raise NetworkError(said[0].removeprefix("seatrial: "))

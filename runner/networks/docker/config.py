@@ -1,0 +1,75 @@
+"""Scenario syntax for ``driver: docker``: its settings and container groups."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from typing import Annotated, Any
+
+from pydantic import Field, field_validator
+
+from faults.fields import Values, problem
+from runner.networks.config import Agent, DiscoveredGroup, DriverKeys, GroupProblem, Text
+
+
+class ContainerFind(Values):
+    """The selector of a container group. Set exactly one of 'service', 'labels' and 'name'."""
+
+    service: Text | None = None
+    """Compose service name. Requires ``project`` in the network."""
+    labels: Annotated[dict[str, Text], Field(min_length=1)] | None = None
+    """Labels that a container must all have."""
+    name: Text | None = None
+    """Container name. A trailing ``*`` matches a prefix: ``chain-*``."""
+
+
+class Containers(DiscoveredGroup):
+    """A group of existing containers (``driver: docker``), discovered before the run is planned.
+
+    Example: ``{group: validators, find: {service: validator}, zone: {label: zone}}``.
+    """
+
+    one, example, starred = "container", "{service: validator}", "name"
+
+    find: ContainerFind
+    """Selector for the containers: by Compose ``service``, ``labels`` or ``name``."""
+    data: Text | None = None
+    """Each node's data directory on this machine, such as ``chain/$name``."""
+    log: Text | None = None
+    """Each node's log file on this machine. Default: the container's output."""
+
+    def wrong(self, network: Mapping[str, Any]) -> Iterator[GroupProblem]:
+        """Require exactly one selector and a ``project`` for ``service``; reject annotations."""
+        if len(self.ways()) != 1:
+            yield GroupProblem(
+                f"'find' needs exactly one of {', '.join(ContainerFind.model_fields)}", ("find",)
+            )
+        if self.find.service is not None and "project" not in network:
+            text = "'service' requires a Compose project: set it in the network, such as project: devnet"
+            yield GroupProblem(text, ("find", "service"))
+        for key, mark in (("zone", self.zone), ("stake", self.stake)):
+            if mark is not None and mark.label is None and mark.annotation is not None:
+                yield GroupProblem("containers have no annotations: use 'label'", (key, "annotation"))
+
+
+class DockerSettings(DriverKeys):
+    """``driver: docker`` attaches to existing containers (see 'containers')."""
+
+    groups = Containers
+    stays_down = (
+        "{who} cannot be restarted: Docker removes a container started with --rm when it "
+        "exits; use 'isolate' or 'pause'"
+    )
+
+    project: Text | None = None
+    """Compose project that the containers belong to."""
+    engine: Annotated[str, Field(pattern=r"^(?:unix|tcp)://\S+$")] | None = None
+    """Docker endpoint (``unix://…`` or ``tcp://…``). Default: the endpoint of the ``docker`` CLI."""
+    agent: Agent | None = None
+    """Settings for running the agent in a container. By default, it runs on this machine."""
+
+    @field_validator("agent")
+    @classmethod
+    def _has_no_namespace(cls, agent: Agent | None) -> Agent | None:
+        if agent is not None and agent.namespace is not None:
+            raise problem("namespace", "'agent.namespace' applies only to driver kubernetes: remove it")
+        return agent

@@ -1,0 +1,142 @@
+"""Read-only discovery of each group's containers and their node names.
+
+Node names derive from container names, which Compose reuses when it replaces a container; IDs change.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+
+from faults.fault import NodeInfo
+from runner.networks.agents import state_directories
+from runner.networks.base import Held, Missing
+from runner.networks.description import Group, Network
+from runner.networks.discovery import discovered_node, natural_sort_key
+from runner.networks.docker.engine import ONE_OFF, PROJECT, SERVICE, Container, DockerEngine
+
+_REMEDIES = {
+    "paused": "docker unpause {}",
+    "exited": "docker start {}",
+    "created": "docker start {}",
+    "restarting": "docker logs {}",
+    "dead": "docker rm {}",
+}
+Groups = Mapping[str, Mapping[str, Container]]
+"""Group → node → its container."""
+
+
+def discover(engine: DockerEngine, network: Network) -> Groups:
+    """Return the containers of every group, keyed by node name.
+
+    Raises NetworkError if the engine does not respond, Held if another run keeps a container down, and
+    Missing if a group has no matches or a container cannot be used as a node.
+    """
+    project = network.place.get("project")
+    everyone = engine.containers([f"{PROJECT}={project}"] if project else [])
+    out: dict[str, dict[str, Container]] = {}
+    for group in network.groups:
+        out[group.name] = {node_name(c.name, project): c for c in everyone if matches(c, group.find)}
+        if not out[group.name]:
+            raise Missing(_no_match_message(group, project, everyone), group=group.name)
+        for problem in _not_running(out[group.name]):
+            _raise_if_kept_down(out[group.name].values())
+            raise Missing(problem, group=group.name)
+    for group_name, problem in (*_duplicate_matches(out), *_shared_namespace_errors(network, out)):
+        raise Missing(problem, group=group_name)
+    return out
+
+
+def node_infos(network: Network, groups: Groups) -> dict[str, tuple[NodeInfo, ...]]:
+    """Build node descriptions from the containers' labels. Raises Missing."""
+    out = {}
+    for group in network.groups:
+        found = groups[group.name].items()
+        nodes = [discovered_node(group, n, labels=c.labels, comes_back=not c.passing) for n, c in found]
+        out[group.name] = tuple(sorted(nodes, key=natural_sort_key))
+    return out
+
+
+def node_name(container: str, project: str | None) -> str:
+    """Return a container's name without the Compose project prefix."""
+    for joint in "-_":
+        if project and container.startswith(project + joint):
+            return container[len(project) + 1 :]
+    return container
+
+
+def matches(container: Container, find: Mapping[str, object]) -> bool:
+    """Return whether a container matches a group's selector."""
+    if container.labels.get(ONE_OFF) == "True":  # a one-off container from 'docker compose run'
+        return False
+    labels, name = find.get("labels"), find.get("name")
+    if "service" in find:
+        return container.labels.get(SERVICE) == find["service"]
+    if isinstance(labels, Mapping):
+        return all(container.labels.get(key) == value for key, value in labels.items())
+    if isinstance(name, str) and name.endswith("*"):
+        return container.name.startswith(name[:-1])
+    return container.name == name
+
+
+def _no_match_message(group: Group, project: str | None, everyone: Sequence[Container]) -> str:
+    """Describe a selector that matched nothing, and list the available containers."""
+    labels = [f"label {key}={value}" for key, value in group.find.get("labels", {}).items()]
+    ways = [f"{way} '{text}'" for way, text in group.find.items() if way != "labels"]
+    where = f" in project '{project}'" if project else ""
+    there = sorted({c.labels.get(SERVICE, c.name) if "service" in group.find else c.name for c in everyone})
+    others = ", ".join(there[:8]) + (" …" if len(there) > 8 else "")
+    return f"no container matches {' and '.join([*ways, *labels])}{where}; available: {others or 'none'}"
+
+
+def _not_running(nodes: Mapping[str, Container]) -> Iterator[str]:
+    bad = [c for c in nodes.values() if c.state != "running"]
+    if bad:
+        said = ", ".join(f"{c.name} is {_state(c)}" for c in bad[:5]) + (" …" if len(bad) > 5 else "")
+        remedy = _REMEDIES.get(bad[0].state, "docker inspect {}").format(bad[0].name)
+        yield f"{said}; all containers must be running before a trial: try '{remedy}'"
+
+
+def _raise_if_kept_down(containers: Iterable[Container]) -> None:
+    """Raise Held if a container is down because of another run, whether live or dead."""
+    for container in containers:
+        if container.state != "running" and (
+            run := state_directories.run_keeping_down("container", container.id)
+        ):
+            remedy = "if that run is dead, run 'seatrial heal' to restart the container"
+            raise Held(f"{container.name} is kept down by {run}: {remedy}")
+
+
+def _state(container: Container) -> str:
+    return f"{container.state} (code {container.code})" if container.code else container.state
+
+
+def _duplicate_matches(groups: Groups) -> Iterator[tuple[str, str]]:
+    """Yield (group, error) for each container that matches two groups."""
+    before: dict[str, str] = {}
+    for group, nodes in groups.items():
+        for container in nodes.values():
+            if container.id in before:
+                yield (
+                    group,
+                    (
+                        f"{container.name} also matches the group '{before[container.id]}': a container "
+                        "can be in only one group"
+                    ),
+                )
+            before[container.id] = group
+
+
+def _shared_namespace_errors(network: Network, groups: Groups) -> Iterator[tuple[str, str]]:
+    """Yield (group, error) for containers that are ambiguous in a shared network namespace.
+
+    Such a container must declare its ports and must not share the namespace of another node.
+    """
+    owners = {c.id: c.name for nodes in groups.values() for c in nodes.values() if not c.shares}
+    for group in network.groups:
+        for container in groups[group.name].values():
+            owner = container.shares.removeprefix("container:")
+            whose = "the host" if owner == "host" else f"container {owners.get(owner, owner[:12])}"
+            if owner in owners or (container.shares and not group.ports):
+                said = f"{container.name} shares the network namespace of {whose}"
+                remedy = "declare its listening ports, such as ports: {p2p: 7000}"
+                yield group.name, f"{said}: {'leave one of them out' if owner in owners else remedy}"

@@ -1,0 +1,275 @@
+"""The base of drivers for existing networks, which attach to nodes and leave them running.
+
+Each host runs a daemon agent with a state directory (see ``state_directories``), reached through a relay that
+may disconnect. A subclass provides the transport to each host (``_ways``), each node's host (``_host_of``),
+and the selector by which the agent locates the node (``_find``).
+"""
+
+from __future__ import annotations
+
+import abc
+import getpass
+import os
+import secrets
+import socket
+import time
+from collections.abc import Iterable, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
+from pathlib import Path
+from typing import Any, ClassVar
+
+from faults.agent.undo import start_ticks
+from faults.fault import NodeInfo
+from runner.networks import command_variables, fingerprints
+from runner.networks.agents import state_directories
+from runner.networks.agents.fleet import MAX_CONCURRENT_REQUESTS, Fleet
+from runner.networks.agents.link import Link, LinkError, OnEvent
+from runner.networks.agents.relay import Pipe, Relay
+from runner.networks.agents.transports import AgentWay, leftovers
+from runner.networks.base import (
+    Held,
+    Meanwhile,
+    Missing,
+    NetworkError,
+    Report,
+    describe_nodes,
+    group_of,
+    nothing,
+)
+from runner.networks.description import Network
+from runner.networks.readiness import wait_ready
+
+END_WITHIN_S, AGAIN_S = 10.0, 0.1
+HEALED_WITHIN_S = 5.0
+"""The time allowed for an agent to heal after its lease expires."""
+
+
+class FoundDriver(abc.ABC):
+    """A driver for existing nodes; see ``Driver`` for the contract."""
+
+    lease_s: ClassVar[float] = 45.0
+
+    def __init__(self, network: Network, *, folder: str) -> None:
+        self.network = network
+        self.nodes: Sequence[NodeInfo] = describe_nodes(network)
+        self.link: Fleet
+        self._base = Path(folder)
+        self._complaints: Path
+        """The file that collects the stderr of agents and relays."""
+        self._run = ""
+        self._lease_s = 0.0
+        self._owner = ""
+        """This runner's identity, shown to other runs that find the network locked."""
+        self._logs: dict[str, Path] = {}
+        """Node → the log path reported by its agent."""
+        self._reached: dict[str, AgentWay] = {}
+        """Host → transport, for the hosts that may need cleanup."""
+
+    # -- subclass hooks
+
+    @abc.abstractmethod
+    def _ways(self) -> Mapping[str, AgentWay]:
+        """Prepare and return a transport for each host that has nodes.
+
+        Raises NetworkError, OSError.
+        """
+
+    def _fleet(self, on_event: OnEvent) -> Fleet:
+        """Create the fleet, with no agents connected yet."""
+        return Fleet(on_event)
+
+    @abc.abstractmethod
+    def _host_of(self, node: NodeInfo) -> str:
+        """Return a node's host: a key of ``_ways``, which is called first."""
+
+    @abc.abstractmethod
+    def _find(self, node: NodeInfo) -> Mapping[str, str]:
+        """Return the ``{method: value}`` by which the agent locates a node. Raises UnknownName."""
+
+    def _programs(self, found: Mapping[str, Any]) -> Iterable[fingerprints.NodeProgram]:
+        """Return the programs or images of the nodes; ``found`` is where each node is."""
+        return ()
+
+    # -- the contract
+
+    def open(self, folder: Path, *, run: str, lease_s: float, on_event: OnEvent) -> None:
+        """Connect to the agents and have them locate the nodes, without modifying the network."""
+        (folder / "logs").mkdir(exist_ok=True)
+        self._complaints = folder.resolve() / "logs" / "agent.log"
+        self._complaints.touch()
+        self._lease_s = lease_s
+        self._run = f"{run}.{secrets.token_hex(3)}"  # run names are not unique
+        self._owner = f"{_user()} (pid {os.getpid()} on {socket.gethostname()}, {folder.resolve()})"
+
+        def hear(event: Mapping[str, Any]) -> None:
+            if event["event"] == "place" and "log" in event:
+                self._logs.pop(event["node"], None)
+                if event["log"]:
+                    self._logs[event["node"]] = Path(event["log"])
+            on_event(event)
+
+        self.link = self._fleet(hear)
+        try:
+            ways = self._ways()
+            self.nodes = tuple(replace(n, host=self._host_of(n)) for n in self.nodes)
+            self.link.place({n.name: n.host for n in self.nodes})
+            described = [self._described(n) for n in self.nodes]
+            with ThreadPoolExecutor(MAX_CONCURRENT_REQUESTS, thread_name_prefix="join") as pool:
+                joined = [pool.submit(self._join, host, way, lease_s) for host, way in ways.items()]
+            for one in joined:
+                one.result()
+        except (LinkError, OSError) as error:
+            raise self._unreached(error) from None
+        except command_variables.UnknownVariable as error:
+            raise NetworkError(str(error)) from None
+        found = self._attach(described)
+        self.nodes = tuple(replace(n, address=_first(found[n.name]["addresses"])) for n in self.nodes)
+        ports = {n.name: group_of(self.network, n.name).ports for n in self.nodes}
+        self.link.introduce({name: place["addresses"] for name, place in found.items()}, ports)
+        for n in self.nodes:
+            place = {"event": "place", "node": n.name, **found[n.name]}
+            hear({**place, "why": "found", "at": time.monotonic(), "host": n.host})
+        fingerprints.emit_programs(self._programs(found), on_event)
+
+    def start(self, report: Report, meanwhile: Meanwhile = nothing) -> None:
+        """Wait for the groups that have a readiness check; no nodes are started."""
+        for text in state_directories.summarize_undone(self.link.undone):
+            report(text)
+        report(f"attached to {len(self.nodes)} node{'s' if len(self.nodes) > 1 else ''}")
+        try:
+            for group in self.network.groups:
+                wait_ready(self, group, meanwhile)
+        except LinkError as error:
+            raise NetworkError(f"agent request failed: {error}") from None
+
+    def set_up_again(self, name: str) -> None:
+        """Do nothing, because existing networks have no set-up steps."""
+        return
+
+    def close(self) -> list[str]:
+        """Heal and disconnect. For an unreachable agent, check its undo records instead."""
+        reached, self._reached = self._reached, {}
+        if not reached:
+            return []
+        healed_by = time.monotonic() + self._lease_s + HEALED_WITHIN_S
+        try:
+            left = list(self._say_goodbye(healed_by)["left"])
+            hosts = sorted(self.link.unhealed)
+        except LinkError:
+            left, hosts = [], list(reached)
+        self.link.close()
+        for host in hosts:
+            left += leftovers(reached[host], max(HEALED_WITHIN_S, healed_by - time.monotonic()))
+        return left
+
+    def _say_goodbye(self, until: float) -> Mapping[str, Any]:
+        """Send ``bye``, retrying a hung or broken connection until the deadline. Raises LinkError."""
+        while True:
+            try:
+                answer: Mapping[str, Any] = self.link.request("bye", within_s=END_WITHIN_S)
+                return answer
+            except LinkError as error:
+                if error.kind != "away" or time.monotonic() > until:
+                    raise
+            time.sleep(AGAIN_S)
+
+    def log_of(self, name: str) -> Path | None:
+        """Return the configured log file, or else the container log that the agent reported."""
+        text = group_of(self.network, name).log
+        return self._logs.get(name) if text is None else self._path(text, name)
+
+    def data_of(self, name: str) -> Path | None:
+        """Return the configured data directory, if any."""
+        text = group_of(self.network, name).data
+        return None if text is None else self._path(text, name)
+
+    @property
+    def agent_pid(self) -> int:
+        """The PID of the first host's daemon. If the daemon exits, its watcher undoes its faults."""
+        return int(self.link.hello["pid"])
+
+    @property
+    def genesis_at(self) -> float | None:
+        """Always None, because the genesis time of an existing network is unknown."""
+        return None
+
+    # -- node descriptions
+
+    def _described(self, node: NodeInfo) -> dict[str, Any]:
+        """Describe a node for the agent's ``attach`` request."""
+        group = group_of(self.network, node.name)
+        out: dict[str, Any] = {
+            "name": node.name,
+            "find": dict(self._find(node)),
+            "ports": dict(group.ports),
+        }
+        if group.addresses:
+            out["addresses"] = [self._put(a, node.name) for a in group.addresses]
+        if group.run:
+            out["run"] = [self._put(word, node.name) for word in group.run]
+            out["env"] = {k: self._put(v, node.name) for k, v in group.env.items()}
+            out["cwd"] = str(self._base.resolve())
+        for key, path in (("data", self.data_of(node.name)), ("log", self.log_of(node.name))):
+            if path is not None:
+                out[key] = str(path)
+        return out
+
+    def _path(self, text: str, name: str) -> Path:
+        return (self._base / self._put(text, name)).resolve()
+
+    def _put(self, text: str, name: str) -> str:
+        """Expand a node's variables in ``text``. Raises UnknownName."""
+        everyone = {
+            n.name: command_variables.node_variables(
+                n, run="", data="", ports=group_of(self.network, n.name).ports, saved={}
+            )
+            for n in self.nodes
+        }
+        return command_variables.substitute(text, everyone[name], everyone)
+
+    # -- agent connections
+
+    def _join(self, host: str, way: AgentWay, lease_s: float) -> None:
+        us = [os.getpid(), start_ticks(os.getpid())]
+        greeting = {"run": self._run, "owner": self._owner, "process": us}
+
+        def connect(take: OnEvent) -> Link:
+            return Relay(host, lambda: self._pipe(way), take, greeting=greeting, lease_s=lease_s)
+
+        self.link.join(host, connect)
+        self._reached[host] = way
+
+    def _pipe(self, way: AgentWay) -> Pipe:
+        """Open a pipe to an agent, initially or to reconnect. Raises OSError."""
+        return way.pipe()
+
+    def _attach(self, nodes: Sequence[Mapping[str, Any]]) -> Mapping[str, Any]:
+        """Have the agents find the nodes. Raises NetworkError."""
+        try:
+            found: Mapping[str, Any] = self.link.request("attach", nodes=nodes, within_s=60)["nodes"]
+            return found
+        except LinkError as error:
+            if error.kind in ("missing", "refused"):  # the description is at fault
+                raise Missing(str(error).removeprefix("attach: ")) from None
+            raise self._unreached(error) from None
+
+    def _unreached(self, error: LinkError | OSError) -> NetworkError:
+        kind = error.kind if isinstance(error, LinkError) else ""
+        if kind == "held":
+            return Held(str(error))
+        said = self._complaints.read_text(errors="replace").strip().splitlines()
+        if kind == "lost" and said:
+            return NetworkError(said[-1].removeprefix("seatrial: "))
+        return NetworkError(f"no agent could be reached: {error}")
+
+
+def _first(addresses: Sequence[str]) -> str:
+    return addresses[0] if addresses else ""
+
+
+def _user() -> str:
+    try:
+        return getpass.getuser()
+    except (KeyError, OSError):
+        return str(os.getuid())

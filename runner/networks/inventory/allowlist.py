@@ -1,0 +1,111 @@
+"""Machines from a Terraform state or Consul catalog, filtered by an allowlist.
+
+These sources may include production systems, so a machine becomes a ``Host`` only if it matches a pattern in
+``allow``.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+
+from pydantic import ValidationError
+
+from runner.networks.inventory.host import Host, InventoryError
+
+MAX_HOSTS = 1000
+"""A sanity limit on allowed hosts; a run stores each host with its labels."""
+MAX_LISTED = 20
+
+
+@dataclass(frozen=True)
+class Machine:
+    """A machine as listed by its source.
+
+    If ``address`` is empty, ``lacks`` explains what was missing. ``source`` identifies the entry in the
+    source.
+    """
+
+    name: str
+    source: str
+    address: str = ""
+    lacks: str = ""
+    user: str | None = None
+    zone: str = ""
+    groups: tuple[str, ...] = ()
+    labels: Mapping[str, str] = field(default_factory=dict)
+
+
+def to_host_name(text: str) -> str:
+    """Convert arbitrary text to a host name: ``My node 1`` becomes ``My-node-1``."""
+    return re.sub(r"[^A-Za-z0-9_.:%@\[\]-]+", "-", text.replace('"', "")).strip("-@")[:253]
+
+
+def matcher(patterns: Iterable[str]) -> re.Pattern[str]:
+    """Compile patterns into one regex for ``fullmatch``; ``*`` is the only wildcard."""
+    return re.compile("|".join(".*".join(map(re.escape, one.split("*"))) for one in patterns), re.DOTALL)
+
+
+def allowed_hosts(machines: Sequence[Machine], patterns: Sequence[str]) -> list[Host]:
+    """Return hosts for the machines that match a pattern, in their original order.
+
+    Raises InventoryError if a pattern matches nothing, too many machines match, or a match has no address or
+    a duplicate name.
+    """
+    for pattern in patterns:
+        one = matcher([pattern])
+        if not any(one.fullmatch(machine.name) for machine in machines):
+            raise InventoryError(
+                f"'allow' pattern '{pattern}' matches no machine (available: {list_names(machines)})"
+            )
+    wanted = matcher(patterns)
+    chosen = [machine for machine in machines if wanted.fullmatch(machine.name)]
+    if len(chosen) > MAX_HOSTS:
+        raise InventoryError(
+            f"'allow' matches {len(chosen)} machines, above the limit of {MAX_HOSTS}: narrow the patterns"
+        )
+    known: dict[str, Machine] = {}
+    for machine in chosen:
+        if (other := known.setdefault(machine.name, machine)) is not machine:
+            text = f"two machines are named '{machine.name}', {other.source} and {machine.source}"
+            raise InventoryError(f"{text}: set 'name' to a unique attribute, such as name: id")
+        if not machine.address:
+            raise InventoryError(f"{machine.source} has no address ({machine.lacks})")
+    return [_host(machine) for machine in chosen]
+
+
+def _host(machine: Machine) -> Host:
+    try:
+        return Host(
+            name=machine.name,
+            address=machine.address,
+            user=machine.user,
+            zone=machine.zone or None,
+            groups=list(machine.groups),
+            labels=dict(machine.labels),
+            source=machine.source,
+        )
+    except ValidationError as error:
+        wrong = error.errors()[0]
+        raise InventoryError(
+            f"{machine.source}: '{wrong['input']}' is not a valid {wrong['loc'][0]}"
+        ) from None
+
+
+def list_names(machines: Sequence[Machine]) -> str:
+    """Join the first ``MAX_LISTED`` machine names for a message."""
+    names = [machine.name for machine in machines[:MAX_LISTED]]
+    return f"{', '.join(names)}{' …' if len(machines) > len(names) else ''}"
+
+
+def report_lines(where: str, machines: Sequence[Machine], hosts: Sequence[Host]) -> Iterator[str]:
+    """Yield report lines that list the allowed and the excluded machines."""
+    yield f"{where}: {len(hosts)} of {len(machines)} machines are allowed as targets"
+    for host in hosts[:MAX_LISTED]:
+        yield f"  {host.name}  {host.address}  {host.source}"
+    if len(hosts) > MAX_LISTED:
+        yield f"  … and {len(hosts) - MAX_LISTED} more"
+    taken = {host.name for host in hosts}
+    if others := [machine for machine in machines if machine.name not in taken]:
+        yield f"  excluded, because 'allow' does not match them: {list_names(others)}"

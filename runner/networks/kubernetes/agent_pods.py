@@ -1,0 +1,289 @@
+"""Deploys one privileged agent pod per host for a run.
+
+A pod exits when idle, and the cluster then deletes it. The agent's code is sent through the exec stream, so
+no Seatrial image is needed, versions always match and no port is opened. Permission to exec in these pods
+grants all of the agent's privileges.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import hashlib
+import os
+import time
+from collections.abc import Iterable, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+from typing import Any
+
+from runner.networks.agents import deployment, state_directories
+from runner.networks.agents.relay import HostLost, Pipe
+from runner.networks.base import NetworkError
+from runner.networks.kubernetes.api_client import JOBS, PODS, ApiError, Cluster, Json
+from runner.networks.kubernetes.exec_stream import ExecStream, exchange
+from runner.networks.kubernetes.formatting import join_names
+from runner.networks.kubernetes.host_probe import HostProbes, dial_failure
+
+NAMESPACE = "seatrial"
+IMAGE = "python:3.13-slim"
+RUN = "seatrial.dev/run"
+"""The label that identifies a run's pods."""
+APP, AGENT = "app.kubernetes.io/name", "seatrial-agent"
+START_WITHIN_S = 120.0
+MADE_WITHIN_S = 20.0
+LONGEST_LABEL = 63
+POLL_S = 0.25
+CPU_REQUEST = "250m"
+"""The agent's CPU request. Without one, it would get the lowest priority on a busy host."""
+HEAL_WITHIN_S = 40
+"""The termination grace period, in which a deleted pod heals any remaining faults."""
+EXEC_TIMEOUT_S = 60.0
+_FATAL_REASONS = ("ErrImageNeverPull", "InvalidImageName", "ImagePullBackOff", "CreateContainerConfigError")
+
+
+def agent_namespace(place: Mapping[str, Any]) -> str:
+    """Return the namespace for the agent pods."""
+    return str(place.get("agent", {}).get("namespace", NAMESPACE))
+
+
+def image_of(place: Mapping[str, Any]) -> str:
+    """Return the agent image, which can be any image with Python."""
+    return str(place.get("agent", {}).get("image", IMAGE))
+
+
+def state_of(namespace: str) -> str:
+    """Return the agents' state directory on a host, shared by all runs against a namespace."""
+    key = hashlib.sha256(f"kubernetes {namespace}".encode()).hexdigest()[:16]
+    return f"{deployment.STATE}/{key}"
+
+
+def label_of(run: str) -> str:
+    """Shorten a run name to a valid label value, keeping its unique suffix."""
+    return run[-LONGEST_LABEL:].strip(".-_")
+
+
+class AgentPods:
+    """The agent pods of one run, configured by the driver settings in ``place``.
+
+    ``state`` is the state directory on each host. ``complaints`` is the local file that collects the agents'
+    stderr.
+    """
+
+    def __init__(
+        self,
+        cluster: Cluster,
+        place: Mapping[str, Any],
+        *,
+        run: str,
+        state: str,
+        complaints: Path,
+    ) -> None:
+        self.namespace = agent_namespace(place)
+        self._image = image_of(place)
+        self._cluster, self._run, self._state = cluster, run, state
+        self._complaints = complaints
+        self._label = label_of(run)
+        self._jobs: dict[str, str] = {}
+        """Host → the name of its job."""
+        self._pods: dict[str, str] = {}
+        self._begun: dict[str, Pipe] = {}
+        """Host → an open connection to its agent that has not been used yet."""
+        self._looks = HostProbes(lambda host: cluster.execute(self.namespace, self._pods[host], ["true"]))
+        self._over = False
+        """Whether ``remove`` was called; it can race with following a pod to a new host."""
+
+    def dry_run(self) -> None:
+        """Check with a server-side dry run that agents can be created. Raises NetworkError."""
+        try:
+            self._cluster.create(JOBS, self._job("any"), self.namespace, dry=True)
+        except ApiError as error:
+            if error.status != 404:
+                raise
+            text = f"there is no namespace '{self.namespace}' for the agents"
+            raise NetworkError(
+                f"{text}: 'seatrial kube plan-rights' prints the manifest that creates it"
+            ) from None
+
+    def start(self, hosts: Iterable[str]) -> None:
+        """Deploy an agent to each host that has none. Raises NetworkError naming the host."""
+        new = [host for host in hosts if host not in self._pods]  # includes agents that failed to start
+        for host in new:
+            if host not in self._jobs:
+                self._create_job(self._job(host))
+        self._await(new)
+        if new:
+            code = deployment.archive()
+            with ThreadPoolExecutor(min(len(new), 16)) as pool:
+                list(pool.map(lambda host: self._begin(host, code), new))
+
+    def take_over(self) -> list[str]:
+        """Adopt running agent pods that earlier runs left for the same state directory.
+
+        Upload the current code to them and return their hosts. Raises NetworkError.
+        """
+        for item in self._cluster.list(PODS, self.namespace, f"{APP}={AGENT}")[0]:
+            spec, meta = item["spec"], item["metadata"]
+            if (
+                self._state in spec["containers"][0].get("command", ())
+                and item["status"]["phase"] == "Running"
+            ):
+                self._pods[spec["nodeName"]] = meta["name"]
+                self._jobs[spec["nodeName"]] = meta["ownerReferences"][0]["name"]
+        for host in self._pods:
+            self._exec(host, deployment.unpack(), deployment.archive())
+        return sorted(self._pods)
+
+    def connect(self, host: str) -> Pipe:
+        """Connect to the host's daemon, starting it if needed. Raises OSError."""
+        begun = self._begun.pop(host, None)
+        if begun is not None:
+            return begun
+        if why := self._looks.unreachable_reason(host):
+            raise _lost(why)
+        try:
+            sock = self._cluster.execute(
+                self.namespace, self._pods[host], deployment.attach(self._state, self._run)
+            )
+        except ApiError as error:
+            if why := dial_failure(str(error)):
+                raise _lost(why) from None
+            raise ConnectionError(0, str(error)) from None
+        except NetworkError as error:
+            raise ConnectionError(0, str(error)) from None
+        return ExecStream(sock, os.open(self._complaints, os.O_WRONLY | os.O_APPEND | os.O_CREAT, 0o600)).pipe
+
+    def heal(self, host: str) -> state_directories.HealResult:
+        """Apply a host's undo records unless its daemon is alive. Raises NetworkError."""
+        return state_directories.parse_heal_result(self._exec(host, deployment.heal(self._state)))
+
+    def remove(self) -> None:
+        """Delete the agent Jobs, including any being created concurrently. Raises NetworkError."""
+        self._over = True
+        self._looks.end()
+        for pipe in list(self._begun.values()):
+            pipe.end()
+        for host, name in list(self._jobs.items()):
+            self._cluster.delete(JOBS, name, self.namespace, propagationPolicy="Background")
+            self._jobs.pop(host, None)
+
+    # -- pods
+
+    def _create_job(self, job: Json) -> None:
+        made = self._cluster.create(JOBS, job, self.namespace)
+        self._jobs[job["spec"]["template"]["spec"]["nodeName"]] = made["metadata"]["name"]
+        if self._over:
+            self.remove()
+            raise NetworkError("the run ended while an agent was being deployed")
+
+    def _recreate_without_cpu_request(self, host: str) -> None:
+        """Recreate the agent's Job without a CPU request, for a host with no allocatable CPU."""
+        self._cluster.delete(JOBS, self._jobs[host], self.namespace, propagationPolicy="Background")
+        job = self._job(host)
+        del job["spec"]["template"]["spec"]["containers"][0]["resources"]
+        self._create_job(job)
+
+    def _job(self, host: str) -> Json:
+        folders = {"state": deployment.STATE, "groups": "/sys/fs/cgroup"}
+        labels = {RUN: self._label, APP: AGENT}
+        container = {
+            "name": "agent",
+            "image": self._image,
+            "command": deployment.guard(self._state),
+            "securityContext": {"privileged": True},
+            "resources": {"requests": {"cpu": CPU_REQUEST}},
+            "volumeMounts": [{"name": name, "mountPath": path} for name, path in folders.items()],
+        }
+        pod = {
+            "nodeName": host,
+            "hostPID": True,
+            "hostNetwork": True,
+            "restartPolicy": "Never",
+            "terminationGracePeriodSeconds": HEAL_WITHIN_S,
+            "automountServiceAccountToken": False,
+            "tolerations": [{"operator": "Exists"}],
+            "containers": [container],
+            "volumes": [
+                {"name": name, "hostPath": {"path": path, "type": "DirectoryOrCreate"}}
+                for name, path in folders.items()
+            ],
+        }
+        return {
+            "metadata": {"generateName": "agent-", "labels": labels},
+            "spec": {
+                "backoffLimit": 0,
+                "ttlSecondsAfterFinished": 0,
+                "template": {"metadata": {"labels": labels}, "spec": pod},
+            },
+        }
+
+    def _await(self, hosts: Iterable[str]) -> None:
+        """Wait until the agents' pods run."""
+        waiting, began = set(hosts), time.monotonic()
+        while waiting:
+            if self._over:
+                raise NetworkError("the run ended while an agent was being deployed")
+            items, _ = self._cluster.list(PODS, self.namespace, f"{RUN}={self._label}")
+            jobs = {name: host for host, name in self._jobs.items()}
+            made = {jobs.get(item["metadata"]["ownerReferences"][0]["name"]): item for item in items}
+            there = {host: item for host, item in made.items() if host is not None}
+            for host in waiting & there.keys():
+                if _is_out_of_resources(there[host]):
+                    self._recreate_without_cpu_request(host)
+                    continue
+                self._raise_if_failed(host, there[host])
+                if there[host]["status"].get("phase") == "Running":
+                    self._pods[host] = there[host]["metadata"]["name"]
+            waiting -= self._pods.keys()
+            took_s = time.monotonic() - began
+            if waiting - there.keys() and took_s > MADE_WITHIN_S:
+                host = min(waiting - there.keys())
+                raise NetworkError(
+                    f"the cluster created no agent pod for {host}; for details, run: kubectl --context "
+                    f"{self._cluster.context} -n {self.namespace} describe job {self._jobs[host]}"
+                )
+            if waiting and took_s > START_WITHIN_S:
+                raise NetworkError(
+                    f"the agent pod did not start within {START_WITHIN_S:g} "
+                    f"s on {join_names(sorted(waiting))}"
+                )
+            if waiting:
+                time.sleep(POLL_S)
+
+    def _raise_if_failed(self, host: str, item: Json) -> None:
+        status = item["status"]
+        if status.get("phase") in ("Failed", "Succeeded"):
+            why = status.get("message") or status.get("reason") or "its container exited"
+            raise NetworkError(f"the agent's pod on {host} is not running: {why}")
+        for container in status.get("containerStatuses", ()):
+            waiting = container["state"].get("waiting", {})
+            if waiting.get("reason") in _FATAL_REASONS:
+                raise NetworkError(
+                    f"the agent's pod on {host} cannot start: {waiting['reason']} for {self._image}: set "
+                    f"'agent: {{image: …}}' in the network to an image that has python3 and that {host} "
+                    "can pull"
+                )
+
+    def _begin(self, host: str, code: bytes) -> None:
+        """Upload and start the agent now, so that all hosts start in parallel."""
+        self._exec(host, deployment.unpack(), code)
+        with contextlib.suppress(OSError):  # the next connect retries and reports the error
+            self._begun[host] = self.connect(host)
+
+    def _exec(self, host: str, argv: Sequence[str], data: bytes = b"") -> bytes:
+        """Run a command in the agent's container and return its stdout. Raises NetworkError."""
+        try:
+            return exchange(
+                self._cluster.execute(self.namespace, self._pods[host], argv), data, within_s=EXEC_TIMEOUT_S
+            )
+        except ValueError as error:
+            raise NetworkError(f"a command failed in the agent's container on {host}: {error}") from None
+
+
+def _lost(why: str) -> HostLost:
+    return HostLost(0, f"the cluster cannot reach the host either ({why})")
+
+
+def _is_out_of_resources(item: Json) -> bool:
+    """Return whether the kubelet rejected the pod because its resource request did not fit."""
+    claims = item["spec"]["containers"][0].get("resources")
+    return bool(claims) and str(item["status"].get("reason")).startswith("OutOf")

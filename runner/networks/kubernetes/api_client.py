@@ -1,0 +1,302 @@
+"""A Kubernetes API client that uses plain JSON and reports errors as one line with a remedy.
+
+The ``kubernetes`` package handles connections and authentication. Its model classes are avoided, because they
+dominate the run time with thousands of pods. Each request specifies a verb, kind and namespace, so errors can
+name the missing RBAC permission.
+"""
+
+from __future__ import annotations
+
+import json
+import socket
+import ssl
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from datetime import datetime
+from email.utils import parsedate_to_datetime
+from typing import Any
+from urllib.parse import quote, urlencode
+
+from runner.networks.base import NetworkError
+from runner.networks.kubernetes.formatting import strip_errno
+from runner.networks.kubernetes.kubeconfig import configuration
+from runner.networks.kubernetes.retry import Backoff
+
+PAGE = 500
+CONNECT_WITHIN_S = 5.0
+READ_TIMEOUT_S = 30.0
+
+Json = dict[str, Any]
+
+
+@dataclass(frozen=True)
+class Kind:
+    """A resource type, named as in API paths and RBAC rules; ``group`` is empty for the core API."""
+
+    plural: str
+    group: str = ""
+    version: str = "v1"
+
+    @property
+    def base(self) -> str:
+        """The API path prefix."""
+        return f"/apis/{self.group}/{self.version}" if self.group else f"/api/{self.version}"
+
+
+PODS, NODES, NAMESPACES = Kind("pods"), Kind("nodes"), Kind("namespaces")
+JOBS, LEASES = Kind("jobs", "batch"), Kind("leases", "coordination.k8s.io")
+REVIEWS = Kind("selfsubjectaccessreviews", "authorization.k8s.io")
+_METHODS = {"create": "POST", "update": "PUT", "delete": "DELETE"}
+
+
+class Unreachable(NetworkError):
+    """The API server did not respond; the failure may be temporary."""
+
+
+class ApiError(NetworkError):
+    """The API server answered with an error; ``status`` is its HTTP code."""
+
+    def __init__(self, message: str, status: int) -> None:
+        super().__init__(message)
+        self.status = status
+
+
+class Cluster:
+    """A thread-safe client for one cluster and user.
+
+    ``context`` names a kubeconfig context (see ``kubeconfig``). In a pod without a kubeconfig it may be
+    empty, which selects the service account. An unknown context raises NetworkError listing the available
+    ones.
+    """
+
+    def __init__(self, context: str) -> None:
+        self.context = context or "in-cluster"
+        self._config = configuration(context)
+        self.requests = 0
+        """The number of requests sent, for measurements."""
+        from kubernetes.client.rest import RESTClientObject
+
+        self._http = RESTClientObject(self._config).pool_manager
+
+    # -- objects
+
+    def get(self, kind: Kind, name: str, namespace: str = "") -> Json:
+        """Fetch one object."""
+        return self._ask("get", kind, namespace, name)
+
+    def list(self, kind: Kind, namespace: str = "", labels: str = "") -> tuple[list[Json], str]:
+        """Return all matching objects, using pagination, and the resource version to watch from."""
+        query = {"limit": str(PAGE), **({"labelSelector": labels} if labels else {})}
+        out: list[Json] = []
+        while True:
+            page = self._ask("list", kind, namespace, query=query)
+            out += page.get("items", ())
+            following = page["metadata"].get("continue")
+            if not following:
+                return out, str(page["metadata"].get("resourceVersion", ""))
+            query["continue"] = following
+
+    def create(self, kind: Kind, body: Json, namespace: str = "", *, dry: bool = False) -> Json:
+        """Create an object and return the server's version. ``dry`` requests a dry run."""
+        return self._ask("create", kind, namespace, query={"dryRun": "All"} if dry else {}, body=body)
+
+    def update(self, kind: Kind, body: Json, namespace: str = "") -> Json:
+        """Replace an object. Raises ApiRefused with status 409 if its resource version is stale."""
+        return self._ask("update", kind, namespace, body["metadata"]["name"], body=body)
+
+    def delete(self, kind: Kind, name: str, namespace: str = "", **options: Any) -> None:
+        """Delete an object, ignoring 404 Not Found."""
+        try:
+            self._ask("delete", kind, namespace, name, body=options or None)
+        except ApiError as error:
+            if error.status != 404:
+                raise
+
+    def renew(self, pod: str, namespace: str) -> None:
+        """Delete a pod so that its controller creates a replacement.
+
+        Never force-delete (a grace period of 0 s, which may also be the pod's default). The API server would
+        drop the pod immediately, and a StatefulSet would start the replacement while the old pod might still
+        run, indefinitely so on an unreachable host. Two validators would then sign with the same key. With 1
+        s, the smallest graceful value, the name is released only after the kubelet has stopped the pod.
+        """
+        self.delete(PODS, pod, namespace, gracePeriodSeconds=1)
+
+    def watch(self, kind: Kind, namespace: str, labels: str, version: str, within_s: float) -> Iterator[Json]:
+        """Yield watch events after ``version`` for at most ``within_s``.
+
+        Raises ApiRefused with status 410 if the version has expired; the caller must then list again.
+        """
+        query = {
+            "watch": "true",
+            "resourceVersion": version,
+            "allowWatchBookmarks": "true",
+            "timeoutSeconds": str(int(within_s)),
+            **({"labelSelector": labels} if labels else {}),
+        }
+        response = self._send("watch", kind, namespace, "", query, None, within_s + CONNECT_WITHIN_S)
+        try:
+            yield from self._changes(response, kind, namespace)
+        finally:
+            response.close()
+
+    def _changes(self, response: Any, kind: Kind, namespace: str) -> Iterator[Json]:
+        import urllib3
+
+        rest = b""
+        try:
+            for data in response.stream(1 << 16):
+                *lines, rest = (rest + data).split(b"\n")
+                for line in filter(None, lines):
+                    change = json.loads(line)
+                    if change["type"] == "ERROR":
+                        code = int(change["object"].get("code", 0))
+                        raise self._api_error("watch", kind, namespace, "", code, line)
+                    yield change
+        except urllib3.exceptions.HTTPError as error:
+            raise Unreachable(f"the API watch on {kind.plural} was interrupted: {error}") from None
+
+    def about(self) -> tuple[str, datetime]:
+        """Return the API server's version and time (1 s resolution), a clock all clients share."""
+        response = self._send("get", Kind("version"), "", "", {}, None, READ_TIMEOUT_S, path="/version")
+        said = json.loads(response.data)
+        return str(said.get("gitVersion")), parsedate_to_datetime(response.headers["Date"])
+
+    # -- streams
+
+    def execute(self, namespace: str, pod: str, argv: Sequence[str]) -> socket.socket:
+        """Run a command in a pod; the socket speaks the websocket protocol, channels 0 to 3.
+
+        Raises ApiRefused and Unreachable.
+        """
+        from kubernetes.stream.ws_client import create_websocket
+        from websocket import WebSocketBadStatusException, WebSocketException
+
+        words = [("command", word) for word in argv]
+        query = urlencode([*words, ("stdin", "true"), ("stdout", "true"), ("stderr", "true")])
+        path = f"/api/v1/namespaces/{quote(namespace)}/pods/{quote(pod)}/exec?{query}"
+        url = "ws" + self._config.host.removeprefix("http") + path
+        patience = Backoff(reads=False)
+        while True:
+            self.requests += 1
+            try:
+                sock: socket.socket = create_websocket(self._config, url, self._headers()).sock
+                return sock
+            except WebSocketBadStatusException as error:
+                status, body = error.status_code, error.resp_body or b""
+                if not patience.wait(status, (error.resp_headers or {}).get("retry-after")):
+                    kind = Kind("pods/exec")
+                    refused = self._api_error(
+                        "create", kind, namespace, pod, status, body, patience.error_suffix
+                    )
+                    raise refused from None
+            except (WebSocketException, OSError) as error:
+                raise self._unreachable_error(error) from None
+
+    # -- requests
+
+    def _ask(
+        self,
+        verb: str,
+        kind: Kind,
+        namespace: str = "",
+        name: str = "",
+        *,
+        query: Mapping[str, str] | None = None,
+        body: Json | None = None,
+    ) -> Json:
+        response = self._send(verb, kind, namespace, name, query or {}, body, READ_TIMEOUT_S)
+        import urllib3
+
+        try:
+            said: Json = json.loads(response.data)
+            return said
+        except (urllib3.exceptions.HTTPError, OSError) as error:
+            raise self._unreachable_error(error) from None
+
+    def _send(
+        self,
+        verb: str,
+        kind: Kind,
+        namespace: str,
+        name: str,
+        query: Mapping[str, str],
+        body: Json | None,
+        within_s: float,
+        path: str = "",
+    ) -> Any:
+        """Send a request, retrying per ``Backoff``, and return the successful response unread."""
+        if not path:
+            within = f"/namespaces/{quote(namespace)}" if namespace and kind != NAMESPACES else ""
+            path = f"{kind.base}{within}/{kind.plural}" + (f"/{quote(name)}" if name else "")
+        url = self._config.host + path + (f"?{urlencode(query)}" if query else "")
+        patience = Backoff(reads=verb not in _METHODS)
+        while True:
+            response = self._request(_METHODS.get(verb, "GET"), url, body, within_s)
+            if response.status < 400:
+                return response
+            said = response.data
+            if not patience.wait(response.status, response.headers.get("Retry-After")):
+                raise self._api_error(
+                    verb, kind, namespace, name, response.status, said, patience.error_suffix
+                )
+
+    def _request(self, method: str, url: str, body: Json | None, within_s: float) -> Any:
+        import urllib3
+
+        self.requests += 1
+        try:
+            response = self._http.request(
+                method,
+                url,
+                headers={"Content-Type": "application/json", **self._headers()},
+                body=None if body is None else json.dumps(body),
+                timeout=urllib3.Timeout(connect=CONNECT_WITHIN_S, read=within_s),
+                retries=urllib3.Retry(
+                    2, connect=1, read=0, redirect=0, status=0, other=0, respect_retry_after_header=False
+                ),
+                preload_content=False,
+            )
+            if response.status >= 400:
+                response.read(cache_content=True)  # reading the error body can fail too
+        except (urllib3.exceptions.HTTPError, OSError) as error:
+            raise self._unreachable_error(error) from None
+        return response
+
+    def _headers(self) -> dict[str, str]:
+        """Return the authentication headers, refreshing tokens from credential plugins."""
+        settings = self._config.auth_settings().values()
+        return {s["key"]: s["value"] for s in settings if s["in"] == "header" and s["value"]}
+
+    # -- error messages
+
+    def _api_error(
+        self, verb: str, kind: Kind, namespace: str, name: str, status: int, body: bytes, more: str = ""
+    ) -> ApiError:
+        try:
+            said = str(json.loads(body)["message"])
+        except (ValueError, KeyError, TypeError):
+            said = body.decode(errors="replace")[:300] or f"status {status}"
+        where = f" in namespace '{namespace}'" if namespace else ""
+        if status == 401:
+            text = f"context '{self.context}': authentication failed: log in to the cluster again"
+            return ApiError(text, status)
+        if status == 403 and "is forbidden: User" in said:
+            text = f"no permission to {verb} {kind.plural}{where}"
+            said = said.partition("is forbidden: ")[2]
+            return ApiError(
+                f"{text}: 'seatrial kube plan-rights' prints the required RBAC rules ({said})", status
+            )
+        what = f"{kind.plural}{f' {name}' if name else ''}{where}"
+        return ApiError(f"the cluster refused to {verb} {what}: {said}{more}", status)
+
+    def _unreachable_error(self, error: Exception) -> Unreachable:
+        reason: Any = error
+        while getattr(reason, "reason", None) is not None and not isinstance(reason, OSError):
+            reason = reason.reason
+        is_plain = isinstance(reason, OSError) and not isinstance(reason, ssl.SSLError)
+        said = (is_plain and reason.strerror) or str(reason).rpartition(": ")[2] or type(reason).__name__
+        return Unreachable(
+            f"cannot reach the API server at {self._config.host} "
+            f"(context '{self.context}'): {strip_errno(said)}"
+        )

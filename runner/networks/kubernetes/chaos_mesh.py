@@ -1,0 +1,268 @@
+"""Applies partitions and link conditions through Chaos Mesh instead of Seatrial's agents.
+
+NetworkChaos resources are created at a change's scheduled time, polled until injected, and deleted when the
+fault ends. Their status is only recorded; the monitor process verifies whether packets actually pass.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import threading
+import time
+from collections.abc import Callable, Collection, Mapping, Sequence
+from typing import Any
+
+from runner.networks.agents.fleet import Fleet
+from runner.networks.agents.link import Event, OnEvent
+from runner.networks.base import NetworkError
+from runner.networks.kubernetes import chaos_mesh_specs
+from runner.networks.kubernetes.agent_pods import RUN, label_of
+from runner.networks.kubernetes.api_client import ApiError, Cluster, Json, Kind, Unreachable
+from runner.networks.kubernetes.formatting import join_names
+
+NETWORK_CHAOS = Kind("networkchaos", "chaos-mesh.org", "v1alpha1")
+INJECTION_TIMEOUT_S = 15.0
+"""The time allowed for Chaos Mesh to report an injection."""
+GONE_WITHIN_S = 3.0
+"""How long a change waits for deleted resources to disappear. Final cleanup waits longer."""
+LEFT_AFTER_S = 30.0
+POLL_S = 0.2
+LONGEST_S = 3600.0
+"""The NetworkChaos duration if the plan's end is unknown; it bounds faults if the runner dies."""
+SPARE_S = 120.0
+"""The margin added to the planned duration, because reaching the steady state takes time too."""
+
+
+def require_chaos_mesh(cluster: Cluster, namespace: str) -> None:
+    """Raise NetworkError if Chaos Mesh is not installed."""
+    try:
+        cluster.list(NETWORK_CHAOS, namespace)
+    except ApiError as error:
+        if error.status != 404:
+            raise
+        raise NetworkError(
+            f"context '{cluster.context}' has no Chaos Mesh (the NetworkChaos CRD is missing): install "
+            f"it, or remove 'mechanism: {chaos_mesh_specs.NAME}' from the network"
+        ) from None
+
+
+class ChaosMesh:
+    """A run's NetworkChaos resources in a namespace, reconciled by a background thread.
+
+    ``pod_of`` returns a node's current pod name. ``lasts_s`` is the planned end of the last fault.
+    """
+
+    def __init__(
+        self,
+        cluster: Cluster,
+        namespace: str,
+        *,
+        run: str,
+        lasts_s: float | None,
+        pod_of: Callable[[str], str],
+    ) -> None:
+        self._cluster, self._namespace, self._pod_of = cluster, namespace, pod_of
+        self._label = label_of(run)
+        self._duration = f"{LONGEST_S if lasts_s is None else lasts_s + SPARE_S:.0f}s"
+        self._made: dict[str, str] = {}
+        """Serialized spec → the name of the resource created for it."""
+        self._news = threading.Condition()
+        self._coming: list[Mapping[str, Any]] = []
+        self._ended = False
+        self.on_begun: OnEvent
+        """The callback for each change's ``began`` event, called from the background thread."""
+        self.former = self._names(RUN)
+        """Resources left by earlier runs, which must be dead because this run has the lock."""
+        self._remove_all(self.former)
+        self._thread = threading.Thread(target=self._work, name="chaos-mesh", daemon=True)
+        self._thread.start()
+
+    def take(self, changes: Sequence[Mapping[str, Any]]) -> None:
+        """Replace all pending changes, like ``reconcile``; times are runner monotonic times."""
+        with self._news:
+            self._coming = sorted(changes, key=lambda change: float(change["at"]))
+            self._news.notify()
+
+    def end(self) -> None:
+        """Delete all of the run's resources. Raises NetworkError if any remain."""
+        with self._news:
+            self._ended = True
+            self._news.notify()
+        self._thread.join()
+        self._remove_all(self._names(f"{RUN}={self._label}"))
+
+    def _remove_all(self, names: Collection[str]) -> None:
+        if left := self._remove(names, LEFT_AFTER_S):
+            raise NetworkError(
+                f"Chaos Mesh did not finish deleting NetworkChaos {join_names(left)} in "
+                f"namespace '{self._namespace}'"
+            )
+
+    # -- the thread
+
+    def _work(self) -> None:
+        while (change := self._next()) is not None:
+            at = time.monotonic()
+            done, problems = self._reconcile(change["state"])
+            told = {"key": change["key"], "asked": change["at"], "at": at, "done": done, "problems": problems}
+            self.on_begun({"event": "began", **told})
+
+    def _next(self) -> Mapping[str, Any] | None:
+        """Wait until the next change is due and return it; return None after ``end``."""
+        with self._news:
+            while not self._ended:
+                if self._is_due():
+                    return self._coming.pop(0)
+                self._news.wait(self._coming[0]["at"] - time.monotonic() if self._coming else None)
+        return None
+
+    def _is_due(self) -> bool:
+        return self._ended or (bool(self._coming) and self._coming[0]["at"] <= time.monotonic())
+
+    def _reconcile(self, state: Mapping[str, Any]) -> tuple[float, list[str]]:
+        """Reconcile the resources with ``state``; return the completion time and any problems."""
+        wanted = {
+            json.dumps(spec, sort_keys=True): spec for spec in chaos_mesh_specs.specs(state, self._selected)
+        }
+        problems = []
+        try:
+            new = {self._create(text, wanted[text]) for text in wanted.keys() - self._made.keys()}
+            done = time.monotonic()
+            problems = self._await(new)
+            done = done if problems else time.monotonic()
+            old = {name for text, name in self._made.items() if text not in wanted}
+            if left := self._remove(old, GONE_WITHIN_S):
+                problems.append(f"Chaos Mesh has not finished deleting NetworkChaos {join_names(left)} yet")
+            self._made = {text: name for text, name in self._made.items() if name not in old}
+        except NetworkError as error:
+            return time.monotonic(), [*problems, f"Chaos Mesh: {error}"]
+        return time.monotonic() if old else done, problems
+
+    def _selected(self, nodes: Collection[str]) -> Json:
+        return {"pods": {self._namespace: [self._pod_of(node) for node in nodes]}}
+
+    def _create(self, text: str, spec: Json) -> str:
+        about = {"generateName": "seatrial-", "labels": {RUN: self._label}}
+        made = {
+            "apiVersion": f"{NETWORK_CHAOS.group}/{NETWORK_CHAOS.version}",
+            "kind": "NetworkChaos",
+            "metadata": about,
+            "spec": {**spec, "duration": self._duration},
+        }
+        name = str(self._cluster.create(NETWORK_CHAOS, made, self._namespace)["metadata"]["name"])
+        self._made[text] = name
+        return name
+
+    def _await(self, names: Collection[str]) -> list[str]:
+        """Wait for injection, a timeout or the next change; describe resources not yet injected."""
+        began, there = time.monotonic(), {}
+        while names:
+            with contextlib.suppress(Unreachable):
+                there = self._list_resources(f"{RUN}={self._label}")
+            silent = sorted(n for n in names if not chaos_mesh_specs.is_injected(there.get(n, {})))
+            took_s = time.monotonic() - began
+            if not silent:
+                break
+            if took_s > INJECTION_TIMEOUT_S or self._is_due():
+                said = next(
+                    filter(None, (chaos_mesh_specs.last_failure(there.get(n, {})) for n in silent)), ""
+                )
+                why = (
+                    f"its last error: {said}"
+                    if said
+                    else "check that its controller is running and enabled for this namespace"
+                )
+                return [
+                    f"Chaos Mesh did not report the injection of NetworkChaos {join_names(silent)} in "
+                    f"namespace '{self._namespace}' within {took_s:.1f} s ({why})"
+                ]
+            time.sleep(POLL_S)
+        return []
+
+    # -- resources
+
+    def _list_resources(self, labels: str) -> dict[str, Json]:
+        items, _ = self._cluster.list(NETWORK_CHAOS, self._namespace, labels)
+        return {str(item["metadata"]["name"]): item for item in items}
+
+    def _names(self, labels: str) -> set[str]:
+        return set(self._list_resources(labels))
+
+    def _remove(self, names: Collection[str], within_s: float) -> list[str]:
+        """Delete resources and return those that remain after ``within_s``. Raises ApiRefused."""
+        until, asked, left = time.monotonic() + within_s, set[str](), set(names)
+        while left:
+            with contextlib.suppress(Unreachable):
+                for name in left - asked:
+                    self._cluster.delete(NETWORK_CHAOS, name, self._namespace)
+                    asked.add(name)
+                left &= self._names(RUN)
+            if not left or time.monotonic() > until:
+                break
+            time.sleep(POLL_S)
+        return sorted(left)
+
+
+class MeshFleet(Fleet):
+    """A fleet that delegates link faults to Chaos Mesh; agents observe and apply all others."""
+
+    def __init__(self, on_event: OnEvent) -> None:
+        super().__init__(self._heard)
+        self._tell = on_event
+        self._mesh: ChaosMesh | None = None
+        self._part: dict[str, Event] = {}
+        """Change key → its first ``began`` event, from either Chaos Mesh or the agents."""
+        self._both = threading.Lock()
+
+    def use(self, mesh: ChaosMesh) -> None:
+        """Route link changes to ``mesh``."""
+        self._mesh, mesh.on_begun = mesh, self._heard
+
+    @property
+    def undone(self) -> list[Mapping[str, Any]]:
+        """The leftovers of earlier runs that were undone, including NetworkChaos resources."""
+        former = self._mesh.former if self._mesh else ()
+        return [*super().undone, *({"what": "NetworkChaos", "path": name} for name in sorted(former))]
+
+    def request(
+        self,
+        do: str,
+        *,
+        within_s: float = 10.0,
+        eye: bool = False,
+        meanwhile: Callable[[], None] | None = None,
+        **fields: Any,
+    ) -> Any:
+        """Send a request; a change begins only after Chaos Mesh also confirms it or times out."""
+        if do == "reconcile" and self._mesh is not None:
+            self._mesh.take(fields["changes"])
+            fields["changes"] = [{**c, "state": _without_links(c["state"])} for c in fields["changes"]]
+        return super().request(do, within_s=within_s, eye=eye, meanwhile=meanwhile, **fields)
+
+    def _heard(self, event: Event) -> None:
+        if event["event"] != "began":
+            self._tell(event)
+            return
+        with self._both:
+            other = self._part.pop(event["key"], None)
+            if other is None:
+                self._part[event["key"]] = event
+                return
+        self._tell(_merge_began(*sorted((event, other), key=lambda one: "hosts" in one)))
+
+
+def _without_links(state: Mapping[str, Any]) -> dict[str, Any]:
+    return {part: value for part, value in state.items() if part not in chaos_mesh_specs.PARTS}
+
+
+def _merge_began(mesh: Event, agents: Event) -> Event:
+    """Merge the ``began`` events of Chaos Mesh and the agents."""
+    own = {"at": mesh["at"], "done": mesh["done"], "raw": mesh["at"]}
+    return {
+        **agents,
+        "at": min(mesh["at"], agents["at"]),
+        "done": max(mesh["done"], agents["done"]),
+        "problems": [*agents["problems"], *mesh["problems"]],
+        "hosts": {**agents["hosts"], chaos_mesh_specs.NAME: own},
+    }

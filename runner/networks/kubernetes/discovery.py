@@ -1,0 +1,176 @@
+"""Read-only pod discovery and preflight checks, which reject a run before anything is created.
+
+It lists the namespace's pods once, with pagination, and the cluster's hosts once if their labels are needed.
+There are no per-pod requests.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+
+from faults.fault import NodeInfo
+from runner.networks.base import Missing, NetworkError
+from runner.networks.description import SYSTEM_NAMESPACE_PREFIX, Group, Network
+from runner.networks.discovery import discovered_node, natural_sort_key
+from runner.networks.kubernetes import pods
+from runner.networks.kubernetes.api_client import NAMESPACES, NODES, PODS, ApiError, Cluster, Json
+from runner.networks.kubernetes.chaos_mesh import require_chaos_mesh
+from runner.networks.kubernetes.formatting import join_names
+from runner.networks.kubernetes.namespace_lock import raise_if_locked
+from runner.networks.kubernetes.pods import Pod
+
+ALLOW = "seatrial.dev/allow"
+"""The annotation with which a namespace opts in to fault injection."""
+
+Groups = Mapping[str, Mapping[str, Pod]]
+"""Group → node → its pod."""
+
+
+@dataclass(frozen=True)
+class DiscoveredPods:
+    """Each group's nodes, their current pods, and the resource ``version`` to watch from."""
+
+    groups: Mapping[str, tuple[NodeInfo, ...]]
+    pods: Mapping[str, Pod]
+    version: str
+
+
+def discover(cluster: Cluster, network: Network) -> DiscoveredPods:
+    """Discover the pods of each group.
+
+    Raises Missing if a group has no matches, Held if pods are down while another run has the lock, and
+    NetworkError if faults are not allowed or the pods cannot be used as nodes.
+    """
+    namespace = str(network.place["namespace"])
+    _require_opt_in(cluster, namespace)
+    if network.place.get("mechanism"):
+        require_chaos_mesh(cluster, namespace)
+    items, version = cluster.list(PODS, namespace)
+    everyone = [pods.read(item) for item in items]
+    groups: dict[str, dict[str, Pod]] = {}
+    for group in network.groups:
+        groups[group.name] = pods.nodes_of(pods.matching(everyone, group.find))
+        if not groups[group.name]:
+            raise Missing(_no_match_message(group, namespace, everyone), group=group.name)
+    out = {name: pod for nodes in groups.values() for name, pod in nodes.items()}
+    if any(pod.wrong for pod in out.values()):
+        raise_if_locked(cluster, namespace)
+    for problem in problems(network, groups):
+        raise NetworkError(problem)
+    hosts: dict[str, Json] = {}
+    if any(_labels_from_hosts(g, groups[g.name].values()) for g in network.groups):
+        hosts = {i["metadata"]["name"]: i["metadata"].get("labels", {}) for i in cluster.list(NODES)[0]}
+    infos = {g.name: _infos(g, groups[g.name], hosts) for g in network.groups}
+    return DiscoveredPods(infos, out, version)
+
+
+def _require_opt_in(cluster: Cluster, namespace: str) -> None:
+    """Raise NetworkError unless the namespace has opted in to fault injection."""
+    if namespace.startswith(SYSTEM_NAMESPACE_PREFIX):
+        raise NetworkError(f"'{namespace}' is a Kubernetes system namespace: faults are never injected there")
+    try:
+        marks = cluster.get(NAMESPACES, namespace, namespace)["metadata"].get("annotations", {})
+    except ApiError as error:
+        if error.status != 404:
+            raise
+        raise NetworkError(f"there is no namespace '{namespace}' in context '{cluster.context}'") from None
+    if marks.get(ALLOW) != "true":
+        command = f"kubectl --context {cluster.context} annotate namespace {namespace} {ALLOW}=true"
+        raise NetworkError(
+            f"namespace '{namespace}' does not allow trials; to opt in, its owner must run: {command}"
+        )
+
+
+def _no_match_message(group: Group, namespace: str, everyone: Sequence[Pod]) -> str:
+    """Describe a selector that matched nothing, and list the available workloads and pods."""
+    labels = [f"label {key}={value}" for key, value in group.find.get("labels", {}).items()]
+    ways = [f"{way} '{text}'" for way, text in group.find.items() if way not in ("labels", "container")]
+    there = sorted({f"{p.workload[0]} {p.workload[1]}" if p.workload[0] else p.name for p in everyone})
+    others = f"available: {join_names(there) or 'none'}"
+    return f"no pod matches {' and '.join([*ways, *labels])} in namespace '{namespace}'; {others}"
+
+
+def problems(network: Network, groups: Groups) -> Iterator[str]:
+    """Yield the reasons that these pods cannot be used as nodes, most basic first."""
+    yield from _duplicate_matches(groups)
+    yield from _not_running(network, groups)
+    yield from _host_network_errors(network, groups)
+
+
+def _duplicate_matches(groups: Groups) -> Iterator[str]:
+    """Yield errors for pods that match two groups and for duplicate node names."""
+    before: dict[str, str] = {}
+    named: dict[str, str] = {}
+    for group, nodes in groups.items():
+        for name, pod in nodes.items():
+            if pod.uid in before:
+                yield (
+                    f"pod {pod.name} is in the groups '{before[pod.uid]}' and '{group}': a pod "
+                    "can be in only one group"
+                )
+            elif name in named:
+                yield f"the pods {named[name]} and {pod.name} would both be called '{name}': leave one out"
+            before[pod.uid], named[name] = group, pod.name
+
+
+def _not_running(network: Network, groups: Groups) -> Iterator[str]:
+    """Yield an error listing the pods that are not running.
+
+    Pods in CrashLoopBackOff after kills are awaited instead, unless the group selects a specific container.
+    """
+    bad = [
+        f"{pod.name} ({pod.wrong})"
+        for group in network.groups
+        for pod in groups[group.name].values()
+        if pod.wrong and not (pod.awaits_restart and "container" not in group.find)
+    ]
+    if bad:
+        yield f"not running: {join_names(bad)}: all pods must be running before a trial"
+
+
+def _host_network_errors(network: Network, groups: Groups) -> Iterator[str]:
+    """Yield errors for hostNetwork pods that declare no ports or share a host.
+
+    These pods use the host's address, so only their ports identify their traffic.
+    """
+    on: dict[str, str] = {}
+    for group in network.groups:
+        for pod in (p for p in groups[group.name].values() if p.host_network):
+            if not group.ports:
+                yield (
+                    f"{pod.name} uses hostNetwork: declare its listening ports, such as ports: {{p2p: 7000}}"
+                )
+            elif pod.host in on:
+                yield (
+                    f"the traffic of {on[pod.host]} and {pod.name} cannot be distinguished: both use "
+                    f"hostNetwork on host {pod.host}"
+                )
+            on[pod.host] = pod.name
+
+
+# -- node metadata
+
+
+def _labels_from_hosts(group: Group, there: Collection[Pod]) -> set[str]:
+    """Return the zone and stake labels that some pods lack and their hosts may provide."""
+    keys = {source["label"] for source in (group.zone_from, group.stake_from) if "label" in source}
+    return {key for key in keys if any(key not in pod.labels for pod in there)}
+
+
+def _infos(group: Group, nodes: Mapping[str, Pod], hosts: Mapping[str, Json]) -> tuple[NodeInfo, ...]:
+    asked = _labels_from_hosts(group, nodes.values())
+    infos = []
+    for name, pod in nodes.items():
+        marks = hosts.get(pod.host, {})
+        infos.append(
+            discovered_node(
+                group,
+                name,
+                labels={**{key: marks[key] for key in asked & marks.keys()}, **pod.labels},
+                annotations=pod.annotations,
+                host=pod.host,
+                comes_back=pod.comes_back,
+            )
+        )
+    return tuple(sorted(infos, key=natural_sort_key))

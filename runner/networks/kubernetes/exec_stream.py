@@ -1,0 +1,232 @@
+"""Bridges a pod exec WebSocket to a pair of pipes.
+
+One thread multiplexes both directions with non-blocking I/O, so a busy stream cannot deadlock. The Kubernetes
+client performs the handshake. Framing is implemented here, because the client's reader is designed for
+interactive commands.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import os
+import select
+import socket
+import ssl
+import struct
+import threading
+from collections import deque
+from collections.abc import Iterator
+
+from runner.networks.agents.relay import Pipe
+
+STDIN, STDOUT, STDERR, STATUS, CLOSE = 0, 1, 2, 3, 255
+CHUNK = 1 << 16
+MAX_BUFFERED_BYTES = 1 << 22
+"""The bytes buffered per direction before backpressure applies."""
+_CONTINUED, _BINARY, _ENDED, _PING, _PONG = 0, 2, 8, 9, 10
+_WOULD_BLOCK = (ssl.SSLWantReadError, ssl.SSLWantWriteError, BlockingIOError)
+
+
+def frame(data: bytes, opcode: int = _BINARY) -> bytes:
+    """Encode a message as a client frame. The mask is zero, since TLS already hides the data."""
+    size = len(data)
+    if size < 126:
+        head = struct.pack("!BB", 0x80 | opcode, 0x80 | size)
+    elif size < 1 << 16:
+        head = struct.pack("!BBH", 0x80 | opcode, 0x80 | 126, size)
+    else:
+        head = struct.pack("!BBQ", 0x80 | opcode, 0x80 | 127, size)
+    return head + bytes(4) + data
+
+
+class FrameParser:
+    """An incremental parser for WebSocket frames from a server."""
+
+    def __init__(self) -> None:
+        self._rest = bytearray()
+
+    def take(self, data: bytes) -> Iterator[tuple[int, bytes]]:
+        """Add received bytes and yield (opcode, payload) for each complete frame."""
+        self._rest += data
+        while len(self._rest) >= 2:
+            size, at = self._rest[1] & 0x7F, 2
+            if size > 125:
+                at += 2 if size == 126 else 8
+                size = int.from_bytes(self._rest[2:at], "big")
+            if len(self._rest) < at + size:
+                return
+            opcode = self._rest[0] & 0x0F
+            body = bytes(self._rest[at : at + size])
+            del self._rest[: at + size]
+            yield opcode, body
+
+
+class ExecStream:
+    """A remote command's stdin and stdout as two file descriptors, which the caller must close.
+
+    Closing ``write_fd`` sends EOF to the command. ``read_fd`` reaches EOF when the command exits or the
+    connection breaks.
+    """
+
+    def __init__(self, sock: socket.socket, complaints: int | None = None) -> None:
+        """Start the stream. It writes stderr to the descriptor ``complaints`` and closes it."""
+        self._sock = sock
+        self._complaints = complaints
+        self.said = b""
+        """The tail of the command's stderr."""
+        self.status: dict[str, object] | None = None
+        """The exit status reported by the API server; None if it has not arrived."""
+        self._input, self.write_fd = os.pipe()
+        self.read_fd, self._output = os.pipe()
+        self._woken, self._wake = os.pipe()
+        self._lock = threading.Lock()
+        self._to_server: deque[bytes] = deque()
+        self._to_us: deque[bytes] = deque()
+        self._channel = STDOUT
+        self._frames = FrameParser()
+        for fd in (self._input, self._output):
+            os.set_blocking(fd, False)
+        sock.setblocking(False)
+        self._thread = threading.Thread(target=self._run, name="exec", daemon=True)
+        self._thread.start()
+
+    @property
+    def pipe(self) -> Pipe:
+        """This stream as a ``Pipe`` for a relay."""
+        return Pipe(self.read_fd, self.write_fd, self.end)
+
+    def end(self) -> None:
+        """Abort the stream; repeated calls have no effect."""
+        with self._lock:
+            if self._wake >= 0:
+                os.close(self._wake)
+            self._wake = -1
+
+    def wait(self, within_s: float) -> bool:
+        """Wait for the stream to finish; return False on timeout."""
+        self._thread.join(within_s)
+        return not self._thread.is_alive()
+
+    # -- the thread
+
+    def _run(self) -> None:
+        with contextlib.suppress(OSError):
+            while self._poll_once():
+                pass
+        with contextlib.suppress(OSError):
+            os.set_blocking(self._output, True)
+            while self._to_us and self._wake >= 0:  # flush unless the caller aborted
+                os.write(self._output, self._to_us.popleft())
+        for fd in (self._output, self._woken, self._input, self._complaints):
+            if fd is not None and fd >= 0:
+                os.close(fd)
+        self.end()
+        self._sock.close()
+
+    def _poll_once(self) -> bool:
+        """Run one poll iteration; return False when finished. Raises OSError on disconnect."""
+        poll = select.poll()
+        poll.register(self._woken, 0)
+        taking = _size(self._to_us) < MAX_BUFFERED_BYTES
+        if self._input >= 0 and _size(self._to_server) < MAX_BUFFERED_BYTES:
+            poll.register(self._input, select.POLLIN)
+        if self._to_us:
+            poll.register(self._output, select.POLLOUT)
+        else:
+            poll.register(self._output, 0)
+        wanted = (select.POLLIN if taking else 0) | (select.POLLOUT if self._to_server else 0)
+        if wanted:  # otherwise a hangup during backpressure would cause a busy loop
+            poll.register(self._sock, wanted)
+        there = taking and isinstance(self._sock, ssl.SSLSocket) and self._sock.pending() > 0
+        ready = dict(poll.poll(0 if there else None))
+        if self._woken in ready:
+            return False
+        if self._input in ready:
+            self._read_input()
+        if ready.get(self._output):
+            self._write_output()
+        if self._to_server:
+            self._send()
+        return not (taking and (there or self._sock.fileno() in ready)) or self._receive()
+
+    def _read_input(self) -> None:
+        data = os.read(self._input, CHUNK)
+        if data:
+            self._to_server.append(frame(bytes([STDIN]) + data))
+            return
+        os.close(self._input)
+        self._input = -1
+        self._to_server.append(frame(bytes([CLOSE, STDIN])))
+
+    def _write_output(self) -> None:
+        """Write buffered output. Raises OSError if the reader has closed the pipe."""
+        if not self._to_us:
+            raise BrokenPipeError
+        done = os.write(self._output, self._to_us[0])
+        _sent(self._to_us, done)
+
+    def _send(self) -> None:
+        with contextlib.suppress(*_WOULD_BLOCK):
+            while self._to_server:  # TLS requires retrying a write with the same buffer
+                _sent(self._to_server, self._sock.send(self._to_server[0]))
+
+    def _receive(self) -> bool:
+        try:
+            data = self._sock.recv(CHUNK)
+        except _WOULD_BLOCK:
+            return True
+        for opcode, body in self._frames.take(data):
+            if opcode == _PING:
+                self._to_server.append(frame(body, _PONG))
+            elif opcode == _ENDED:
+                return False
+            elif opcode != _PONG and body:
+                self._take(opcode, body)
+        return bool(data)
+
+    def _take(self, opcode: int, body: bytes) -> None:
+        if opcode != _CONTINUED:
+            self._channel, body = body[0], body[1:]
+        if self._channel == STDOUT and body:
+            self._to_us.append(body)
+        elif self._channel == STDERR:
+            self.said = (self.said + body)[-CHUNK:]
+            if self._complaints is not None:
+                os.write(self._complaints, body)
+        elif self._channel == STATUS:
+            with contextlib.suppress(ValueError):
+                self.status = json.loads(body)
+
+
+def exchange(sock: socket.socket, data: bytes = b"", *, within_s: float) -> bytes:
+    """Send ``data`` to a command and return its stdout.
+
+    Raises ValueError with the last stderr line if the command fails.
+    """
+    stream = ExecStream(sock)
+    late = threading.Timer(within_s, stream.end)
+    late.start()
+    with contextlib.suppress(OSError), open(stream.write_fd, "wb") as file:
+        file.write(data)
+    with open(stream.read_fd, "rb") as file:
+        said = file.read()
+    stream.wait(1)
+    late.cancel()
+    if stream.status is None or stream.status.get("status") != "Success":
+        lines = stream.said.decode(errors="replace").strip().splitlines()[-1:]
+        why = lines or [str((stream.status or {}).get("message", "no response"))]
+        raise ValueError(why[0].removeprefix("seatrial: ")[:300])
+    return said
+
+
+def _size(waiting: deque[bytes]) -> int:
+    return sum(map(len, waiting))
+
+
+def _sent(waiting: deque[bytes], count: int) -> None:
+    """Remove ``count`` sent bytes from the first buffer."""
+    if count == len(waiting[0]):
+        waiting.popleft()
+    else:
+        waiting[0] = waiting[0][count:]

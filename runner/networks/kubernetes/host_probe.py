@@ -1,0 +1,73 @@
+"""Checks whether the API server can reach a host that the runner is disconnected from.
+
+For an exec request, the API server dials the host's kubelet. Since Kubernetes 1.36, a failed dial produces an
+HTTP 500 response. Older servers accept the stream first and report the failure on channel 3 as it ends:
+immediately if there is no route, or after 30 s if the host is silent. That exceeds the reconnect timeout, so
+a separate no-op command probes the host in the background.
+"""
+
+from __future__ import annotations
+
+import os
+import socket
+import time
+from collections.abc import Callable
+
+from runner.networks.base import NetworkError
+from runner.networks.kubernetes.exec_stream import ExecStream
+
+MAX_AGE_S = 60.0
+"""The maximum age of a probe, from its start. An older probe may reflect an earlier outage."""
+_DIAL_ERRORS = ("error dialing backend", "error sending request")
+"""The dial error messages of the API server and of its kubelet client."""
+
+
+def dial_failure(said: str) -> str:
+    """Extract the cause from a kubelet dial error; return an empty string for other errors."""
+    return said.rpartition(": ")[2] if any(sign in said for sign in _DIAL_ERRORS) else ""
+
+
+class HostProbes:
+    """Runs at most one probe per reconnecting host. ``execute`` starts the no-op command."""
+
+    def __init__(self, execute: Callable[[str], socket.socket]) -> None:
+        self._execute = execute
+        self._reached: set[str] = set()
+        """Hosts with an earlier connection attempt; the first attempt needs no probe."""
+        self._looks: dict[str, tuple[ExecStream, float]] = {}
+
+    def unreachable_reason(self, host: str) -> str:
+        """Return why the host is unreachable, once per failed probe, or else an empty string."""
+        if host not in self._reached:
+            self._reached.add(host)
+            return ""
+        look, began = self._looks.get(host, (None, 0.0))
+        why = ""
+        if look is not None:
+            counts = time.monotonic() - began < MAX_AGE_S
+            if counts and not look.wait(0):
+                return ""
+            if counts:
+                why = dial_failure(str((look.status or {}).get("message", "")))
+            self._end(host)
+        return why or self._begin(host)
+
+    def end(self) -> None:
+        """Cancel all probes."""
+        for host in list(self._looks):
+            self._end(host)
+
+    def _begin(self, host: str) -> str:
+        """Start a probe. If the request itself fails to dial, return why, to avoid a second wait."""
+        try:
+            stream = ExecStream(self._execute(host))
+        except NetworkError as error:
+            return dial_failure(str(error))
+        os.close(stream.write_fd)
+        self._looks[host] = stream, time.monotonic()
+        return ""
+
+    def _end(self, host: str) -> None:
+        look, _ = self._looks.pop(host)
+        look.end()
+        os.close(look.read_fd)

@@ -1,0 +1,156 @@
+"""Cluster selection and authentication from the kubeconfig, following ``kubectl``'s rules.
+
+The files in ``KUBECONFIG`` are merged, skipping empty entries and missing files; the default is
+``~/.kube/config``. A pod's service account is used only if these define no context. Unlike with ``kubectl``,
+changing a cluster requires an explicit context: ``current-context`` is never assumed.
+"""
+
+from __future__ import annotations
+
+import logging
+import os
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Any
+
+from runner import input_files
+from runner.limits import MAX_INVENTORY_BYTES
+from runner.networks.base import NetworkError
+from runner.networks.kubernetes.formatting import join_names, strip_errno
+
+SERVICE_ACCOUNT_ONLY = {"KUBECONFIG": os.devnull}
+"""An environment that forces the pod's service account, ignoring any kubeconfig in the image."""
+
+
+def current_context() -> str:
+    """Return ``kubectl``'s current context, or an empty string for a pod's service account.
+
+    Use this only for read-only checks. Raises NetworkError.
+    """
+    names, current = _contexts()
+    return "" if not names and _in_pod() else current
+
+
+def configuration(context: str) -> Any:
+    """Return the client configuration, with endpoint and credentials, for a context.
+
+    Raises NetworkError, which lists the available contexts if this one is unknown.
+    """
+    try:
+        from kubernetes import config
+        from kubernetes.client import Configuration
+    except ImportError:
+        text = "driver 'kubernetes' requires the Python client: pip install kubernetes"
+        raise NetworkError(text) from None
+    made = Configuration()
+    names, _ = _contexts()
+    if not context and not names and _in_pod():
+        try:
+            config.load_incluster_config(client_configuration=made)
+        except config.ConfigException as error:
+            raise NetworkError(f"this pod cannot log in as its service account: {error}") from None
+        return made
+    if not names:
+        text = (
+            f"no cluster is configured: {_kubeconfig()} defines no context; set "
+            "KUBECONFIG to use another file"
+        )
+        raise NetworkError(text)
+    if context not in names:
+        there = f"the kubeconfig defines {join_names(names)}"
+        if context:
+            raise NetworkError(f"unknown context '{context}': {there}")
+        hint = f"write 'context: {names[0]}' in the network"
+        raise NetworkError(f"the network needs 'context' to select the target cluster: {there} ({hint})")
+    _reject_impersonation(context)
+    said = _ErrorCollector()
+    logging.getLogger().addHandler(said)
+    try:
+        files = os.pathsep.join(_files())
+        config.load_kube_config(files, context, client_configuration=made, persist_config=False)
+    except (config.ConfigException, OSError, ValueError) as error:
+        raise NetworkError(f"cannot load context '{context}' from the kubeconfig: {error}") from None
+    finally:
+        logging.getLogger().removeHandler(said)
+    if said.errors:
+        raise NetworkError(f"context '{context}': authentication failed: {strip_errno(said.errors[0])}")
+    return made
+
+
+def _in_pod() -> bool:
+    return "KUBERNETES_SERVICE_HOST" in os.environ
+
+
+def _kubeconfig() -> str:
+    return os.environ.get("KUBECONFIG") or "~/.kube/config"
+
+
+def _files() -> dict[str, Mapping[str, Any]]:
+    """Return the parsed contents of each non-empty kubeconfig file. Raises NetworkError."""
+    import yaml
+
+    from runner import yaml_size
+
+    out: dict[str, Mapping[str, Any]] = {}
+    for file in filter(None, _kubeconfig().split(os.pathsep)):
+        try:
+            text = input_files.decode(input_files.read_bytes(Path(file).expanduser(), MAX_INVENTORY_BYTES))
+            yaml_size.check(text)
+            said = yaml.safe_load(text)
+        except FileNotFoundError:
+            continue
+        except OSError as error:
+            raise NetworkError(f"the kubeconfig {file} cannot be read: {error.strerror}") from None
+        except yaml_size.TooLarge as error:
+            raise NetworkError(f"the kubeconfig {file} cannot be read: {error}") from None
+        except (yaml.YAMLError, ValueError):
+            said = file
+        if said is not None and not isinstance(said, dict):
+            raise NetworkError(f"{file} is not a valid kubeconfig: fix the file or set KUBECONFIG")
+        if said:
+            out[file] = said
+    return out
+
+
+def _entries_by_name(kind: str) -> dict[str, Any]:
+    """Return all 'contexts' or 'users' by name; the first file to define a name wins."""
+    out: dict[str, Any] = {}
+    for file, said in _files().items():
+        try:
+            for one in said.get(kind) or ():
+                out.setdefault(str(one["name"]), dict(one.get(kind.removesuffix("s")) or {}))
+        except (AttributeError, KeyError, TypeError, ValueError):
+            raise NetworkError(f"{file} is not a valid kubeconfig: fix the file or set KUBECONFIG") from None
+    return out
+
+
+def _contexts() -> tuple[list[str], str]:
+    """Return all context names, and the current context or an empty string."""
+    current = (str(said.get("current-context") or "") for said in _files().values())
+    return sorted(_entries_by_name("contexts")), next(filter(None, current), "")
+
+
+def _reject_impersonation(context: str) -> None:
+    """Reject a context that uses impersonation (``as``, ``as-groups``, …).
+
+    The Python client ignores these keys, so the run would have the permissions of the authenticated user,
+    often an administrator.
+    """
+    user = _entries_by_name("users").get(str(_entries_by_name("contexts")[context].get("user")), {})
+    if whom := [f"{key}: {value}" for key, value in user.items() if key == "as" or key.startswith("as-")]:
+        raise NetworkError(
+            f"context '{context}' uses impersonation ({', '.join(whom)}), which is not supported: use a "
+            "context whose own user has the required permissions"
+        )
+
+
+class _ErrorCollector(logging.Handler):
+    """Captures errors that the client only logs, such as a missing or failing credential plugin."""
+
+    def __init__(self) -> None:
+        super().__init__(logging.ERROR)
+        self.errors: list[str] = []
+
+    def emit(self, record: logging.LogRecord) -> None:
+        """Store the record's message."""
+        self.errors.append(record.getMessage())

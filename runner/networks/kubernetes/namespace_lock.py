@@ -1,0 +1,176 @@
+"""Limits a namespace to one run at a time, using a Kubernetes Lease as the lock.
+
+The lock lasts until it is released or expires. Timestamps use the API server's clock, so the runners' clocks
+need not agree.
+"""
+
+from __future__ import annotations
+
+import threading
+import time
+from datetime import datetime, timedelta
+
+from runner.networks.base import Held, NetworkError
+from runner.networks.kubernetes.api_client import LEASES, ApiError, Cluster, Json
+
+NAME = "seatrial"
+_FORM = "%Y-%m-%dT%H:%M:%S.%fZ"
+RENEWALS = 3
+"""The number of renewals per lease duration."""
+LATE_S = 5.0
+"""The tolerance for a late renewal from a busy machine."""
+POLL_S = 0.5
+
+
+class NamespaceLock:
+    """A namespace lock, acquired on construction and renewed by a thread until ``release``.
+
+    Raises Held if another run has the lock.
+    """
+
+    def __init__(self, cluster: Cluster, namespace: str, *, run: str, owner: str, lease_s: float) -> None:
+        self._cluster, self._namespace = cluster, namespace
+        self._holder = f"run {run} of {owner}"
+        self._lease_s = max(1, round(lease_s))
+        self._ours = _clock(cluster)
+        self._object: Json | None = self._acquire()
+        self._done = threading.Event()
+        self._thread = threading.Thread(target=self._renew, name="hold", daemon=True)
+        self._thread.start()
+
+    def release(self) -> None:
+        """Delete the Lease unless another run has acquired it. Raises NetworkError."""
+        self._done.set()
+        self._thread.join()
+        while self._object is not None:
+            version = self._object["metadata"]["resourceVersion"]
+            try:
+                self._cluster.delete(
+                    LEASES, NAME, self._namespace, preconditions={"resourceVersion": version}
+                )
+                return
+            except ApiError as error:
+                if error.status != 409:
+                    raise
+            self._object = self._lease_if_owned()
+
+    def _now(self) -> datetime:
+        return self._ours + timedelta(seconds=time.monotonic())
+
+    def _acquire(self) -> Json:
+        while True:
+            now = self._now().strftime(_FORM)
+            spec = {
+                "holderIdentity": self._holder,
+                "leaseDurationSeconds": self._lease_s,
+                "acquireTime": now,
+                "renewTime": now,
+            }
+            made = {"metadata": {"name": NAME}, "spec": spec}
+            try:
+                return self._cluster.create(LEASES, made, self._namespace)
+            except ApiError as error:
+                if error.status != 409:
+                    raise
+            try:
+                there = self._cluster.get(LEASES, NAME, self._namespace)
+                _raise_if_unexpired(there.get("spec") or {}, self._namespace, self._now())
+                return self._cluster.update(LEASES, {**there, "spec": spec}, self._namespace)
+            except ApiError as error:
+                if error.status not in (404, 409):  # 404, 409: concurrently released or acquired
+                    raise
+
+    def _lease_if_owned(self) -> Json | None:
+        """Fetch the Lease; return None if it is gone or has another holder. Raises NetworkError.
+
+        A renewal whose response was lost leaves this run as the holder of an unknown resource version.
+        """
+        try:
+            there = self._cluster.get(LEASES, NAME, self._namespace)
+        except ApiError as error:
+            if error.status != 404:
+                raise
+            return None
+        return there if (there.get("spec") or {}).get("holderIdentity") == self._holder else None
+
+    def _renew(self) -> None:
+        while self._object is not None and not self._done.wait(self._lease_s / RENEWALS):
+            try:
+                self._object = self._renewed(self._object)
+            except NetworkError:
+                continue  # the next renewal may still succeed in time
+
+    def _renewed(self, held: Json) -> Json | None:
+        """Renew and return the Lease. Raises NetworkError.
+
+        Return None if the lock was lost. When the Lease expired, the agents' leases expired too.
+        """
+        there: Json | None = held
+        while there is not None:
+            spec = {**there["spec"], "renewTime": self._now().strftime(_FORM)}
+            try:
+                return self._cluster.update(LEASES, {**there, "spec": spec}, self._namespace)
+            except ApiError as error:
+                if error.status not in (404, 409):
+                    raise
+            there = self._lease_if_owned()
+        return None
+
+
+def raise_if_locked(cluster: Cluster, namespace: str) -> None:
+    """Raise Held if the namespace has an unexpired Lease, even from a dead run.
+
+    The check is skipped if the user cannot read the Lease.
+    """
+    try:
+        there = cluster.get(LEASES, NAME, namespace)
+    except ApiError:
+        return
+    _raise_if_unexpired(
+        there.get("spec") or {}, namespace, _clock(cluster) + timedelta(seconds=time.monotonic())
+    )
+
+
+def holder_is_alive(cluster: Cluster, namespace: str, spec: Json) -> bool:
+    """Return whether the Lease's holder is alive, polling until its next renewal is overdue.
+
+    Raises NetworkError.
+    """
+    until = time.monotonic() + float(spec.get("leaseDurationSeconds") or 0) / RENEWALS + LATE_S
+    if spec.get("renewTime"):
+        until -= (_clock(cluster) + timedelta(seconds=time.monotonic()) - _time(spec)).total_seconds()
+    while time.monotonic() < until:
+        time.sleep(POLL_S)
+        try:
+            there = cluster.get(LEASES, NAME, namespace).get("spec") or {}
+        except ApiError as error:
+            if error.status != 404:
+                raise
+            return True  # the holder has just released it
+        if there.get("renewTime") != spec.get("renewTime"):
+            return True
+    return False
+
+
+def _clock(cluster: Cluster) -> datetime:
+    """Return the API server's time at which the runner's monotonic clock was zero."""
+    return cluster.about()[1] - timedelta(seconds=time.monotonic())
+
+
+def _time(spec: Json) -> datetime:
+    """Return the time of the Lease's last renewal."""
+    return datetime.strptime(spec["renewTime"] + "+0000", _FORM + "%z")
+
+
+def _raise_if_unexpired(spec: Json, namespace: str, now: datetime) -> None:
+    if not {"renewTime", "leaseDurationSeconds", "holderIdentity"} <= spec.keys():
+        return  # the Lease exists but has no holder
+    left_s = (_time(spec) - now).total_seconds() + spec["leaseDurationSeconds"]
+    if left_s > 0:
+        since = spec.get("acquireTime") or spec["renewTime"]
+        run, _, owner = spec["holderIdentity"].partition(" of ")
+        raise Held(
+            f"namespace '{namespace}' is locked by {run}; if that run is dead, run 'seatrial heal "
+            f"--network FILE' or wait {left_s:.0f} s (started by {owner or 'an unknown user'} at "
+            f"{since[:19]}Z)"
+        )

@@ -1,0 +1,108 @@
+"""Detects replaced pods during a run with a single watch on their namespace.
+
+If the watch fails, all pods are listed again so that no change is missed.
+"""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Callable
+
+from runner.networks.base import NetworkError
+from runner.networks.kubernetes.api_client import PODS, Cluster
+from runner.networks.kubernetes.discovery import DiscoveredPods
+from runner.networks.kubernetes.pods import Pod, node_for, read
+
+WATCH_S = 30.0
+"""The duration of one watch request, and thus how long the thread can outlive ``end``."""
+PAUSE_S = 0.5
+
+
+class PodWatcher:
+    """A background thread that calls ``changed(node, pod)`` when a pod or its containers change.
+
+    ``pod`` is None if the pod was deleted and has no replacement yet.
+    """
+
+    def __init__(
+        self,
+        cluster: Cluster,
+        namespace: str,
+        found: DiscoveredPods,
+        changed: Callable[[str, Pod | None], None],
+    ) -> None:
+        self._cluster, self._namespace, self._changed = cluster, namespace, changed
+        self._nodes = dict(found.pods)
+        self._node_of = {pod.uid: name for name, pod in found.pods.items()}
+        self._lost: list[str] = []
+        """Nodes whose pods are deleted or terminating, in order of loss."""
+        self._spare: dict[str, Pod] = {}
+        """Pods not yet assigned to a node: a rollout starts a new pod before it stops an old one."""
+        self._version = found.version
+        self._done = threading.Event()
+        threading.Thread(target=self._run, name="follow", daemon=True).start()
+
+    def pod_of(self, node: str) -> Pod:
+        """Return the node's last known pod."""
+        return self._nodes[node]
+
+    def end(self) -> None:
+        """Stop reporting changes."""
+        self._done.set()
+
+    def _run(self) -> None:
+        while not self._done.is_set():
+            try:
+                for change in self._cluster.watch(PODS, self._namespace, "", self._version, WATCH_S):
+                    self._version = change["object"]["metadata"]["resourceVersion"]
+                    if self._done.is_set():
+                        return
+                    if change["type"] != "BOOKMARK":
+                        self._take(read(change["object"]), gone=change["type"] == "DELETED")
+            except NetworkError:
+                self._done.wait(PAUSE_S)
+                self._relist()
+
+    def _relist(self) -> None:
+        try:
+            items, self._version = self._cluster.list(PODS, self._namespace)
+        except NetworkError:
+            return  # the watch will also fail, which triggers another attempt
+        there = {pod.uid: pod for pod in map(read, items)}
+        self._spare.clear()
+        for pod in [p for p in self._nodes.values() if p.uid not in there]:
+            self._take(pod, gone=True)
+        for pod in there.values():
+            self._take(pod, gone=False)
+
+    def _take(self, pod: Pod, *, gone: bool) -> None:
+        name = self._node_of.get(pod.uid)
+        if name is None:
+            self._new(pod, gone=gone)
+            return
+        before, self._nodes[name] = self._nodes[name], pod
+        if (gone or pod.leaving) and name not in self._lost:
+            self._lost.append(name)
+            for spare in list(self._spare.values()):
+                self._new(spare, gone=False)
+        if self._node_of.get(pod.uid) != name:
+            return  # already replaced by another pod
+        if gone:
+            self._changed(name, None)
+        elif pod.containers != before.containers:
+            self._changed(name, pod)
+
+    def _new(self, pod: Pod, *, gone: bool) -> None:
+        """Assign an unassigned pod to a node once it is scheduled, or keep it as a spare."""
+        self._spare.pop(pod.uid, None)
+        if gone or pod.leaving or not pod.host:
+            return
+        name = node_for(pod, self._nodes, self._lost)
+        if name is None:
+            self._spare[pod.uid] = pod
+            return
+        del self._node_of[self._nodes[name].uid]
+        self._nodes[name], self._node_of[pod.uid] = pod, name
+        if name in self._lost:
+            self._lost.remove(name)
+        self._changed(name, pod)

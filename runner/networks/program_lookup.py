@@ -1,0 +1,64 @@
+"""Locates node executables on this machine and reports missing ones.
+
+The search covers PATH, then the cache of programs built for scenarios. The module has no third-party imports
+at run time, so build scripts can use it before dependencies are installed.
+"""
+
+from __future__ import annotations
+
+import os
+import shutil
+from collections.abc import Iterator
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from runner.networks.description import Network
+
+
+def cache_directory() -> Path:
+    """Return the cache of programs built for scenarios; ``SEATRIAL_PROGRAMS`` overrides it."""
+    own = os.environ.get("SEATRIAL_PROGRAMS")
+    cache = os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache"
+    return Path(own) if own else Path(cache) / "seatrial" / "programs"
+
+
+def path() -> str:
+    """Return the PATH of nodes and set-up commands.
+
+    Debian installs servers such as nats-server in /usr/sbin, which an ordinary user's PATH omits.
+    """
+    return os.pathsep.join([os.environ.get("PATH", os.defpath), str(cache_directory()), "/usr/sbin"])
+
+
+def missing(network: Network, folder: Path) -> list[str]:
+    """Return one message per program that is known to be required but is not installed.
+
+    Relative paths are resolved against ``folder``.
+    """
+    out, needs = [], network.place.get("needs", {})
+    for program, how in needs.items():
+        found = (folder / program).exists() if "/" in program else shutil.which(program, path=path())
+        if not found:
+            out.append(f"'{program}' is not installed; to install it: {how}")
+    for program, who in _initial_programs(network):
+        if program not in needs and shutil.which(program, path=path()) is None:
+            out.append(f"'{program}' was not found in PATH, but {who}")
+    return out
+
+
+def _initial_programs(network: Network) -> Iterator[tuple[str, str]]:
+    """Yield (name, purpose) for programs that run before any command could install them.
+
+    Only bare names are included, because a path may refer to the output of a set-up step.
+    """
+    commands = [s.run[0] for s in network.setup if s.run]
+    if commands:
+        starts = [(commands[0], "the first set-up step runs it")]
+    else:
+        starts = [
+            (g.run[0], f"{g.members[0]} runs it") for g in network.groups if g.run and "PATH" not in g.env
+        ]
+    for program, who in dict(starts).items():
+        if "/" not in program and "$" not in program:
+            yield program, who

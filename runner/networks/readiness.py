@@ -1,0 +1,116 @@
+"""Readiness checks for nodes: a listening port, an HTTP response or a log line."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Mapping
+from typing import Any
+from urllib.parse import urlsplit
+
+from faults.fields import Duration
+from runner.networks.base import Driver, Meanwhile, NetworkError, nothing
+from runner.networks.description import Group, Ready
+
+POLL_S = 0.05
+ABSENT_S = 1.0
+READ_WITHIN_S = 60.0
+"""The timeout for log searches; the logs of existing nodes can be large."""
+DEVNET_READY = Ready(port=7001, within=Duration(30))
+
+
+def wait_ready(driver: Driver, group: Group, meanwhile: Meanwhile = nothing) -> None:
+    """Wait until every member is ready. Raises NetworkError with the unready nodes and the cause."""
+    ready = group.ready or (DEVNET_READY if group.use == "devnet" else None)
+    if ready is None:
+        return
+    deadline = time.monotonic() + ready.within.seconds()
+    waiting, read = list(group.members), dict[str, int]()
+    absent_since: dict[str, float] = {}
+    while waiting:
+        meanwhile()
+        waiting = unready(driver, ready, waiting, read)
+        if waiting and time.monotonic() > deadline:
+            raise NetworkError(
+                f"{', '.join(waiting[:5])}{' …' if len(waiting) > 5 else ''} not ready within "
+                f"{ready.within}: "
+                f"{describe_failure(ready)}{_log_hint(driver, waiting[0])}"
+            )
+        if waiting:
+            _raise_if_exited(driver, waiting, absent_since)
+            time.sleep(POLL_S)
+
+
+def unready(driver: Driver, ready: Ready, names: list[str], read: dict[str, int]) -> list[str]:
+    """Return the nodes in ``names`` that are not ready. Raises LinkError.
+
+    ``read`` holds a byte offset into each node's log and is updated in place. Earlier content belongs to
+    previous starts or has already been searched.
+    """
+    if ready.port is not None:
+        listening = driver.link.request("sockets", eye=True, nodes=names)["listening"]
+        return [n for n in names if ready.port not in listening.get(n, ())]
+    if ready.log is not None:
+        logs = _logs(driver, names, ready.log, read)
+        read |= {name: log["read"] for name, log in logs.items()}
+        return [n for n in names if n not in logs or not logs[n]["found"]]
+    url = urlsplit(ready.http or "")
+    addresses = {n.name: n.address for n in driver.nodes}
+    gets = [
+        {
+            "key": n,
+            "node": n,
+            "port": url.port or 80,
+            "path": (url.path or "/") + (f"?{url.query}" if url.query else ""),
+            "host": addresses[n] if "$" in (url.hostname or "") else (url.hostname or "127.0.0.1"),
+        }
+        for n in names
+    ]
+    answers = driver.link.request("fetch", eye=True, gets=gets, timeout=1.0)
+    return [n for n in names if not 200 <= answers[n]["status"] < 400]
+
+
+def _logs(driver: Driver, names: list[str], text: str, read: Mapping[str, int]) -> Mapping[str, Any]:
+    """Have the agents search the nodes' logs (the ``logged`` request). Raises LinkError."""
+    files = {name: str(log) for name in names if (log := driver.log_of(name)) is not None}
+    if not files:
+        return {}
+    start = {name: read[name] for name in files if name in read}
+    fields: dict[str, Any] = {"files": files, "text": text, "from": start}
+    answer = driver.link.request("logged", eye=True, within_s=READ_WITHIN_S, **fields)
+    logs: Mapping[str, Any] = answer["nodes"]
+    return logs
+
+
+def describe_success(ready: Ready) -> str:
+    """Describe a readiness check that passed."""
+    if ready.port is not None:
+        return f"port {ready.port} is listening"
+    return f"'{ready.log}' is in its log" if ready.log is not None else f"{ready.http} responds"
+
+
+def describe_failure(ready: Ready) -> str:
+    """Describe a readiness check that failed."""
+    if ready.port is not None:
+        return f"nothing listens on port {ready.port}"
+    return (
+        f"'{ready.log}' is not in the log"
+        if ready.log is not None
+        else f"{ready.http} does not respond with status 200-399"
+    )
+
+
+def _raise_if_exited(driver: Driver, names: list[str], absent_since: dict[str, float]) -> None:
+    """Raise NetworkError if a node has had no process for longer than a start takes to appear."""
+    members = driver.link.request("members", nodes=names)
+    for name in names:
+        if members.get(name):
+            absent_since.pop(name, None)
+        elif time.monotonic() - absent_since.setdefault(name, time.monotonic()) > ABSENT_S:
+            last = _logs(driver, [name], "", {}).get(name, {}).get("last")
+            said = f": {last}" if last else ""
+            raise NetworkError(f"{name} ended before it was ready{said}{_log_hint(driver, name)}")
+
+
+def _log_hint(driver: Driver, name: str) -> str:
+    log = driver.log_of(name)
+    return "" if log is None else f"; see {log}"

@@ -1,0 +1,200 @@
+"""Set-up steps of a local network: commands and copies before startup or once nodes are ready.
+
+This module runs the steps in order and stores their output. The driver decides when to run them.
+"""
+
+from __future__ import annotations
+
+import shutil
+import time
+from collections.abc import Callable, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor, wait
+from pathlib import Path
+
+from faults.agent.data_folder import copy
+from faults.fields import Targets, has_selector
+from runner.networks import command_variables
+from runner.networks.agents.fleet import Fleet
+from runner.networks.agents.link import LinkError
+from runner.networks.base import Meanwhile, NetworkError, Report, nothing
+from runner.networks.description import Network, Setup
+from runner.redaction import redact
+
+COMMAND_TIMEOUT_S = 120.0
+"""The default command timeout."""
+RETRY_INTERVAL_S = 0.25
+"""The retry interval for a failed command whose step has ``within``."""
+PAUSE_S = 0.05
+TAIL_BYTES = 1 << 16
+SNAPSHOT_DIRECTORY = ".set-up"
+"""The subdirectory of the run directory that holds snapshots of the initial data directories."""
+
+Values = Mapping[str, Mapping[str, str]]
+
+
+class SetupRunner:
+    """The set-up steps of one network.
+
+    ``values`` returns every node's current command variables. ``choose`` resolves target fields to node
+    names.
+    """
+
+    def __init__(
+        self,
+        network: Network,
+        *,
+        base: Path,
+        run: Path,
+        link: Fleet,
+        env: Mapping[str, str],
+        values: Callable[[], Values],
+        choose: Callable[[Targets], Sequence[str]],
+    ) -> None:
+        self._network, self._base, self._run, self._link, self._env = network, base, run, link, env
+        self._values, self._choose = values, choose
+        self._waits = {name for g in network.groups if g.waits for name in g.members}
+        self._saved: dict[str, dict[str, str]] = {name: {} for g in network.groups for name in g.members}
+        self._shared: dict[str, str] = {}
+        self.kept: dict[str, str] = {}
+        """Node → the snapshot of its data directory before the first start, restored after a wipe."""
+
+    def saved(self, node: str) -> dict[str, str]:
+        """Return the variables stored by ``save`` that a node's commands can use."""
+        return {**self._shared, **self._saved[node]}
+
+    def before_start(self, meanwhile: Meanwhile) -> None:
+        """Run the steps that precede the first start. Raises NetworkError, LinkError, UnknownName."""
+        for step in self._network.setup:
+            if step.after is None:
+                self._run_step(step, self._targets(step), meanwhile)
+
+    def snapshot_data(self, report: Report, meanwhile: Meanwhile) -> None:
+        """Snapshot the data directories, because rerunning set-up could generate different keys."""
+        data, aside = self._run / "data", self._run / SNAPSHOT_DIRECTORY
+        made = [name for name in self._saved if any((data / name).iterdir())]
+        with ThreadPoolExecutor(1, thread_name_prefix="set-up") as pool:
+            for name in made:
+                copying = pool.submit(copy, str(data / name), str(aside / name))
+                while not copying.done():
+                    meanwhile()
+                    wait([copying], PAUSE_S)
+                if error := copying.exception():
+                    report(
+                        f"cannot snapshot the data directory of {name}, so a wipe would lose the files "
+                        f"that set-up created: {error}"
+                    )
+                else:
+                    self.kept[name] = str(aside / name)
+
+    def after_start(self, report: Report, meanwhile: Meanwhile) -> None:
+        """Run the ``after: start`` steps, skipping nodes whose start is deferred.
+
+        Raises NetworkError, LinkError, UnknownName.
+        """
+        steps = [s for s in self._network.setup if s.after is not None]
+        if steps:
+            report(f"setting up: {len(steps)} step{'s' if len(steps) > 1 else ''} after the start")
+        for step in steps:
+            self._run_step(step, [n for n in self._targets(step) if n not in self._waits], meanwhile)
+
+    def rerun_for(self, name: str) -> None:
+        """Run the per-node ``after: start`` steps that target this node."""
+        for step in self._network.setup:
+            if step.after is not None and has_selector(step) and name in self._choose(step):
+                self._run_step(step, [name], nothing)
+
+    def _targets(self, step: Setup) -> Sequence[str | None]:
+        """Return a step's target nodes, or ``[None]`` for an untargeted step, which runs once."""
+        return self._choose(step) if has_selector(step) else [None]
+
+    def _run_step(self, step: Setup, whom: Sequence[str | None], meanwhile: Meanwhile) -> None:
+        for name in whom:
+            everyone = self._values()
+            values = everyone[name] if name else {"run": str(self._run), **self._shared}
+            if step.copy_ is not None:
+                source, target = (
+                    command_variables.substitute(t or "", values, everyone) for t in (step.copy_, step.to)
+                )
+                _copy(self._base / source, Path(target))
+                continue
+            said = self._command(
+                step, name, command_variables.substitute_all(step.run or (), values, everyone), meanwhile
+            )
+            if step.save:
+                (self._saved[name] if name else self._shared)[step.save] = said
+
+    def _command(self, step: Setup, name: str | None, words: Sequence[str], meanwhile: Meanwhile) -> str:
+        """Run a command, retrying until the step's ``within``, and return its standard output.
+
+        Raises NetworkError with the command's last line of output, or LinkError.
+        """
+        limit_s = COMMAND_TIMEOUT_S if step.within is None else step.within.seconds(self._network.units)
+        log, until = self._run / "logs" / "setup.log", time.monotonic() + limit_s
+        env = self._env if name is None else {**self._env, "HOME": str(self._run / "data" / name)}
+        command = f"set-up command '{' '.join(words)}'" + (f" of {name}" if name else "")
+        failure = ""
+        while True:
+            left_s = max(PAUSE_S, until - time.monotonic())
+            offset = log.stat().st_size if log.exists() else 0
+            try:
+                reply = self._link.request(
+                    "command",
+                    argv=words,
+                    env=env,
+                    cwd=str(self._base.resolve()),
+                    node=name,
+                    log=str(log),
+                    timeout=left_s,
+                    within_s=left_s + 10,
+                    meanwhile=meanwhile,
+                )
+            except LinkError as error:
+                if error.kind != "failed" or time.monotonic() < until - PAUSE_S:
+                    raise
+                # The deadline cut this attempt short, so an earlier attempt's error is more useful.
+                timeout = f"timed out after {limit_s:g}s{_last_line(log, offset)}"
+                raise NetworkError(f"{command} {failure or timeout}") from None
+            if not reply["code"]:
+                return str(reply["out"]).strip()
+            failure = _failure(step, reply["code"], _last_line(log, offset))
+            if step.within is None or time.monotonic() + RETRY_INTERVAL_S > until:
+                raise NetworkError(f"{command} {failure}")
+            _wait(RETRY_INTERVAL_S, meanwhile)
+
+
+def _last_line(log: Path, offset: int) -> str:
+    """Return ``": LINE"`` for the last line written after the byte offset, or an empty string."""
+    try:
+        with log.open("rb") as file:
+            file.seek(max(offset, log.stat().st_size - TAIL_BYTES))
+            lines = file.read().decode(errors="replace").strip().splitlines()
+    except OSError:
+        return ""
+    return f": {redact(lines[-1])[:300]}" if lines else ""
+
+
+def _failure(step: Setup, code: int, last_line: str) -> str:
+    """Describe an attempt that exited with a non-zero code."""
+    tried = "" if step.within is None else f", retried for {step.within}"
+    text = f"failed with code {code}{tried}{last_line}"
+    if step.after is not None and step.within is None:
+        text += " (to retry a temporary failure, add 'within: 30s' to the step)"
+    return text
+
+
+def _wait(seconds: float, meanwhile: Meanwhile = nothing) -> None:
+    until = time.monotonic() + seconds
+    while time.monotonic() < until:
+        meanwhile()
+        time.sleep(PAUSE_S)
+
+
+def _copy(source: Path, target: Path) -> None:
+    try:
+        if source.is_dir():
+            shutil.copytree(source, target, dirs_exist_ok=True)
+        else:
+            target.parent.mkdir(parents=True, exist_ok=True)
+            shutil.copy(source, target)
+    except OSError as error:
+        raise NetworkError(f"cannot copy {source} to {target}: {error.strerror}") from None

@@ -1,0 +1,130 @@
+"""HTTP observers: JSON over GET or POST, and JSON-RPC."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from typing import Any
+
+from runner.observers import facts as mapped
+from runner.observers.observer import InvalidResponse, Observer, Reading
+
+_SHOWN = 60
+"""The number of response characters quoted in an error message."""
+
+
+def parse_json(body: str) -> Any:
+    """Parse a response body as JSON. Raises Senseless with a description of any other content."""
+    text = body.removeprefix("\ufeff").strip(" \t\r\n")
+    if not text:
+        raise InvalidResponse("its response is empty")
+    try:
+        return json.loads(text)
+    except RecursionError:
+        raise InvalidResponse("its response is nested too deeply") from None
+    except ValueError as error:
+        raise InvalidResponse(_describe_non_json(text, error)) from None
+
+
+def _describe_non_json(text: str, error: ValueError) -> str:
+    start = "".join(c if c.isprintable() else " " for c in text[:_SHOWN])
+    if text.startswith("\x1f"):
+        return "its response is compressed, although compression was not requested"
+    if text[0] == "<":
+        return f"its response is a web page, not JSON: {start}"
+    if text.startswith(("# HELP", "# TYPE")):
+        return "its response is Prometheus text, not JSON: use 'prometheus' instead of 'http'"
+    if not isinstance(error, json.JSONDecodeError):  # Python's limit on integer digits
+        return "its response contains a number with too many digits"
+    return f"its response is not JSON: {start}"
+
+
+def http(
+    path: str,
+    port: int,
+    facts: Mapping[str, Any],
+    request: Mapping[str, Any] | None = None,
+) -> Observer:
+    """Create an observer that fetches JSON by GET, or by POST if ``request`` has a ``post`` body."""
+
+    def read(body: str, asked: int | None = None) -> Reading:
+        answer = parse_json(body)
+        if isinstance(answer, dict) and "jsonrpc" in answer and answer.get("error") is not None:
+            return _error_reading(answer["error"], path)  # some servers accept JSON-RPC over GET
+        return read_document(answer, path, facts, asked)
+
+    points = mapped.points_of(facts)
+    return Observer(path, port, path, read, tuple(facts), points=points, request=request or {}, read_at=read)
+
+
+def rpc(
+    method: str,
+    params: Sequence[Any] | Mapping[str, Any],
+    port: int,
+    facts: Mapping[str, Any],
+    *,
+    path: str = "/",
+) -> Observer:
+    """Create an observer that calls a JSON-RPC 2.0 method. JSON paths are relative to ``result``.
+
+    A response with an ``error`` yields no facts, regardless of its HTTP status.
+    """
+
+    def read(body: str, asked: int | None = None) -> Reading:
+        return _result(parse_json(body), method, facts, asked)
+
+    call = {"jsonrpc": "2.0", "id": 1, "method": method, "params": params}
+    return Observer(
+        method,
+        port,
+        path,
+        read,
+        tuple(facts),
+        points=mapped.points_of(facts),
+        request={"post": call},
+        tells_errors=True,
+        read_at=read,
+    )
+
+
+def _result(answer: Any, method: str, facts: Mapping[str, Any], asked: int | None) -> Reading:
+    if not isinstance(answer, dict) or not answer.keys() & {"result", "error"}:
+        raise InvalidResponse("its response is not JSON-RPC: it has neither 'result' nor 'error'")
+    if answer.get("error") is None:
+        return read_document(answer.get("result"), method, facts, asked)
+    return _error_reading(answer["error"], method)
+
+
+def _error_reading(error: Any, method: str) -> Reading:
+    told = error if isinstance(error, dict) else {"message": error}
+    code = f" {told['code']}" if isinstance(told.get("code"), int) else ""
+    message = str(told.get("message", ""))[:200]
+    return Reading({}, why=f"{method} returned error{code}: {message}", error=message or "error")
+
+
+def read_document(answer: Any, source: str, facts: Mapping[str, Any], asked: int | None) -> Reading:
+    """Read the facts of a response that may carry an error despite its successful status.
+
+    Beside an error, a missing field means nothing, even to a default or a comparison with ``null``. So only
+    facts that refer to a field of the response are read.
+    """
+    error = _error(answer)
+    if not error:
+        return mapped.read(answer, facts, asked)
+    fields = [name for name, value in answer.items() if value is not None]
+    backed = {name: written for name, written in facts.items() if mapped.inputs_of(written, fields)}
+    reading, refusal = mapped.read(answer, backed, asked), _error_reading(error, source)
+    if len(backed) == len(facts) and not reading.why:
+        return reading
+    return replace(reading, why=refusal.why, error=refusal.error)
+
+
+def _error(answer: Any) -> Any:
+    """Return the error of a REST, GraphQL or gRPC gateway response, or a false value."""
+    if not isinstance(answer, dict):
+        return None
+    if answer.keys() - {"details", "stacktraces"} == {"code", "message"} and answer["code"] not in (0, 200):
+        return answer
+    error = answer.get("error") or answer.get("errors")
+    return error[0] if error and isinstance(error, list) else error

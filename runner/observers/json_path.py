@@ -1,0 +1,98 @@
+"""JSON paths into a response: dotted (``result.peers.0.id``) or JMESPath expressions.
+
+A path without JMESPath syntax characters is dotted: each part is a key or an index, and keys may contain
+dots. ``.`` is the whole response, and ``$height`` is the queried height.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping, Sequence
+from functools import lru_cache
+from typing import Any
+
+QUERIED_HEIGHT = "$height"
+_LITERAL = re.compile(r"'[^']*'|`[^`]*`")
+_JMESPATH_SYNTAX = re.compile(r"[\[\]{}()|&@*!<>=`'\",]")
+
+
+class KeyValueLines(dict[str, str]):
+    """Key-value pairs parsed from lines of text. ``whole`` is the original text."""
+
+    def __init__(self, named: Mapping[str, str], *, whole: str) -> None:
+        super().__init__(named)
+        self.whole = whole
+
+
+class InvalidJsonPath(ValueError):
+    """A string is neither a dotted path nor valid JMESPath. The message gives the parse error."""
+
+
+def check(place: str) -> None:
+    """Raise NoPlace for invalid JMESPath, which could only ever match as a literal key."""
+    if _JMESPATH_SYNTAX.search(place):
+        _compiled(place)
+
+
+def find(document: Any, place: str, asked: int | None = None, *, partial: bool = False) -> Any:
+    """Return the value at a JSON path, or None if it is missing or unknown.
+
+    ``asked`` is the queried height. For ``partial``, see ``three_valued_jmespath.evaluate``.
+    """
+    if place == ".":
+        return document.whole if isinstance(document, KeyValueLines) else document
+    if place == QUERIED_HEIGHT:
+        return asked
+    parts, expression = _split(place)
+    found = _dotted(document, parts)
+    if found is not None or not expression:
+        return found
+    from jmespath.exceptions import JMESPathError
+
+    from runner.observers.three_valued_jmespath import evaluate
+
+    try:
+        return evaluate(_compiled(place).parsed, document, partial=partial)
+    except (InvalidJsonPath, JMESPathError):
+        return None
+
+
+@lru_cache(maxsize=1024)
+def mentions(place: str, field: str) -> bool:
+    """Return whether a JSON path names a field, ignoring string and JSON literals."""
+    return re.search(rf"(?<!\w){re.escape(field)}(?!\w)", _LITERAL.sub("", place)) is not None
+
+
+@lru_cache(maxsize=1024)
+def _split(place: str) -> tuple[tuple[str, ...], bool]:
+    """Return a path's dotted parts, and whether it may be a JMESPath expression."""
+    return tuple(place.split(".")), _JMESPATH_SYNTAX.search(place) is not None
+
+
+def _dotted(value: Any, parts: Sequence[str]) -> Any:
+    """Follow a dotted path, trying the shortest key first and then keys that contain dots."""
+    if not parts:
+        return value
+    if isinstance(value, list):
+        part = parts[0]
+        there = part.lstrip("-").isdigit() and -len(value) <= int(part) < len(value)
+        return _dotted(value[int(part)], parts[1:]) if there else None
+    if not isinstance(value, Mapping):
+        return None
+    for end in range(1, len(parts) + 1):
+        key = ".".join(parts[:end])
+        if key in value and (found := _dotted(value[key], parts[end:])) is not None:
+            return found
+    return None
+
+
+@lru_cache(maxsize=256)
+def _compiled(place: str) -> Any:
+    import jmespath
+    from jmespath.exceptions import JMESPathError
+
+    try:
+        return jmespath.compile(place)
+    except JMESPathError as error:
+        said = next(iter(str(error).splitlines()), "")
+        raise InvalidJsonPath(f"'{place}' is neither a dotted JSON path nor valid JMESPath: {said}") from None

@@ -1,0 +1,54 @@
+"""Control runs: a scenario with the same schedule and nodes, but with no-op faults.
+
+A failure in a control run is not caused by a fault. Targets are still selected, so that expectations which
+refer to them keep their meaning.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import replace
+from functools import cache
+from typing import Any
+
+from faults.fault import Chosen, Fault, Hit
+from faults.model import NetworkModel
+from runner.scenario.model import Scenario
+
+CLAIM = "undisturbed"
+"""The claim of a no-op fault."""
+
+
+def without_faults(scenario: Scenario) -> Scenario:
+    """Return the scenario with no-op faults and without activities or ``during`` expectations."""
+    quiet = (s for s in scenario.timeline if not s.fault.beside)
+    steps = tuple(s.model_copy(update={"fault": _without_effect(s.fault)}) for s in quiet)
+    expect = tuple(e for e in scenario.expect if e.phase != "during")
+    return replace(scenario, timeline=steps, expect=expect, undisturbed=True)
+
+
+def _without_effect(fault: Fault) -> Fault:
+    return _no_op_class(type(fault)).model_construct(fault.model_fields_set, **fault.__dict__)
+
+
+@cache
+def _no_op_class(kind: type[Fault]) -> type[Fault]:
+    """Create a subclass of the fault with the same target selection and timing but no effect."""
+
+    def effect(self: Fault, model: NetworkModel, hit: Hit) -> NetworkModel:
+        return model
+
+    def event(self: Fault, chosen: Chosen) -> Mapping[str, Any] | None:
+        return None
+
+    def harmed(self: Fault, chosen: Chosen) -> tuple[str, ...]:
+        return ()
+
+    def claims(self: Fault) -> frozenset[str]:
+        return frozenset({CLAIM})
+
+    return type(
+        f"Undisturbed{kind.__name__}",
+        (kind,),
+        {"__module__": __name__, "effect": effect, "event": event, "harmed": harmed, "claims": claims},
+    )

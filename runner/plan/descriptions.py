@@ -1,0 +1,212 @@
+"""Text formatting of a plan's times, steps and targets. No layout."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+
+from pydantic import BaseModel
+
+from faults.activity import Activity
+from faults.chaostoolkit_fields import activity_timeout_s, describe_activity
+from faults.fault import Chosen, Fault
+from faults.fields import Range, Targets
+from faults.link_selection import LinkSetFault
+from faults.quantities import FORMATTERS
+from faults.select import describe
+from runner.plan.model import Plan, PlannedTrial
+from runner.scenario.model import Step
+
+UNITS = {"offset": "s", "strobe": "s", "drift": "ppm"}
+SIGNED = frozenset({"offset", "drift"})
+
+
+def format_time(seconds: float) -> str:
+    """Format seconds to the millisecond: ``12.5s``, or from two minutes ``3m20s``, ``2h5m``."""
+    if seconds < 0:
+        return f"-{format_time(-seconds)}"
+    if seconds < 120:
+        return f"{round(seconds, 3):g}s"
+    whole, part = divmod(round(seconds, 3), 60)
+    hours, minutes = divmod(int(whole), 60)
+    tail = f"{part:g}s" if part else ""
+    return (f"{hours}h" if hours else "") + (f"{minutes}m" if minutes else "") + tail
+
+
+def tick_intervals() -> Iterator[float]:
+    """Yield round tick intervals for a time axis, in seconds and in ascending order."""
+    yield from (0.1, 0.2, 0.5, 1, 2, 5, 10, 20, 30, 60, 120, 300, 600, 1200, 1800)
+    hours = 1
+    while True:
+        yield 3600.0 * hours
+        hours *= 2
+
+
+def format_names(nodes: Iterable[str]) -> str:
+    """Join node names in the given order, collapsing consecutive numbers: ``n1…n4, n7``."""
+    runs: list[list[str]] = []
+    for node in nodes:
+        if runs and _follows(runs[-1][-1], node):
+            runs[-1].append(node)
+        else:
+            runs.append([node])
+    told = [f"{run[0]}…{run[-1]}" if len(run) > 2 else ", ".join(run) for run in runs]
+    return ", ".join(told)
+
+
+def _follows(one: str, two: str) -> bool:
+    a, b = (re.fullmatch(r"(.*?)(\d+)", n) for n in (one, two))
+    return a is not None and b is not None and a[1] == b[1] and int(b[2]) == int(a[2]) + 1
+
+
+def describe_fault(fault: Fault) -> str:
+    """Describe a fault and its explicitly set fields."""
+    if isinstance(fault, Activity):
+        return f"activity {describe_activity(fault.activity)}"
+    own = _explicit_fields(fault)
+    said = [
+        _value(getattr(fault, name))
+        if name == fault.short and not fault.timed
+        else f"{type(fault).model_fields[name].alias or name}: {_value(getattr(fault, name))}"
+        for name in own
+    ]
+    two = isinstance(fault, LinkSetFault) and (fault.between is not None or fault.from_ is not None)
+    if isinstance(fault, Targets) and not two:
+        whom = describe(Targets(**{k: getattr(fault, k) for k in Targets.model_fields}))
+        said.append(f"of {whom}" if not whom.startswith("{") else whom)
+    return f"{fault.kind} " + ", ".join(said)
+
+
+def _explicit_fields(fault: Fault) -> list[str]:
+    drawn = {k for k, v in fault if isinstance(v, Range)}
+    return [
+        k for k in type(fault).model_fields if k in fault.model_fields_set - set(Targets.model_fields) - drawn
+    ]
+
+
+def _value(value: object) -> str:
+    if isinstance(value, Targets):
+        return describe(value)
+    if isinstance(value, bool):
+        return str(value).lower()
+    if isinstance(value, Mapping):
+        return "{" + ", ".join(f"{k}: {_value(v)}" for k, v in value.items()) + "}"
+    if isinstance(value, tuple | list):
+        return "[" + ", ".join(_value(v) for v in value) + "]"
+    if isinstance(value, BaseModel):
+        return "{" + ", ".join(f"{k}: {_value(v)}" for k, v in value if v is not None) + "}"
+    return str(value)
+
+
+def describe_ranges(fault: Fault) -> list[str]:
+    """Describe the per-target random ranges, before targets are chosen: ``offset -2s..+2s``."""
+    asked = [(name, value) for name, value in fault if isinstance(value, Range)]
+    return [
+        f"{name} "
+        + "..".join(dict.fromkeys(_format_random_value(name, end) for end in (value.low, value.high)))
+        for name, value in asked
+    ]
+
+
+def describe_random_values(chosen: Chosen) -> list[str]:
+    """Describe each field's random values: ``offset +30s`` if all are equal, otherwise per node."""
+    told = []
+    for name, values in chosen.draws.items():
+        shown = {n: _format_random_value(name, v) for n, v in values.items()}
+        same = set(shown.values())
+        told.append(
+            f"{name} " + (same.pop() if len(same) == 1 else ", ".join(f"{n} {v}" for n, v in shown.items()))
+        )
+    return told
+
+
+def _format_random_value(name: str, value: float) -> str:
+    if name in FORMATTERS:
+        return FORMATTERS[name](value)
+    return f"{value:{'+' if name in SIGNED else ''}.9g}{UNITS.get(name, '')}"
+
+
+def describe_targets(trial: PlannedTrial, plan: Plan) -> list[str]:
+    """Describe a trial's sides if it has any, otherwise its targets."""
+    if trial.fault.beside:
+        return []
+    nodes = len(plan.nodes)
+    lines = [
+        f"{side} ({len(members)}): {format_names(members)}" for side, members in trial.chosen.sides.items()
+    ]
+    if not lines or "rest" in trial.chosen.sides:
+        lines.insert(
+            0, f"targets {len(trial.chosen.targets)} of {nodes}: {format_names(trial.chosen.targets)}"
+        )
+    return lines + (describe_churn(trial) if trial.fault.timed else describe_random_values(trial.chosen))
+
+
+def describe_churn(trial: PlannedTrial) -> list[str]:
+    """Describe when each target of a self-scheduled fault is absent or joins."""
+    away, joins = [], []
+    for span in trial.spans:
+        whom = format_names(t for t in trial.chosen.targets if span.units is None or t in span.units)
+        if span.end_s == span.start_s:
+            joins.append(f"{whom} at {format_time(span.start_s)}")
+        else:
+            until = "onwards" if span.end_s is None else f"to {format_time(span.end_s)}"
+            away.append(f"{whom} from {format_time(span.start_s)} {until}")
+    return [f"{what}: {', '.join(told)}" for what, told in (("absent", away), ("join", joins)) if told]
+
+
+def describe_duration(trial: PlannedTrial) -> str:
+    """Describe a trial's start, end and duration."""
+    if trial.awaited and isinstance(trial.fault, Activity):
+        return (
+            f"at {format_time(trial.start_s)}, "
+            f"for {format_time(activity_timeout_s(trial.fault.activity))} at most"
+        )
+    if trial.end_s == trial.start_s and not trial.pending:
+        return f"at {format_time(trial.start_s)}"
+    if trial.pending:
+        more = sum(map(len, trial.pending))
+        return f"from {format_time(trial.start_s)}, then {more} more one after another"
+    if trial.end_s is None:
+        return f"from {format_time(trial.start_s)} to the end of the run"
+    return (
+        f"from {format_time(trial.start_s)} to {format_time(trial.end_s)} "
+        f"({format_time(trial.end_s - trial.start_s)})"
+    )
+
+
+def describe_modifiers(step: Step) -> list[str]:
+    """Describe the step's timing modifiers, keeping protocol time units as written."""
+    told = []
+    if step.onset:
+        told.append(f"onset over {step.onset.over}, {step.onset.order}")
+    if step.heal:
+        told.append(f"heal over {step.heal.over}, {step.heal.order}")
+    if step.roll:
+        every = f"every {step.roll.every}" if step.roll.every else "each once its condition holds"
+        told.append(
+            f"rolling, {step.roll.batch} at a time, {every}"
+            + (f", at most {step.roll.within}" if step.roll.within else "")
+        )
+    if step.flap:
+        told.append(f"on for {step.flap.lasting} every {step.flap.every}")
+    if step.fault.stays and step.lasting is None:
+        told.append("not reverted")
+    if step.repeat:
+        told.append(
+            f"{step.repeat.times} times, every {step.repeat.every}"
+            + (", with new targets each time" if step.repeat.redraw else "")
+        )
+    if step.until is not None:
+        told.append("or until its condition holds")
+    return told
+
+
+def format_sizes(members: Sequence[frozenset[str]]) -> str:
+    """Format component sizes, collapsing repeats: ``5, 4`` or ``96, 4×1`` (four single nodes)."""
+    told: list[list[int]] = []
+    for one in members:
+        if told and told[-1][0] == len(one):
+            told[-1][1] += 1
+        else:
+            told.append([len(one), 1])
+    return ", ".join(f"{n}×{size}" if n > 2 else ", ".join([str(size)] * n) for size, n in told) or "none"

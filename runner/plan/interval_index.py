@@ -1,0 +1,39 @@
+"""An interval index that answers overlap queries without scanning all items."""
+
+from __future__ import annotations
+
+import math
+from operator import itemgetter
+from typing import Generic, TypeVar
+
+Item = TypeVar("Item")
+
+
+class IntervalIndex(Generic[Item]):
+    """Items indexed by closed time interval.
+
+    An item is stored in the cell that contains its start. Cells are wider than their items, so an item
+    extends at most into the next cell and a query only reads a few neighbouring cells.
+    """
+
+    def __init__(self) -> None:
+        self._cells: dict[float, dict[float, list[tuple[int, float, float, Item]]]] = {}
+        """Cell width in seconds → cell number → (insertion index, start, end, item)."""
+        self._count = 0
+
+    def add(self, first_s: float, last_s: float, item: Item) -> None:
+        """Add an item. ``last_s`` may be infinite."""
+        width = math.inf if last_s == math.inf else 2.0 ** math.frexp(last_s - first_s)[1]
+        cell = self._cells.setdefault(width, {}).setdefault(first_s // width, [])
+        cell.append((self._count, first_s, last_s, item))
+        self._count += 1
+
+    def within(self, first_s: float, last_s: float) -> list[Item]:
+        """Return the items that overlap ``[first_s, last_s]``, in insertion order."""
+        found = []
+        for width, cells in self._cells.items():
+            low, high = first_s // width - 1, last_s // width
+            few = high - low < len(cells)  # for a wide or infinite range, scan the existing cells
+            for cell in (low + i for i in range(int(high - low) + 1)) if few else cells:
+                found += [one for one in cells.get(cell, ()) if one[1] <= last_s and one[2] >= first_s]
+        return [one[3] for one in sorted(found, key=itemgetter(0))]

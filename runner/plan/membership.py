@@ -1,0 +1,111 @@
+"""Network membership over time (late starts, departures) and events of momentary faults. Pure."""
+
+from __future__ import annotations
+
+import math
+from bisect import bisect_right
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from operator import itemgetter
+from typing import Any
+
+from faults.fault import Chosen, Unit
+from faults.model import NetworkModel
+from runner.plan.model import Plan, PlannedTrial, Span, TrialIndex
+from runner.scenario.model import Scenario
+
+
+def waiting_nodes(scenario: Scenario) -> frozenset[str]:
+    """Return the nodes that stay down until a ``start`` step starts them."""
+    return frozenset(m for g in scenario.network.groups if g.waits for m in g.members)
+
+
+def absent_nodes(scenario: Scenario, trials: TrialIndex, at_s: float) -> frozenset[str]:
+    """Return the waiting nodes that no ``start`` step has started by ``at_s``."""
+    return frozenset(n for n in waiting_nodes(scenario) if trials.up_from.get(n, math.inf) > at_s)
+
+
+def departed_nodes(trials: Sequence[PlannedTrial], at_s: float) -> frozenset[str]:
+    """Return the nodes that have left the network permanently before ``at_s``."""
+    return frozenset(
+        node
+        for t in resolve_takeovers(trials)
+        if t.fault.timed
+        for s in t.spans
+        if s.start_s < at_s and s.end_s is None
+        for node in unit_names(s.units, t.chosen)
+    )
+
+
+def resolve_takeovers(trials: Sequence[PlannedTrial]) -> tuple[PlannedTrial, ...]:
+    """Interrupt effects that outlast their trial when a later trial of that kind takes the unit.
+
+    The earlier effect resumes when the later trial releases the unit. A zero-length span (a node joining)
+    ends it permanently.
+    """
+    outlasted = {t.kind for t in trials if _outlasts(t)}
+    if not outlasted:
+        return tuple(trials)
+    taken: dict[tuple[str, Unit], list[tuple[float, float, PlannedTrial]]] = {}
+    for trial in trials:
+        for span in trial.spans if trial.kind in outlasted else ():
+            end = -1.0 if span.end_s is None else span.end_s
+            for unit in trial.fault.units(trial.chosen) if span.units is None else span.units:
+                taken.setdefault((trial.kind, unit), []).append((span.start_s, end, trial))
+    for hits in taken.values():
+        hits.sort(key=itemgetter(0, 1))
+    return tuple(replace(t, spans=_split_spans(t, taken)) if _outlasts(t) else t for t in trials)
+
+
+def _outlasts(trial: PlannedTrial) -> bool:
+    """Return whether an effect continues after the trial ends, until another trial ends it."""
+    return not trial.permanent and any(s.end_s is None for s in trial.spans)
+
+
+def _split_spans(
+    trial: PlannedTrial, taken: Mapping[tuple[str, Unit], Sequence[tuple[float, float, PlannedTrial]]]
+) -> tuple[Span, ...]:
+    """Return the trial's spans, split where later trials take over its units.
+
+    ``taken`` maps (fault kind, unit) to sorted (start, end, trial) entries. An end of -1 means permanent.
+    """
+    whole = frozenset(trial.fault.units(trial.chosen))
+    found: dict[tuple[float, float | None], set[Unit]] = {}
+    for span in trial.spans:
+        units = whole if span.units is None else span.units
+        if span.end_s is not None:
+            found.setdefault((span.start_s, span.end_s), set()).update(units)
+            continue
+        for unit in units:
+            since: float | None = span.start_s
+            hits = taken[trial.kind, unit]
+            for start, end, other in hits[bisect_right(hits, span.start_s, key=itemgetter(0)) :]:
+                if since is None:
+                    break
+                if other is trial or other.start_s < (trial.end_s or 0.0) or start <= since:
+                    continue
+                found.setdefault((since, start), set()).add(unit)
+                since = end if end > start else None
+            if since is not None:
+                found.setdefault((since, None), set()).add(unit)
+    spans = [
+        Span(start, end, None if units == whole and len(found) == 1 else frozenset(units))
+        for (start, end), units in found.items()
+    ]
+    return tuple(sorted(spans, key=lambda s: (s.start_s, s.end_s is None, s.end_s or 0.0)))
+
+
+def unit_names(units: frozenset[Unit] | None, chosen: Chosen) -> tuple[str, ...]:
+    """Return the targets included in ``units``, for faults whose units are nodes."""
+    return chosen.targets if units is None else tuple(t for t in chosen.targets if t in units)
+
+
+def healthy_model(plan: Plan, at_s: float) -> NetworkModel:
+    """Return the fault-free model: the nodes started by ``at_s``, with the baseline ``links``."""
+    absent = absent_nodes(plan.scenario, plan.index, at_s)
+    return NetworkModel(tuple(n.name for n in plan.nodes if n.name not in absent), rules=plan.normal)
+
+
+def event_of(trial: PlannedTrial, span: Span) -> dict[str, Any] | None:
+    """Return the event to send to the agent when a zero-length span is due, if any."""
+    return trial.fault.event(replace(trial.chosen, targets=unit_names(span.units, trial.chosen)))

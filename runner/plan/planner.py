@@ -1,0 +1,389 @@
+"""Plan construction and replanning after run-time decisions. Pure and deterministic.
+
+A plan derives from the scenario, the nodes, the seed and the decisions so far: starts of open steps, early
+ends and batch starts. ``activate``, ``finish`` and ``activate_batch`` add a decision and replan, keeping the
+targets already chosen. Each trial has its own random generator, seeded from the seed, the step name and the
+occurrence number, so editing one step does not change the random choices of the others.
+"""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from types import MappingProxyType
+from typing import Any
+
+from faults.fault import ChoiceError, Chosen, NodeInfo, Pool, Undecided
+from runner.networks.baseline_links import LinksError, baseline_rules
+from runner.plan import spans, times
+from runner.plan.dependencies import step_dependencies
+from runner.plan.membership import absent_nodes, departed_nodes, resolve_takeovers
+from runner.plan.model import NextDraw, Plan, PlanError, PlannedTrial, PlanProblem, TrialIndex
+from runner.plan.step_targets import StepTargets
+from runner.plan.validate import errors, size_limits, warnings
+from runner.scenario.model import Scenario, Spread, Step
+
+__all__ = ["PlanError", "activate", "activate_batch", "again", "finish", "make", "opens_at", "why_open"]
+
+Facts = Mapping[str, Mapping[str, Any]]
+
+
+def make(
+    scenario: Scenario, nodes: Sequence[NodeInfo], seed: int, choices: Mapping[str, Chosen] | None = None
+) -> Plan:
+    """Plan a scenario for these nodes.
+
+    ``choices`` (trial name → targets from an earlier run) replace random selection. Steps that depend on
+    triggers, facts or protocol time are left open. A step that follows a step with ``until`` is planned at
+    its latest possible time. Raises PlanError listing all problems.
+    """
+    try:
+        normal = baseline_rules(scenario.network.links, nodes)
+    except LinksError as wrong:
+        raise PlanError([PlanProblem(f"links: {wrong}")]) from None
+    first = Plan(scenario, tuple(nodes), seed, (), normal=normal, choices=dict(choices or {}))
+    plan, problems = _solve(first, {})
+    problems += errors.plan_errors(plan)
+    if problems:
+        raise PlanError(sorted(problems, key=lambda p: (p.line, p.step)))
+    return replace(plan, warnings=tuple(warnings.plan_warnings(plan)))
+
+
+def activate(plan: Plan, step_name: str, at_s: float, *, facts: Facts | None = None) -> Plan:
+    """Start an open step at ``at_s`` and plan its trials and any dependent steps this resolves.
+
+    With ``redraw``, the step stays open for each later occurrence that depends on facts. ``facts`` (node →
+    fact → value) are used to evaluate ``where``. Raises PlanError if no node matches or a limit would be
+    exceeded, and KeyError if the step is not open.
+    """
+    if step_name not in plan.open_steps:
+        raise KeyError(step_name)
+    name = plan.next_draws[step_name].name if step_name in plan.next_draws else step_name
+    decided = replace(plan, activated={**plan.activated, name: spans.round_time(at_s)})
+    return again(decided, {name: facts or {}})
+
+
+def finish(plan: Plan, trial_name: str, at_s: float) -> Plan:
+    """Start healing a trial at ``at_s`` because its ``until`` was met, or record an activity's end.
+
+    Dependent steps are resolved or moved earlier, but not before ``at_s``. Steps that have already started
+    keep their start times.
+    """
+    _trial(plan, trial_name)
+    begun = {t.step: t.start_s for t in reversed(plan.trials) if t.start_s <= at_s}
+    return again(
+        replace(
+            plan,
+            finished={**plan.finished, trial_name: spans.round_time(at_s)},
+            activated={**begun, **plan.activated},
+        )
+    )
+
+
+def activate_batch(plan: Plan, trial_name: str, at_s: float) -> Plan:
+    """Start the next batch of a trial with ``roll: {next: …}`` at ``at_s``.
+
+    Raises KeyError if no batch is pending.
+    """
+    if not _trial(plan, trial_name).pending:
+        raise KeyError(trial_name)
+    started = (*plan.batches.get(trial_name, ()), spans.round_time(at_s))
+    return again(replace(plan, batches={**plan.batches, trial_name: started}))
+
+
+def opens_at(plan: Plan, step_name: str, genesis_s: float | None = None) -> float | None:
+    """Return the earliest time, in seconds, to resolve an open step, or None if not yet known.
+
+    With ``when``, this is the time at which evaluation of the trigger begins (``at``, or the steady state).
+    Otherwise it is the step's start. ``next epoch`` and ``epoch 3`` require ``genesis_s``, the start of
+    protocol time on the timeline.
+    """
+    step = plan.steps[step_name]
+    if step_name in plan.next_draws:
+        return plan.next_draws[step_name].at_s
+    if step.at is None:
+        return 0.0
+    units = plan.scenario.network.units
+    try:
+        if step.at.anchor in ("next", "nth"):
+            return None if genesis_s is None else times.resolve_protocol_time(step.at, units, genesis_s)
+        return times.resolve_time(step.at, plan.index, units)
+    except (Undecided, times.TimeError):
+        return None
+
+
+def why_open(plan: Plan, step_name: str) -> str:
+    """Describe what an open step is waiting for."""
+    step = plan.steps[step_name]
+    if step.when is not None:
+        return "its condition" + (f", at most {step.within}" if step.within else "")
+    try:
+        if step.at is not None:
+            times.resolve_time(step.at, plan.index, plan.scenario.network.units)
+    except Undecided as waits:
+        return str(waits)
+    except times.TimeError:
+        pass
+    return "node facts, to select its targets"
+
+
+def _trial(plan: Plan, name: str) -> PlannedTrial:
+    return {t.name: t for t in plan.trials}[name]
+
+
+def again(plan: Plan, facts: Mapping[str, Facts] = MappingProxyType({})) -> Plan:
+    """Replan, for example after a scenario edit, keeping earlier decisions and chosen targets.
+
+    ``facts`` are used to evaluate the steps' ``where``. Raises PlanError.
+    """
+    kept = {**plan.choices, **{t.name: t.chosen for t in plan.trials}}
+    made, problems = _solve(replace(plan, choices=kept), facts)
+    problems += errors.plan_errors(made)
+    if problems:
+        raise PlanError(problems)
+    late = tuple(w for w in warnings.plan_warnings(made) if w not in plan.warnings)
+    return replace(made, warnings=plan.warnings + late)
+
+
+def _solve(plan: Plan, facts: Mapping[str, Facts]) -> tuple[Plan, list[PlanProblem]]:
+    book = _PlannerState(plan, facts)
+    waiting = [s for s in plan.scenario.timeline if s.name not in plan.withdrawn]
+    size_limits.check_occurrences(waiting, book.units)
+    problems: list[PlanProblem] = []
+    while True:
+        later = []
+        for step in waiting:
+            try:
+                book.add_trials(_trials(step, book))
+            except Undecided:
+                later.append(step)
+            except (ChoiceError, times.TimeError) as wrong:
+                problems.append(PlanProblem(str(wrong), step.name, step.line))
+        if len(later) == len(waiting) or not later:
+            break
+        waiting = later
+    order = {s.name: i for i, s in enumerate(plan.scenario.timeline)}
+    trials = tuple(sorted(book.trials, key=lambda t: order[t.step]))
+    draws = book.index.next_draws
+    open_steps = (*(s.name for s in later), *draws)
+    return replace(plan, trials=resolve_takeovers(trials), open_steps=open_steps, next_draws=draws), problems
+
+
+@dataclass
+class _PlannerState:
+    """The planner's working state."""
+
+    plan: Plan
+    facts: Mapping[str, Facts]
+    trials: list[PlannedTrial] = field(default_factory=list)
+    index: TrialIndex = field(default_factory=TrialIndex)
+    timed: list[PlannedTrial] = field(default_factory=list)
+    """Trials of self-scheduled faults (churn), whose effect may outlast their step."""
+    span_count: int = 0
+
+    def add_trials(self, trials: Sequence[PlannedTrial]) -> None:
+        """Record the trials of a step."""
+        self.trials.extend(trials)
+        self.timed.extend(t for t in trials if t.fault.timed)
+        for trial in trials:
+            self.index.add(trial)
+
+    @property
+    def units(self) -> Mapping[str, float]:
+        return self.plan.scenario.network.units
+
+    def busy(self, step: Step, start_s: float, end_s: float) -> frozenset[str]:
+        """Return the nodes that another step of the same kind targets during this interval."""
+        return frozenset(
+            node
+            for t in self.index.within(start_s, end_s)
+            if t.kind == step.kind
+            and t.start_s < end_s
+            and (t.end_s is None or t.pending or t.end_s > start_s)
+            for node in t.chosen.targets
+        )
+
+
+def _trials(step: Step, book: _PlannerState) -> list[PlannedTrial]:
+    """Plan the trials of a step. Raises Undecided, ChoiceError and TimeError."""
+    start = _start(step, book)
+    times_, every = 1, 0.0
+    if step.repeat is not None:
+        times_, every = step.repeat.times, times.seconds(step.repeat.every, book.units)
+    made: list[PlannedTrial] = []
+    late = False  # whether the previous occurrence had to wait for facts
+    for number in range(times_):
+        name = step.name if step.repeat is None else f"{step.name}.{number + 1}"
+        if name in book.plan.withdrawn:
+            break
+        at = spans.round_time(start + number * every)
+        redraw = number == 0 or step.fault.timed or (step.repeat is not None and step.repeat.redraw)
+        last = made[-1] if made else None
+        if last is not None and not (last.pending or step.fault.beside):
+            if last.end_s is None or (last.end_s > at and not late):
+                raise times.TimeError(
+                    f"the step repeats every {every:g}s, but each occurrence lasts longer than that;"
+                    " increase 'every' or shorten 'for'"
+                )
+            at = max(at, last.end_s)
+        at = book.plan.activated.get(name, at) if made else at
+        late = at > spans.round_time(start + number * every)
+        try:
+            chosen = _choose(step, name, number, at, book, made) if redraw else made[0].chosen
+        except Undecided:
+            if not made or not all(map(book.index.by_name, step_dependencies(book.plan)[step.name])):
+                raise
+            book.index.next_draws[step.name] = NextDraw(name, at)
+            break
+        made.append(_schedule_trial(step, name, number, at, chosen, book))
+        book.span_count += len(made[-1].spans)
+        size_limits.check_spans(step, book.span_count)
+    return made
+
+
+def _start(step: Step, book: _PlannerState) -> float:
+    if step.name in book.plan.activated:
+        return book.plan.activated[step.name]
+    if step.when is not None or step.at is None:
+        raise Undecided("its condition")
+    at = times.resolve_time(step.at, book.index, book.units)
+    if step.at.anchor == "end":
+        ended = [t.name for t in book.index.by_name(step.at.name)]
+        at = max([at, *(book.plan.finished[name] for name in ended if name in book.plan.finished)])
+    if at < 0:
+        raise times.TimeError(f"'{step.at}' is {-at:g}s before the steady state")
+    return at
+
+
+def _choose(
+    step: Step, name: str, number: int, at_s: float, book: _PlannerState, former: Sequence[PlannedTrial]
+) -> Chosen:
+    """Select a trial's targets. ``former`` holds the earlier trials of the same step."""
+    plan = book.plan
+    own = TrialIndex(former if "started" in step.fault.claims() else ()).up_from
+    up = {node for node, since in own.items() if since <= at_s}
+    gone = departed_nodes([*book.timed, *(t for t in former if t.fault.timed)], at_s)
+    reused = plan.choices.get(name)
+    lasting = _duration_s(step, book.units)
+    open_ended = step.roll is not None or lasting is None
+    heal = times.seconds(step.heal.over, book.units) if step.heal else 0.0
+    end = float("inf") if open_ended else at_s + (lasting or 0.0) + heal
+    pool = Pool(
+        nodes=plan.nodes,
+        rng=random.Random(f"{plan.seed}/{step.name}/{number}"),
+        quorum=plan.scenario.network.quorum,
+        facts=book.facts.get(name if number and step.repeat and step.repeat.redraw else step.name, {}),
+        hits=StepTargets(plan.steps, book.index, step.name, at_s),
+        busy=book.busy(step, at_s, end),
+        absent=(absent_nodes(plan.scenario, book.index, at_s) - up) | gone,
+        left=gone,
+        units=book.units,
+        lasting_s=lasting,
+    )
+    if reused is None:
+        return step.fault.choose(pool)
+    if missing := set(reused.targets) - set(pool.names):
+        raise ChoiceError(
+            f"the replayed run targeted {', '.join(sorted(missing))}, which this network does not have"
+        )
+    return reused if reused.draws else _with_draws(step, reused, pool)
+
+
+def _with_draws(step: Step, reused: Chosen, pool: Pool) -> Chosen:
+    """Regenerate from the seed the per-target random values that a reused choice lacks."""
+    try:
+        drawn = step.fault.choose(pool)
+    except (ChoiceError, Undecided):
+        return reused
+    return replace(reused, draws=drawn.draws) if drawn.targets == reused.targets else reused
+
+
+def _duration_s(step: Step, units: Mapping[str, float]) -> float | None:
+    if step.fault.momentary or step.lasting is None:
+        return 0.0
+    return None if step.lasting == "rest" else times.seconds(step.lasting, units)
+
+
+def _schedule_trial(
+    step: Step, name: str, number: int, at_s: float, chosen: Chosen, book: _PlannerState
+) -> PlannedTrial:
+    units, plan = book.units, book.plan
+    stays = step.fault.stays and step.lasting is None
+    lasting = None if stays else _duration_s(step, units)
+    hit = step.fault.units(chosen) if step.onset or step.heal or step.roll else ()
+
+    def spread(way: str, wanted: Spread | None) -> spans.UnitSpread | None:
+        if wanted is None:
+            return None
+        rng = random.Random(f"{plan.seed}/{step.name}/{number}/{way}")
+        return spans.UnitSpread(times.seconds(wanted.over, units), spans.order_units(hit, wanted.order, rng))
+
+    timing = spans.Timing(
+        start_s=at_s,
+        lasting_s=lasting,
+        momentary=step.fault.momentary,
+        onset=spread("onset", step.onset),
+        heal=spread("heal", step.heal),
+        roll_every_s=times.seconds(step.roll.every, units) if step.roll and step.roll.every else None,
+        roll_next=step.roll is not None and step.roll.every is None,
+        roll_batch=step.roll.batch if step.roll else 1,
+        batches=plan.batches.get(name, ()),
+        flap=(times.seconds(step.flap.every, units), times.seconds(step.flap.lasting, units))
+        if step.flap
+        else None,
+        stop_s=plan.finished.get(name),
+        stays=stays,
+    )
+    _check_timing(step, timing)
+    if step.fault.timed:
+        laid = spans.schedule_own_spans(timing, step.fault.moments(chosen))
+    else:
+        laid = spans.schedule_spans(timing, hit)
+    over = plan.finished.get(name) if step.fault.beside else laid.end_s
+    return PlannedTrial(
+        step=step.name,
+        name=name,
+        kind=step.kind,
+        fault=step.fault,
+        chosen=chosen,
+        spans=laid.spans,
+        start_s=at_s,
+        end_s=at_s if step.fault.beside and over is None else over,
+        heals_s=laid.heals_s,
+        pending=laid.pending,
+        awaited=step.fault.beside and over is None,
+    )
+
+
+def _check_timing(step: Step, timing: spans.Timing) -> None:
+    """Raise TimeError if the step's durations or timing modifiers are inconsistent."""
+    lasting, flap, onset = timing.lasting_s, timing.flap, timing.onset
+    if step.fault.momentary:
+        if step.flap is not None or step.heal is not None:
+            raise times.TimeError(f"'{step.kind}' is instantaneous, so it does not accept 'flap' or 'heal'")
+        return
+    if lasting is not None and lasting <= 0:
+        raise times.TimeError("the fault has no duration: 'for' must be above zero")
+    if step.fault.timed and (step.roll or step.onset or step.heal or flap):
+        raise times.TimeError(
+            f"'{step.kind}' has its own schedule, so it does not accept 'roll', 'onset', 'heal' or 'flap'"
+        )
+    if flap is not None:
+        if lasting is None:
+            raise times.TimeError("'flap' needs a finite duration in 'for'")
+        if not 0 < flap[1] <= flap[0]:
+            raise times.TimeError(
+                f"'flap' cannot be active for {flap[1]:g}s of every {flap[0]:g}s: its 'for' must be above"
+                " zero and at most its 'every'"
+            )
+        if onset or timing.heal or step.roll:
+            raise times.TimeError("'flap' cannot be combined with 'onset', 'heal' or 'roll'")
+    if step.roll is not None and (onset or timing.heal):
+        raise times.TimeError("'roll' cannot be combined with 'onset' or 'heal'")
+    if timing.roll_every_s is not None and timing.roll_every_s <= 0:
+        raise times.TimeError("the interval of 'roll' must be above zero")
+    if onset is not None and lasting is not None and onset.over_s >= lasting and timing.stop_s is None:
+        raise times.TimeError(
+            f"the onset ({onset.over_s:g}s) must be shorter than the fault's duration ({lasting:g}s)"
+        )

@@ -1,0 +1,1 @@
+"""Rendering of a plan as text, SVG and JSON."""

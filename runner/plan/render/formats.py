@@ -1,0 +1,349 @@
+"""Rendering of a plan as text, SVG or JSON data. Pure."""
+
+from __future__ import annotations
+
+import textwrap
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, replace
+from typing import Any
+
+from faults.conditions.condition import node_condition_kinds
+from faults.select import describe
+from runner.plan import descriptions, planner, ports, shaping
+from runner.plan.changes import changes, phases
+from runner.plan.model import Plan, PlannedPhase, PlannedTrial
+from runner.plan.render.svg_timeline import svg
+from runner.plan.render.worst_case import WORST_CASE_NOTE, worst_case_plan
+from runner.plan.validate.unchecked_faults import all_warnings
+from runner.plan.windows import PlannedWindow, trial_windows
+
+__all__ = ["as_json", "svg", "text"]
+
+MAX_PHASES = 60
+MIN_WIDTH = 80
+
+
+def text(plan: Plan, width: int = 100) -> str:
+    """Render targets, timeline, phases and warnings as text in ``width`` columns (at least 80)."""
+    width = max(width, MIN_WIDTH)
+    parts = [
+        f"{plan.scenario.name}: {len(plan.nodes)} nodes, seed {plan.seed}",
+        *_section("baseline link conditions", list(_links(plan, width))),
+        *_section("faults and targets", list(_fault_lines(plan, width))),
+        *_section("workloads", list(_workload_lines(plan, width))),
+        *_section("external programs", list(_programs(plan, width))),
+        *_section("timeline", list(_timeline(plan, width))),
+        *_section("predicted network state", list(_phases(plan, width))),
+        *_section("warnings", [line for w in all_warnings(plan) for line in _wrapped(w, "  ! ", width)]),
+    ]
+    return "\n".join(line.rstrip() for line in parts) + "\n"
+
+
+def _section(title: str, lines: Sequence[str]) -> list[str]:
+    return ["", title, *lines] if lines else []
+
+
+def _wrapped(words: str, indent: str, width: int) -> list[str]:
+    return textwrap.wrap(
+        words, width, initial_indent=indent, subsequent_indent=" " * len(indent), break_on_hyphens=False
+    )
+
+
+def _links(plan: Plan, width: int) -> Iterator[str]:
+    for line in shaping.describe_baseline_links(plan):
+        yield from _wrapped(line, "  ", width)
+
+
+def _fault_lines(plan: Plan, width: int) -> Iterator[str]:
+    for step in plan.scenario.timeline:
+        trials = [t for t in plan.trials if t.step == step.name]
+        yield from _wrapped(f"{step.name}: {descriptions.describe_fault(step.fault)}", "  ", width)
+        manner = descriptions.describe_modifiers(step)
+        if step.name in plan.open_steps:
+            yield from _wrapped(
+                f"scheduled at run time: waits for {planner.why_open(plan, step.name)}", "      ", width
+            )
+            for line in descriptions.describe_ranges(step.fault):
+                yield from _wrapped(line, "      ", width)
+        elif manner and len(trials) > 1:
+            yield from _wrapped("; ".join(manner), "      ", width)
+        redrawn = step.repeat is not None and step.repeat.redraw
+        for number, trial in enumerate(trials):
+            own = f"{trial.name} " if step.repeat is not None else ""
+            times = descriptions.describe_duration(trial) + (
+                "; " + "; ".join(manner) if manner and len(trials) == 1 else ""
+            )
+            yield from _wrapped(own + times, "      ", width)
+            if number == 0 or redrawn:
+                for line in descriptions.describe_targets(trial, plan):
+                    yield from _wrapped(line, "      ", width)
+
+
+def _workload_lines(plan: Plan, width: int) -> Iterator[str]:
+    for load in plan.scenario.workload:
+        text = f"{load.name}: {load.about} to {describe(load.to)}"
+        if load.find is None:
+            text += "; no 'find' is set, so writes are not read back"
+        yield from _wrapped(text, "  ", width)
+
+
+def _programs(plan: Plan, width: int) -> Iterator[str]:
+    """List the external programs, except activities, which are shown with their steps."""
+    when = {"probe": "polled once a second", "rollback": "at the end", "control": "around each activity"}
+    when["workload"] = "one process per node"
+    for program in {(p.kind, p.runs): p for p in plan.scenario.programs}.values():
+        if program.kind != "activity":
+            text = f"{program.kind} {program.name}: {program.runs}, {when.get(program.kind, 'at the start')}"
+            yield from _wrapped(text, "  ", width)
+
+
+@dataclass(frozen=True)
+class _Scale:
+    """The mapping from times to text columns."""
+
+    label: int
+    columns: int
+    end_s: float
+
+    def column(self, at_s: float) -> int:
+        return min(self.columns, max(0, round(at_s / self.end_s * self.columns)))
+
+
+def _timeline(plan: Plan, width: int) -> Iterator[str]:
+    """Draw one row per step, followed by the expectation windows.
+
+    A bar is solid while the fault applies to all its units, and shaded while it applies to some.
+    """
+    late = worst_case_plan(plan)
+    if late.open_steps != plan.open_steps:
+        yield from _wrapped(f"({WORST_CASE_NOTE})", "  ", width)
+    plan, rows = late, plan.scenario.timeline
+    if not plan.trials:
+        return
+    windows = _windows(plan)
+    label = min(24, max(len(n) for n in [*(s.name for s in rows), *(w.expectation for w in windows)]))
+    scale = _Scale(label, width - label - 4, _horizon(plan, windows))
+    yield " " * (label + 4) + _axis(scale)
+    for step in rows:
+        bar = [" "] * (scale.columns + 1)
+        for trial in plan.trials:
+            if trial.step == step.name:
+                _draw(bar, trial, scale)
+        if step.name in plan.open_steps:
+            bar = list(
+                f"scheduled at run time: waits for {planner.why_open(plan, step.name)}".ljust(scale.columns)
+            )
+        yield f"  {_fit(step.name, label)}  {''.join(bar[: scale.columns])}"
+    for name in dict.fromkeys(w.expectation for w in windows):
+        bar = [" "] * (scale.columns + 1)
+        for window in windows:
+            if window.expectation == name:
+                _bracket(bar, window, scale)
+        yield f"  {_fit(name, label)}  {''.join(bar[: scale.columns])}"
+
+
+def _fit(name: str, width: int) -> str:
+    return (name if len(name) <= width else name[: width - 1] + "…").ljust(width)
+
+
+def _windows(plan: Plan) -> list[PlannedWindow]:
+    return [
+        w
+        for e in plan.scenario.expect
+        if e.phase in ("during", "after")
+        for w in trial_windows(plan, e)
+        if not w.empty
+    ]
+
+
+def _horizon(plan: Plan, windows: Sequence[PlannedWindow]) -> float:
+    """Return the end of the time axis: the last end of a fault or window, plus a margin."""
+    known = [e for t in plan.trials for e in (t.start_s, t.end_s) if e is not None]
+    known += [w.closes_s for w in windows if w.closes_s is not None]
+    return max(1.0, max(known) * 1.02)
+
+
+def _axis(scale: _Scale) -> str:
+    step = next(s for s in descriptions.tick_intervals() if s / scale.end_s * scale.columns >= 12)
+    line = [" "] * (scale.columns + 12)
+    count = 0
+    while count * step <= scale.end_s:
+        mark = "|" + descriptions.format_time(count * step)
+        at = scale.column(count * step)
+        if at + len(mark) <= scale.columns:
+            line[at : at + len(mark)] = mark
+        count += 1
+    return "".join(line).rstrip()
+
+
+def _draw(bar: list[str], trial: PlannedTrial, scale: _Scale) -> None:
+    end = scale.end_s if trial.end_s is None else trial.end_s
+    if not trial.fault.momentary or trial.fault.beside:
+        for i in range(scale.column(trial.start_s), scale.column(end)):
+            bar[i] = "·"
+    whole = len(trial.fault.units(trial.chosen)) if any(s.units is not None for s in trial.spans) else 0
+    for i in range(scale.columns):
+        low, high = i / scale.columns * scale.end_s, (i + 1) / scale.columns * scale.end_s
+        middle = (low + high) / 2
+        here = [
+            s
+            for s in trial.spans
+            if s.start_s < high and (s.end_s is None or s.end_s > low or s.start_s >= low)
+        ]
+        if trial.fault.momentary:
+            if any(low <= s.start_s < high for s in here):
+                bar[i] = "▲"
+            continue
+        on = [s for s in here if s.start_s <= middle and (s.end_s is None or s.end_s > middle)]
+        count = sum(len(s.units) if s.units is not None else whole or 1 for s in on)
+        if count:
+            bar[i] = "█" if count >= max(whole, 1) else "▒"
+        elif here and any(low <= s.start_s < high for s in here):
+            bar[i] = "▌"
+
+
+def _bracket(bar: list[str], window: PlannedWindow, scale: _Scale) -> None:
+    first = scale.column(window.opens_s)
+    last = scale.columns - 1 if window.closes_s is None else max(first, scale.column(window.closes_s) - 1)
+    last = min(last, scale.columns - 1)
+    for i in range(first, last + 1):
+        bar[i] = "─"
+    bar[min(first, scale.columns - 1)] = "├"
+    if last > first and window.closes_s is not None:
+        bar[last] = "┤"
+
+
+def _phases(plan: Plan, width: int) -> Iterator[str]:
+    rows = list(_merge_phases(phases(plan), plan))
+    yield f"  {'from':>9} {'to':>9}  {'parts':<6}{'sizes':<16}{'quorum':<16}conditions; faults"
+    for phase, unwell in rows[:MAX_PHASES]:
+        end = "end" if phase.end_s is None else descriptions.format_time(phase.end_s)
+        head = (
+            f"  {descriptions.format_time(phase.start_s):>9} {end:>9}  {len(phase.components):<6}"
+            f"{_truncate(descriptions.format_sizes(phase.components), 15):<16}"
+            f"{_truncate(_quorum(phase, plan), 15):<16}"
+        )
+        said = "; ".join([*unwell, ", ".join(phase.active)] if phase.active else unwell)
+        yield from textwrap.wrap(
+            head + (said or "–"),
+            width,
+            subsequent_indent=" " * 60,
+            drop_whitespace=False,
+            break_on_hyphens=False,
+        )
+    if len(rows) > MAX_PHASES:
+        yield f"  … and {len(rows) - MAX_PHASES} more"
+
+
+def _truncate(words: str, width: int) -> str:
+    return words if len(words) <= width else words[: width - 1] + "…"
+
+
+def _merge_phases(found: Sequence[PlannedPhase], plan: Plan) -> Iterator[tuple[PlannedPhase, list[str]]]:
+    """Yield phases with their fault counts, merging neighbours that would display identically."""
+    last: tuple[PlannedPhase, list[str]] | None = None
+    for phase in found:
+        unwell = _condition_counts(phase, plan)
+        if last is not None and _display_key(*last) == _display_key(phase, unwell):
+            last = replace(last[0], end_s=phase.end_s), unwell
+            continue
+        if last is not None:
+            yield last
+        last = phase, unwell
+    if last is not None:
+        yield last
+
+
+def _display_key(phase: PlannedPhase, unwell: list[str]) -> tuple[object, ...]:
+    return phase.active, phase.components, unwell
+
+
+def _quorum(phase: PlannedPhase, plan: Plan) -> str:
+    stake = {n.name: n.stake for n in plan.nodes}
+    total = sum(stake[n] for n in phase.model.nodes)
+    if not phase.quorate:
+        return f"none of {total:g}"
+    return f"{sum(stake[n] for n in phase.quorate[0]):g} of {total:g}"
+
+
+def _condition_counts(phase: PlannedPhase, plan: Plan) -> list[str]:
+    """Count the faulted nodes by condition, and the links that are degraded or have blocked ports."""
+    present = set(phase.model.nodes)
+    counts: dict[str, int] = {}
+    for kind in node_condition_kinds().values():
+        suffering = phase.model.on_nodes(kind)
+        called = sorted(condition.called() for node, condition in suffering.items() if node in present)
+        counts |= Counter(called)
+    counts["degraded links"] = shaping.count_degraded_links(phase, plan)
+    counts |= ports.blocked_link_counts(phase.model)
+    return [f"{count} {how}" for how, count in counts.items() if how and count]
+
+
+def as_json(plan: Plan) -> dict[str, Any]:
+    """Return the plan as JSON-compatible data, with times in seconds.
+
+    The data includes targets, spans, changes, predicted phases, windows, open steps and warnings.
+    """
+    return {
+        "scenario": plan.scenario.name,
+        "seed": plan.seed,
+        "nodes": [n.name for n in plan.nodes],
+        "trials": [_trial(t) for t in plan.trials],
+        "workload": [{"load": load.name, "about": load.about} for load in plan.scenario.workload],
+        "open": [{"step": s, "waits_for": planner.why_open(plan, s)} for s in plan.open_steps],
+        "changes": [
+            {
+                "at_s": c.at_s,
+                "key": c.key,
+                "starts": list(c.starts),
+                "ends": list(c.ends),
+                "events": list(c.events),
+            }
+            for c in changes(plan)
+        ],
+        "phases": [
+            {
+                "start_s": p.start_s,
+                "end_s": p.end_s,
+                "active": list(p.active),
+                "components": [_ordered(c, plan) for c in p.components],
+                "quorate": [_ordered(c, plan) for c in p.quorate],
+                "state": p.model.describe(),
+            }
+            for p in phases(plan)
+        ],
+        "windows": [
+            {"expectation": w.expectation, "trial": w.trial, "opens_s": w.opens_s, "closes_s": w.closes_s}
+            for e in plan.scenario.expect
+            for w in trial_windows(plan, e)
+        ],
+        "warnings": all_warnings(plan),
+    }
+
+
+def _ordered(members: frozenset[str], plan: Plan) -> list[str]:
+    return [n.name for n in plan.nodes if n.name in members]
+
+
+def _trial(trial: PlannedTrial) -> dict[str, Any]:
+    return {
+        "step": trial.step,
+        "name": trial.name,
+        "kind": trial.kind,
+        "what": descriptions.describe_fault(trial.fault),
+        "targets": list(trial.chosen.targets),
+        "sides": {k: list(v) for k, v in trial.chosen.sides.items()},
+        "draws": {k: dict(v) for k, v in trial.chosen.draws.items()},
+        "start_s": trial.start_s,
+        "end_s": trial.end_s,
+        "heals_s": trial.heals_s,
+        "spans": [
+            [s.start_s, s.end_s, None if s.units is None else [_unit(u) for u in sorted(s.units, key=str)]]
+            for s in trial.spans
+        ],
+    }
+
+
+def _unit(unit: str | tuple[str, str]) -> Any:
+    return unit if isinstance(unit, str) else list(unit)

@@ -1,0 +1,28 @@
+"""Worst-case timing for displaying steps that wait for the end of an activity. Pure."""
+
+from __future__ import annotations
+
+from faults.activity import Activity
+from faults.chaostoolkit_fields import activity_timeout_s
+from runner.plan.model import Plan, PlanError
+from runner.plan.planner import finish
+
+WORST_CASE_NOTE = "steps that wait for an activity are shown at their latest possible time"
+
+
+def worst_case_plan(plan: Plan) -> Plan:
+    """Return the plan with every activity running until its timeout.
+
+    Stops at the first activity for which this would make the plan invalid.
+    """
+    while waits := [
+        (t.start_s + activity_timeout_s(t.fault.activity), t.name)
+        for t in plan.trials
+        if t.awaited and isinstance(t.fault, Activity)
+    ]:
+        over_s, name = min(waits)
+        try:
+            plan = finish(plan, name, over_s)
+        except PlanError:
+            break
+    return plan

@@ -1,0 +1,1 @@
+"""Errors and warnings about a plan, found before anything runs."""

@@ -1,0 +1,202 @@
+"""Plan errors, such as conflicting faults, exceeded limits and dependency cycles.
+
+These prevent a run. Warnings are in ``doubts``.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from faults.conditions.versions import Version
+from faults.fault import Hit
+from faults.model import Status
+from faults.traffic_shaping import Shape
+from runner.networks.drivers import unable
+from runner.plan import times
+from runner.plan.changes import active_units, change_times, model_at
+from runner.plan.membership import healthy_model
+from runner.plan.model import Plan, PlannedTrial, PlanProblem, TrialIndex
+from runner.plan.ports import port_errors
+from runner.plan.validate.restartability import unrestartable_nodes
+
+
+def plan_errors(plan: Plan) -> list[PlanProblem]:
+    """Return the problems that prevent this plan from running, each with its step's line."""
+    kinds = (
+        _dependency_cycles,
+        _starts_after_time_limit,
+        _conflicts,
+        _unknown_versions,
+        _ports,
+        _unsupported_links,
+        unrestartable_nodes,
+        _blast_radius_exceeded,
+        _no_quorum,
+    )
+    return [problem for kind in kinds for problem in kind(plan)]
+
+
+def _problem(plan: Plan, trial: PlannedTrial, text: str) -> PlanProblem:
+    return PlanProblem(text, trial.name, plan.steps[trial.step].line)
+
+
+def _dependency_cycles(plan: Plan) -> Iterator[PlanProblem]:
+    """Report open steps whose start times form a dependency cycle."""
+    waits = {
+        s.name: s.at.name.split(".")[0]
+        for s in plan.scenario.timeline
+        if s.name in plan.open_steps and s.at is not None and s.at.anchor in ("start", "end")
+    }
+    outside: set[str] = set()
+    for step in plan.scenario.timeline:
+        path, name = {step.name: None}, waits.get(step.name)
+        while name is not None and name not in path and name not in outside:
+            path[name] = None
+            name = waits.get(name)
+        if name == step.name:
+            way = ", which waits for ".join(f"'{n}'" for n in [*list(path)[1:], name])
+            yield PlanProblem(
+                f"dependency cycle: this step waits for {way}; give one of these steps a fixed 'at'",
+                step.name,
+                step.line,
+            )
+        else:
+            outside.update([step.name] if name in path else path)
+
+
+def _starts_after_time_limit(plan: Plan) -> Iterator[PlanProblem]:
+    limit = plan.scenario.limits.time
+    if limit is None:
+        return
+    end = times.seconds(limit, plan.scenario.network.units)
+    for trial in plan.trials:
+        if trial.start_s >= end:
+            yield _problem(
+                plan,
+                trial,
+                f"the step starts at {trial.start_s:g}s, after the run's time limit (limits: time:"
+                f" {limit}); start it earlier or raise the limit",
+            )
+
+
+def _conflicts(plan: Plan) -> Iterator[PlanProblem]:
+    """Report overlapping faults of the same kind that cannot be active together."""
+    before = TrialIndex()
+    for one in plan.trials:
+        for two in before.within(one.start_s, one.last_s):
+            if one.kind != two.kind or not _overlap(one, two):
+                continue
+            others = set(two.chosen.targets)
+            both = [n for n in one.chosen.targets if n in others]
+            why = one.fault.conflict(two.fault, both)
+            if why:
+                yield _problem(plan, one, f"{why}: this step overlaps '{two.name}'")
+        before.add(one)
+
+
+def _overlap(one: PlannedTrial, two: PlannedTrial) -> bool:
+    begins = (one.end_s is None or two.start_s < one.end_s, two.end_s is None or one.start_s < two.end_s)
+    return one.start_s == two.start_s or all(begins)
+
+
+def _unknown_versions(plan: Plan) -> Iterator[PlanProblem]:
+    """Report upgrades to a version that the target's group does not define."""
+    known = {m: {g.version, *g.versions} - {None} for g in plan.scenario.network.groups for m in g.members}
+    for trial in (t for t in plan.trials if "version" in t.fault.claims()):
+        wanted = trial.fault.effect(healthy_model(plan, trial.start_s), Hit(trial.chosen, 0.0)).on_nodes(
+            Version
+        )
+        lack = [n for n, version in wanted.items() if version.name not in known.get(n, ())]
+        if lack:
+            there = ", ".join(sorted(map(str, known.get(lack[0], ())))) or "none"
+            who = f"{lack[0]} and {len(lack) - 1} more have" if len(lack) > 1 else f"{lack[0]} has"
+            text = f"{who} no version '{wanted[lack[0]].name}' (the group defines: {there})"
+            yield _problem(plan, trial, text)
+
+
+def _ports(plan: Plan) -> Iterator[PlanProblem]:
+    """Report ports that a fault cannot block."""
+    for trial in plan.trials:
+        yield from (_problem(plan, trial, text) for text in port_errors(plan, trial))
+
+
+def _unsupported_links(plan: Plan) -> Iterator[PlanProblem]:
+    """Report link conditions that the network's driver does not support."""
+    asked = [(rule.condition, "links", 0) for rule in plan.normal]
+    for s in plan.scenario.timeline:
+        fault: object = s.fault
+        asked += [(fault.condition(), s.name, s.line)] if isinstance(fault, Shape) else []
+    for condition, step, line in asked:
+        for text in unable(plan.scenario.network, condition):
+            yield PlanProblem(text, step, line)
+
+
+def _blast_radius_exceeded(plan: Plan) -> Iterator[PlanProblem]:
+    """Report the peak blast radius if it exceeds ``limits: {hit}``."""
+    limit = plan.scenario.limits.hit
+    if limit is None:
+        return
+    worst: tuple[int, float, list[PlannedTrial]] = (0, 0.0, [])
+    for at in change_times(plan):
+        hit: set[str] = set()
+        trials = []
+        for trial in plan.index.within(at, at):
+            nodes = _disrupted_nodes(trial, at)
+            hit |= nodes
+            trials += [trial] if nodes else []
+        if len(hit) > worst[0]:
+            worst = (len(hit), at, trials)
+    count, at, trials = worst
+    if count > limit * len(plan.nodes) + 1e-9:
+        together = " together with " + ", ".join(t.name for t in trials[:-1]) if len(trials) > 1 else ""
+        share = 100 * count / len(plan.nodes)
+        text = f"at {at:g}s this step{together} affects {count} of {len(plan.nodes)} nodes ({share:.3g}%)"
+        yield _problem(
+            plan, trials[-1], f"{text}, which exceeds the blast radius limit (limits: hit: {100 * limit:g}%)"
+        )
+
+
+def _disrupted_nodes(trial: PlannedTrial, at: float) -> set[str]:
+    """Return the nodes that a trial disrupts at time ``at``.
+
+    A persistent fault, such as an upgrade, disrupts nodes only when it is applied or reverted.
+    """
+    harmed = trial.fault.harmed(trial.chosen)
+    if trial.fault.stays:
+        units = [s.units for s in trial.spans if at in (s.start_s, s.end_s)]
+    elif trial.fault.momentary:
+        units = [s.units for s in trial.spans if s.start_s == at]
+    else:
+        units = list(active_units(trial.spans, at).values())
+    nodes: set[str] = set()
+    for some in units:
+        links = some is not None and any(isinstance(u, tuple) for u in some)
+        nodes.update(n for n in harmed if some is None or links or n in some)
+    return nodes
+
+
+def _no_quorum(plan: Plan) -> Iterator[PlanProblem]:
+    """Report when half of the stake or more is down, unless ``limits.lose_quorum`` is set."""
+    if plan.scenario.limits.lose_quorum:
+        return
+    stake = {n.name: n.stake for n in plan.nodes}
+    told: set[str] = set()
+    for at in change_times(plan):
+        killers = [
+            t for t in plan.index.within(at, at) if "down" in t.fault.claims() and active_units(t.spans, at)
+        ]
+        if not killers or killers[-1].name in told:
+            continue
+        model = model_at(plan, at)
+        total = sum(stake[n] for n in healthy_model(plan, at).nodes)
+        left = sum(stake[n] for n in model.nodes if model.status_of(n).status is not Status.DOWN)
+        if 2 * left <= total:
+            told.add(killers[-1].name)
+            together = " together with " + ", ".join(t.name for t in killers[:-1]) if len(killers) > 1 else ""
+            counted = "stake" if set(stake.values()) != {1.0} else "nodes"
+            yield _problem(
+                plan,
+                killers[-1],
+                f"at {at:g}s this step{together} leaves {left:g} of {total:g} {counted} running, which is"
+                f" not a majority: target fewer nodes, or set 'limits: {{lose_quorum: true}}'",
+            )

@@ -1,0 +1,179 @@
+"""The host capabilities that a plan requires, and checks for missing capabilities. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+from typing import Any
+
+from faults.fault import Fault
+from faults.starve import FULL, Starve
+from runner.plan.model import Plan, PlanProblem
+
+CLOCK_MACHINES = ("x86_64", "aarch64")
+"""The CPU architectures that the vDSO clock patch supports."""
+REQUIREMENT_BY_CLAIM = {
+    "cut": "cut",
+    "port_cut": "cut",
+    "shaped": "shape",
+    "clock": "clock",
+    "down": "keep_down",
+    "dns": "dns",
+    "reset": "reset",
+}
+"""Claim → requirement. For ``starve``, the requirement depends on the resource instead."""
+
+
+@dataclass(frozen=True)
+class RequiredBy:
+    """The first step that has a requirement. ``line`` is 0 for ``links``, which is not a step."""
+
+    step: str
+    line: int = 0
+
+
+@dataclass(frozen=True)
+class _Requirement:
+    """A requirement's description, the alternative capability sets that meet it, and a remedy.
+
+    With ``assumed``, an agent that does not report the capability is taken to have it.
+    """
+
+    what: str
+    by: tuple[tuple[str, ...], ...]
+    remedy: str
+    assumed: bool = False
+
+
+_CGROUP = "the cgroup {} controller must be writable: run as root, or give the container its own cgroup"
+_REQUIREMENTS: Mapping[str, _Requirement] = {
+    "cut": _Requirement("cut links", (("nft",),), "this requires nf_tables in the kernel and CAP_NET_ADMIN"),
+    "shape": _Requirement(
+        "shape traffic (latency, packet loss, corruption, bandwidth)",
+        (("netem", "htb"), ("nfqueue",)),
+        "load the kernel modules sch_netem and sch_htb, or nfnetlink_queue (as root: modprobe sch_netem)",
+    ),
+    "clock": _Requirement(
+        "inject clock skew",
+        (("vdso",),),
+        "this requires permission to trace the node processes (CAP_SYS_PTRACE)",
+    ),
+    "starve_cpu": _Requirement("limit CPU", (("cgroup_cpu",),), _CGROUP.format("cpu")),
+    "starve_memory": _Requirement("limit memory", (("cgroup_memory",),), _CGROUP.format("memory")),
+    "disk_rate": _Requirement("limit disk throughput", (("cgroup_io",),), _CGROUP.format("io (v1: blkio)")),
+    "disk_full": _Requirement(
+        "fill a node's disk",
+        (("ballast",),),
+        "put the data directories on a separate file system, or run as root",
+    ),
+    "dns": _Requirement("inject DNS failures", (("dns",),), "remove the step", assumed=True),
+    "reset": _Requirement(
+        "reset connections",
+        (("diag_destroy",),),
+        "this requires a kernel with CONFIG_INET_DIAG_DESTROY, and CAP_NET_ADMIN",
+    ),
+    "keep_down": _Requirement(
+        "keep a node down",
+        (("keep_down",),),
+        "use 'restart', which lets the node's own supervisor start it again",
+        assumed=True,
+    ),
+}
+REQUIREMENT_NAMES = tuple(_REQUIREMENTS)
+"""The names of all requirements."""
+
+
+def required_capabilities(plan: Plan) -> dict[str, RequiredBy]:
+    """Map each required capability to the first step that needs it, including undecided steps."""
+    found: dict[str, RequiredBy] = {}
+    if any(rule.condition for rule in plan.normal):
+        found["shape"] = RequiredBy("links")
+    for step in plan.scenario.timeline:
+        for need in _fault_requirements(step.fault):
+            found.setdefault(need, RequiredBy(step.name, step.line))
+    return found
+
+
+def faulted_disks(plan: Plan) -> dict[str, bool]:
+    """Map each node whose disk a step fills or throttles to whether it is throttled.
+
+    An open step may target any node.
+    """
+    found: dict[str, bool] = {}
+    for step in plan.scenario.timeline:
+        if isinstance(step.fault, Starve) and step.fault.disk is not None:
+            hit = {name for t in plan.trials if t.step == step.name for name in t.chosen.targets}
+            hit |= {n.name for n in plan.nodes} if step.name in plan.open_steps else set()
+            for name in hit:
+                found[name] = found.get(name, False) or step.fault.disk != FULL
+    return found
+
+
+def last_fault_end_s(plan: Plan) -> float | None:
+    """Return the end time of the last fault, or None if unknown or if an effect is permanent."""
+    ends = [trial.end_s for trial in plan.trials]
+    known = [end for end in ends if end is not None]
+    return max(known) if known == ends and known and not (plan.open_steps or plan.normal) else None
+
+
+def _fault_requirements(fault: Fault) -> Iterator[str]:
+    yield from (need for claim, need in REQUIREMENT_BY_CLAIM.items() if claim in fault.claims())
+    if isinstance(fault, Starve):
+        if fault.cpu is not None:
+            yield "starve_cpu"
+        if fault.memory is not None:
+            yield "starve_memory"
+        if fault.disk is not None:
+            yield "disk_full" if fault.disk == FULL else "disk_rate"
+
+
+def missing_capabilities(
+    wanted: Mapping[str, RequiredBy], capabilities: Mapping[str, Any], host: str = "this machine"
+) -> list[PlanProblem]:
+    """Return the requirements that a host does not meet, each with the reason and a remedy.
+
+    ``capabilities`` comes from the agent's ``hello``: name → True if available, otherwise False or a reason.
+    Its ``machine`` entry is the CPU architecture.
+    """
+    problems = []
+    for need, whose in wanted.items():
+        why = _missing_reason(need, capabilities)
+        if why:
+            text = f"{host} cannot {_REQUIREMENTS[need].what}: {why}"
+            problems.append(PlanProblem(text, whose.step, whose.line))
+    return problems
+
+
+def shaping_mismatch(
+    wanted: Mapping[str, RequiredBy], hosts: Mapping[str, Mapping[str, Any]]
+) -> list[PlanProblem]:
+    """Report hosts (name → capabilities) that use different traffic shaping backends.
+
+    If one host shapes on egress and another on ingress, packets between them are shaped twice or not at all.
+    """
+    by = {str(can.get("links") or ""): name for name, can in hosts.items()}
+    if "shape" not in wanted or len(by) < 2:
+        return []
+    ways = " and ".join(f"{name} uses {way or 'none'}" for way, name in by.items())
+    text = (
+        f"links between hosts cannot be shaped because the hosts use different backends: {ways}; load the"
+        " same kernel modules on all of them"
+    )
+    return [PlanProblem(text, wanted["shape"].step, wanted["shape"].line)]
+
+
+def _missing_reason(need: str, capabilities: Mapping[str, Any]) -> str:
+    way = _REQUIREMENTS[need]
+    machine = capabilities.get("machine", CLOCK_MACHINES[0])
+    if need == "clock" and machine not in CLOCK_MACHINES:
+        only = f"the vDSO clock patch does not support {machine}, only {' and '.join(CLOCK_MACHINES)}"
+        return f"{only}: remove the step, or run on a supported architecture"
+    lacking = [[n for n in names if capabilities.get(n, way.assumed) is not True] for names in way.by]
+    if not all(lacking):
+        return ""
+    whys = [f"{name}: {_capability_reason(capabilities.get(name))}" for names in lacking for name in names]
+    return f"{'; '.join(whys)}; {way.remedy}"
+
+
+def _capability_reason(value: Any) -> str:
+    return value if isinstance(value, str) and value else "not available"

@@ -1,0 +1,26 @@
+"""Detection of nodes that a plan would stop but the driver cannot restart. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from faults.model import NodeStatus, Status
+from runner.networks.drivers import driver_keys
+from runner.plan.changes import model_at
+from runner.plan.model import Plan, PlannedTrial, PlanProblem
+
+
+def unrestartable_nodes(plan: Plan) -> Iterator[PlanProblem]:
+    """Report trials that stop nodes which cannot be restarted, with node names and a remedy."""
+    kept = {n.name for n in plan.nodes if not n.comes_back}
+    for trial in plan.trials if kept else ():
+        down = sorted(kept & {n for span in trial.spans for n in _down(plan, trial, span.start_s)})
+        if down:
+            who = ", ".join(down[:5]) + (" …" if len(down) > 5 else "")
+            text = driver_keys(plan.scenario.network.driver).stays_down.format(who=who)
+            yield PlanProblem(text, trial.name, plan.steps[trial.step].line)
+
+
+def _down(plan: Plan, trial: PlannedTrial, at_s: float) -> list[str]:
+    status = model_at(plan, at_s, among=[trial]).on_nodes(NodeStatus)
+    return [n for n, s in status.items() if s.status is Status.DOWN]

@@ -1,0 +1,116 @@
+"""Warnings about expectations on facts that no observer collects.
+
+Such expectations are always inconclusive, so the user is warned before the run.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+from typing import Any
+
+from faults.fields import Targets, has_selector
+from runner.networks.description import Network
+from runner.observers.facts import json_paths
+from runner.observers.json_path import InvalidJsonPath, check
+from runner.plan.model import Plan
+from runner.predicates.bounds import GRAPH_FACTS
+from runner.scenario.model import All, Is, Named, Not, That
+from runner.scenario.observe import facts_of, points_in, queries_of
+
+HASH_PREDICATES = frozenset({"no_conflict", "prefix_intact"})
+"""Predicates that compare hashes at heights."""
+REPORTING_NODES_ONLY = frozenset({"no_conflict", "never_back"})
+"""Predicates that ignore nodes which do not report the fact."""
+DERIVED_FACTS = {
+    "lag": frozenset({"height", "head"}),
+    "finality_age": frozenset({"finalized"}),
+    "reorg_depth": frozenset({"head"}),
+    "fork_depth": frozenset({"head"}),
+    "height": frozenset({"head"}),
+}
+"""Facts that are derived from other facts if no node reports them directly."""
+BUILTIN_FACTS = frozenset({*GRAPH_FACTS, "degree", "restarts"})
+
+
+@dataclass(frozen=True)
+class _GroupFacts:
+    """The facts collected from the nodes of a group."""
+
+    group: str
+    facts: frozenset[str]
+    points: frozenset[str]
+
+    def reports(self, fact: str) -> bool:
+        return (
+            fact in self.facts
+            or fact in BUILTIN_FACTS
+            or bool(DERIVED_FACTS.get(fact, frozenset()) & self.facts)
+        )
+
+
+def unobserved_fact_warnings(plan: Plan) -> Iterator[str]:
+    """Warn about invalid JSON paths, then about expectations that cannot be evaluated."""
+    yield from _invalid_paths(plan.scenario.network)
+    known = _group_facts(plan.scenario.network)
+    for expectation in plan.scenario.expect:
+        for that in _leaves(expectation.that):
+            if why := _unobserved_reason(that, known):
+                yield f"{expectation.name}: '{_text(that)}' cannot be evaluated: {why}"
+
+
+def _invalid_paths(network: Network) -> Iterator[str]:
+    for ask in (ask for group in network.groups for ask in queries_of(network, group)):
+        for place in [] if ask.prometheus or ask.log else json_paths(ask.facts):
+            try:
+                check(place)
+            except InvalidJsonPath as error:
+                yield f"observe: {error}"
+
+
+def _group_facts(network: Network) -> list[_GroupFacts]:
+    asked = [(group.name, queries_of(network, group)) for group in network.groups]
+    return [_GroupFacts(name, facts_of(asks), points_in(asks)) for name, asks in asked]
+
+
+def _leaves(that: That) -> Iterator[Is | Named]:
+    if isinstance(that, All):
+        for part in that.parts:
+            yield from _leaves(part)
+    elif isinstance(that, Not):
+        yield from _leaves(that.inner)
+    else:
+        yield that
+
+
+def _unobserved_reason(that: Is | Named, known: list[_GroupFacts]) -> str:
+    """Return why a condition cannot be evaluated, or an empty string if no reason is known."""
+    subject: Any = that if isinstance(that, Is) else that.predicate
+    fact = that.bound.fact if isinstance(that, Is) else getattr(subject, "fact", None)
+    if not isinstance(fact, str):
+        return ""
+    if (
+        isinstance(that, Named)
+        and subject.name in HASH_PREDICATES
+        and not any(fact in k.points for k in known)
+    ):
+        return (
+            f"no node is queried for the height and hash of '{fact}'; add {fact}: [HEIGHT, HASH] to the"
+            " facts in 'observe'"
+        )
+    for name in (fact, getattr(subject, "per", None)):
+        mute = [k.group for k in known if name and not k.reports(name)]
+        everybody = getattr(subject, "share", "all") == "all" and not _narrows(subject)
+        everybody = everybody and getattr(subject, "name", "") not in REPORTING_NODES_ONLY
+        if mute and (everybody or len(mute) == len(known)):
+            whom = "no node is" if len(mute) == len(known) else f"the nodes of {', '.join(mute)} are not"
+            return f"{whom} queried for '{name}'"
+    return ""
+
+
+def _narrows(targets: Any) -> bool:
+    return isinstance(targets, Targets) and has_selector(targets)
+
+
+def _text(that: Is | Named) -> str:
+    return str(that.bound) if isinstance(that, Is) else that.text or that.predicate.name

@@ -1,0 +1,338 @@
+"""Plan warnings: ineffective faults, faults too short to verify, unsatisfiable expectations.
+
+A warning never prevents a run. Errors are in ``checks``.
+"""
+
+from __future__ import annotations
+
+import math
+from bisect import bisect_left, bisect_right
+from collections.abc import Iterator, Sequence
+from itertools import pairwise
+from operator import attrgetter
+from random import Random
+
+from faults.activity import Activity
+from faults.bounds import compare
+from faults.conditions.condition import node_condition_kinds
+from faults.conditions.versions import Version
+from faults.fault import ChoiceError, Hit, Pool, Undecided
+from faults.fields import Targets, has_selector
+from faults.model import ClockCondition, NetworkModel, NodeStatus, Status
+from faults.select import select
+from runner.plan import shaping, times
+from runner.plan.changes import active_units, change_times, holds_quorum, model_at, phases
+from runner.plan.membership import healthy_model, waiting_nodes
+from runner.plan.model import Plan, PlannedPhase, PlannedTrial
+from runner.plan.step_targets import StepTargets
+from runner.plan.validate.unobserved_facts import unobserved_fact_warnings
+from runner.plan.validate.wipe_warnings import unknown_disks
+from runner.plan.windows import PlannedWindow, trial_windows
+from runner.scenario.model import All, Expectation, Is, Named, That
+
+MIN_DURATION_BY_CLAIM = {"cut": 0.5, "port_cut": 0.5, "shaped": 1.0, "starved": 1.0, "dns": 1.0}
+"""Minimum verifiable seconds per claim, if above ``MIN_DURATION_S``. Not applied to flaps."""
+MIN_DURATION_S = 0.3
+QUORUM_PREDICATES = frozenset({"progress", "fresh_final"})
+_START = attrgetter("start_s")
+
+
+def plan_warnings(plan: Plan) -> list[str]:
+    """Return the plan's warnings, grouped by kind and without duplicates."""
+    if plan.scenario.undisturbed:
+        return []
+    predicted = phases(plan)
+    found = (
+        _no_op_faults(plan),
+        _too_short(plan),
+        shaping.shaping_warnings(plan, predicted),
+        _quorum_killed(plan, predicted),
+        _empty_windows(plan),
+        _disturbed_recovery_windows(plan),
+        _unsatisfiable(plan, predicted),
+        unobserved_fact_warnings(plan),
+        unknown_disks(plan),
+    )
+    return list(dict.fromkeys(warning for kind in found for warning in kind))
+
+
+def _no_op_faults(plan: Plan) -> Iterator[str]:
+    """Warn about faults that have no effect."""
+    moments = change_times(plan)
+    shaped = bool(plan.normal) or any({"shaped", "port_cut"} & t.fault.claims() for t in plan.trials)
+    for trial in plan.trials:
+        if trial.fault.beside:
+            continue
+        if trial.fault.timed and any(s.start_s == s.end_s for s in trial.spans):
+            continue  # a node joins, which always has an effect
+        why = (
+            _no_op_event(plan, trial)
+            if trial.fault.momentary
+            else _no_op_effect(plan, trial, moments, shaped)
+        )
+        if why or (why := _no_op_upgrade(plan, trial)):
+            yield f"{trial.name}: the fault has no effect: {why}"
+
+
+def _no_op_event(plan: Plan, trial: PlannedTrial) -> str:
+    for span in trial.spans:
+        before = model_at(plan, span.start_s - 1e-6)
+        down = {n for n in before.nodes if before.status_of(n).status is Status.DOWN}
+        waiting = waiting_nodes(plan.scenario) - set(before.nodes)
+        targets = {t for t in trial.chosen.targets if span.units is None or t in span.units}
+        if "started" in trial.fault.claims():
+            if targets & waiting:
+                return ""
+        elif targets - down - waiting:
+            return ""
+    starts = "started" in trial.fault.claims()
+    return (
+        "all of its targets are already running" if starts else "none of its targets is running at that time"
+    )
+
+
+def _no_op_upgrade(plan: Plan, trial: PlannedTrial) -> str:
+    """Return a reason if the trial upgrades nodes to the version they started with."""
+    if "version" not in trial.fault.claims():
+        return ""
+    own = {m: g.version for g in plan.scenario.network.groups for m in g.members}
+    wanted = trial.fault.effect(healthy_model(plan, trial.start_s), Hit(trial.chosen, 0.0)).on_nodes(Version)
+    same = wanted and all(own.get(n) == version.name for n, version in wanted.items())
+    return "its targets already run that version" if same else ""
+
+
+def _no_op_skew(trial: PlannedTrial) -> str:
+    """Return a reason if the clock skew is zero or its first jump comes after the fault ends."""
+    if "clock" not in trial.fault.claims() or not trial.spans:
+        return ""
+    for span in trial.spans:
+        bent = trial.fault.effect(
+            NetworkModel(trial.chosen.targets), Hit(trial.chosen, span.start_s, span.units)
+        )
+        end = math.inf if span.end_s is None else span.end_s
+        clocks = bent.on_nodes(ClockCondition).values()
+        if any(clock.differs(ClockCondition(), span.start_s, end) for clock in clocks):
+            return ""
+    return "the clock skew is zero for its whole duration"
+
+
+def _no_op_effect(plan: Plan, trial: PlannedTrial, moments: Sequence[float], shaped: bool) -> str:
+    """Return why a sustained fault never changes the model, or an empty string if it does."""
+    if still := _no_op_skew(trial):
+        return still
+    idle, hidden = True, "shaped" in trial.fault.claims()
+    stays = any(s.end_s is None for s in trial.spans)
+    for at in moments[bisect_left(moments, trial.start_s) :]:
+        if trial.end_s is not None and at >= trial.end_s and not stays:
+            break
+        others = [t for t in plan.index.within(at, at) if t is not trial]
+        if not _equivalent(model_at(plan, at), model_at(plan, at, among=others), shaped):
+            return ""
+        idle = idle and _equivalent(model_at(plan, at, among=[trial]), healthy_model(plan, at), shaped)
+        hidden = hidden and (not active_units(trial.spans, at) or shaping.all_cut(plan, trial, at))
+    if not trial.spans:
+        return ""
+    if hidden:
+        return "other faults cut its links for its whole duration"
+    if not idle:
+        return "overlapping faults already have the same effect"
+    waiting = set(trial.chosen.targets) - set(healthy_model(plan, trial.start_s).nodes)
+    return (
+        "its targets have not been started"
+        if waiting == set(trial.chosen.targets)
+        else "its settings leave the network unchanged"
+    )
+
+
+def _equivalent(one: NetworkModel, other: NetworkModel, shaped: bool) -> bool:
+    """Return whether two models have the same effect on started nodes and on packets.
+
+    With ``shaped``, link conditions are compared too, except on cut links. Cheap parts are compared first,
+    because most faults show up in one of them.
+    """
+    return all(a == b for a, b in zip(_parts(one, shaped), _parts(other, shaped), strict=True))
+
+
+def _parts(model: NetworkModel, shaped: bool) -> Iterator[object]:
+    there = set(model.nodes)
+    for kind in node_condition_kinds().values():  # a version also applies to nodes that start later
+        yield {n: c for n, c in model.on_nodes(kind).items() if c and (n in there or kind is Version)}
+    blocks, suffered = model.felt_blocks() if shaped else model.cut_blocks()
+    yield (blocks, suffered) if suffered else None
+
+
+def _too_short(plan: Plan) -> Iterator[str]:
+    """Warn about faults, and pauses between flaps, that are too short to verify."""
+    for trial in plan.trials:
+        if trial.fault.momentary:
+            continue
+        step = plan.steps[trial.step]
+        needed = [MIN_DURATION_BY_CLAIM.get(claim, MIN_DURATION_S) for claim in trial.fault.claims()]
+        least = MIN_DURATION_S if step.flap is not None else max(needed, default=MIN_DURATION_S)
+        ons = [s.end_s - s.start_s for s in trial.spans if s.end_s is not None and s.end_s > s.start_s]
+        if ons and min(ons) < least - 1e-9:
+            short = f"too short to verify that it took effect (minimum: {least:g}s)"
+            yield f"{trial.name}: the fault lasts {min(ons):g}s, {short}"
+        if step.flap is not None:
+            offs = [b.start_s - a.end_s for a, b in pairwise(trial.spans) if a.end_s is not None]
+            if offs and min(offs) < MIN_DURATION_S - 1e-9:
+                short = f"too short to verify that it was healed (minimum: {MIN_DURATION_S:g}s)"
+                yield f"{trial.name}: the flapping fault is off for {min(offs):g}s, {short}"
+
+
+def _empty_windows(plan: Plan) -> Iterator[str]:
+    for expectation in plan.scenario.expect:
+        if expectation.phase == "during":
+            for window in trial_windows(plan, expectation):
+                if window.empty:
+                    yield (
+                        f"{expectation.name}: 'within: {expectation.within}' outlasts the fault"
+                        f" '{window.trial}', which starts to heal at {window.closes_s:g}s, so the"
+                        " expectation is never evaluated; shorten 'within' or lengthen the fault"
+                    )
+
+
+def _disturbed_recovery_windows(plan: Plan) -> Iterator[str]:
+    """Warn about faults that start in another fault's recovery window and may delay recovery."""
+    for expectation in plan.scenario.expect:
+        if expectation.phase != "after":
+            continue
+        for window in trial_windows(plan, expectation):
+            if window.closes_s is None:
+                continue
+            for trial in plan.index.within(window.opens_s, window.closes_s):
+                if {trial.step, trial.name} & set(expectation.despite):
+                    continue
+                if isinstance(trial.fault, Activity) and trial.fault.type == "probe":
+                    continue
+                if trial.name == window.trial or not window.opens_s <= trial.start_s < window.closes_s:
+                    continue
+                yield (
+                    f"{expectation.name}: the recovery window (within + hold) lasts from {window.opens_s:g}s"
+                    f" to {window.closes_s:g}s, and the fault '{trial.name}' starts inside it, at"
+                    f" {trial.start_s:g}s: start that fault later, shorten 'within' or 'hold', or add"
+                    f" 'despite: {trial.step}'"
+                )
+
+
+def _quorum_killed(plan: Plan, predicted: Sequence[PlannedPhase]) -> Iterator[str]:
+    """Warn about kills that leave no quorum running."""
+    if plan.scenario.limits.lose_quorum:
+        return
+    stake = {n.name: n.stake for n in plan.nodes}
+    for phase in predicted:
+        down = {n for n, s in phase.model.on_nodes(NodeStatus).items() if s.status is Status.DOWN}
+        total = sum(stake[n] for n in phase.model.nodes)
+        left = sum(stake[n] for n in phase.model.nodes if n not in down)
+        killers = [n for n in phase.active if "down" in plan.index.by_name(n)[0].fault.claims()]
+        if down and killers and not holds_quorum(left, total, plan):
+            yield (
+                f"{', '.join(killers)}: the running nodes have no quorum during this fault (stake: {left:g}"
+                f" of {total:g})"
+            )
+
+
+def _unsatisfiable(plan: Plan, predicted: Sequence[PlannedPhase]) -> Iterator[str]:
+    """Warn about expectations that contradict the predicted phases."""
+    for expectation in plan.scenario.expect:
+        for window in trial_windows(plan, expectation):
+            inside = _phases_in(window, predicted)
+            trial = next(iter(plan.index.by_name(window.trial)), None)
+            for that in _leaves(expectation.that):
+                whys = [why for p in inside if (why := _contradicts(plan, that, p, trial))]
+                # For `after`, the hold period may lie anywhere in the window. Otherwise every sample must
+                # hold.
+                if whys and (expectation.phase != "after" or len(whys) == len(inside)):
+                    yield f"{expectation.name}: {_phase(expectation, window)} {whys[0]}"
+
+
+def _phases_in(window: PlannedWindow, predicted: Sequence[PlannedPhase]) -> Sequence[PlannedPhase]:
+    """Return the phases that overlap a window."""
+    if window.empty:
+        return ()
+    first = max(0, bisect_right(predicted, window.opens_s, key=_START) - 1)
+    last = None if window.closes_s is None else bisect_left(predicted, window.closes_s, key=_START)
+    return predicted[first:last]
+
+
+def _phase(expectation: Expectation, window: PlannedWindow) -> str:
+    if expectation.phase == "always":
+        return "always"
+    return f"{expectation.phase} '{window.trial or expectation.of}'"
+
+
+def _leaves(that: That) -> Iterator[Is | Named]:
+    """Yield the leaf conditions that must hold, skipping those under ``not``."""
+    if isinstance(that, All):
+        for part in that.parts:
+            yield from _leaves(part)
+    elif isinstance(that, Is | Named):
+        yield that
+
+
+def _contradicts(plan: Plan, that: Is | Named, phase: PlannedPhase, trial: PlannedTrial | None) -> str:
+    """Return why a predicate cannot hold in a phase, or an empty string if it may hold."""
+    if isinstance(that, Is):
+        return _component_mismatch(that, phase)
+    predicate = that.predicate
+    if predicate.name not in QUORUM_PREDICATES and (
+        predicate.name != "connected" or len(phase.components) < 2
+    ):
+        return ""
+    nodes = _running_targets(plan, predicate, phase, trial)
+    if getattr(predicate, "share", "all") != "all" or not nodes:
+        return ""
+    if predicate.name in QUORUM_PREDICATES:
+        deciding = frozenset().union(*phase.quorate)
+        if lost := [n for n in nodes if n not in deciding]:
+            whom = (
+                "no node can reach a quorum" if not deciding else f"{_abbreviate(lost)} cannot reach a quorum"
+            )
+            return f"expects '{that.text or predicate.name}', but {whom} {_describe_interval(phase)}"
+    if predicate.name == "connected":
+        parts = {i for n in nodes for i, c in enumerate(phase.components) if n in c}
+        if len(parts) > 1:
+            how = f"the network is split into {len(parts)} components {_describe_interval(phase)}"
+            return f"expects '{that.text or predicate.name}', but {how}"
+    return ""
+
+
+def _component_mismatch(that: Is, phase: PlannedPhase) -> str:
+    """Return a reason if a bound on ``components`` contradicts the prediction."""
+    bound = that.bound
+    if bound.fact != "components" or not isinstance(bound.value, int) or bound.negated:
+        return ""
+    if has_selector(that) or compare(bound, len(phase.components), {}).holds:
+        return ""
+    return (
+        f"expects '{bound}', but the predicted number of components is "
+        f"{len(phase.components)} {_describe_interval(phase)}"
+    )
+
+
+def _describe_interval(phase: PlannedPhase) -> str:
+    until = "onwards" if phase.end_s is None else f"to {phase.end_s:g}s"
+    by = f" ({', '.join(phase.active)})" if phase.active else ""
+    return f"from {phase.start_s:g}s {until}{by}"
+
+
+def _abbreviate(names: Sequence[str]) -> str:
+    return ", ".join(names[:4]) + (f" and {len(names) - 4} more" if len(names) > 4 else "")
+
+
+def _running_targets(
+    plan: Plan, predicate: object, phase: PlannedPhase, trial: PlannedTrial | None
+) -> tuple[str, ...]:
+    """Return the predicate's targets (by default all nodes) that should be running in a phase."""
+    running = set(phase.model.running())
+    if not isinstance(predicate, Targets):
+        return tuple(n for n in phase.model.nodes if n in running)
+    at = trial.start_s if trial else phase.start_s
+    pool = Pool(
+        plan.nodes, Random(0), plan.scenario.network.quorum, hits=StepTargets(plan.steps, plan.index, "", at)
+    )
+    try:
+        chosen = select(predicate, pool, avoid_busy=False)
+    except (ChoiceError, Undecided, times.TimeError):
+        return ()
+    return tuple(n for n in chosen if n in running)

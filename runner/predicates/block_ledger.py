@@ -1,0 +1,375 @@
+"""The block hashes that each node reported, and the subset that describes its current chain.
+
+Sampling misses heights, and a reorg can replace blocks unobserved. A hash that may have been replaced since
+it was reported is no longer compared, because an unknown result is better than a wrong one.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from dataclasses import dataclass, field
+from itertools import combinations, islice
+from sys import intern
+from typing import Any
+
+from runner.predicates.fork_detection import ReportedChain
+from runner.predicates.reorgs import Depth
+from runner.predicates.snapshot import EMPTY, Point
+
+Replaced = list[tuple[int, str, str]]
+"""Blocks that a node replaced: height, old hash, new hash."""
+
+WITNESSES = 4
+"""The maximum number of nodes with the same block that are checked for matching ancestors."""
+FORKS = 16
+"""The number of most recently forked heights at which ancestors are compared."""
+FEW_SIDES = 8
+"""The maximum number of distinct histories that are compared pairwise."""
+MAX_SKIPPED = 64
+"""The maximum growth between samples for which a chain is still compared at its previous height."""
+
+
+@dataclass
+class Ledger:
+    """The reported points (height, hash) of one fact."""
+
+    said: dict[int, dict[str, dict[str, float]]] = field(default_factory=dict)
+    """Height → hash → reporting node → time of its first report."""
+    forked: list[int] = field(default_factory=list)
+    """Heights at which more than one hash was ever reported, in order of discovery."""
+    tip: dict[str, Point] = field(default_factory=dict)
+    disputed: set[Point] = field(default_factory=set)
+    """Blocks whose reporters disagreed on an ancestor, so some of them must have switched forks."""
+    top: int = -1
+    """The greatest height for which any node reported a hash."""
+    before: dict[str, tuple[float, int]] = field(default_factory=dict)
+    """Node → the time at which its tip was reported, and its previous height."""
+    latest: dict[str, dict[int, str]] = field(default_factory=dict)
+    """Node → its latest hash for each height. Call ``flush`` before reading."""
+    chain: dict[str, dict[int, str]] = field(default_factory=dict)
+    """The part of ``latest`` valid for each node's current chain; the same dict if all of it is."""
+    _fresh: list[tuple[Iterable[str], dict[int, str]]] = field(default_factory=list)
+    """Batched reports that ``flush`` has not applied yet."""
+    _parted: set[str] = field(default_factory=set)
+    """Nodes with reported hashes that may not belong to their current chain."""
+    _again: dict[str, set[int]] = field(default_factory=dict)
+    """Wiped node → the heights that it has reported since the wipe."""
+    _sides: dict[str, int] = field(default_factory=dict)
+    """Node → an id shared by nodes with equal hashes at forked heights.
+
+    The ids are computed on demand and invalidated when a chain changes.
+    """
+    _known_sides: dict[tuple[int, int, str], int] = field(default_factory=dict)
+
+    def flush(self) -> None:
+        """Bring ``latest`` and ``chain`` up to date."""
+        for nodes, told in self._fresh:
+            for node in nodes:
+                latest, chain = self.latest[node], self.chain[node]
+                latest.update(told)
+                if chain is not latest:
+                    chain.update(told)
+        self._fresh.clear()
+
+    def record(self, t: float, node: str, points: list[Point], tip: Point | None) -> Replaced | None:
+        """Record a node's new points, including ``tip``. Return the blocks replaced, if any."""
+        self.flush()
+        before = self.tip.get(node)
+        self._sides.pop(node, None)
+        replaced = self._add(t, node, points)
+        if tip:
+            self.tip[node] = tip
+            if before and tip != before:
+                self.before[node] = t, before[0]
+        lowest = min(h for h, _, _ in replaced) if replaced else None
+        back = bool(before and tip and tip[0] < before[0])
+        self._follow(t, node, points, tip, before, reorganised=lowest is not None or back)
+        if tip and (lowest is not None or back):
+            own = self.latest[node]
+            for height in [h for h in own if h > tip[0]]:
+                del own[height]
+        return replaced or None
+
+    def record_all(
+        self, t: float, nodes: Sequence[str], points: list[Point], tip: Point | None
+    ) -> Iterator[tuple[str, Replaced]]:
+        """Record the same report for several nodes, in order. Yield (node, replaced blocks)."""
+        rest = nodes
+        if tip and self._is_new(nodes, points, tip):
+            onwards = self._extending_nodes(nodes, min(points)[0], tip)
+            if onwards:
+                self._extend(t, onwards, points, tip)
+                done = set(onwards)
+                rest = [n for n in nodes if n not in done]
+        for node in rest:
+            found = self.record(t, node, points, tip)
+            if found is not None:
+                yield node, found
+
+    def _is_new(self, nodes: Sequence[str], points: list[Point], tip: Point) -> bool:
+        """Check that these heights are new to all the nodes and add no fork below the tip."""
+        for height, digest in points:
+            said = self.said.get(height)
+            if said and (
+                (digest not in said and height != tip[0])
+                or not all(by.keys().isdisjoint(nodes) for by in said.values())
+            ):
+                return False
+        return len(points) == 1 or len(dict(points)) == len(points)
+
+    def _extending_nodes(self, nodes: Sequence[str], lowest: int, tip: Point) -> Sequence[str]:
+        """Return the nodes whose chains the points from height ``lowest`` certainly extend."""
+        tips = set(map(self.tip.get, nodes))
+        on = all(before is not None and before[0] < lowest for before in tips)
+        said = self.said.get(tip[0])
+        splits = bool(said) and tip[1] not in (said or ())
+        if not self.forked and not splits:
+            if on and self._parted.isdisjoint(nodes):
+                return nodes
+            return [n for n in nodes if n in self.tip and n not in self._parted and self.tip[n][0] < lowest]
+        # Invalidation depends on node order, so batch either all nodes or none.
+        if not on or self._is_disputed(nodes, tip):
+            return ()
+        if all(before is not None and before[0] + 1 == lowest for before in tips):
+            return nodes
+        self.flush()
+        for node in nodes:
+            chain, before = self.chain[node], self.tip[node]
+            if before[0] + 1 < lowest and chain and (splits or self.forked[-1] >= next(iter(chain))):
+                return ()
+        return nodes
+
+    def _is_disputed(self, nodes: Sequence[str], tip: Point) -> bool:
+        """Check whether the reporters of this tip may have reported different ancestors."""
+        if tip in self.disputed:
+            return True
+        others = self.said.get(tip[0], {}).get(tip[1], ())
+        sides = {*map(self._sides.get, nodes), *map(self._sides.get, others)}
+        if len(sides) == 1 and None not in sides:
+            return False
+        self.flush()
+        some = {self._side(node): node for node in (*others, *nodes) if node in self.chain}.values()
+        return len(some) > FEW_SIDES or any(self._differ(a, b, tip[0]) for a, b in combinations(some, 2))
+
+    def _side(self, node: str) -> int:
+        side = self._sides.get(node)
+        if side is None:
+            side, chain = 0, self.chain[node]
+            for height in self.forked[-FORKS:]:
+                if height in chain:
+                    side = self._next_side(side, height, chain[height])
+            self._sides[node] = side
+        return side
+
+    def _next_side(self, side: int, height: int, digest: str) -> int:
+        return self._known_sides.setdefault((side, height, digest), len(self._known_sides) + 1)
+
+    def _take_side(self, nodes: Iterable[str], height: int, digest: str) -> None:
+        """Update the side ids of nodes that reported a hash at a forked height."""
+        sides = self._sides
+        sides.update({n: self._next_side(sides[n], height, digest) for n in nodes if n in sides})
+
+    def _extend(self, t: float, nodes: Sequence[str], points: list[Point], tip: Point) -> None:
+        """Record points that only extend the nodes' chains, replacing and invalidating nothing."""
+        now = dict.fromkeys(nodes, t)
+        for height, digest in points:
+            said = self.said.setdefault(height, {})
+            by = self._reporters(said, height, digest)
+            by.update(now)
+            if len(said) > 1:
+                self._take_side(nodes, height, digest)
+            for node in self._again.keys() & now.keys():
+                self._again[node].add(height)
+        self._fresh.append((nodes, dict(points)))
+        stood = {height: (t, height) for height, _ in {self.tip[n] for n in nodes}}
+        if len(stood) == 1:
+            self.before.update(dict.fromkeys(nodes, *stood.values()))
+        else:
+            self.before.update({n: stood[self.tip[n][0]] for n in nodes})
+        self.tip.update(dict.fromkeys(nodes, tip))
+        self.top = max(self.top, max(points)[0])
+
+    def _reporters(self, said: dict[str, dict[str, float]], height: int, digest: str) -> dict[str, float]:
+        """Return the reporters of a hash at a height. Record a fork on a second distinct hash."""
+        by = said.get(digest)
+        if by is None:
+            by = said[digest] = {}
+            if len(said) == 2:
+                self.forked.append(height)
+                first = next(iter(said))
+                self._take_side(said[first], height, first)
+        return by
+
+    def _add(self, t: float, node: str, points: Iterable[Point]) -> list[tuple[int, str, str]]:
+        """Record a node's points. Return the replaced blocks as (height, old hash, new hash)."""
+        replaced = []
+        own = self.latest.get(node)
+        if own is None:
+            own = self.latest[node] = {}
+            self.chain.setdefault(node, own)
+        for height, digest in points:
+            said = self.said.get(height)
+            if said is None:
+                said = self.said[height] = {}
+            self._reporters(said, height, digest).setdefault(node, t)
+            if node in self._again:
+                self._again[node].add(height)
+            before = own.get(height)
+            if before is not None and before != digest:
+                replaced.append((height, before, digest))
+            own[height] = digest
+        return replaced
+
+    def shared_heights(self, among: set[str]) -> tuple[dict[str, int], dict[str, list[int]]]:
+        """Return two maps by node: its greatest shared height, and its unshared heights above.
+
+        A height is shared if another node in ``among`` also reported a hash for it.
+        """
+        shared: dict[str, int] = {}
+        apart: dict[str, list[int]] = {}
+        left = among & self.latest.keys()
+        for height in sorted(self.said, reverse=True):
+            tellers = among & set().union(*self.said[height].values())
+            told = {n for n in tellers & left if n not in self._again or height in self._again[n]}
+            if len(tellers) > 1:
+                shared.update(dict.fromkeys(told, height))
+                left -= told
+            else:
+                for node in told:
+                    apart.setdefault(node, []).append(height)
+            if not left:
+                break
+        return shared, apart
+
+    def _follow(
+        self,
+        t: float,
+        node: str,
+        points: list[Point],
+        tip: Point | None,
+        before: Point | None,
+        *,
+        reorganised: bool,
+    ) -> None:
+        """Update the node's current chain, discarding hashes that may no longer be part of it."""
+        chain = self.chain[node]
+        lowest, highest = min(points)[0], max(points)[0]
+        jumped = before is not None and tip is not None and before[0] + 1 < lowest
+        if chain and (reorganised or (before and jumped and self._may_have_moved(chain, before[0], lowest))):
+            # The depth of the reorg is unknown.
+            chain = self.chain[node] = {}
+            self._parted.add(node)
+        if chain is not self.latest[node]:
+            chain.update(points)
+        self.top = max(self.top, highest)
+        if tip and self.forked:
+            self._invalidate_ancestors(node, tip)
+
+    def _may_have_moved(self, chain: dict[int, str], tip: int, height: int) -> bool:
+        """Check whether a node that jumped from ``tip`` to ``height`` may have switched forks.
+
+        It may if other nodes had already reached that height, or if the fork was a single block, which is
+        common.
+        """
+        if not self.forked or self.forked[-1] < next(iter(chain)):
+            return False
+        return height <= self.top or not any(h in chain and h < tip for h in self.forked[-2:])
+
+    def _invalidate_ancestors(self, node: str, tip: Point) -> None:
+        """Invalidate the ancestors of a tip if its reporters disagree on them.
+
+        Equal hashes imply equal ancestors. A disagreement means that some nodes had a reorg, but not which
+        ones.
+        """
+        height, digest = tip
+        same = self.said[height][digest]
+        witnesses = (n for n in same if n != node and self.chain.get(n, {}).get(height) == digest)
+        if tip in self.disputed:
+            same = {node: 0.0}
+        elif not any(self._differ(node, other, height) for other in islice(witnesses, WITNESSES)):
+            return
+        self.disputed.add(tip)
+        for one in same:
+            chain = self.chain.get(one, {})
+            if chain.get(height) == digest:
+                self.chain[one] = {h: x for h, x in chain.items() if h >= height}
+                self._parted.add(one)
+                self._sides.pop(one, None)
+
+    def _differ(self, a: str, b: str, below: int) -> bool:
+        """Check whether two nodes differ at the latest fork under ``below`` that both reported."""
+        mine, other = self.chain[a], self.chain[b]
+        for height in islice(reversed(self.forked), FORKS):
+            if height < below and height in mine and height in other:
+                return mine[height] != other[height]
+        return False
+
+    def fork_depth(self, node: str, among: Collection[str]) -> Depth:
+        """Return the bounds on the length of the shorter branch, if the node is on a fork with others."""
+        self.flush()
+        own = self.chain.get(node, {}) if node in self.tip else {}
+        for height in sorted(h for h in self.forked if h in own):
+            for digest in sorted(self.said[height].keys() - {own[height]}):
+                by = (n for n in self.said[height][digest] if n in among and n in self.tip)
+                if rivals := [n for n in by if self.chain[n].get(height) == digest]:
+                    top = min(self.tip[node][0], max(self.tip[n][0] for n in rivals))
+                    ancestor = self._common_height(node, rivals[:WITNESSES], height)
+                    return Depth(max(0, top - height + 1), max(0, top - ancestor))
+        return Depth()
+
+    def _common_height(self, node: str, others: Sequence[str], below: int) -> int:
+        """Return the greatest height under ``below`` at which the node and another had the same block."""
+        own = self.latest[node]
+        lower = sorted((h for h in own if h < below and own[h] != EMPTY), reverse=True)
+        return next((h for h in lower if any(self.latest[n].get(h) == own[h] for n in others)), -1)
+
+    def may_be_reorg(self, a: str, b: str, height: int, since: float) -> bool:
+        """Check whether a reorg of both nodes after the sample at ``since`` explains a conflict.
+
+        It does if the conflict is new, and the node with the older hash has moved to a higher tip since.
+        """
+        reports = self._conflict(a, b, height)
+        if not reports or not reports[0][0] <= since < reports[1][0]:
+            return False
+        older = reports[0][1]
+        if self.before.get(older, (since, 0))[0] <= since or self.tip[older][0] <= height:
+            return False
+        others = (self._conflict(a, b, h) for h in self.forked[-FORKS:])
+        return not any(other and other[1][0] <= since for other in others)
+
+    def _conflict(self, a: str, b: str, height: int) -> list[tuple[float, str]]:
+        """Return when each of two nodes reported its block, in order, if their blocks at a height differ."""
+        blocks = {self.latest.get(node, {}).get(height, EMPTY): node for node in (a, b)}
+        if len(blocks) < 2 or EMPTY in blocks:
+            return []
+        return sorted((self.said[height][digest][node], node) for digest, node in blocks.items())
+
+    def slot_conflict(self, a: str, b: str, since: float) -> int | None:
+        """Return the last height that two nodes reported, if only one has a block there as of ``since``."""
+        if not self.forked:
+            return None
+        mine, other = self.latest.get(a, {}), self.latest.get(b, {})
+        height = max(mine.keys() & other.keys(), default=None)
+        if height is None or (mine[height] == EMPTY) == (other[height] == EMPTY):
+            return None
+        return height if self.said[height][EMPTY][a if mine[height] == EMPTY else b] >= since else None
+
+    def reported_chain(self, node: str, tip: Point, lag: int, since: float) -> ReportedChain:
+        """Return a node's chain at ``tip`` for comparison. ``since`` is the previous sample time."""
+        self.flush()
+        came, height = self.before.get(node, (since, 0))
+        skipped = came > since and tip[0] - MAX_SKIPPED <= height <= tip[0]
+        return ReportedChain(tip, self.chain.get(node, {}), lag, height if skipped else None)
+
+    def forget(self, node: str) -> None:
+        """Discard a wiped node's chain, so that new reports do not count as replacing blocks."""
+        self.flush()
+        for known in (self.latest, self.chain, self.tip, self.before, self._sides):
+            known.pop(node, None)
+        self._parted.discard(node)
+        self._again[node] = set()
+
+
+def point_of(value: Sequence[Any]) -> Point:
+    """Parse a journaled point. The hash is interned because most nodes report the same ones."""
+    return int(value[0]), intern(str(value[1]))

@@ -1,0 +1,301 @@
+"""The history that predicates query: fact values, reported blocks, crashes and log lines.
+
+It is updated incrementally with each sample. Times are seconds on the run clock.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left, bisect_right
+from collections import defaultdict
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, field
+from math import inf
+from typing import Any, TypeVar
+
+from faults.fields import Bound
+from runner.predicates.block_interval import Interval, IntervalEstimator
+from runner.predicates.block_ledger import Ledger, point_of
+from runner.predicates.confirmations import Confirmations
+from runner.predicates.evidence import Observed
+from runner.predicates.log_index import LogIndex
+from runner.predicates.process_index import ProcessIndex
+from runner.predicates.reorgs import Reorgs
+from runner.predicates.sample_changes import Change, PointGroup, SampleChanges
+from runner.predicates.snapshot import Point
+from runner.predicates.time_series import Column, Series
+from runner.predicates.visibility import Visibility
+from runner.workload.history import WorkloadHistories
+
+Value = TypeVar("Value")
+
+
+@dataclass(frozen=True)
+class Decrease:
+    """A decrease of a fact at a node, or the replacement of a block."""
+
+    t: float
+    node: str
+    text: str
+
+
+@dataclass(frozen=True)
+class Reply:
+    """A probe result, requested at ``asked`` and received at ``t``.
+
+    ``met`` is whether the output is within the tolerance, or None if the probe failed with the error ``why``.
+    """
+
+    t: float
+    asked: float
+    met: bool | None
+    output: Any = None
+    why: str = ""
+
+    @property
+    def took_s(self) -> float:
+        """The duration of the probe call."""
+        return self.t - self.asked
+
+
+@dataclass
+class Replies:
+    """All results of one probe, in time order."""
+
+    said: list[Reply] = field(default_factory=list)
+    until: float = 0.0
+    """The time until which a reply would have been recorded, if known in advance."""
+
+    def count(self, since: float, until: float) -> int:
+        """Count the replies that were requested from ``since`` on and had arrived by ``until``."""
+        first = bisect_left(self.said, since, key=lambda reply: reply.asked)
+        return bisect_right(self.said, until, key=lambda reply: reply.t) - first
+
+    def around(self, t: float) -> tuple[Reply | None, Reply | None]:
+        """Return the latest reply at ``t`` and the next reply; each is None if there is none."""
+        i = bisect_right(self.said, t, key=lambda reply: reply.t)
+        return self.said[i - 1] if i else None, self.said[i] if i < len(self.said) else None
+
+
+class HistoryNotRetained(LookupError):
+    """The history of this fact was not retained, so it is unknown rather than empty."""
+
+
+class ByFact(dict[str, Value]):
+    """History by fact name, restricted to the retained facts."""
+
+    def __init__(self, about: frozenset[str] | None) -> None:
+        super().__init__()
+        self._about = about
+
+    def get(self, fact: str, default: Any = None) -> Any:
+        """Return a fact's history, or ``default``. Raise NotKept if the fact is not retained."""
+        if self._about is not None and fact not in self._about:
+            raise HistoryNotRetained(f"the history of '{fact}' was not retained")
+        return super().get(fact, default)
+
+
+class FactHistory:
+    """All past observations that predicates need. ``History`` feeds it in time order.
+
+    ``about`` names the facts whose history is retained (None: all).
+    """
+
+    def __init__(self, about: frozenset[str] | None = None) -> None:
+        self._about = about
+        self._columns = ByFact[Column](about)
+        """Numbers, and the heights of points, by fact."""
+        self.texts = ByFact[dict[str, Series[str]]](about)
+        self.paces = ByFact[IntervalEstimator](about)
+        self.ledgers = ByFact[Ledger](about)
+        self.known: set[str] = set()
+        """Every fact that any node has reported."""
+        self.looked = (0.0, 0.0)
+        """The times of the previous and the latest sample."""
+        self.sample_s = 0.5
+        """The usual sampling interval."""
+        self.visibility = Visibility()
+        self.first_fault = inf
+        self.hindsight: Mapping[str, Interval] = {}
+        """Intervals that only the whole journal shows, because the steady state was too short."""
+        self.audits = False
+        """Whether the journal's version has a final audit."""
+        self.audited: set[str] = set()
+        self.audit_failures: dict[tuple[str, str], str] = {}
+        """Fact and node → why the final audit read no block."""
+        self.selections: dict[tuple[Bound, float], dict[str, Observed]] = {}
+        """A ``where`` and the start of its window → whether each node has met it since."""
+        self._before_wipe: dict[tuple[str, str], list[tuple[float, Any]]] = {}
+        self.falls = ByFact[list[Decrease]](about)
+        self.confirmations: defaultdict[tuple[str, str], Confirmations] = defaultdict(Confirmations)
+        """By fact and node."""
+        self.processes = ProcessIndex()
+        self.logs = LogIndex()
+        self.replies: dict[str, Replies] = {}
+        """Probe results by key. With a stored journal, this includes future results."""
+        self.loads = WorkloadHistories()
+        """The outcomes of workload requests. With a stored journal, this includes future requests."""
+        self.unfollowed: Mapping[str, str] = {}
+        """Nodes whose processes are unobserved because their host has no agent yet, with the reason."""
+        self.restarts: dict[str, list[float]] = {}
+        self.reorgs = Reorgs(self.restarts)
+        self.down: dict[str, list[tuple[float, float | None]]] = {}
+        """Node → the intervals in which it was commanded down or paused, or was still starting."""
+        self.degrees: dict[str, dict[str, float]] = {}
+        """Graph → node → its degree in the steady state."""
+        self.rates: dict[str, float] = {}
+        """Fact → its speed in the steady state (per s), the median over nodes."""
+        self._pairs: dict[tuple[str, str], Pairs] = {}
+        self._until = 0.0
+        self._highest: dict[tuple[tuple[str, ...], float], float | None] = {}
+
+    def record(self, t: float, changes: Sequence[Change]) -> None:
+        """Record the changes in one sample. Values shared by several nodes are processed once."""
+        self._until = t
+        for _, facts, _ in changes:
+            if not self.known.issuperset(facts):
+                self.known.update(name for name, value in facts.items() if value is not None)
+        look = SampleChanges(changes, self._about)
+        for name, node in look.gone:
+            self._gone(t, node, name)
+        for name, node, text in look.texts():
+            self.texts.setdefault(name, {}).setdefault(node, Series()).add(t, text)
+        numbers = look.numbers()
+        for group in look.points():
+            self._points(t, group)
+            if group.tip:
+                key = group.name, group.tip[0]
+                numbers[key] = [*numbers[key], *group.nodes] if key in numbers else group.nodes
+        fell = [
+            (node, name, f"fell from {before:g} to {number:g}")
+            for (name, number), nodes in numbers.items()
+            for node, before in self._numbers(t, name, number, nodes)
+        ]
+        for node, name, text in sorted(fell, key=lambda f: look.order[f[0]]) if fell else ():
+            self._fell(t, node, name, text)
+
+    def confirm(self, t: float, node: str, confirmed: Mapping[str, Sequence[Sequence[Any]]]) -> None:
+        """Take the blocks, by fact, that were read again at a node and found unchanged."""
+        for fact, points in confirmed.items():
+            for point in map(point_of, points):
+                self.confirmations[fact, node].add(t, point)
+                if fact == "head":
+                    self.reorgs.record(t, (node,), (point,))
+
+    def forget(self, node: str) -> None:
+        """Reset the history of a node whose disk a fault wiped, so that it may start over."""
+        for fact in (*self._columns, *self.texts):
+            self._before_wipe[fact, node] = self.values(fact, node, -inf)
+        for ledger in (*self.ledgers.values(), *(p.ledger for p in self._pairs.values())):
+            ledger.forget(node)
+        self.reorgs.forget(node)
+        for pairs in self._pairs.values():
+            pairs.until.pop(node, None)
+        for column in self._columns.values():
+            column.forget(node)
+        for of in self.texts.values():
+            of.pop(node, None)
+
+    def _gone(self, t: float, node: str, name: str) -> None:
+        """Record that a node stopped reporting a fact."""
+        if name in self._columns:
+            self._columns[name].gone(t, node)
+        if name in self.texts and node in self.texts[name]:
+            self.texts[name][node].add(t, None)
+
+    def _numbers(self, t: float, name: str, value: float, nodes: Sequence[str]) -> list[tuple[str, float]]:
+        """Record a number for several nodes. Return (node, previous value) for each decrease."""
+        if name not in self._columns:
+            self._columns[name], self.paces[name] = (
+                Column(),
+                IntervalEstimator(disturbed=t > self.first_fault),
+            )
+        pace = self.paces[name]
+        if pace.top is None or value > pace.top:
+            pace.record(t, value)
+        return self._columns[name].record(t, value, nodes)
+
+    def _points(self, t: float, alike: PointGroup) -> None:
+        name = alike.name
+        if name not in self.ledgers:
+            self.ledgers[name] = Ledger()
+        points = alike.points()
+        if name == "head":
+            self.reorgs.record(t, alike.nodes, points, alike.tip)
+        for node, found in self.ledgers[name].record_all(t, alike.nodes, points, alike.tip):
+            for height, old, new in found:
+                self._fell(t, node, name, f"replaced {old[:8]} by {new[:8]} at height {height}")
+
+    def _fell(self, t: float, node: str, name: str, text: str) -> None:
+        self.falls.setdefault(name, []).append(Decrease(t, node, text))
+
+    def series(self, fact: str) -> Mapping[str, Series[float]]:
+        """Return each node's time series of a numeric fact, or of a point's height."""
+        column = self._columns.get(fact)
+        return column.series() if column else {}
+
+    def values(self, fact: str, node: str, since: float) -> list[tuple[float, Any]]:
+        """Return a node's last value up to ``since`` and all later ones, with their times, across wipes."""
+        every = set(self._before_wipe.get((fact, node), ()))
+        for series in (self.series(fact).get(node), self.texts.get(fact, {}).get(node)):
+            every.update(zip(series.times, series.values, strict=True) if series else ())
+        found = sorted((pair for pair in every if pair[1] is not None), key=lambda pair: pair[0])
+        return found[max(0, bisect_right(found, since, key=lambda pair: pair[0]) - 1) :]
+
+    def interval(self, fact: str) -> Interval | None:
+        """Return how often a fact usually rises; None if that is unknown."""
+        pace = self.paces.get(fact)
+        return self.hindsight.get(fact) or (pace.interval() if pace else None)
+
+    def number(self, fact: str, node: str, t: float) -> float | None:
+        """Return a node's numeric value, or point height, for ``fact`` at ``t``."""
+        series = self.series(fact).get(node)
+        return series.at(t) if series else None
+
+    def highest(self, facts: Iterable[str], t: float) -> float | None:
+        """Return the highest value of any of ``facts`` at any node up to ``t``."""
+        key = (tuple(facts), t)
+        if key in self._highest:
+            return self._highest[key]
+        every = (s for fact in key[0] for s in self.series(fact).values())
+        told = (v for s in every for v in s.values[: bisect_right(s.times, t)])
+        found = max((v for v in told if v is not None), default=None)
+        if t < self._until:
+            self._highest[key] = found
+        return found
+
+    def paired(self, fact: str, per: str) -> Ledger:
+        """Return a ledger with ``per`` as the height and the simultaneous ``fact`` as the hash."""
+        pairs = self._pairs.setdefault((fact, per), Pairs())
+        values: Mapping[str, Series[Any]] = {**self.series(fact), **self.texts.get(fact, {})}
+        pairs.take(values, self.series(per))
+        return pairs.ledger
+
+    def was_down(self, node: str, since: float) -> bool:
+        """Check whether the node was down, paused or starting at some time after ``since``."""
+        return any(end is None or end > since for _, end in self.down.get(node, ()))
+
+
+@dataclass
+class Pairs:
+    """Points built from two facts: a counter, and the value reported with it."""
+
+    ledger: Ledger = field(default_factory=Ledger)
+    until: dict[str, float] = field(default_factory=dict)
+    """Node → the time up to which its reports have been processed."""
+
+    def take(self, values: Mapping[str, Series[Any]], counts: Mapping[str, Series[float]]) -> None:
+        """Add the reports since the previous call, in time order."""
+        fresh: list[tuple[float, str, Point]] = []
+        for node, said in values.items():
+            count = counts.get(node)
+            if count is None:
+                continue
+            until = self.until.get(node, float("-inf"))
+            times = {t for s in (said, count) for t in s.times[bisect_right(s.times, until) :]}
+            for t in times:
+                height, value = count.at(t), said.at(t)
+                if height is not None and value is not None:
+                    fresh.append((t, node, (int(height), str(value))))
+            self.until[node] = max(times, default=until)
+        for t, node, point in sorted(fresh, key=lambda f: f[0]):
+            self.ledger.record(t, node, [point], point)

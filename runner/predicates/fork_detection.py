@@ -1,0 +1,108 @@
+"""Fork detection by comparing block hashes at common heights. Pure.
+
+Nodes are sampled at different heights and times. Two nodes are on the same chain if their hashes match at the
+greatest height that both reported, and that height is close to the lower node's tip. They have forked if
+those hashes differ. Otherwise the result is unknown.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+
+from runner.predicates.snapshot import EMPTY, Point
+
+
+@dataclass
+class Branch:
+    """Nodes known to be on the same chain, and their reported hashes by height."""
+
+    nodes: list[str]
+    chain: dict[int, str] = field(default_factory=dict)
+
+    def fork(self, other: Branch) -> int | None:
+        """Return the greatest height at which the two branches differ, or None."""
+        few, many = sorted((self.chain, other.chain), key=len)
+        return max((h for h, digest in few.items() if many.get(h, digest) != digest), default=None)
+
+    def merge(self, other: Branch) -> None:
+        """Merge another branch into this branch."""
+        self.nodes += other.nodes
+        self.chain |= other.chain
+
+
+@dataclass(frozen=True)
+class ReportedChain:
+    """One node's reported tip and hashes. Heights within ``lag`` of the tip are comparable.
+
+    ``before`` is the node's height at the previous sample, or None if its tip is older than that. Chains that
+    grow by many blocks between samples are compared at that height.
+    """
+
+    tip: Point
+    chain: Mapping[int, str]
+    lag: int
+    before: int | None = None
+
+    def at(self, height: int) -> str | None:
+        """Return the hash reported for a height, if any."""
+        if height >= self.tip[0]:
+            return self.tip[1] if height == self.tip[0] else None
+        return self.chain.get(height)
+
+    @property
+    def lowest(self) -> int:
+        """The lowest height at which the chain can be compared."""
+        near = self.tip[0] - self.lag
+        return near if self.before is None else min(near, self.before)
+
+
+def branches(nodes: Mapping[str, ReportedChain]) -> list[Branch]:
+    """Group nodes into branches, largest first. Branches without a conflict may be one chain."""
+    alike: dict[Point, list[str]] = {}
+    for node, told in nodes.items():
+        alike.setdefault(told.tip, []).append(node)
+    found = [Branch(members) for members in alike.values()]
+    lowest = min(told.lowest for told in nodes.values())
+    for height in range(max(height for height, _ in alike), lowest - 1, -1):
+        if len(found) == 1 or _settled(found):
+            break
+        found = _at(height, found, nodes)
+    return sorted(found, key=lambda branch: -len(branch.nodes))
+
+
+def _settled(found: list[Branch]) -> bool:
+    """Check that there are at most four branches and that each pair has a known fork."""
+    return len(found) <= 4 and all(a.fork(b) is not None for i, a in enumerate(found) for b in found[:i])
+
+
+def _at(height: int, found: list[Branch], nodes: Mapping[str, ReportedChain]) -> list[Branch]:
+    """Merge branches whose nodes reported the same hash at a height."""
+    out: list[Branch] = []
+    by_hash: dict[str, list[Branch]] = {}
+    for branch in found:
+        digest = next((d for n in branch.nodes if (d := nodes[n].at(height)) is not None), None)
+        if digest is None:
+            out.append(branch)
+            continue
+        branch.chain[height] = digest
+        same = by_hash.setdefault(digest, [])
+        for other in same:
+            if digest != EMPTY and other.fork(branch) is None and _near(height, nodes, other, branch):
+                other.merge(branch)
+                break
+        else:
+            same.append(branch)
+            out.append(branch)
+    return out
+
+
+def _near(height: int, nodes: Mapping[str, ReportedChain], a: Branch, b: Branch) -> bool:
+    """Check whether a common block at ``height`` is recent enough to merge two branches.
+
+    It must be within ``lag`` of the lower tip, or not below the previous height of either branch.
+    """
+    both = [[told for n in branch.nodes if (told := nodes[n]).at(height) is not None] for branch in (a, b)]
+    if any(height >= told.tip[0] - told.lag for side in both for told in side):
+        return True
+    return all(any(told.before is not None and height >= told.before for told in side) for side in both)

@@ -1,0 +1,125 @@
+"""The ``prefix_intact`` predicate."""
+
+from __future__ import annotations
+
+from itertools import islice, takewhile
+
+from runner.predicates.block_ledger import Ledger
+from runner.predicates.chain_safety import NO_HASH, no_points, short
+from runner.predicates.evidence import Coverage, Evidence, Needs, NodeEvidence, Observed
+from runner.predicates.node_predicate import FactField, NodePredicate
+from runner.predicates.share import parse_share
+from runner.predicates.snapshot import EMPTY
+from runner.predicates.view import View
+
+VALID_SAMPLES = 10
+"""Samples for which a confirmation counts. A node's anchors are read in turn, one per sample."""
+FIRST_SAMPLES = 4
+"""Samples within which the first confirmation is expected."""
+RECENT_BLOCKS = 4
+INTACT = Observed.MATCH, "prefix intact"
+
+
+class PrefixIntact(NodePredicate, name="prefix_intact"):
+    """Checks safety: each target still has the blocks finalized before the fault, with the same hashes.
+
+    The target's last finalized block from before the fault is read again inside the window. This needs a
+    query by ``$height``, or lists of recent blocks that overlap.
+    """
+
+    fact: FactField = "finalized"
+    """Fact that gives the last finalized block as ``[height, hash]``."""
+
+    def needs(self) -> Needs:
+        """Return the observations needed; a lost host cannot rewrite history."""
+        return Needs((self.fact,), when_idle="neither")
+
+    def examine(self, view: View) -> Evidence:
+        """Compare each target's finalized chain with the blocks from before the fault."""
+        ledger = view.memory.ledgers.get(self.fact)
+        if ledger is None:
+            return no_points(self.fact)
+        ledger.flush()
+        summary = "the blocks finalized before the fault are unchanged"
+        refuted = {node: self._refute(view, ledger, node) for node in self.judged(view)}
+        if not view.memory.audits or view.phase in ("before", "trigger"):  # no anchors exist for these
+            caveat = f"{self.fact} blocks from before the window were not read again"
+            nodes = {node: found or INTACT for node, found in refuted.items()}
+            return Evidence(summary=summary, nodes=nodes, share=self.share, caveats=(caveat,))
+        confirmed = {n for n in view.running() if not refuted.get(n) and self._is_confirmed(view, ledger, n)}
+        outcomes = {
+            node: found or (INTACT if node in confirmed else self._unconfirmed(view, ledger, node, confirmed))
+            for node, found in refuted.items()
+        }
+        return Evidence(
+            summary=summary,
+            nodes={node: outcome for node, outcome in outcomes.items() if outcome},
+            share=self.share,
+            coverage=(Coverage("nodes with a pre-fault block read again", len(confirmed), minimum=0),),
+            remedy=f"query {self.fact} by $height in 'observe', so that old blocks can be read again",
+        )
+
+    def _anchor(self, view: View, node: str) -> float | None:
+        """Return the last height that the node reported before the fault, even if it was wiped since."""
+        height = view.memory.number(self.fact, node, view.begun)
+        if height is not None:
+            return height
+        earlier = view.memory.values(self.fact, node, view.begun)[:1]
+        return next((float(h) for t, h in earlier if t <= view.begun and not isinstance(h, str)), None)
+
+    def _refute(self, view: View, ledger: Ledger, node: str) -> NodeEvidence | None:
+        """Return a counterexample, or the lack of the fact; None if there is neither."""
+        own, before = (view.memory.number(self.fact, node, t) for t in (view.now.t, view.begun))
+        if own is None:
+            return view.lacks(node, self.fact)
+        if before is not None and own < before:
+            return Observed.MISMATCH, f"{self.fact} is at {own:g}, at {before:g} before"
+        if node not in ledger.latest:
+            return Observed.GAP, NO_HASH.format(self.fact)
+        for height in ledger.forked:
+            old = {d for d, by in ledger.said[height].items() if min(by.values()) <= view.begun}
+            now = ledger.latest[node].get(height)
+            if old and now is not None and now not in old:
+                return Observed.MISMATCH, f"has {short(now)} at height {height} instead of {short(min(old))}"
+        return None
+
+    @staticmethod
+    def _earliest(view: View, node: str) -> float:
+        """Return the time from which a confirmation counts."""
+        restarts = view.memory.restarts.get(node)
+        return max(view.span_start, restarts[-1]) if restarts else view.span_start
+
+    def _is_confirmed(self, view: View, ledger: Ledger, node: str) -> bool:
+        anchor, tip = self._anchor(view, node), ledger.tip.get(node)
+        if anchor is None or tip is None:
+            return False
+        if tip[0] >= anchor and ledger.said[tip[0]][tip[1]][node] <= view.begun:
+            return True  # the tip is the anchor
+        until = view.memory.confirmations[self.fact, node].intact_until(node, anchor, view.begun, ledger)
+        falls = takewhile(lambda fall: fall.t > until, reversed(view.memory.falls.get(self.fact, [])))
+        if any(fall.node == node for fall in falls):
+            return False  # the node has replaced blocks since, to an unknown depth
+        return until >= max(self._earliest(view, node), view.now.t - VALID_SAMPLES * view.sample_s)
+
+    def _unconfirmed(self, view: View, ledger: Ledger, node: str, confirmed: set[str]) -> NodeEvidence | None:
+        """Examine a node whose anchor was not read again; return None if the node is exempt."""
+        anchor, (height, digest) = self._anchor(view, node), ledger.tip.get(node, (-1, ""))
+        if anchor is not None and height < anchor:  # a wiped node has to catch up only by a deadline
+            behind = f"{self.fact} is at {height}, at {anchor:g} before"
+            return (Observed.MISMATCH, behind) if view.phase == "after" else None
+        text = f"did not return its {self.fact} block from before the fault again"
+        if anchor is not None and view.now.t - self._earliest(view, node) < FIRST_SAMPLES * view.sample_s:
+            # Where an intact prefix is the failure, the wait counts towards the resolution.
+            is_failure = view.negated or parse_share(self.share).is_capped
+            opening = view.phase != "after" and self._earliest(view, node) == view.span_start
+            return (Observed.GAP if is_failure and opening else Observed.PENDING), text
+        falls = takewhile(lambda fall: fall.t > view.begun, reversed(view.memory.falls.get(self.fact, [])))
+        if any(fall.node == node for fall in falls):
+            return Observed.GAP, text  # after a rewrite, other nodes' confirmations may be outdated too
+        recent = ((height, digest), *islice(reversed(ledger.latest[node].items()), RECENT_BLOCKS))
+        for at, block in recent:
+            reporters = ledger.said.get(at, {}).get(block, {})
+            fresh = at == height or reporters[node] >= self._earliest(view, node)
+            if fresh and block != EMPTY and at >= (anchor or 0) and not confirmed.isdisjoint(reporters):
+                return Observed.MATCH, "shares a later block with a node whose prefix is intact"
+        return Observed.GAP, text

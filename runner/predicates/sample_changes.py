@@ -1,0 +1,140 @@
+"""The changes in one sample, grouped by value because most nodes report the same values."""
+
+from __future__ import annotations
+
+import marshal
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from functools import cached_property
+from itertools import chain
+from typing import Any
+
+from faults.bounds import is_point
+from runner.predicates.block_ledger import point_of
+from runner.predicates.snapshot import Point
+
+Change = tuple[str, Mapping[str, Any], Mapping[str, Sequence[Sequence[Any]]]]
+"""A node, its changed facts (None: no longer reported) and its new points by fact, as journaled."""
+Parts = list[Sequence[str]]
+"""A list of node groups."""
+
+
+@dataclass(frozen=True)
+class PointGroup:
+    """Nodes that report the same tip and the same additional points for a point-valued fact."""
+
+    name: str
+    tip: Point | None
+    more: Sequence[Sequence[Any]]
+    nodes: Sequence[str]
+
+    def points(self) -> list[Point]:
+        """Return all points, with the tip last."""
+        told = [p for p in map(point_of, self.more) if p != self.tip]
+        return [*told, self.tip] if self.tip else told
+
+
+class SampleChanges:
+    """A sample's changes by fact, with the nodes in the order of ``changes``.
+
+    ``about`` names the facts to keep (None: all).
+    """
+
+    def __init__(self, changes: Sequence[Change], about: frozenset[str] | None) -> None:
+        self._changes = changes
+        self._numbers: dict[tuple[str, float], Parts] = {}
+        self._texts: dict[str, list[tuple[Sequence[str], str]]] = {}
+        self._points: dict[tuple[Any, ...], tuple[Point | None, Sequence[Sequence[Any]], Parts]] = {}
+        self.gone: list[tuple[str, str]] = []
+        """The (fact, node) pairs that are no longer reported."""
+        for nodes, facts, points in _group_changes(changes, about):
+            self._take(nodes, facts, points, about)
+
+    @cached_property
+    def order(self) -> dict[str, int]:
+        """The index of each node in ``changes``."""
+        return {node: i for i, (node, _, _) in enumerate(self._changes)}
+
+    def numbers(self) -> dict[tuple[str, float], Sequence[str]]:
+        """Map each (fact, numeric value) to the nodes that report it."""
+        return {said: self._joined(parts) for said, parts in self._numbers.items()}
+
+    def texts(self) -> Iterator[tuple[str, str, str]]:
+        """Yield (fact, node, value) for text and boolean facts."""
+        for name, told in self._texts.items():
+            every = [(node, text) for nodes, text in told for node in nodes]
+            if len(told) > 1:
+                every.sort(key=lambda said: self.order[said[0]])
+            yield from ((name, node, text) for node, text in every)
+
+    def points(self) -> Iterator[PointGroup]:
+        """Yield each group of nodes with the same report for a point-valued fact."""
+        for (name, *_), (tip, more, parts) in self._points.items():
+            yield PointGroup(name, tip, more, self._joined(parts))
+
+    def _take(
+        self,
+        nodes: Sequence[str],
+        facts: Mapping[str, Any],
+        points: Mapping[str, Sequence[Sequence[Any]]],
+        about: frozenset[str] | None,
+    ) -> None:
+        for name, value in facts.items():
+            if about is not None and name not in about:
+                continue
+            if value is None:
+                self.gone += [(name, node) for node in nodes]
+            elif type(value) is float or type(value) is int:
+                self._numbers.setdefault((name, value), []).append(nodes)
+            elif is_point(value):
+                self._add(nodes, name, value, points.get(name) or ())
+            elif isinstance(value, str | bool):
+                self._texts.setdefault(name, []).append((nodes, str(value)))
+        for name, told in points.items():
+            if told and (about is None or name in about) and not is_point(facts.get(name)):
+                self._add(nodes, name, None, told)
+
+    def _add(
+        self, nodes: Sequence[str], name: str, tip: Sequence[Any] | None, more: Sequence[Sequence[Any]]
+    ) -> None:
+        if len(more) == 1 and more[0] == tip:
+            more = ()
+        told = [(height, str(digest)) for height, digest in more]
+        key = (name, None if tip is None else (tip[0], str(tip[1])), *told)
+        same = self._points.get(key)
+        if same is None:
+            same = self._points[key] = None if tip is None else point_of(tip), more, []
+        same[2].append(nodes)
+
+    def _joined(self, parts: Parts) -> Sequence[str]:
+        if len(parts) == 1:
+            return parts[0]
+        return sorted(chain.from_iterable(parts), key=self.order.__getitem__)
+
+
+def _group_changes(
+    changes: Sequence[Change], about: frozenset[str] | None
+) -> Iterator[tuple[list[str], Any, Any]]:
+    """Yield groups of nodes with equal relevant changes, with the first node's facts and points."""
+    asked = None if about is None else tuple(about)
+    nothing = (...,) * len(asked or ())
+    groups: dict[bytes | str, tuple[list[str], Any, Any]] = {}
+    same: dict[tuple[int, int], list[str]] = {}  # Identical objects need no comparison.
+    for node, facts, points in changes:
+        ids = id(facts), id(points)
+        if ids in same:
+            same[ids].append(node)
+            continue
+        new: Any = points or None
+        said: Any = (facts or None) if asked is None else [*map(facts.get, asked, nothing)]
+        try:
+            # marshal is the fastest way to key nested lists. Its version 2 emits no object references.
+            key: bytes | str = marshal.dumps((said, new), 2)
+        except ValueError:  # The value cannot occur in a stored journal.
+            key = node
+        group = groups.get(key)
+        if group is None:
+            group = groups[key] = [], facts, points
+        same[ids] = group[0]
+        group[0].append(node)
+    yield from groups.values()

@@ -1,0 +1,42 @@
+"""Event time for checks that compare nodes, whose latest responses may be of different ages."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+
+from runner.predicates.evidence import NodeEvidence, Observed
+from runner.predicates.instant import Instant
+
+
+def _older(view: Instant, fact: str, nodes: Collection[str]) -> dict[str, float]:
+    """Return the request times of the responses that are from an earlier sample than the newest one."""
+    polls = view.memory.visibility.polls.get(fact)
+    if not polls or not nodes:
+        return {}
+    times = {node: polls[node][-1][0] if node in polls else view.now.t for node in nodes}
+    newest = max(times.values())
+    return {node: t for node, t in times.items() if t < newest - view.sample_s / 2}
+
+
+def earlier_tops(view: Instant, fact: str, nodes: Collection[str]) -> dict[str, float]:
+    """Return, for each node with an older response, the greatest value among ``nodes`` at that time."""
+    older = {node: round(t, 1) for node, t in _older(view, fact, nodes).items()}  # few distinct times
+    tops = {
+        t: max((view.memory.number(fact, node, t + view.sample_s / 2) or 0.0) for node in nodes)
+        for t in set(older.values())
+    }
+    return {node: tops[t] for node, t in older.items()}
+
+
+def superseded(view: Instant, fact: str, nodes: Collection[str]) -> dict[str, NodeEvidence]:
+    """Return the nodes whose response predates a change at another node, and so cannot contradict it."""
+    older = _older(view, fact, nodes)
+    if not older:
+        return {}
+    columns = view.memory.series(fact), view.memory.texts.get(fact, {})
+    changes = (
+        of[node].unchanged_since() for of in columns for node in nodes if node in of and node not in older
+    )
+    changed = max(changes, default=0.0) - view.sample_s / 2
+    text = f"has not reported {fact} since it changed at another node"
+    return {node: (Observed.GAP, text) for node, t in older.items() if t < changed}

@@ -1,0 +1,90 @@
+"""Three-valued ``where``: a result stands only if it does not depend on nodes whose selection is unknown."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import replace
+from itertools import combinations
+
+from faults.fields import Bound, Targets
+from runner.predicates import observations
+from runner.predicates.evidence import Observed
+from runner.predicates.node_bounds import examine_fact
+from runner.predicates.predicate import Answer, Finding
+from runner.predicates.share import names, parse_share
+from runner.predicates.view import View
+
+MAX_UNCERTAIN = 6
+"""With more uncertain nodes than this, their combinations are not tried."""
+
+Selected = tuple[Bound, str]
+"""A ``where`` bound and a node that meets it."""
+
+
+def over_selections(
+    filtered: Sequence[Targets], view: View, judge: Callable[[View], Finding], *, cumulative: bool
+) -> Finding:
+    """Call ``judge`` with every possible outcome of the targets' ``where``, and combine the results."""
+
+    def judge_with(selected: frozenset[Selected]) -> Finding:
+        found = judge(replace(view, selected=selected))
+        is_empty = outcomes and not selected and found.neutral and not found.early
+        return _empty_selection(filtered[0], view, found) if is_empty and not cumulative else found
+
+    outcomes = dict(pair for targets in filtered for pair in _outcomes(targets, view, cumulative=cumulative))
+    certain = frozenset(key for key, seen in outcomes.items() if seen is Observed.MATCH)
+    uncertain = [key for key, seen in outcomes.items() if seen not in (Observed.MATCH, Observed.MISMATCH)]
+    found = judge_with(certain)
+    subsets = (more for size in range(len(uncertain), 0, -1) for more in combinations(uncertain, size))
+    results = (judge_with(certain.union(more)) for more in subsets)
+    if len(uncertain) <= MAX_UNCERTAIN and all(
+        (other.answer, other.neutral) == (found.answer, found.neutral) for other in results
+    ):
+        return found
+    nodes = list(dict.fromkeys(node for _, node in uncertain))
+    early = all(outcomes[key] is Observed.PENDING for key in uncertain)
+    return Finding(
+        Answer.UNKNOWN,
+        f"it is not known whether 'where: {uncertain[0][0]}' selects {names(nodes)}",
+        neutral=early,
+        early=early,
+        remedy="make these nodes report the fact, or select the targets with 'of'",
+        silent_since=judge_with(certain.union(uncertain)).silent_since,
+    )
+
+
+def _empty_selection(targets: Targets, view: View, vacuous: Finding) -> Finding:
+    """Return the result of a sample at which nodes are running, but none meets ``where``."""
+    share = vars(targets).get("share")
+    reason = f"no node meets 'where: {targets.where}'"
+    if isinstance(share, str) and parse_share(share).kind != "most" and parse_share(share).least(0):
+        return Finding(Answer.VIOLATED, f"{reason}, {share} wanted")
+    # A recovery needs evidence up to the end of its window.
+    remedy = "select the targets with 'of', or require one with 'share: any'"
+    return vacuous._replace(reason=reason, remedy=remedy, neutral=view.phase != "after")
+
+
+def _outcomes(targets: Targets, view: View, *, cumulative: bool) -> Iterator[tuple[Selected, Observed]]:
+    """Yield whether each candidate meets ``where``: now or, for a cumulative check, ever in the window."""
+    where = targets.where
+    assert where is not None
+    lacking = observations.unobserved(view, (where.fact,))
+    for node in view.roster.select(targets, lambda _node, _bound: True):
+        # A node that a fault has stopped is selected by its last report.
+        running = view.is_running(node)
+        seen = lacking[node][0] if running and node in lacking else examine_fact(view, node, where)[0][0]
+        if cumulative:
+            seen = _ever(view, node, where, seen)
+        if running or seen is Observed.MATCH or cumulative:
+            yield (where, node), seen
+
+
+def _ever(view: View, node: str, where: Bound, now: Observed) -> Observed:
+    known = view.memory.selections.setdefault((where, view.since), {})
+    if now in (Observed.MATCH, Observed.MISMATCH) and known.get(node) is not Observed.MATCH:
+        known[node] = now
+    seen = known.get(node, now)
+    fact = observations.source_of(view, where.fact)
+    if seen is Observed.MISMATCH and observations.incomplete_history(view, node, fact):
+        return Observed.GAP
+    return seen

@@ -1,0 +1,263 @@
+"""Predicates on a workload's writes: durability, duplicates, inclusion time and stale reads."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from math import ceil, inf
+from typing import Annotated, ClassVar
+
+from pydantic import Field
+
+from faults.fields import Duration, DurationField
+from runner.predicates import workload_coverage as rules
+from runner.predicates.evidence import Coverage, Evidence, Gap
+from runner.predicates.predicate import Predicate
+from runner.predicates.read_coverage import read_coverage
+from runner.predicates.share import PercentField, names
+from runner.predicates.view import View
+from runner.workload.history import WorkloadHistory
+from runner.workload.inclusion import inclusion
+from runner.workload.losses import affected_writes, count, duplicates, missing
+from runner.workload.read_back import WritesByStream
+
+RECENT_S = 1.0
+"""The recent requests are those of at least this many seconds, ..."""
+MIN_REQUESTS = 10
+"""... and at least this many."""
+
+LoadField = Annotated[str, Field(pattern=r"^[a-z][a-z0-9_-]*$")]
+
+
+class WorkloadPredicate(Predicate):
+    """A predicate on one workload, or on each if none is named. It applies the rules of ``load_coverage``."""
+
+    lookup: ClassVar[str] = ""
+    """The request whose controls must have passed: ``find``, ``read`` or none."""
+    whole_run: ClassVar[bool] = False
+    """Whether the claim is about all writes and all nodes, whatever the window."""
+    load: LoadField | None = None
+    """Name of the workload to check. Default: all workloads."""
+
+    def examine(self, view: View) -> Evidence | Sequence[Evidence]:
+        """Collect the evidence for each selected workload."""
+        chosen = [load for load in view.memory.loads.values() if self.load in (None, load.name)]
+        if not chosen:
+            text = f"nothing{f' of {self.load}' if self.load else ''} was sent"
+            return Evidence(gaps=(Gap(text, "the workload starts once all nodes respond: check their logs"),))
+        return [
+            replace(_labelled(self._checked(load, view), load.name, len(chosen) > 1), overall=self.whole_run)
+            for load in chosen
+        ]
+
+    def _checked(self, load: WorkloadHistory, view: View) -> Evidence:
+        if self.lookup == "find" and load.sought is None:
+            text = "the final read-back did not run" if load.whole else "writes are read back at the end"
+            return Evidence(gaps=(Gap(text, "let the run reach the end of its timeline"),))
+        evidence = replace(self.examine_load(load, view), overall=self.whole_run)
+        if self.lookup == "find":
+            evidence = rules.require_audit(evidence, load, view, every_node=self.whole_run)
+        span = (-inf, inf) if self.whole_run else (view.since, view.now.t)
+        evidence = rules.require_requests(evidence, load, view, span)
+        return rules.require_controls(evidence, load, self.lookup) if self.lookup else evidence
+
+    def examine_load(self, load: WorkloadHistory, view: View) -> Evidence:
+        """Collect the evidence for one workload."""
+        raise NotImplementedError(self.name)
+
+
+class ReadBackPredicate(WorkloadPredicate):
+    """A predicate that is decided by the final read-back."""
+
+    cumulative: ClassVar[bool] = True
+    afterwards: ClassVar[bool] = True
+    lookup: ClassVar[str] = "find"
+
+
+class NothingLost(ReadBackPredicate, name="nothing_lost", short="load"):
+    """Checks durability: at the end of the run, every acknowledged write is present at every node that should
+    be running. If 'find' has a 'value', the write must also have the value that was sent.
+
+    Refused and unanswered writes may be present or not. The result is unknown if a node cannot be read, if a
+    chain has not advanced far enough after the last write, or if no request was sent during a fault.
+    """
+
+    whole_run: ClassVar[bool] = True
+
+    def examine_load(self, load: WorkloadHistory, view: View) -> Evidence:
+        """Report the writes that a node lacks."""
+        gone, total = missing(load), load.acknowledged
+        lost, counterexample = count(gone.lost), ""
+        if lost:
+            which, what = (gone.wrong, "has another value at") if gone.wrong else (gone.lost, "is missing at")
+            counterexample = (
+                f"{describe_first_write(load, which, view, what)}; lost: {lost} of {total} acknowledged"
+            )
+        return Evidence(
+            summary=f"all {total} acknowledged writes are at {names(load.running_readers)}",
+            counterexample=counterexample,
+            coverage=_read_back(load, view),
+            caveats=rules.value_caveats(load, "find"),
+            distance=float(lost),
+            unit="requests",
+        )
+
+
+class NothingTwice(ReadBackPredicate, name="nothing_twice", short="load"):
+    """Checks that no acknowledged write is stored twice at the end of the run.
+
+    It needs a 'find' that reads blocks, or a program that counts.
+    """
+
+    whole_run: ClassVar[bool] = True
+
+    def examine_load(self, load: WorkloadHistory, view: View) -> Evidence:
+        """Report the writes that were found more than once."""
+        again = duplicates(load)
+        many = count(again)
+        text = (
+            f"{describe_first_write(load, again, view, 'is stored twice at')}; duplicated: {many}"
+            if many
+            else ""
+        )
+        remedy = "read blocks by $height, or use a 'program' with 'counts: true'"
+        return Evidence(
+            summary="no acknowledged write is duplicated",
+            counterexample=text,
+            coverage=_read_back(load, view),
+            gaps=() if load.counts else (Gap("this 'find' cannot detect duplicates", remedy),),
+            distance=float(many),
+            unit="requests",
+        )
+
+
+class Included(ReadBackPredicate, name="included", short="load"):
+    """Checks inclusion time: a ``share`` of the acknowledged writes was in a block within ``latency`` of its
+    scheduled time, at the first node that had the block.
+
+    Only blocks of the final chain count, and waiting for confirmations ('behind') is not latency. ``during``
+    and ``always`` evaluate the whole window, ``after`` the latest writes at each sample. It needs a 'find'
+    that reads blocks.
+    """
+
+    share: PercentField = 0.99
+    """Minimum percentage of acknowledged writes that must be included in time."""
+    latency: DurationField = Duration(10)
+    """Maximum time from a write's scheduled send time to its inclusion in a block."""
+
+    def examine_load(self, load: WorkloadHistory, view: View) -> Evidence:
+        """Count the writes that were scheduled in the evaluated interval."""
+        if not load.walks:
+            return Evidence(gaps=(Gap("this 'find' gives no inclusion times", "read blocks by $height"),))
+        found = inclusion(load, self.latency.seconds(view.units))
+        now, since = int(view.now.t - load.at), max(0, ceil(view.since - load.at))
+        start = since
+        if view.phase not in ("during", "always"):
+            start = max(since, now - ceil(recent_s(load, len(load.streams))))
+        total, surely, maybe, unheard = found.between(start, now)
+        if not total:
+            gap = Gap("nothing was acknowledged", rules.CHECK_SEND)
+            return Evidence(gaps=(gap,), pending=gap if _has_just_opened(load, view) else None)
+        text = f"{in_percent(surely / total)} of {total} writes were included within {self.latency}"
+        timed = Coverage("writes timed", total - (maybe - surely), total + unheard, minimum=0)
+        evidence = Evidence(summary=text, coverage=(timed,), distance=0.0, unit="%")
+        wanted = self.share * (total + unheard) - 1e-9
+        if surely >= wanted:
+            return evidence
+        text += f", {in_percent(self.share)} wanted"
+        if maybe + unheard < wanted:
+            return replace(evidence, counterexample=text, distance=100 * (self.share - surely / total))
+        remedy = "blocks are polled once a second: allow that much in 'latency', or increase 'find.within'"
+        gap = Gap(f"{text}; the inclusion time of {maybe - surely} more is uncertain", remedy)
+        if unheard:
+            gap = Gap(f"{text}; the responses to {unheard} more were not recorded", rules.CHECK_AGENT)
+        return replace(evidence, gaps=(gap,), distance=None)
+
+
+class NoStaleRead(WorkloadPredicate, name="no_stale_read", short="load"):
+    """Checks read-after-write consistency: a write that one node has acknowledged is returned at once by the
+    other nodes.
+
+    It uses the workload's 'read', across all writer-reader pairs. A failed read is not stale, but the result
+    is unknown if a running node with a quorum answers no read of a pair for more than 2 s.
+    """
+
+    cumulative: ClassVar[bool] = True
+    lookup: ClassVar[str] = "read"
+
+    def is_clean(self, view: View) -> bool:
+        """Return whether no workload has had a stale read yet."""
+        return all(
+            read.t > view.now.t for load in view.memory.loads.values() for read in load.reads.stale[:1]
+        )
+
+    def examine_load(self, load: WorkloadHistory, view: View) -> Evidence:
+        """Report the first stale read since the window opened."""
+        evidence = rules.extended(read_coverage(load, view), caveats=rules.value_caveats(load, "read"))
+        total = load.reads.count(view.since, view.now.t)
+        if stale := [read for read in load.reads.stale if view.since <= read.t <= view.now.t]:
+            first, many = stale[0], sum(read.count for read in stale)
+            text = (
+                f"{first.reader} {'returned another value for' if first.wrong_value else 'did not have'} "
+                f"{load.key(first.stream, first.number)}, which {load.nodes[first.stream]} had acknowledged "
+                f"at {view.at(first.t)}; {many} of {max(total, many)} reads were stale"
+            )
+            return replace(evidence, counterexample=text, distance=float(many), unit="readings")
+        if not total and _has_just_opened(load, view):
+            return Evidence(pending=Gap("no write has been read yet", rules.sending_remedy(load)))
+        return replace(evidence, summary=f"none of {total} reads was stale", distance=0.0, unit="readings")
+
+
+def recent_s(load: WorkloadHistory, nodes: int) -> float:
+    """Return the length of the shortest interval with enough requests to this many nodes."""
+    return max(RECENT_S, (MIN_REQUESTS + nodes) * load.every / max(nodes, 1))
+
+
+def in_percent(share: float) -> str:
+    """Format a fraction as ``99.5%``."""
+    return f"{100 * share:.4g}%"
+
+
+def describe_first_write(
+    load: WorkloadHistory, of: Mapping[str, WritesByStream], view: View, what: str
+) -> str:
+    """Describe the first of some writes: its key, its acknowledgement and the nodes concerned."""
+    one = next(affected_writes(load, of))
+    return f"{one.key}, acknowledged by {one.node} at {view.at(one.at)}, {what} {names(one.readers)}"
+
+
+def _has_just_opened(load: WorkloadHistory, view: View) -> bool:
+    return view.now.t - view.since < recent_s(load, len(load.streams)) + rules.SHORTEST_FAULT_S
+
+
+def _read_back(load: WorkloadHistory, view: View) -> tuple[Coverage, ...]:
+    """Return the coverage of the final read-back, in which writes that may still reach a block are a gap."""
+    coming, gap = missing(load).coming, Gap("nothing was acknowledged", rules.CHECK_SEND)
+    if coming:
+        text = (
+            f"{describe_first_write(load, coming, view, 'may still be included at')}: "
+            f"the chain did not advance far enough"
+        )
+        gap = Gap(text, "increase 'find.within', and check that the chain makes progress")
+    during = {fault: load.during[fault].acknowledged for fault in rules.faults_within(view, (-inf, inf))}
+    writes = Coverage("writes read back", load.acknowledged - count(coming), load.acknowledged, gap=gap)
+    return writes, *rules.per_fault("writes", during)
+
+
+def _labelled(evidence: Evidence, name: str, several: bool) -> Evidence:
+    """Put the workload's name before every reason, and into the coverage if there are several workloads."""
+
+    def label(gap: Gap) -> Gap:
+        return Gap(f"{name}: {gap.text}", gap.remedy)
+
+    suffix = f" ({name})" if several else ""
+    # Totals before the counts by fault: "412 of 412 writes read back; 3 of 3 nodes; 96 writes during split".
+    coverage = sorted(evidence.coverage, key=lambda c: c.required is None and c.minimum == 0)
+    return replace(
+        evidence,
+        summary=evidence.summary and f"{name}: {evidence.summary}",
+        counterexample=evidence.counterexample and f"{name}: {evidence.counterexample}",
+        coverage=tuple(replace(c, unit=c.unit + suffix, gap=c.gap and label(c.gap)) for c in coverage),
+        gaps=tuple(map(label, evidence.gaps)),
+        pending=evidence.pending and label(evidence.pending),
+    )

@@ -1,0 +1,162 @@
+"""The soundness rules that all workload predicates share: controls, the final audit, and requests during
+faults.
+
+Each rule takes a predicate's evidence and returns it with coverage, gaps and caveats added.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from dataclasses import replace
+
+from runner.predicates.evidence import Coverage, Evidence, Gap
+from runner.predicates.share import names
+from runner.predicates.view import View
+from runner.predicates.visibility import Span
+from runner.workload.history import UNRECORDED, WorkloadHistory
+from runner.workload.losses import missing
+
+SHORTEST_FAULT_S = 1.0
+"""A shorter fault needs no requests."""
+STOPPED_S = 5.0
+"""A stream of requests that ends more than this before the last fault does is a gap."""
+LISTED = 3
+"""Coverage is listed per fault for at most this many faults."""
+OLD_JOURNAL = "this journal has no workload controls or final audit and was judged without them"
+CHECK_AGENT = "look for 'problem' events in the journal: the agent or its host stopped reporting"
+CHECK_SEND = "check the workload's 'send' request; verdict.json lists the responses under 'failure_reasons'"
+
+
+def extended(
+    evidence: Evidence,
+    *,
+    coverage: Iterable[Coverage] = (),
+    gaps: Iterable[Gap] = (),
+    caveats: Iterable[str] = (),
+) -> Evidence:
+    """Return the evidence with additions. New gaps come first, because they explain the existing ones."""
+    return replace(
+        evidence,
+        coverage=(*evidence.coverage, *coverage),
+        gaps=(*gaps, *evidence.gaps),
+        caveats=(*evidence.caveats, *caveats),
+    )
+
+
+def require_controls(evidence: Evidence, load: WorkloadHistory, lookup: str) -> Evidence:
+    """Believe "missing" only if the lookup has found a written key, and "found" only if it has rejected a key
+    that was never sent.
+    """
+    controls = load.controls[lookup]
+    if not controls.finds_written:
+        response = f" ({controls.failure})" if controls.failure else ""
+        gap = Gap(
+            f"'{lookup}' never found an acknowledged write at any node{response}",
+            f"check that the request, 'ok' and 'value' of '{lookup}' match what 'send' writes",
+        )
+        if not load.acknowledged:
+            gap = Gap("nothing was acknowledged", CHECK_SEND)
+        return Evidence(gaps=(gap,))
+    if not load.audits:
+        return extended(evidence, caveats=[OLD_JOURNAL])
+    # Blocks need no negative control: the key itself must appear in the response.
+    used = load.reads.answered if lookup == "read" else () if load.walks else load.read
+    gaps = []
+    if failed := [node for node in used if controls.rejects_unsent.get(node) is False]:
+        text = f"'{lookup}' found a key that was never sent at {names(failed)}"
+        gaps.append(Gap(text, f"add 'ok' or 'value' to '{lookup}' so that it recognizes a missing key"))
+    elif used and not any(controls.rejects_unsent.values()):
+        text = f"the control of '{lookup}' with a key that was never sent did not finish"
+        gaps.append(Gap(text, f"make '{lookup}' respond within 'timeout', or start the first fault later"))
+    return extended(evidence, gaps=gaps)
+
+
+def value_caveats(load: WorkloadHistory, lookup: str) -> tuple[str, ...]:
+    """Return the caveat of a lookup that does not compare values."""
+    if load.controls[lookup].compares_values or not load.audits:
+        return ()
+    return (f"only the presence of keys was checked; set '{lookup}.value' to compare values",)
+
+
+def require_audit(evidence: Evidence, load: WorkloadHistory, view: View, *, every_node: bool) -> Evidence:
+    """Require the final read-back, from every node that should be running or from at least one."""
+    unread = missing(load).unread
+    required = len(load.running_readers)
+    gap = Gap("no node of 'find.at' was running at the end", "end the faults before the run ends")
+    if unread:
+        reader, why = next(iter(unread.items()))
+        remedy = f"increase 'find.within', or leave {reader} out of 'find.at' if it cannot serve 'find'"
+        gap = Gap(f"the final read-back from {reader} is incomplete: {why}", remedy)
+    nodes = Coverage("nodes", required - len(unread), required, None if every_node else 1, gap)
+    if not every_node:
+        return extended(evidence, coverage=[nodes])
+    gaps = [gap] if unread or not required else []
+    for stream in load.streams.values():
+        if unheard := stream.told.count(UNRECORDED, 0, stream.sent):
+            text = f"the responses of {stream.node} to {unheard} requests were not recorded"
+            gaps.append(Gap(text, CHECK_AGENT))
+    if load.walks and not load.audits:
+        gaps += [Gap(text, "run the scenario again") for text in _outdated_blocks(load, view)]
+    return extended(evidence, coverage=[nodes], gaps=gaps)
+
+
+def require_requests(evidence: Evidence, load: WorkloadHistory, view: View, span: Span) -> Evidence:
+    """Require requests during every fault that overlaps ``span``, and until the last of those faults ends."""
+    if not load.whole:
+        return evidence
+    gaps, caveats = [], []
+    wanted = min(span[1], max(load.stopped, view.memory.loads.needed))
+    for stream in load.streams.values():
+        last = stream.due(stream.sent - 1)
+        if last + stream.every + STOPPED_S < wanted:
+            gaps.append(Gap(f"nothing was sent to {stream.node} from {view.at(last)} on", CHECK_AGENT))
+    for fault in faults_within(view, span):
+        during = load.during[fault]
+        if during.due == during.missed:
+            gaps.append(Gap(f"no request was sent during {fault}", sending_remedy(load)))
+        elif not during.acknowledged and evidence.overall:
+            caveats.append(f"no write was acknowledged during {fault}")
+    return extended(evidence, gaps=gaps, caveats=caveats)
+
+
+def sending_remedy(load: WorkloadHistory) -> str:
+    """Return the remedy for too few requests."""
+    if load.client_failure:
+        return f"fix the workload's client ({load.client_failure})"
+    return "increase the workload's 'rate', or lengthen the fault or the window"
+
+
+def faults_within(view: View, span: Span) -> dict[str, Span]:
+    """Return the part of each fault that lies in ``span``, unless it is shorter than the resolution."""
+    parts = {name: (max(a, span[0]), min(b, span[1])) for name, (a, b) in view.memory.loads.faults.items()}
+    return {name: (a, b) for name, (a, b) in parts.items() if b - a >= SHORTEST_FAULT_S - 1e-6}
+
+
+def per_fault(unit: str, counts: dict[str, int]) -> list[Coverage]:
+    """Describe counts by fault, such as "96 reads during split". They inform and set no threshold."""
+    if len(counts) > LISTED:
+        return [Coverage(f"or more {unit} during each fault", min(counts.values()), minimum=0)]
+    return [Coverage(f"{unit} during {fault}", count, minimum=0) for fault, count in counts.items()]
+
+
+def _outdated_blocks(load: WorkloadHistory, view: View) -> Iterator[str]:
+    """Yield the reasons to distrust blocks that were read only once, in journals without a final audit."""
+    for reader, t in load.wiped.items():
+        if reader not in load.away and not _has_resynced(load, reader, t, view):
+            yield f"the disk of {reader} was wiped at {view.at(t)}, after it had been read"
+    for fall in view.memory.falls.get("finalized", ()):
+        if fall.node in load.readers and fall.t >= load.at:
+            yield f"the final chain of {fall.node} changed at {view.at(fall.t)}, after it had been read"
+
+
+def _has_resynced(load: WorkloadHistory, reader: str, t: float, view: View) -> bool:
+    """Return whether a wiped node shares a finalized block with an intact node, above all that was read."""
+    ledger, reading = view.memory.ledgers.get("finalized"), load.read.get(reader)
+    if ledger is None or reading is None or not reading.heights:
+        return False
+    ledger.flush()
+    others = [ledger.latest[r] for r in load.readers if r not in load.wiped and r in ledger.latest]
+    return any(
+        height >= reading.height(t) and any(points.get(height) == digest for points in others)
+        for height, digest in ledger.latest.get(reader, {}).items()
+    )

@@ -1,0 +1,96 @@
+"""Exports a summary as tidy CSV (RFC 4180), with one row per trial and expectation.
+
+To prevent formula injection, text that a spreadsheet could evaluate is prefixed with an apostrophe.
+"""
+
+from __future__ import annotations
+
+import csv
+import io
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any
+
+from runner.reports.formatting import clean
+from runner.reports.parameter_values import Factor, factor
+
+_FORMULA = re.compile(r"(^|;)(\s*)(?=[=+\-@\uff1d\uff0b\uff0d\uff20])")
+"""Start of a possible formula, including after a semicolon, which some spreadsheets use as separator."""
+TRIAL = ("scenario", "run", "undisturbed", "seed", "verdict")
+EXPECTATION = ("expectation", "phase", "answer", "recovered", "recovery_s", "within_s", "sampled_s")
+PROVENANCE = (
+    "seatrial",
+    "programs",
+    "kernel",
+    "machine",
+    "processors",
+    "started",
+    "took_s",
+    "sha256",
+    "reason",
+)
+
+
+def render_csv(summary: Mapping[str, Any]) -> str:
+    """Return the CSV text with a header row; parameter columns follow the scenario column."""
+    trials = summary["trials"]
+    names = dict.fromkeys(name for trial in trials for name in trial["values"])
+    factors = [factor(name, (trial["values"].get(name, "") for trial in trials)) for name in names]
+    first, *more = TRIAL
+    out = io.StringIO(newline="")
+    writer = csv.writer(out)
+    heading: list[object] = [first, *_columns(factors), *more, *EXPECTATION, *PROVENANCE]
+    for row in (heading, *_rows(trials, factors)):
+        writer.writerow([escape_formula(cell) if isinstance(cell, str) else cell for cell in row])
+    return out.getvalue()
+
+
+def escape_formula(value: str) -> str:
+    """Escape text so that a spreadsheet does not evaluate it."""
+    return _FORMULA.sub(r"\1\2'", clean(value))
+
+
+def _columns(factors: Sequence[Factor]) -> list[str]:
+    """Return the parameters' column names, prefixing any that clash with a built-in column."""
+    taken = {*TRIAL, *EXPECTATION, *PROVENANCE}
+    return [f"parameter_{f.column}" if f.column in taken else f.column for f in factors]
+
+
+def _rows(trials: Sequence[Mapping[str, Any]], factors: Sequence[Factor]) -> Iterator[list[object]]:
+    for trial in trials:
+        given = [_value(f, trial["values"].get(f.name, "")) for f in factors]
+        of_trial = [trial["run"], _boolean(trial["undisturbed"]), trial["seed"], trial["verdict"]]
+        machine = trial["machine"] or {}
+        made = [trial["seatrial"], _programs(trial["programs"])]
+        made += [machine.get(name) for name in ("kernel", "name", "processors")]
+        made += [trial[name] for name in ("started", "took_s", "sha256")]
+        for found in trial["expectations"] or [None]:
+            told = _expectation(found) if found else [None] * (len(EXPECTATION) - 1)
+            reason = found["reason"] if found else " ".join(trial["reasons"])
+            yield [trial["scenario"], *given, *of_trial, *told, trial["sampled_s"], *made, reason]
+
+
+def _expectation(found: Mapping[str, Any]) -> list[object]:
+    """Return an expectation's cells; ``recovered`` is empty if not applicable or unknown."""
+    recovered = None
+    if found["phase"] == "after" and found["verdict"] != "unknown":
+        recovered = _boolean(found["verdict"] == "held")
+    time = found["recovery_s"] if recovered == "true" else None
+    return [found["name"], found["phase"], found["verdict"], recovered, time, found["within_s"]]
+
+
+def _value(of: Factor, given: str) -> object:
+    number = of.numbers.get(given)
+    return given if number is None else int(number) if number.is_integer() else number
+
+
+def _boolean(value: object) -> str:
+    return "true" if value else "false"
+
+
+def _programs(found: Sequence[Mapping[str, Any]] | None) -> str:
+    """Format the node executables as one cell, with their SHA-256 hashes where known."""
+    words = (
+        f"{p['program']} sha256:{p['sha256']}" if p["sha256"] else str(p["program"]) for p in found or ()
+    )
+    return ", ".join(words)

@@ -1,0 +1,118 @@
+"""Formats numbers, times, node lists and verdicts for display, with optional colour.
+
+All external text (reasons, log lines, discovered node names) must pass through ``clean`` before it reaches a
+terminal, because control characters could move the cursor or forge a verdict.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any
+
+_CONTROL = re.compile(r"[\x00-\x08\x0b-\x1f\x7f-\x9f\u200e\u200f\u2028-\u202e\u2066-\u2069]")
+_STYLES = {"bold": "1", "dim": "2", "red": "31", "green": "32", "yellow": "33", "cyan": "36"}
+TONES = {"held": "green", "violated": "red", "inconclusive": "yellow", "unknown": "yellow"}
+"""The colour of each verdict."""
+
+
+@dataclass(frozen=True)
+class Paint:
+    """Applies ANSI colours. ``Paint(on=False)`` returns text unchanged."""
+
+    on: bool = False
+
+    def __call__(self, text: str, *styles: str) -> str:
+        """Apply the named styles (bold, dim, red, green, yellow, cyan)."""
+        if not self.on or not styles:
+            return text
+        return f"\x1b[{';'.join(_STYLES[s] for s in styles)}m{text}\x1b[0m"
+
+    def verdict(self, word: str) -> str:
+        """Colour a verdict."""
+        tone = TONES.get(word.lower())
+        return self(word, "bold", tone) if tone else word
+
+
+def clean(text: object) -> str:
+    """Return the text on one line, without control and bidirectional formatting characters."""
+    return _CONTROL.sub("", str(text).replace("\n", " ").replace("\t", " "))
+
+
+def truncate(text: str, width: int) -> str:
+    """Truncate text to ``width`` characters, ending in an ellipsis if it was longer."""
+    return text if len(text) <= width else text[: max(width - 1, 0)].rstrip() + "…"
+
+
+def wrap(text: str, width: int, *, lines: int) -> list[str]:
+    """Wrap text to at most ``lines`` lines of ``width`` characters, truncating with an ellipsis."""
+    import textwrap
+
+    broken = textwrap.wrap(clean(text), width, break_long_words=True, break_on_hyphens=False)
+    if len(broken) <= lines:
+        return broken
+    return [*broken[: lines - 1], truncate(" ".join(broken[lines - 1 :]), width)]
+
+
+def format_timestamp(seconds: float | None) -> str:
+    """Format a timeline time as ``+10.02 s``, or None as a dash."""
+    return "–" if seconds is None else f"{seconds:+.2f} s"
+
+
+def format_duration(seconds: float | None) -> str:
+    """Format a duration as ``20 ms``, ``2.4 s`` or ``3 m 20 s``, or None as a dash."""
+    if seconds is None:
+        return "–"
+    if seconds and abs(seconds) < 0.0995:
+        return f"{seconds * 1000:.0f} ms"
+    if abs(seconds) < 119.95:
+        return f"{seconds:.1f} s"
+    minutes, rest = divmod(round(seconds), 60)
+    return f"{minutes} m {rest:02d} s"
+
+
+def count(number: int, noun: str, many: str = "") -> str:
+    """Format a count as ``1 node`` or ``4 nodes``; ``many`` is an irregular plural."""
+    return f"{number} {noun}" if number == 1 else f"{number} {many or f'{noun}s'}"
+
+
+def fault_label(fault: Mapping[str, Any]) -> str:
+    """Format a fault as ``split (partition)``, omitting the kind if the name starts with it."""
+    name, kind = str(fault["name"]), str(fault["kind"])
+    return name if name.startswith(kind) else f"{name} ({kind})"
+
+
+def format_names(nodes: Iterable[str], most: int = 6) -> str:
+    """Format node names with ranges (``n1–n4 n7``); beyond ``most`` items, add the total instead."""
+    words = _collapse_ranges([clean(n) for n in nodes])
+    if not words:
+        return "no nodes"
+    if len(words) <= most:
+        return " ".join(words)
+    shown = words[: most - 1]
+    return f"{' '.join(shown)} … ({sum(_weight(w) for w in words)} in total)"
+
+
+def _collapse_ranges(nodes: Sequence[str]) -> list[str]:
+    """Collapse three or more consecutively numbered names to ``first–last``."""
+    out: list[str] = []
+    i = 0
+    while i < len(nodes):
+        j = i
+        while j + 1 < len(nodes) and _follows(nodes[j], nodes[j + 1]):
+            j += 1
+        out += [f"{nodes[i]}–{nodes[j]}"] if j - i >= 2 else list(nodes[i : j + 1])
+        i = j + 1
+    return out
+
+
+def _follows(a: str, b: str) -> bool:
+    first, second = re.fullmatch(r"(.*?)(\d+)", a), re.fullmatch(r"(.*?)(\d+)", b)
+    return bool(first and second and first[1] == second[1] and int(second[2]) == int(first[2]) + 1)
+
+
+def _weight(word: str) -> int:
+    """Return the number of nodes in one item of ``_collapse_ranges``."""
+    ends = re.fullmatch(r"(.*?)(\d+)–(.*?)(\d+)", word)
+    return int(ends[4]) - int(ends[2]) + 1 if ends else 1

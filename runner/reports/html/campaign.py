@@ -1,0 +1,116 @@
+"""The HTML report of a gate, sweep or other set of runs, with links to each run's report."""
+
+from __future__ import annotations
+
+import base64
+import os
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Any
+from urllib.parse import quote
+
+from runner.reports import gate as gates
+from runner.reports import plot, trials_table
+from runner.reports.formatting import count, format_duration
+from runner.reports.html import FILE
+from runner.reports.html.dot_plot import dot_plots
+from runner.reports.html.rendering import render_page
+from runner.reports.parameter_values import varied_factors
+
+_TONES = {"launch": "held", "do not launch": "violated", "cannot tell": "inconclusive"}
+Times = dict[tuple[float, str], list[str]]
+
+
+def render_gate_report(gate: Mapping[str, Any]) -> str:
+    """Render a gate's report from the content of ``gate.json``."""
+    found: dict[str, Times] = {}
+    for trial in gate["trials"]:
+        for name, recovery in trial["recoveries"].items():
+            times = found.setdefault(f"{trial['series']}: {name}", {})
+            _add_recovery(times, recovery["recovery_s"], recovery["within_s"], f"trial {trial['number']}")
+    rows, ticks = dot_plots(found)
+    return render_page(
+        "many.html",
+        name=gate["gate"],
+        answer=gate["answer"],
+        tone=_TONES[gate["answer"]],
+        reasons=gate["reasons"],
+        rules=gates.rules(gate),
+        heading=gates.HEADING,
+        groups=[gates.row(series) for series in gate["series"]],
+        notes=gates.notes(gate),
+        spreads=rows,
+        recovery_ticks=ticks,
+        plot="",
+        trials=[
+            _trial(
+                trial, _trial_label(trial["series"], str(trial["number"]), trial), f"trials/{trial['run']}"
+            )
+            for trial in (*gate["trials"], *gate.get("interrupted", ()))
+        ],
+    )
+
+
+def render_runs_report(summary: Mapping[str, Any], folder: Path) -> str:
+    """Render the report for a summary of runs, with links relative to ``folder``."""
+    groups = summary["groups"]
+    shown = [f.name for f in varied_factors(g["values"] for g in groups)]
+    alone = len({g["scenario"] for g in groups}) == 1
+    found = {
+        f"{trials_table.label(g, shown, alone=alone)}: {name}": _times(recovery)
+        for g in groups
+        for name, recovery in g["recoveries"].items()
+    }
+    rows, ticks = dot_plots(found)
+    return render_page(
+        "many.html",
+        name=" ".join(dict.fromkeys(str(g["scenario"]) for g in groups)) or folder.name,
+        answer="",
+        tone="",
+        reasons=[count(len(summary["trials"]), "trial")],
+        rules=[],
+        heading=trials_table.HEADING,
+        groups=trials_table.rows(summary),
+        notes=trials_table.notes(summary),
+        spreads=rows,
+        recovery_ticks=ticks,
+        plot=base64.b64encode(plot.plot(summary).encode()).decode() if shown else "",
+        trials=[
+            _trial(
+                trial,
+                _trial_label(
+                    trial["scenario"], ", ".join(f"{k} = {v}" for k, v in trial["values"].items()), trial
+                ),
+                Path(os.path.relpath(trial["folder"], folder)).as_posix(),
+            )
+            for trial in summary["trials"]
+        ],
+    )
+
+
+def _times(recovery: Mapping[str, Any]) -> Times:
+    out: Times = {}
+    for number, seconds in enumerate(recovery["each_s"], 1):
+        _add_recovery(out, seconds, recovery["within_s"], f"trial {number}")
+    return out
+
+
+def _add_recovery(times: Times, seconds: float | None, within_s: float | None, whose: str) -> None:
+    """Add a recovery time; a trial that did not recover is plotted at its deadline."""
+    key = (round(within_s or 0.0, 1), "late") if seconds is None else (round(seconds, 1), "")
+    times.setdefault(key, []).append(whose)
+
+
+def _trial_label(name: str, which: str, trial: Mapping[str, Any]) -> str:
+    return " · ".join(filter(None, (name, which, "undisturbed" if trial["undisturbed"] else "")))
+
+
+def _trial(trial: Mapping[str, Any], name: str, folder: str) -> dict[str, Any]:
+    return {
+        "name": name,
+        "page": quote(f"{folder}/{FILE}"),
+        "verdict": trial["verdict"],
+        "why": "; ".join(trial["reasons"]),
+        "took": format_duration(trial["took_s"]),
+        "seed": trial["seed"],
+    }

@@ -1,0 +1,31 @@
+"""Dot plots of recovery times. Equal times share a dot, which grows with their count."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+from runner.reports.formatting import format_duration, format_names
+from runner.reports.html.timeline import Scale
+
+MAX_NAMES = 12
+Times = Mapping[tuple[float, str], Sequence[str]]
+"""(Seconds, dot style) → names of the nodes or trials."""
+
+
+def dot_plots(found: Mapping[str, Times]) -> tuple[list[dict[str, Any]], list[dict[str, Any]]]:
+    """Return one row of dots per name, and the ticks of their shared axis."""
+    longest = max((seconds for times in found.values() for seconds, _ in times), default=0.0)
+    scale = Scale(0.0, max(1.0, 1.05 * longest))
+    shown = [
+        {"name": name, "dots": [_dot(scale, *key, times[key]) for key in sorted(times)]}
+        for name, times in found.items()
+        if times
+    ]
+    return shown, scale.ticks()
+
+
+def _dot(scale: Scale, seconds: float, kind: str, whose: Sequence[str]) -> dict[str, Any]:
+    size = round(min(24.0, 7 + 2.5 * (len(whose) - 1) ** 0.5), 1)
+    title = f"{format_duration(seconds)}: {format_names(whose, MAX_NAMES)}"
+    return {"left": scale.left(seconds), "size": size, "kind": kind, "title": title}

@@ -1,0 +1,74 @@
+"""Assigns each node to a fork, with fork IDs that are stable across samples."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from faults.bounds import is_point
+from runner.predicates.block_ledger import Ledger, point_of
+from runner.predicates.fact_history import FactHistory
+from runner.predicates.fork_detection import branches
+from runner.predicates.snapshot import NodeView, Point
+
+LAG = 1
+MAX_BEHIND = 32
+"""A node more than this many blocks behind is compared only at its own height."""
+
+
+class ForkTracker:
+    """Tracks fork IDs. Samples must arrive in order."""
+
+    def __init__(self) -> None:
+        self._last: dict[str, int] = {}
+
+    def assign(self, nodes: Mapping[str, NodeView], memory: FactHistory) -> Mapping[str, int | None]:
+        """Return node → fork ID, or None if undetermined. Initially the largest fork has ID 0.
+
+        Nodes that report no head are omitted.
+        """
+        tips = {
+            name: point_of(node.facts["head"])
+            for name, node in nodes.items()
+            if node.answers and is_point(node.facts.get("head"))
+        }
+        ledger = memory.ledgers.get("head")
+        if not tips or ledger is None:
+            return {}
+        if not ledger.forked or len(set(tips.values())) == 1:
+            found = self._assign_ids([list(tips)])
+        else:
+            found = self._split_forks(tips, ledger, memory.looked[0])
+        self._last.update({name: chain for name, chain in found.items() if chain is not None})
+        return found
+
+    def _split_forks(self, tips: Mapping[str, Point], ledger: Ledger, since: float) -> dict[str, int | None]:
+        top = max(height for height, _ in tips.values())
+        near = {
+            n: ledger.reported_chain(n, tip, LAG, since)
+            for n, tip in tips.items()
+            if top - tip[0] <= MAX_BEHIND
+        }
+        main, *others = branches(near)
+        # A branch without an observed conflict may be part of the main chain.
+        sides = [main, *(b for b in others if main.fork(b) is not None)]
+        found = self._assign_ids([b.nodes for b in sides])
+        tellers = [ledger.reported_chain(b.nodes[0], tips[b.nodes[0]], LAG, since) for b in sides]
+        for node, (height, digest) in tips.items():
+            if node not in near:
+                same = (
+                    b.nodes[0] for b, told in zip(sides, tellers, strict=True) if told.at(height) == digest
+                )
+                found[node] = found.get(next(same, ""))
+        return {name: found.get(name) for name in tips}
+
+    def _assign_ids(self, sides: list[list[str]]) -> dict[str, int | None]:
+        """Give each side the number that most of its nodes had, the largest side first."""
+        taken: set[int] = set()
+        found: dict[str, int | None] = {}
+        for nodes in sides:
+            had = [self._last[n] for n in nodes if n in self._last]
+            wanted = sorted(set(had) - taken, key=lambda chain: (-had.count(chain), chain))
+            number = wanted[0] if wanted else next(i for i in range(len(taken) + 1) if i not in taken)
+            taken.add(number)
+            found.update(dict.fromkeys(nodes, number))
+        return found

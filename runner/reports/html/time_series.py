@@ -1,0 +1,174 @@
+"""A run's time series for ``page.js``: node states, forks, peer connections and partitions.
+
+The journal is replayed through the judge's ``History``, so the report and the verdict use the same data.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, field
+from typing import Any
+
+from faults.bounds import is_point
+from runner.judge.expressions import required_facts
+from runner.judge.state.history import History
+from runner.judge.state.index import JournalIndex
+from runner.judge.state.occurrences import Event
+from runner.predicates import graph_algorithms
+from runner.predicates.snapshot import NodeView, Snapshot
+from runner.reports.html.forks import ForkTracker
+from runner.reports.html.tracks import Track, Value
+from runner.scenario.model import Scenario
+
+MAX_BUCKETS = 2400
+"""Maximum number of time buckets in a report; longer runs are downsampled."""
+MAX_FACTS = 8
+STATES = ("up", "starting", "paused", "down", "silent", "not observed")
+"""Node states from best to worst. A bucket shows the worst state of its samples."""
+_CHAIN = frozenset(["height", "head", "clock_error"])
+
+
+@dataclass
+class Recording:
+    """Accumulates snapshots into time series."""
+
+    names: tuple[str, ...]
+    facts: tuple[str, ...]
+    state: Track = field(default_factory=lambda: Track("state", "State and chain", "state"))
+    chain: Track = field(default_factory=lambda: Track("chain", "Chain", "chain"))
+    cut: Track = field(default_factory=lambda: Track("cut", "Cut off from", "number", "nodes"))
+    clock: Track = field(default_factory=lambda: Track("clock_error", "Clock skew", "number", "s"))
+    height: Track = field(default_factory=lambda: Track("height", "Height", "number"))
+    times: list[float] = field(default_factory=list)
+    edges: dict[str, list[list[Any]]] = field(default_factory=dict)
+    """Graph kind → list of [bucket, edges added, edges removed]."""
+
+    def __post_init__(self) -> None:
+        self._index = {name: i for i, name in enumerate(self.names)}
+        self._told = {fact: Track(fact, fact, "number") for fact in self.facts}
+        self._graphs: dict[str, graph_algorithms.Edges] = {}
+        self._cuts: object = None
+        self._chains = ForkTracker()
+        self._at = -1
+
+    def add_snapshot(self, at: int, snapshot: Snapshot, history: History) -> None:
+        """Add a snapshot to the time bucket ``at``."""
+        asked = {fact: track for fact, track in self._told.items() if fact in history.memory.known}
+        self._nodes(at, snapshot.nodes, asked)
+        for node, chain in self._chains.assign(snapshot.nodes, history.memory).items():
+            self.chain.record(at, node, chain)
+        self._record_edges(at, {"overlay": snapshot.overlay, "sockets": snapshot.sockets})
+        self._record_partitions(at, snapshot)
+
+    def _nodes(self, at: int, nodes: Mapping[str, NodeView], asked: Mapping[str, Track]) -> None:
+        fresh, self._at = at != self._at, at
+        for name, node in nodes.items():
+            state = _state(node)
+            if fresh or state > int(self.state.latest(name) or 0):
+                self.state.record(at, name, state)
+            facts = node.facts if node.answers else {}
+            self.height.record(at, name, _height(facts))
+            error = facts.get("clock_error")
+            self.clock.record(at, name, round(error, 2) if isinstance(error, int | float) else None)
+            for fact, track in asked.items():
+                track.record(at, name, _track_value(facts.get(fact), track))
+
+    def _record_edges(self, at: int, graphs: Mapping[str, graph_algorithms.Edges | None]) -> None:
+        for kind, edges in graphs.items():
+            before = self._graphs.get(kind)
+            if edges is None or edges is before:
+                continue
+            old, new = set(before or ()), set(edges)
+            if old != new:
+                self.edges.setdefault(kind, []).append([at, self._pairs(new - old), self._pairs(old - new)])
+            self._graphs[kind] = edges
+
+    def _pairs(self, edges: Iterable[tuple[str, str]]) -> list[int]:
+        """Flatten edges to a list of node indexes, two per edge."""
+        known = ((self._index.get(a), self._index.get(b)) for a, b in edges)
+        return [i for pair in sorted(p for p in known if None not in p) for i in pair if i is not None]
+
+    def _record_partitions(self, at: int, snapshot: Snapshot) -> None:
+        """Record how many nodes each node is partitioned from, in at least one direction.
+
+        Observed reachability takes precedence over the commanded partition.
+        """
+        cuts = snapshot.model.get("cuts")
+        reach = snapshot.reach or (graph_algorithms.as_reach(cuts) if cuts else None)
+        if reach == self._cuts:
+            return
+        self._cuts = reach
+        blocks, cut = reach or ((), frozenset())
+        apart = {frozenset(pair) for pair in cut}
+        lost = dict.fromkeys(self.names, 0)
+        for i, members in enumerate(blocks):
+            others = sum(len(blocks[j]) - (i == j) for j in range(len(blocks)) if frozenset((i, j)) in apart)
+            lost.update(dict.fromkeys(members & lost.keys(), others))
+        for name, number in lost.items():
+            self.cut.record(at, name, number)
+
+    def tracks(self) -> list[Track]:
+        """Return the tracks that have data, starting with the node states."""
+        told = [track for track in self._told.values() if track.has_data][:MAX_FACTS]
+        return [
+            self.state,
+            *(t for t in (self.chain, self.height, *told, self.clock, self.cut) if t.has_data),
+        ]
+
+
+def record(scenario: Scenario, journal: Iterable[Event], account: JournalIndex) -> dict[str, Any]:
+    """Return a run's time series as plain data, with times relative to the steady state.
+
+    Raises JournalError.
+    """
+    asked = required_facts(scenario)
+    history = History(account, asked)
+    names = tuple(node.name for node in account.nodes)
+    recording = Recording(names, _facts(scenario, asked))
+    each, seen = max(1, -(-len(account.samples) // MAX_BUCKETS)), 0
+    for event in journal:
+        for snapshot in history.feed(event):
+            if seen % each == 0:
+                recording.times.append(0.0)
+            seen += 1
+            recording.times[-1] = round(snapshot.t - account.start, 2)
+            recording.add_snapshot(len(recording.times) - 1, snapshot, history)
+    kind = "overlay" if "overlay" in recording.edges else "sockets"
+    return {
+        "names": names,
+        "times": recording.times,
+        "states": STATES,
+        "tracks": [track.encoded(names) for track in recording.tracks()],
+        "graph": kind if kind in recording.edges else "",
+        "edges": recording.edges.get(kind, []),
+    }
+
+
+def _facts(scenario: Scenario, asked: Iterable[str]) -> tuple[str, ...]:
+    """Return the scenario's facts that have no dedicated track."""
+    return tuple(sorted(set(asked) - _CHAIN))
+
+
+def _state(node: NodeView) -> int:
+    if node.status != "running":
+        return STATES.index(node.status) if node.status in STATES else STATES.index("down")
+    if node.answers is None:
+        return STATES.index("not observed")
+    return STATES.index("up" if node.answers else "silent")
+
+
+def _height(facts: Mapping[str, Any]) -> Value:
+    height, head = facts.get("height"), facts.get("head")
+    if height is None and head is not None and is_point(head):
+        height = head[0]
+    return height if isinstance(height, int | float) else None
+
+
+def _track_value(value: Any, track: Track) -> Value:
+    """Convert a fact to a track value: a point becomes its height, and text makes it a text track."""
+    if is_point(value):
+        return int(value[0])
+    if value is None or (isinstance(value, int | float) and not isinstance(value, bool)):
+        return value
+    track.kind = "text"
+    return str(value)

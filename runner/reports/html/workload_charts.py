@@ -1,0 +1,112 @@
+"""Charts each workload's latency and unacknowledged requests on the fault timeline."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from itertools import groupby, pairwise
+from math import log
+from typing import Any
+
+from runner.reports.formatting import format_duration, format_names, format_timestamp
+from runner.reports.html.timeline import Scale
+from runner.reports.workload_summary import PHASES, format_latency
+from runner.workload.history import WorkloadHistory, tally
+
+COLUMNS = 300
+HEIGHT = 100.0
+EDGE = 8.0
+MIN_RANGE = 10.0
+"""Minimum ratio between the ends of the logarithmic latency axis."""
+MAX_REASONS = 6
+
+
+def workload_lanes(loads: Mapping[str, WorkloadHistory], zero: float, scale: Scale) -> list[dict[str, Any]]:
+    """Return SVG paths and axis labels for each workload's chart, ``COLUMNS`` by ``HEIGHT`` in size."""
+    wide = (scale.end_s - scale.start_s) / COLUMNS
+    edges = [zero + scale.start_s + i * wide for i in range(COLUMNS + 1)]
+    return [_lane(load, edges) for load in loads.values()]
+
+
+def _lane(load: WorkloadHistory, edges: Sequence[float]) -> dict[str, Any]:
+    seen = [
+        tally((s, max(a, s.first), min(b, s.due(s.sent))) for s in load.streams.values())
+        for a, b in pairwise(edges)
+    ]
+    half, most = ([one.quantile_ms(share) for one in seen] for share in (0.5, 0.95))
+    known = [ms for ms in (*half, *most) if ms is not None]
+    low = min(known, default=1.0)
+    high = max([*known, low * MIN_RANGE])
+    refused = [one.refused / max(one.due, 1) for one in seen]
+    without = [(one.due - one.acknowledged) / max(one.due, 1) for one in seen]
+    ground = [0.0] * COLUMNS
+    return {
+        "name": load.name,
+        "low": format_latency(low),
+        "high": format_latency(high),
+        "half": _line(_scaled(half, low, high)),
+        "most": _area(_scaled(half, low, high), _scaled(most, low, high)),
+        "refused": _area(ground, refused),
+        "unknown": _area(refused, without),
+    }
+
+
+def _scaled(values: Sequence[float | None], low: float, high: float) -> list[float | None]:
+    return [None if ms is None else log(ms / low) / log(high / low) for ms in values]
+
+
+def _y(share: float) -> str:
+    return f"{HEIGHT - EDGE - share * (HEIGHT - 2 * EDGE):.1f}"
+
+
+def _line(values: Sequence[float | None]) -> str:
+    """Return the SVG path of a step line, with gaps for missing values."""
+    out = []
+    for known, columns in groupby(enumerate(values), key=lambda one: one[1] is not None):
+        if known:
+            steps = [f"{i} {_y(v or 0.0)}H{i + 1}" for i, v in columns]
+            out.append("M" + "L".join(steps))
+    return "".join(out)
+
+
+def _area(below: Sequence[float | None], above: Sequence[float | None]) -> str:
+    """Return an SVG path that fills each column between two values."""
+    bars = (
+        f"M{i} {_y(a)}H{i + 1}V{_y(b)}H{i}Z"
+        for i, (a, b) in enumerate(zip(below, above, strict=True))
+        if a is not None and b is not None and b > a
+    )
+    return "".join(bars)
+
+
+def workload_row(name: str, load: Mapping[str, Any]) -> dict[str, Any]:
+    """Convert a workload's entry in the verdict to a table row."""
+    whys = list((load.get("whys") or {}).items())
+    seen = load.get("latency") or {}
+    outages = [
+        f"outage of {one['node'] or 'all nodes'} for {format_duration(one['to_s'] - one['from_s'])} from"
+        f" {format_timestamp(one['from_s'])}"
+        for one in (load.get("outage"), load.get("node_outage"))
+        if one
+    ]
+    return {
+        "name": name,
+        "about": load.get("about", ""),
+        **{key: load[key] for key in ("sent", "acknowledged", "refused", "unknown")},
+        **{key: "unknown" if load.get(key) is None else load[key] for key in ("lost", "doubled")},
+        "tone": "violated" if load.get("lost") or load.get("doubled") else "",
+        "latency": [
+            f"{phase}: "
+            f"{' / '.join(format_latency(seen[phase][key]) for key in ('p50_ms', 'p95_ms', 'p99_ms'))}"
+            for phase in PHASES
+            if phase in seen
+        ],
+        "outages": outages,
+        "whys": [f"{many} × {why}" for why, many in whys[:MAX_REASONS]],
+        "late": format_duration(load["late_s"]) if load.get("late_s") else "",
+        "astray": [
+            f"{one['key']}, acknowledged by {one['acknowledged_by']} "
+            f"at {format_timestamp(one['acknowledged_s'])}:"
+            f" {'missing' if load.get('lost') else 'duplicated'} at {format_names(one['at'])}"
+            for one in load.get("astray", ())
+        ],
+    }

@@ -1,8 +1,0 @@
-"""HTML reports: one self-contained file per run, gate or sweep.
-
-Time series come from the journal (``recording``) and conclusions from the verdict. Static text is in
-``templates`` and interactive behaviour in ``page.js``. This package judges nothing.
-"""
-
-FILE = "report.html"
-"""The report's file name in each directory."""

@@ -1,0 +1,48 @@
+"""Short text summaries of workload results."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from runner.reports.formatting import clean, count, format_duration
+
+PHASES = ("before", "during", "after")
+
+
+def format_counts(name: str, load: Mapping[str, Any]) -> str:
+    """Format a workload's request counts by outcome."""
+    parts = [f"{count(load['sent'], 'request')}", f"{load['acknowledged']} acknowledged"]
+    parts += [f"{load[what]} {what}" for what in ("refused", "unknown") if load[what]]
+    parts += [
+        f"{load[key]} {label}"
+        for key, label in (("lost", "lost"), ("doubled", "duplicated"))
+        if load.get(key)
+    ]
+    if load.get("lost") is None:
+        parts.append("lost writes unknown")
+    return f"{clean(name)}: {', '.join(parts)}"
+
+
+def format_availability(load: Mapping[str, Any]) -> str:
+    """Format a workload's outages, and its median latency before, during and after faults."""
+    parts = []
+    outage, alone = load.get("outage"), load.get("node_outage")
+    if outage:
+        parts.append(f"outage of all nodes for {_span(outage)}")
+    if alone:
+        parts.append(f"outage of {clean(alone['node'])} for {_span(alone)}")
+    seen = [(phase, load["latency"][phase]) for phase in PHASES if phase in load.get("latency", {})]
+    if seen:
+        medians = ", ".join(f"{format_latency(one['p50_ms'])} {phase}" for phase, one in seen)
+        parts.append(f"p50 latency: {medians} faults")
+    return "; ".join(parts)
+
+
+def format_latency(ms: float) -> str:
+    """Format a latency: ``0.4 ms``, ``12 ms``, ``2.4 s``."""
+    return f"{ms:.1f} ms" if ms < 9.95 else format_duration(ms / 1000)
+
+
+def _span(outage: Mapping[str, Any]) -> str:
+    return f"{format_duration(outage['to_s'] - outage['from_s'])} from {outage['from_s']:+.1f} s"

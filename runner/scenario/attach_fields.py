@@ -1,0 +1,101 @@
+"""Group fields for locating existing nodes (``driver: attach``), and their validation.
+
+The agent performs the discovery itself.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Annotated, Any
+
+from pydantic import Field
+
+from faults.fields import Values
+from runner.networks.description import Argument
+from runner.scenario.parse_context import Context
+from runner.scenario.problems import Loc
+
+ATTACH_KEYS = ("find", "addresses", "data", "log")
+"""Group keys that apply only to existing nodes."""
+STARTED_KEYS = {
+    "use": "to query existing devnet nodes, write 'observe: devnet'",
+    "layer": "it applies only to nodes that Seatrial starts",
+    "bugs": "it applies only to nodes that Seatrial starts",
+    "bugs_path": "it applies only to nodes that Seatrial starts",
+    "files": "Seatrial writes files only for nodes that it starts",
+    "lists": "it applies only to commands of nodes that Seatrial starts",
+    "restarts": "their own supervisor sets the restart policy",
+    "versions": "Seatrial can upgrade only nodes that it starts",
+    "waits": "they are already running, so their start cannot be delayed",
+}
+
+Text = Annotated[Argument, Field(min_length=1)]
+
+
+class FindFields(Values):
+    """Locates the processes of an existing node.
+
+    Set exactly one field. Its value may use ``$name`` and ``$index``.
+    """
+
+    pidfile: Text | None = None
+    """Path of a file that contains the node's process ID."""
+    cgroup: Text | None = None
+    """Path of the node's cgroup."""
+    unit: Text | None = None
+    """Name of the node's systemd unit."""
+    command: Text | None = None
+    """Regular expression that matches one process's command line. Child processes are included."""
+    netns: Text | None = None
+    """Name of a network namespace. All its processes belong to the node."""
+    container: Text | None = None
+    """Name of a Docker or Podman container."""
+
+    def methods(self) -> dict[str, str]:
+        """Return the discovery methods that are set, with their values."""
+        return {way: getattr(self, way) for way in type(self).model_fields if getattr(self, way) is not None}
+
+
+def check_attach_group(
+    find: FindFields | None,
+    together: int,
+    raw: Mapping[str, Any],
+    loc: Loc,
+    context: Context,
+    *,
+    driver: str = "attach",
+) -> None:
+    """Check the required and forbidden keys of a group of existing nodes.
+
+    ``together`` is the largest number of the group's nodes on one host.
+    """
+    for key, why in STARTED_KEYS.items():
+        if key in raw:
+            text = f"'{key}' is not supported for existing nodes (driver: {driver}): {why}"
+            context.report.add((*loc, key), text, key=True)
+    if find is None:
+        if "find" not in raw:
+            text = "a group needs 'find' to locate its nodes, such as find: {netns: lab-$name}"
+            context.report.add(loc, text)
+        return
+    ways = find.methods()
+    ready = raw.get("ready")
+    if isinstance(ready, dict) and "log" in ready and not {"log", "container"} & {*raw, *ways}:
+        text = "'ready.log' needs the path of the node's log: add log: /path/to/the/log to the group"
+        context.report.add((*loc, "ready", "log"), text, key=True)
+    if len(ways) != 1:
+        text = f"'find' needs exactly one of {', '.join(FindFields.model_fields)}"
+        context.report.add((*loc, "find"), text, key=True)
+    for way, text in ways.items():
+        if together > 1 and not any(f"${name}" in text for name in ("name", "index", "offset", "port_")):
+            problem = f"'{text}' would be the same for all {together} nodes: put $name or $index into it"
+            context.report.add((*loc, "find", way), problem)
+
+
+def reject_attach_keys(raw: Mapping[str, Any], loc: Loc, context: Context) -> set[str]:
+    """Report and return keys for existing nodes that appear in a group which Seatrial starts."""
+    there = {key for key in ATTACH_KEYS if key in raw}
+    for key in sorted(there):
+        text = f"'{key}' applies only to existing nodes (driver: attach)"
+        context.report.add((*loc, key), text, key=True)
+    return there

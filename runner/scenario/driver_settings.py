@@ -1,0 +1,38 @@
+"""Parsing of the driver-specific keys of ``network``.
+
+Each driver defines the model for its own keys.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from runner.networks.drivers import DRIVERS, driver_keys
+from runner.scenario.parse_context import Context
+from runner.scenario.problems import Loc, misspelt
+from runner.scenario.pydantic_errors import validate_model
+from runner.scenario.verbatim_scalars import restore_source_text
+
+
+def setting_keys(driver: str | None) -> tuple[str, ...]:
+    """Return the ``network`` keys that are specific to this driver."""
+    return tuple(driver_keys(driver).model_fields) if driver is not None and driver in DRIVERS else ()
+
+
+def drivers_with_key(key: str) -> list[str]:
+    """Return the drivers that accept a key."""
+    return [name for name in DRIVERS if key in setting_keys(name)]
+
+
+def read_driver_settings(raw: Mapping[str, Any], loc: Loc, driver: str, context: Context) -> dict[str, Any]:
+    """Parse a network's driver-specific keys into plain data."""
+    fields = driver_keys(driver)
+    own = tuple(fields.model_fields)
+    for key, about in fields.needed.items():
+        if raw.keys().isdisjoint((key, *fields.instead.get(key, ()))) and not misspelt(key, raw, own):
+            context.report.add(loc, f"'{key}' is missing in the network: {about}")
+    words = [k for k in own if not isinstance(raw.get(k), list)]  # list items have numeric fields
+    given = restore_source_text({k: raw[k] for k in own if k in raw}, loc, words, context)
+    made = validate_model(fields, given, loc, context.report, what="the network")
+    return {} if made is None else made.model_dump(exclude_none=True)

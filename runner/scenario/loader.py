@@ -1,0 +1,257 @@
+"""Scenario loading: read the text, apply overrides and parameters, then run all checks."""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import re
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from functools import partial
+from pathlib import Path
+from typing import Any, Protocol
+
+from faults.fault import NodeInfo
+from runner.networks.base import Missing
+from runner.scenario import discovery, overrides, parameters, yaml_parser
+from runner.scenario.chaostoolkit_settings import is_toolkit_syntax
+from runner.scenario.model import Network, Scenario
+from runner.scenario.problems import Loc, Position, Problem, Report, sort_problems, typo_hint_at
+from runner.scenario.validation import RESOLVED, Checker
+
+DiscoveredNodes = Mapping[str, Sequence[NodeInfo]]
+"""Group → its nodes."""
+
+
+class Discovery(Protocol):
+    """A node discovery function."""
+
+    def __call__(self, network: Network, /, *, folder: str) -> DiscoveredNodes:
+        """Return the nodes of each group. Relative paths are resolved against ``folder``."""
+
+
+@dataclass(frozen=True)
+class Loaded:
+    """The result of loading a file: the scenario, or all its problems in file order.
+
+    ``told`` describes external inventory lookups, and is shown to the user before any host is touched.
+    """
+
+    scenario: Scenario | None
+    problems: list[Problem]
+    told: Sequence[str] = ()
+
+
+def load(
+    path_or_text: str | Path | bytes | Mapping[str, Any],
+    *,
+    sets: Sequence[str] = (),
+    params: Mapping[str, Any] | None = None,
+    network: str | Path | None = None,
+    file: str | None = None,
+    survey: Discovery | None = None,
+) -> Loaded:
+    """Load and validate a scenario. Invalid content yields problems, never an exception.
+
+    ``path_or_text`` is a path, the text itself (bytes, a multi-line string or a JSON mapping), or data such
+    as ``Scenario.resolved``. ``sets`` are ``PATH=VALUE`` overrides. ``params`` maps parameters to their
+    values as text. ``network`` is a file that replaces the network. For text input, ``file`` gives the name
+    shown in problems and the base of relative paths.
+
+    ``survey`` (``runner.networks.drivers.survey``) discovers the nodes of a network that only has selectors;
+    the scenario is then validated again with those nodes. Without it, the nodes remain unknown (see
+    ``Network.surveyed``). Its exceptions propagate, except that missing nodes are reported as problems.
+    """
+    problems: list[Problem] = []
+    raw, shown_as, folder = _bytes(path_or_text, file, problems)
+    if raw is None:
+        return Loaded(None, problems)
+    data = isinstance(path_or_text, Mapping)
+    document = yaml_parser.of_data(path_or_text, shown_as) if data else yaml_parser.read(raw, shown_as)
+    whole = overrides.assemble(
+        document,
+        file=shown_as,
+        folder=folder,
+        sets=sets,
+        network=str(network) if network is not None else None,
+    )
+    origin = _origin(whole)
+    sha256 = hashlib.sha256(raw).hexdigest()
+    told: list[str] = []
+    scenario, found = _check(whole, params or {}, origin, sha256, told=told)
+    if scenario is not None and not scenario.network.surveyed and survey is not None:
+        try:
+            there = survey(scenario.network, folder=scenario.folder)
+        except Missing as missing:
+            found = [_missing_node_problem(missing, whole)]
+        else:
+            scenario, found = _check(whole, params or {}, origin, sha256, there)
+    if not data and document.data is None and not found:
+        found = [Problem(shown_as, 1, 1, "the file is empty: a scenario begins with 'seatrial: 1'")]
+    ordered = sort_problems(found, shown_as)
+    return Loaded(None if ordered else scenario, ordered, told)
+
+
+def _missing_node_problem(missing: Missing, whole: overrides.Assembly) -> Problem:
+    """Convert a missing node to a problem located at the group that selects it."""
+    network = whole.document.data["network"]
+    mark = whole.document.where(("network", *discovery.group_path(network, missing.group), missing.key))
+    return Problem(mark.file, mark.line, mark.column, str(missing))
+
+
+def _bytes(
+    given: str | Path | bytes | Mapping[str, Any], file: str | None, problems: list[Problem]
+) -> tuple[bytes | None, str, Path]:
+    """Return the input bytes, the file name shown in problems, and the base of relative paths."""
+    if isinstance(given, Mapping):
+        given = json.dumps(given)
+    if isinstance(given, str) and not ("\n" in given or given.lstrip().startswith("{") or not given.strip()):
+        given = Path(given)
+    if isinstance(given, Path):
+        shown_as = file or str(given)
+        return overrides.read_file(given, shown_as, problems), shown_as, given.parent
+    name = file or "scenario"
+    folder = Path(file).parent if file else Path()
+    return (given if isinstance(given, bytes) else given.encode("utf-8", "surrogatepass")), name, folder
+
+
+def _origin(whole: overrides.Assembly) -> Mapping[str, Any]:
+    """Remove and return a resolved document's source metadata, and restore its base folders."""
+    data = whole.document.data
+    if not isinstance(data, dict) or not isinstance(data.get(RESOLVED), dict):
+        return {}
+    origin: Mapping[str, Any] = data.pop(RESOLVED)
+    if isinstance(origin.get("folder"), str):
+        whole.folder = Path(origin["folder"])
+    if isinstance(origin.get("home"), str):
+        whole.home = Path(origin["home"])
+    return origin
+
+
+def is_gate(data: Any) -> bool:
+    """Return whether the document is a gate file rather than a scenario."""
+    return isinstance(data, dict) and "gate" in data and "timeline" not in data
+
+
+def _check(
+    whole: overrides.Assembly,
+    params: Mapping[str, Any],
+    origin: Mapping[str, Any],
+    sha256: str,
+    there: DiscoveredNodes | None = None,
+    *,
+    told: list[str] | None = None,
+) -> tuple[Scenario | None, list[Problem]]:
+    """Run all checks. ``there`` has the discovered nodes; inventory lookups are added to ``told``."""
+    document = whole.document
+    report = Report(document.where, found=document.problems, told=[] if told is None else told)
+    report.settled.update(Position(p.file, p.line, p.column) for p in document.problems)
+    report.places.update(report.settled)
+    if not isinstance(document.data, dict):
+        if document.data is not None:
+            report.add(
+                (), "a scenario must be a mapping: 'seatrial: 1', 'network: …', 'timeline: …', 'expect: …'"
+            )
+        return None, report.found
+    if is_gate(document.data):
+        report.add(("gate",), "this is a gate file, not a scenario: run it with 'seatrial gate'", key=True)
+        return None, report.found
+    if "driver" in document.data and "network" not in document.data:
+        text = (
+            "this is a network file, not a scenario: use it with 'network: FILE' in a scenario, or with "
+            "--network"
+        )
+        report.add(("driver",), text, key=True)
+        return None, report.found
+    if document.problems and document.data == {}:
+        return None, report.found
+    put = _substitute(whole, params, report)
+    data = put.document(document.data)
+    report.note = partial(_note, data, put)
+    _report_unused(whole, put, report)
+    report_null_values(data, (), report)
+    if there is not None:
+        data["network"] = discovery.insert_discovered(data["network"], there)
+    return Checker(whole, data, report, dict(put.values), origin, sha256).scenario(), report.found
+
+
+def _note(data: Any, put: parameters.Substitution, loc: Loc) -> str:
+    """Return a hint for an invalid value: its source parameter, or hard-to-spot characters in it."""
+    if loc in put.came_from:
+        return f" (the value of ${put.came_from[loc]})"
+    return typo_hint_at(data, loc)
+
+
+def _substitute(
+    whole: overrides.Assembly, params: Mapping[str, Any], report: Report
+) -> parameters.Substitution:
+    raw = whole.document.data.get("parameters")
+    if raw is not None and not isinstance(raw, dict):
+        report.add(("parameters",), "'parameters' must be a mapping, such as {lasting: 30s}")
+    values, marks = overrides.parameters_of(whole, params)
+    for name, value in values.items():
+        mark = marks[name]
+        if not re.fullmatch(r"[a-z][a-z0-9_-]*", name):
+            report.add(
+                ("parameters", name),
+                f"'{name}' is not a valid name: use lowercase letters, digits, _ and -, starting with a "
+                "letter",
+                key=True,
+            )
+        elif name in parameters.NODE_VARIABLES or name.startswith("port_"):
+            report.add(
+                ("parameters", name), f"'${name}' is a built-in node variable: rename the parameter", key=True
+            )
+        if isinstance(value, dict):
+            report.found.append(
+                Problem(
+                    mark.file, mark.line, mark.column, f"parameter '{name}' must be one value, not a mapping"
+                )
+            )
+        elif isinstance(value, str) and re.search(r"\$[a-z{]", value.replace("$$", "")):
+            report.found.append(
+                Problem(
+                    mark.file,
+                    mark.line,
+                    mark.column,
+                    f"parameter '{name}' cannot refer to another parameter: write its value",
+                )
+            )
+    put = {k: _unescape_dollars(v) for k, v in values.items() if v is not None}
+    return parameters.Substitution(put, report, _parameter_texts(whole, params, values))
+
+
+def _unescape_dollars(value: Any) -> Any:
+    return value.replace("$$", "$") if isinstance(value, str) else value
+
+
+def _parameter_texts(
+    whole: overrides.Assembly, params: Mapping[str, Any], values: Mapping[str, Any]
+) -> dict[str, str]:
+    """Return the parameters' values as written, before YAML converted them to numbers."""
+    own = {name: whole.document.words.get(("parameters", name)) for name in values}
+    return {n: w for n, w in {**own, **params}.items() if n in values and isinstance(w, str)}
+
+
+def _report_unused(whole: overrides.Assembly, put: parameters.Substitution, report: Report) -> None:
+    """Report unused parameters, unless an override or another network may have removed the use."""
+    if whole.swapped or whole.overridden:
+        return
+    for name in put.values:
+        if name not in put.used:
+            report.add(("parameters", name), f"parameter '{name}' is never used", key=True)
+
+
+def report_null_values(data: Any, loc: Loc, report: Report) -> None:
+    """Report keys and list items without a value, which YAML parses as null."""
+    if parameters.is_payload(loc):
+        return
+    items = data.items() if isinstance(data, dict) else enumerate(data) if isinstance(data, list) else ()
+    for key, value in items:
+        where = (*loc, key)
+        if value is None and not report.found_at(where):
+            what = f"'{key}' has no value" if isinstance(key, str) else "this list item has no value"
+            report.add(where, what, key=True)
+            report.settled.update((report.where(where, False), report.where(where, True)))
+        elif isinstance(value, dict | list) and where != ("sweep",) and not is_toolkit_syntax(where, value):
+            report_null_values(value, where, report)

@@ -1,0 +1,267 @@
+"""Parsing of ``observe`` for networks and groups, and of presets, which use the same syntax.
+
+This module also determines the available facts. ``runner.observers`` parses responses, and the engine
+schedules the queries.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Iterable, Mapping
+from dataclasses import dataclass, replace
+from functools import lru_cache
+from pathlib import Path
+from typing import Annotated, Any
+
+from pydantic import BeforeValidator
+
+import runner.observers
+from faults.fields import as_list
+from runner.networks.config import SecretFields
+from runner.observers.facts import points_of
+from runner.observers.logs import groups
+from runner.scenario import observe_fields, yaml_parser
+from runner.scenario.model import ForeignProgram, Group, Network, Observe
+from runner.scenario.observe_fields import QUERY_KINDS, ObserveFields, check, check_headers
+from runner.scenario.parameters import ensure_list
+from runner.scenario.parse_context import Context, collect
+from runner.scenario.problems import Loc, Report, misspelt, spelling_hint
+from runner.scenario.pydantic_errors import keys_of, validate_model
+from runner.scenario.verbatim_scalars import restore_source_text
+from runner.scenario.workload_fields import RequestFields
+
+PRESETS = Path(runner.observers.__file__).parent / "presets"
+TEST_LEVELS = {
+    "live": "tested on live nodes",
+    "recorded": "tested on recorded responses",
+    "documented": "based on the documentation, not tested",
+}
+"""The levels to which a preset can have been tested."""
+ObserveField = Annotated[
+    list[ObserveFields], BeforeValidator(as_list, json_schema_input_type=ObserveFields | list[ObserveFields])
+]
+DEVNET = Observe("devnet")
+"""The default observer of the built-in network."""
+
+
+@dataclass(frozen=True)
+class Preset:
+    """An observer preset. ``source`` cites the API documentation; ``tried`` is a key of ``TEST_LEVELS``."""
+
+    name: str
+    about: str
+    source: str
+    tried: str
+    asks: tuple[Observe, ...]
+    text: str
+
+
+def read_observe(
+    raw: Any, loc: Loc, ports: Mapping[str, int], context: Context
+) -> tuple[Observe, ...] | None:
+    """Parse the queries at ``loc``. Return None after reporting a problem that makes them unusable.
+
+    ``ports`` are the nodes' declared ports, used by queries that specify none.
+    """
+    if isinstance(raw, list) and not raw:
+        context.report.add(loc, "'observe' is an empty list: add a preset or a query, or remove 'observe'")
+    made = [
+        _read_one(one, (*loc, index) if isinstance(raw, list) else loc, ports, context)
+        for index, one in enumerate(ensure_list(raw))
+    ]
+    asked = tuple(ask for asks in made for ask in asks or ())
+    if asked and asked[0].is_derived and None not in made:
+        text = (
+            f"the first item of 'observe' must be a query ({', '.join(QUERY_KINDS)}): "
+            f"an item with only 'facts' "
+            "derives them from earlier queries"
+        )
+        context.report.add((*loc, 0) if isinstance(raw, list) else loc, text)
+    return None if None in made or not made else asked
+
+
+def _read_one(raw: Any, loc: Loc, ports: Mapping[str, int], context: Context) -> tuple[Observe, ...] | None:
+    given = restore_source_text(raw, loc, ("command", "env"), context) if isinstance(raw, dict) else raw
+    fields = validate_model(ObserveFields, given, loc, context.report, what="'observe'")
+    if fields is None:
+        return None
+    collect(fields, given, loc, context)
+    if fields.use is not None:
+        return _of_preset(fields, raw, loc, context)
+    way = next((w for w in QUERY_KINDS if getattr(fields, w) is not None), None)
+    if way is None and fields.facts and raw.keys() == {"facts"}:
+        return (_to_observe(fields, raw),)
+    if way is None:
+        # otherwise already reported
+        if not (raw.keys() & QUERY_KINDS or misspelt("http", raw, keys_of(ObserveFields))):
+            text = f"'observe' needs a preset ('use') or a query ({', '.join(QUERY_KINDS)}) with 'facts'"
+            context.report.add(loc, text)
+        return None
+    check(fields, way, raw, loc, ports, context)
+    ask = _to_observe(fields, raw)
+    if way == "command":
+        _record_program(ask, loc, context)
+    elif way != "log" and not ask.ports:
+        ask = replace(ask, ports=dict(ports))
+    return (ask,)
+
+
+def _record_program(ask: Observe, loc: Loc, context: Context) -> None:
+    """Record that a query runs an external program."""
+    line = " ".join(ask.command).replace("$$", "$")
+    context.programs.append(
+        ForeignProgram("question", ask.command[0], line, context.report.where(loc, False))
+    )
+
+
+def _to_observe(fields: ObserveFields, raw: Mapping[str, Any]) -> Observe:
+    """Convert a query's fields to an ``Observe``. For a preset, this holds only the overrides."""
+    return replace(
+        request_of(fields),
+        prometheus=fields.prometheus,
+        log=fields.log and fields.log.replace("$$", "$"),
+        facts=observe_fields.facts_of(fields, raw) or _groups(fields.log),
+        every=fields.every,
+        timeout=fields.timeout,
+    )
+
+
+def request_of(fields: ObserveFields | RequestFields) -> Observe:
+    """Extract the request that an observer query or a workload sends to a node."""
+    secret = {
+        key: value and value.model_dump(exclude_none=True)
+        for key in ("login", "token")
+        for value in (getattr(fields, key),)
+    }
+    return Observe(
+        http=fields.http,
+        sent=(fields.post,) if "post" in fields.model_fields_set else (),
+        rpc=fields.rpc,
+        params=fields.params or [],
+        command=tuple(fields.command or ()),
+        ports=fields.ports or {},
+        at_address=fields.on is not None,
+        headers=_values(fields.headers),
+        env=_values(fields.env),
+        **secret,
+    )
+
+
+def _values(written: Mapping[str, str | SecretFields] | None) -> dict[str, Any]:
+    return {
+        name: value if isinstance(value, str) else value.model_dump(exclude_none=True)
+        for name, value in (written or {}).items()
+    }
+
+
+def _groups(pattern: str | None) -> dict[str, str]:
+    """Return a log pattern's named groups as facts, or no facts if the pattern is invalid."""
+    try:
+        return {name: name for name in groups((pattern or "").replace("$$", "$"))}
+    except re.error:
+        return {}
+
+
+def _of_preset(fields: ObserveFields, raw: Any, loc: Loc, context: Context) -> tuple[Observe, ...] | None:
+    for key in (*QUERY_KINDS, "post", "params"):
+        if key in fields.model_fields_set:
+            text = f"'use' and '{key}' cannot be combined in one query: make 'observe' a list of two items"
+            context.report.add((*loc, key), text, key=True)
+    if fields.facts:
+        text = "'facts' cannot be added to a preset: make 'observe' a list and add your own query"
+        context.report.add((*loc, "facts"), text, key=True)
+    check_headers(fields, lambda text, *keys, key=True: context.report.add((*loc, *keys), text, key=key))
+    use, where = str(fields.use), (*loc, "use") if isinstance(raw, dict) else loc
+    asks = _preset_queries(use)
+    if asks is None:
+        there = sorted([*_builtin_observers(), *presets()])
+        context.report.add(
+            where, f"'{use}' is not a known observer ({', '.join(there)}){spelling_hint(use, there)}"
+        )
+        return None
+    for ask in (ask for ask in asks if ask.command):
+        _record_program(ask, loc, context)
+    given = _to_observe(fields, {})
+    return tuple(apply_overrides(ask, asks, given) for ask in asks)
+
+
+def _preset_queries(use: str) -> tuple[Observe, ...] | None:
+    if use in _builtin_observers():
+        return (Observe(use),)
+    return preset(use).asks if use in presets() else None
+
+
+def apply_overrides(ask: Observe, asks: Collection[Observe], given: Observe) -> Observe:
+    """Apply the scenario's overrides, such as ports, interval and credentials, to a preset query."""
+    name = next(iter(ask.ports), None)
+    ports: Mapping[str, int] = given.ports
+    if name is not None:
+        alone = len({next(iter(one.ports), name) for one in asks}) == 1
+        ports = {name: ports[name]} if name in ports else ports if ports and alone else ask.ports
+    every, wanted = ask.every, given.every
+    if wanted and (every is None or wanted.is_protocol or every.seconds() < wanted.seconds()):
+        every = wanted
+    return replace(
+        ask,
+        ports=dict(ports),
+        every=every,
+        timeout=given.timeout or ask.timeout,
+        at_address=ask.at_address or given.at_address,
+        headers={**ask.headers, **given.headers},
+        login=given.login or ask.login,
+        token=given.token or ask.token,
+        env={**ask.env, **given.env},
+    )
+
+
+def _builtin_observers() -> Mapping[str, Any]:
+    from runner.observers.observer import catalogue
+
+    return catalogue()
+
+
+def presets() -> tuple[str, ...]:
+    """Return the names of the YAML presets."""
+    return tuple(sorted(path.stem for path in PRESETS.glob("*.yaml")))
+
+
+@lru_cache(maxsize=64)
+def preset(name: str) -> Preset:
+    """Load a preset with the scenario parser. Raises ValueError if its file is invalid."""
+    path = PRESETS / f"{name}.yaml"
+    text = path.read_text()
+    document = yaml_parser.read(text, path.name)
+    data = document.data if isinstance(document.data, dict) else {}
+    report = Report(document.where, found=document.problems)
+    asks = read_observe(data.get("observe"), ("observe",), {}, Context(report, {}, {}))
+    told = {key: str(data.get(key) or "") for key in ("about", "source", "tried")}
+    if report.found or asks is None or not all(told.values()):
+        raise ValueError(
+            f"{path}: {'; '.join(map(str, report.found)) or 'about, source or tried is missing'}"
+        )
+    return Preset(name, told["about"], told["source"], told["tried"], asks, text)
+
+
+def all_presets() -> dict[str, Preset]:
+    """Return all YAML presets by name."""
+    return {name: preset(name) for name in presets()}
+
+
+def queries_of(network: Network, group: Group) -> tuple[Observe, ...]:
+    """Return the queries for a group's nodes. Without any, only kernel-level facts are available."""
+    own = group.observe if group.observe is not None else network.observe
+    return own or ((DEVNET,) if group.use == "devnet" else ())
+
+
+def facts_of(asks: Iterable[Observe]) -> frozenset[str]:
+    """Return all facts that the queries can produce."""
+    return frozenset(
+        f for ask in asks for f in (_builtin_observers()[ask.use].facts if ask.use else ask.facts)
+    )
+
+
+def points_in(asks: Iterable[Observe]) -> frozenset[str]:
+    """Return the queries' facts that are points (height and hash)."""
+    return frozenset(
+        f for ask in asks for f in (_builtin_observers()[ask.use].points if ask.use else points_of(ask.facts))
+    )

@@ -1,0 +1,276 @@
+"""Fields and validation of a single ``observe`` query.
+
+``observing`` handles lists and presets, and converts queries to model values.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Callable, Mapping
+from typing import Annotated, Any, ClassVar, Literal, Protocol
+
+from pydantic import AfterValidator, Field, ValidationError, WrapValidator, model_validator
+
+from faults.fields import Duration, DurationField, Values, format_value, problem
+from runner.networks.config import SecretFields
+from runner.networks.description import Argument, FactName, PortField
+from runner.observers.facts import points_of
+from runner.observers.json_path import QUERIED_HEIGHT
+from runner.observers.logs import groups
+from runner.observers.prometheus import InvalidSelector, parse_selector
+from runner.scenario.parse_context import Context
+from runner.scenario.problems import Loc
+
+QUERY_KINDS = ("rpc", "prometheus", "command", "log", "http")
+"""Query kinds in order of precedence. ``rpc`` precedes ``http``, which may give its path."""
+_EXAMPLES = {
+    "http": "{height: result.height}",
+    "rpc": "{head: [number, hash]}",
+    "prometheus": "{leader: etcd_server_has_leader}",
+    "command": "{role: role}",
+}
+_KINDS_BY_KEY = {
+    "post": ("http",),
+    "params": ("rpc",),
+    "http": ("http", "rpc"),
+    "env": ("command",),
+    "on": ("http", "rpc", "prometheus"),
+    "headers": ("http", "rpc", "prometheus"),
+    "login": ("http", "rpc", "prometheus"),
+    "token": ("http", "rpc", "prometheus"),
+    "ports": ("http", "rpc", "prometheus"),
+    "facts": ("http", "rpc", "prometheus", "command"),
+    "timeout": ("http", "rpc", "prometheus", "command"),
+    "every": ("http", "rpc", "prometheus", "command"),
+}
+"""Optional key → the query kinds that accept it."""
+_HEADER_NAME = re.compile(r"[A-Za-z0-9!#$%&'*+.^_`|~-]+")
+HEADER_VALUE = re.compile(r"[\t -~]*")
+_SECRET = re.compile(r"auth|cookie|key|token|secret|passw", re.IGNORECASE)
+MIN_TIMEOUT_S, MAX_TIMEOUT_S = 0.01, 60.0
+JsonPath = Annotated[str, Field(min_length=1)]
+Point = Annotated[list[JsonPath], Field(min_length=2, max_length=2)]
+
+
+class FactFields(Values):
+    """A fact that negates a boolean (``not``), or extracts points from a list (``each`` and ``point``)."""
+
+    not_: JsonPath | None = Field(default=None, alias="not")
+    """JSON path of the boolean to negate."""
+    each: JsonPath | None = None
+    """JSON path of a list of blocks."""
+    point: Point | None = None
+    """JSON paths of the height and the hash within each item of the list."""
+
+    @model_validator(mode="after")
+    def _one_meaning(self) -> FactFields:
+        if (self.not_ is None) == (self.each is None) or (self.each is None) != (self.point is None):
+            raise ValueError("write {not: PATH}, or {each: LIST, point: [HEIGHT, HASH]}")
+        return self
+
+
+def _single_error(value: Any, read: Callable[[Any], Any]) -> Any:
+    """Replace pydantic's errors for each form of a fact with one message that lists all forms."""
+    try:
+        return read(value)
+    except ValidationError:
+        raise problem(
+            "fact",
+            "{v} is not a valid fact definition: write {forms}",
+            v=format_value(value),
+            forms="a JSON path (result.height), a point [HEIGHT, HASH], {not: PATH}, or {each: LIST, point: "
+            "[HEIGHT, HASH]}",
+        ) from None
+
+
+def _check_timeout(timeout: Duration) -> Duration:
+    if not timeout.is_protocol and not MIN_TIMEOUT_S <= timeout.seconds() <= MAX_TIMEOUT_S:
+        raise ValueError(f"invalid timeout {timeout.seconds():g}s: expected 10ms to {MAX_TIMEOUT_S:g}s")
+    return timeout
+
+
+FactField = Annotated[JsonPath | Point | FactFields, WrapValidator(_single_error)]
+
+
+class ObserveFields(Values):
+    """Polls nodes for facts, with a preset (``observe: cometbft``), a custom query, or a list of both.
+
+    A query uses one of ``http``, ``rpc``, ``prometheus``, ``command`` and ``log``. For example, ``{http:
+    /status, ports: {rpc: 8000}, facts: {height: chain.height}}`` requests http://127.0.0.1:8000/status inside
+    each node's network namespace. The first query of a list determines whether a node counts as responding. A
+    group can have its own ``observe``. The topic ``facts`` lists the facts that need no query.
+
+    A fact is a dotted JSON path (``peers.0.id``) or a JMESPath expression (``length(peers[?inbound])``).
+    ``head: [height, hash]`` defines a point, ``synced: {not: syncing}`` negates a boolean, and ``finalized:
+    {each: blocks, point: [height, hash]}`` extracts points from a list. Numeric and hexadecimal strings
+    become numbers, and a list becomes its length. ``clock_error`` and facts that end in ``_age`` accept
+    timestamps. A fact that is missing from a response becomes unknown, but ``led: leader != null`` becomes
+    false.
+
+    Expressions can use node variables: ``leads: leader == '$name'``. A list item with only ``facts`` derives
+    new facts from the other queries: after ``{facts: {leads: leader == id}}``, ``where: leads`` selects the
+    leader.
+
+    A request with ``$height`` (``0x$height`` for hexadecimal) fetches blocks at heights that other nodes have
+    reported: ``{rpc: getblockhash, params: [$height], facts: {head: [$height, .]}}``.
+
+    Secrets are read from ``{env: NAME}`` or ``{file: PATH}``, and are redacted from the output.
+    """
+
+    short: ClassVar[str | None] = "use"
+    use: str | None = None
+    """Name of a preset."""
+    http: Annotated[str, Field(pattern=r"^/\S*$")] | None = None
+    """Path of the HTTP request, or of the JSON-RPC endpoint with ``rpc``."""
+    post: Any = None
+    """JSON body to send with POST."""
+    rpc: Annotated[str, Field(min_length=1)] | None = None
+    """JSON-RPC method to call. Fact paths start inside its ``result``."""
+    params: list[Any] | dict[str, Any] | None = None
+    """Parameters of the JSON-RPC call."""
+    prometheus: Annotated[str, Field(pattern=r"^/\S*$")] | None = None
+    """Path of a Prometheus metrics endpoint. Each fact is a series (``bytes{dir="out"}``) or a label's value
+    (``build_info.version``).
+    """
+    command: Annotated[list[Argument], Field(min_length=1)] | None = None
+    """Command to run in the node's network namespace. It must print JSON or key-value lines. Requires
+    ``--allow-exec``.
+    """
+    log: Annotated[str, Field(min_length=1)] | None = None
+    """Regular expression for the node's log. Named groups become facts: ``height=(?P<height>[0-9]+)``."""
+    ports: dict[str, PortField] | None = None
+    """Ports by name; requests go to the first. Default: the preset's or the group's ports."""
+    facts: dict[FactName, FactField] | None = None
+    """Fact names, each with its path in the response."""
+    every: DurationField | None = None
+    """Polling interval. Default: ``500ms``."""
+    timeout: Annotated[DurationField, AfterValidator(_check_timeout)] | None = None
+    """Response timeout, at most 60s. A slow response counts as observed when its request was sent. Default:
+    ``1s``, or ``3s`` for a command.
+    """
+    on: Literal["address"] | None = None
+    """Sends requests to the node's IP address instead of 127.0.0.1."""
+    login: SecretFields | None = None
+    """Source of ``user:password`` for HTTP basic authentication."""
+    token: SecretFields | None = None
+    """Source of a bearer token."""
+    headers: dict[str, str | SecretFields] | None = None
+    """HTTP request headers. Secret values must be ``{env: NAME}`` or ``{file: PATH}``."""
+    env: dict[str, Argument | SecretFields] | None = None
+    """Environment variables for ``command``."""
+
+    @model_validator(mode="before")
+    @classmethod
+    def _expand_short_form(cls, value: Any) -> Any:
+        return {"use": value} if isinstance(value, str) else value
+
+
+def facts_of(fields: ObserveFields, raw: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the query's valid facts, as written."""
+    return {name: raw["facts"][name] for name in fields.facts or {}} if "facts" in raw else {}
+
+
+def check(
+    fields: ObserveFields,
+    way: str,
+    raw: Mapping[str, Any],
+    loc: Loc,
+    ports: Mapping[str, int],
+    context: Context,
+) -> None:
+    """Check the fields of one query against each other."""
+
+    def bad(message: str, *keys: str, key: bool = True) -> None:
+        context.report.add((*loc, *keys), message, key=key)
+
+    others = [w for w in QUERY_KINDS if w in raw and w != way and not (way == "rpc" and w == "http")]
+    for other in others:
+        bad(
+            f"'{way}' and '{other}' cannot be combined in one query: make 'observe' a list of two items",
+            other,
+        )
+    for key, ways in _KINDS_BY_KEY.items():
+        if key in raw and way not in ways and key not in others:
+            bad(f"'{key}' cannot be used with '{way}', only with {' or '.join(ways)}", key)
+    if way != "log" and not raw.get("facts"):
+        bad(
+            f"'{way}' needs 'facts': map each fact to its path in the response, such as {_EXAMPLES[way]}",
+            key=False,
+        )
+    if way not in ("log", "command") and not (raw.get("ports") or ports):
+        bad(f"'{way}' needs 'ports': the port to send requests to, such as {{rpc: 26657}}", key=False)
+    if way == "log":
+        _check_pattern(fields.log or "", bad)
+    if way == "prometheus":
+        _check_series(fields.facts or {}, bad)
+    asked = [fields.http, fields.post, fields.params, fields.command]
+    if QUERIED_HEIGHT in json.dumps(asked, default=str) and not points_of(facts_of(fields, raw)):
+        bad(
+            f"'{QUERIED_HEIGHT}' queries a block, so one fact must be its "
+            f"height and hash, such as head: [{QUERIED_HEIGHT}, "
+            "hash]",
+            way,
+        )
+    check_headers(fields, bad)
+
+
+class Credentials(Protocol):
+    """The request fields that may hold secrets."""
+
+    @property
+    def headers(self) -> dict[str, str | SecretFields] | None:
+        """HTTP headers by name."""
+
+    @property
+    def login(self) -> SecretFields | None:
+        """User and password."""
+
+    @property
+    def token(self) -> SecretFields | None:
+        """The bearer token."""
+
+
+def check_headers(fields: Credentials, bad: Callable[..., None]) -> None:
+    """Report headers that cannot be sent, and secrets that are written into the scenario."""
+    for name, value in (fields.headers or {}).items():
+        if not _HEADER_NAME.fullmatch(name):
+            bad(f"{name!r} is not a valid header name: use letters, digits and '-'", "headers", name)
+        elif isinstance(value, str) and not HEADER_VALUE.fullmatch(value):
+            text = f"header '{name}' has a line break or a non-ASCII character: write one line of ASCII"
+            bad(text, "headers", name, key=False)
+        elif isinstance(value, str) and _SECRET.search(name):
+            text = (
+                f"header '{name}' looks like a secret and would be copied into the run's folder: write "
+                f"{{env: NAME}} or {{file: PATH}}"
+            )
+            bad(text, "headers", name, key=False)
+    if fields.login is not None and fields.token is not None:
+        bad("'login' and 'token' cannot be combined: use one authentication method", "token")
+
+
+def _check_pattern(pattern: str, bad: Callable[..., None]) -> None:
+    try:
+        found = groups(pattern.replace("$$", "$"))
+    except re.error as error:
+        bad(f"invalid regular expression: {error}", "log", key=False)
+        return
+    if not found:
+        bad(
+            "the 'log' pattern captures no fact: add a named group, such as (?P<height>[0-9]+)",
+            "log",
+            key=False,
+        )
+    for name in found:
+        if not re.fullmatch(r"[a-z][a-z0-9_]*", name):
+            bad(f"'{name}' is not a valid fact name: use lowercase letters, digits and _", "log", key=False)
+
+
+def _check_series(facts: Mapping[str, Any], bad: Callable[..., None]) -> None:
+    for name, place in facts.items():
+        try:
+            if not isinstance(place, str):
+                raise InvalidSelector("a Prometheus fact must be a single series: write the metric name")
+            parse_selector(place)
+        except InvalidSelector as error:
+            bad(str(error), "facts", name, key=False)

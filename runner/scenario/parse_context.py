@@ -1,0 +1,130 @@
+"""Collection of a scenario's references to nodes, steps, times, durations and facts.
+
+References are found by field type in any fault, predicate or modifier. ``names`` and ``times`` validate them
+once the whole scenario is parsed.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any, Literal
+
+from pydantic import BaseModel
+
+from faults.chaostoolkit_fields import describe_activity, local_paths
+from faults.fault import Fault
+from faults.fields import Bound, Duration, Moment, Targets
+from runner.networks.inventory.host import Host
+from runner.predicates.predicate import Predicate
+from runner.predicates.workload import WorkloadPredicate
+from runner.scenario.model import ForeignProgram, That
+from runner.scenario.problems import Loc, Report
+from runner.scenario.pydantic_errors import fields_of
+
+MentionKind = Literal["target", "step", "moment", "duration", "fact"]
+_NAME_FIELDS = ("of", "but")
+_FACT_FIELDS = ("fact", "per")
+
+
+@dataclass(frozen=True)
+class Mention:
+    """A reference at ``loc``. ``step`` is the index of the containing step, or -1 outside steps."""
+
+    kind: MentionKind
+    value: Any
+    loc: Loc
+    step: int = -1
+
+
+@dataclass
+class Context:
+    """Shared parser state: the problem report, catalogues, definitions and collected references."""
+
+    report: Report
+    faults: Mapping[str, type[Fault]]
+    predicates: Mapping[str, type[Predicate]]
+    defined: Mapping[str, Any] = field(default_factory=dict)
+    used_definitions: set[str] = field(default_factory=set)
+    definitions: dict[str, That | None] = field(default_factory=dict)
+    """The entries of ``defined`` that have been parsed."""
+    mentions: list[Mention] = field(default_factory=list)
+    words: Mapping[Loc, str] = field(default_factory=dict)
+    cut: Mapping[Loc, str] = field(default_factory=dict)
+    facts: frozenset[str] | None = None
+    """The available facts, or None if the network's observer is unknown."""
+    folder: Path = Path()
+    """The base of relative paths."""
+    hosts: Mapping[str, Sequence[str]] | None = None
+    """Host or inventory group name → its hosts. None if the network has no inventory."""
+    about_hosts: Mapping[str, Host] = field(default_factory=dict)
+    of_loads: list[tuple[WorkloadPredicate, Loc]] = field(default_factory=list)
+    """Workload predicates, with their document paths."""
+    programs: list[ForeignProgram] = field(default_factory=list)
+    """The external programs that the scenario runs."""
+    step: int = -1
+    open_definitions: tuple[str, ...] = ()
+
+    def mention(self, kind: MentionKind, value: Any, loc: Loc) -> None:
+        """Record a reference for validation after parsing."""
+        self.mentions.append(Mention(kind, value, loc, self.step))
+
+    def record_program(self, kind: str, activity: Mapping[str, Any], loc: Loc) -> None:
+        """Record that the scenario runs a Chaos Toolkit activity or probe."""
+        name = str(activity.get("name", ""))
+        self.programs.append(
+            ForeignProgram(
+                kind, name, describe_activity(activity), self.report.where(loc, True), local_paths(activity)
+            )
+        )
+
+    def free_text(self, loc: Loc) -> None:
+        """Reject unquoted text that YAML truncated at `` #``, probably against the author's intent."""
+        if loc in self.cut:
+            self.report.add(
+                loc,
+                f"the text ends before '{self.cut[loc][:30]}', which is a comment: put the text in quotes, "
+                "or the comment on a line of its own",
+            )
+
+
+def collect(model: BaseModel, raw: Any, loc: Loc, context: Context) -> None:
+    """Record all references in a model's field values."""
+    for name, value, written, where in fields_of(model, raw, loc):
+        if isinstance(model, Targets) and name in _NAME_FIELDS and value is not None:
+            _names(value, written, where, context)
+        elif name in _FACT_FIELDS and isinstance(value, str) and isinstance(model, Predicate):
+            context.mention("fact", value, where)
+        else:
+            _value(value, written, where, context)
+
+
+def _names(value: tuple[str, ...], written: Any, loc: Loc, context: Context) -> None:
+    for index, one in enumerate(value):
+        context.mention("target", one, (*loc, index) if isinstance(written, list) else loc)
+
+
+def _value(value: Any, written: Any, loc: Loc, context: Context) -> None:
+    if isinstance(value, That):
+        return  # recorded when the condition was parsed
+    if isinstance(value, Duration):
+        context.mention("duration", value, loc)
+    elif isinstance(value, Moment):
+        context.mention("moment", value, loc)
+    elif isinstance(value, Bound):
+        context.mention("fact", value, loc)
+    elif isinstance(value, Targets) and not isinstance(written, dict):
+        _names(value.of or (), written, loc, context)
+    elif isinstance(value, BaseModel):
+        collect(value, written, loc, context)
+    elif isinstance(value, tuple | list) and isinstance(written, list):
+        for index, (one, raw) in enumerate(zip(value, written, strict=False)):
+            _value(one, raw, (*loc, index), context)
+    elif isinstance(value, Mapping) and isinstance(written, list):
+        for index, (one, raw) in enumerate(zip(value.values(), written, strict=False)):
+            _value(one, raw, (*loc, index), context)
+    elif isinstance(value, Mapping) and isinstance(written, dict):
+        for key, one in value.items():
+            if key in written:
+                _value(one, written[key], (*loc, key), context)

@@ -1,0 +1,286 @@
+"""Validation of document mappings with pydantic, producing readable errors with positions.
+
+This module converts pydantic errors to problems and maps model fields back to document paths. The validation
+rules are in the models and the checking modules.
+"""
+
+from __future__ import annotations
+
+import re
+import typing
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
+from typing import Any, TypeVar
+
+from pydantic import BaseModel, ValidationError
+
+from faults.fields import format_value
+from runner.scenario.problems import Loc, Report, misspelt, nearest_or_all, spelling_hint
+
+Model = TypeVar("Model", bound=BaseModel)
+
+
+LEGACY = re.compile(r"(?:yes|no|on|off|y|n)\Z", re.IGNORECASE)
+_EXPECTED = {
+    "bool_type": "true or false",
+    "bool_parsing": "true or false",
+    "int_type": "a whole number",
+    "int_parsing": "a whole number",
+    "int_from_float": "a whole number",
+    "float_type": "a number",
+    "float_parsing": "a number",
+    "string_type": "text",
+    "list_type": "a list",
+    "tuple_type": "a list",
+    "dict_type": "a mapping",
+    "model_type": "a mapping",
+    "model_attributes_type": "a mapping",
+}
+
+
+def validate_model(cls: type[Model], raw: Any, loc: Loc, report: Report, *, what: str = "") -> Model | None:
+    """Validate ``raw`` as ``cls``, and add every problem to ``report``.
+
+    Invalid keys are dropped and validation is retried, so that one error does not hide errors from later
+    checks. Returns None if the remainder is invalid too, as when a required key was dropped.
+    """
+    try:
+        made = cls.model_validate(raw)
+    except ValidationError as error:
+        if own := _own_key(cls, raw):
+            report.add(loc, f"{format_value(raw)} is not valid as the short form: write {{{own}: …}}")
+            return None
+        wrong = _report_errors(cls, error, raw, loc, report, what)
+        if not isinstance(raw, dict):
+            return None
+        try:
+            return cls.model_validate({k: v for k, v in raw.items() if k not in wrong})
+        except ValidationError:
+            return None
+    for where, said in _coercion_errors(made, raw, loc):
+        report.add(where, said)
+    return made
+
+
+def _own_key(cls: type[BaseModel], raw: Any) -> str | None:
+    """Find the key that would accept a list which was wrongly written as the short form."""
+    for key in keys_of(cls) if isinstance(raw, list) and getattr(cls, "short", None) else ():
+        with suppress(ValidationError):
+            cls.model_validate({key: raw})
+            return key
+    return None
+
+
+def _report_errors(
+    cls: type[BaseModel], error: ValidationError, raw: Any, loc: Loc, report: Report, what: str
+) -> set[str]:
+    wrong: set[str] = set()
+    by_place: dict[tuple[Loc, bool], list[str]] = {}
+    lacking: set[Loc] = set()
+    for e in error.errors(include_url=False):
+        if e["loc"] and isinstance(e["loc"][0], str):
+            wrong.add(e["loc"][0])
+        within = _document_path(raw, e["loc"])
+        key = False
+        if e["type"] == "extra_forbidden":
+            said, key = _unknown_key(str(e["loc"][-1]), _allowed(cls, e["loc"][:-1]), what), True
+        elif e["type"] == "missing":
+            there = _at(raw, within)
+            if isinstance(there, dict) and misspelt(str(e["loc"][-1]), there, _allowed(cls, e["loc"][:-1])):
+                continue
+            said = _missing(cls, e["loc"], what)
+            lacking.add(loc + within)
+        elif e["type"] == "union_tag_not_found":
+            within, key, said = _untagged(cls, e["loc"], within, _at(raw, within))
+        else:
+            said = _format_error(e)
+            inner = _at(raw, within)
+            if isinstance(inner, dict) and e["type"] in inner:
+                within, key = (*within, e["type"]), True
+            elif e["type"] == "union_tag_invalid":
+                within = (*within, "type")
+        by_place.setdefault((loc + within, key), []).append(said)
+    for (where, key), messages in by_place.items():
+        joined = "; " if where in lacking else "; or "
+        report.add(where, joined.join(dict.fromkeys(messages)), key=key)
+    return wrong
+
+
+def _unknown_key(name: str, known: list[str], what: str) -> str:
+    return f"unknown key '{name}'" + (f" in {what}" if what else "") + nearest_or_all(name, known)
+
+
+def _missing(cls: type[BaseModel], steps: tuple[Any, ...], what: str) -> str:
+    """Format a missing-field error, including the field's description."""
+    if isinstance(steps[-1], int):
+        lacking = f"the list is too short: item {steps[-1] + 1} is missing"
+    else:
+        lacking = f"'{steps[-1]}' is missing"
+    about = [
+        field.description
+        for model in _models_at(cls, steps[:-1])
+        for name, field in model.model_fields.items()
+        if steps[-1] in (name, field.alias) and field.description
+    ]
+    return lacking + (f" in {what}" if what else "") + (f": {about[0]}" if about else "")
+
+
+def _untagged(cls: type[BaseModel], steps: tuple[Any, ...], within: Loc, there: Any) -> tuple[Loc, bool, str]:
+    """Return (path, is a key, message) for a tagged union member that lacks its ``type``."""
+    kinds = ", ".join(str(tag) for model in _models_at(cls, steps) for tag in _tags(model))
+    known = _allowed(cls, steps)
+    typo = next((k for k in there if misspelt("type", [k], known)), None) if isinstance(there, dict) else None
+    if typo is not None:
+        return (*within, typo), True, _unknown_key(typo, known, "")
+    return within, False, f"'type' is missing: one of {kinds}"
+
+
+def _format_error(e: Any) -> str:
+    """Format a pydantic error with the actual and the expected value."""
+    kind, value, context = e["type"], e.get("input"), e.get("ctx") or {}
+    if kind in _EXPECTED:
+        expected = _EXPECTED[kind]
+        hint = ""
+        if expected == "true or false":
+            hint = _legacy(value)
+        elif expected == "text" and isinstance(value, int | float):
+            hint = " (put it in quotes)"
+        return f"{format_value(value)} is not {expected}{hint}"
+    if kind == "literal_error":
+        expected = str(context.get("expected", ""))
+        choices = re.findall(r"'([^']+)'", expected)
+        if len(choices) == 1 or expected.isdecimal():
+            return f"{format_value(value)} is not allowed here: write {expected}"
+        hint = spelling_hint(value, choices) if isinstance(value, str) else ""
+        return f"{format_value(value)} is not one of {', '.join(choices) or expected}{hint}"
+    if kind == "union_tag_invalid":
+        tag, choices = context["tag"], re.findall(r"'([^']+)'", context["expected_tags"])
+        return f"{format_value(tag)} is not one of {', '.join(choices)}{spelling_hint(tag, choices)}"
+    if kind in ("greater_than", "greater_than_equal", "less_than", "less_than_equal"):
+        sign = {"greater_than": ">", "greater_than_equal": ">=", "less_than": "<", "less_than_equal": "<="}[
+            kind
+        ]
+        limit = next((context[k] for k in ("gt", "ge", "lt", "le") if k in context), "")
+        return f"{format_value(value)} must be {sign} {limit}"
+    if kind in ("too_short", "string_too_short"):
+        return "this value must not be empty"
+    if kind == "string_pattern_mismatch":
+        return f"{format_value(value)} is {_pattern_error(str(value), str(context.get('pattern')))}"
+    message: str = e["msg"]
+    return message.removeprefix("Value error, ").removeprefix("Assertion failed, ")
+
+
+def _legacy(value: Any) -> str:
+    """Suggest ``true`` or ``false`` for a YAML 1.1 boolean such as ``yes``."""
+    if not isinstance(value, str) or not LEGACY.match(value):
+        return ""
+    return f": write {'true' if value.lower() in ('yes', 'on', 'y') else 'false'}"
+
+
+def _pattern_error(value: str, pattern: str) -> str:
+    """Describe a pattern mismatch. For names, also suggest a valid spelling."""
+    if "a-z" not in pattern:
+        return f"invalid: it must match {pattern}"
+    marks = [c for c in "._-" if re.search(pattern, f"ab{c}ab")]
+    digits = ["digits"] if re.search(pattern, "ab1") else []
+    *allowed, last = "letters" if re.search(pattern, "Ab") else "lowercase letters", *digits, *marks
+    slug = re.sub(r"[^a-z0-9]+", (marks or [""])[-1], value.lower()).strip("_-")
+    hint = f"; did you mean '{slug}'?" if re.search(pattern, slug) else ""
+    return f"not a valid name: use only {', '.join(allowed)} and {last}{hint}"
+
+
+def _document_path(raw: Any, steps: tuple[Any, ...]) -> Loc:
+    """Convert a pydantic error location to a document path.
+
+    Union member names and the implicit fields of short forms are dropped.
+    """
+    here, out = raw, []
+    for part in steps:
+        if (isinstance(here, dict) and part in here) or (
+            isinstance(here, list) and isinstance(part, int) and part < len(here)
+        ):
+            out.append(part)
+            here = here[part]
+    return tuple(out)
+
+
+def _at(raw: Any, loc: Loc) -> Any:
+    for part in loc:
+        raw = raw[part]
+    return raw
+
+
+def models_in(annotation: Any) -> list[type[BaseModel]]:
+    """Return the models that a type annotation references."""
+    if isinstance(annotation, type) and issubclass(annotation, BaseModel):
+        return [annotation]
+    return [m for a in typing.get_args(annotation) for m in models_in(a)]
+
+
+def keys_of(cls: type[BaseModel]) -> list[str]:
+    """Return a model's keys as written in a scenario, with aliases applied."""
+    return [f.alias or n for n, f in cls.model_fields.items()]
+
+
+def _allowed(cls: type[BaseModel], steps: tuple[Any, ...]) -> list[str]:
+    """Return the keys allowed at a pydantic error location."""
+    return list(dict.fromkeys(k for c in _models_at(cls, steps) for k in keys_of(c)))
+
+
+def _models_at(cls: type[BaseModel], steps: tuple[Any, ...]) -> list[type[BaseModel]]:
+    """Return the candidate models at a pydantic error location, resolving union tags."""
+    at = [cls]
+    for part in steps:
+        inner = [
+            m
+            for c in at
+            for n, f in c.model_fields.items()
+            if part in (n, f.alias)
+            for m in models_in(f.annotation)
+        ]
+        tagged = [c for c in at if "type" in c.model_fields and part in _tags(c)]
+        at = inner or tagged or at
+    return at
+
+
+def _tags(cls: type[BaseModel]) -> tuple[Any, ...]:
+    return typing.get_args(cls.model_fields["type"].annotation)
+
+
+def fields_of(model: BaseModel, raw: Any, loc: Loc) -> Iterator[tuple[str, Any, Any, Loc]]:
+    """Yield ``(field, value, raw value, path)`` for every field that is set.
+
+    A short form has the path of the model itself.
+    """
+    short = getattr(type(model), "short", None)
+    for name, info in type(model).model_fields.items():
+        if name not in model.model_fields_set:
+            continue
+        key = info.alias or name
+        value = getattr(model, name)
+        if isinstance(raw, Mapping):
+            for written in (key, name):
+                if written in raw:
+                    yield name, value, raw[written], (*loc, written)
+                    break
+        elif short in (key, name) or (short is None and len(model.model_fields_set) == 1):
+            yield name, value, raw, loc
+
+
+def _coercion_errors(model: BaseModel, raw: Any, loc: Loc) -> Iterator[tuple[Loc, str]]:
+    """Report unwanted pydantic coercions, such as a string accepted as a boolean or number."""
+    for _, value, written, where in fields_of(model, raw, loc):
+        if isinstance(value, bool):
+            if not isinstance(written, bool):
+                yield where, f"{format_value(written)} is not true or false{_legacy(written)}"
+        elif isinstance(value, int | float) and isinstance(written, bool):
+            yield where, f"{format_value(written)} is not a number"
+        elif isinstance(value, int | float) and isinstance(written, str):
+            if re.fullmatch(r"[-+]?\d+(?:\.\d+)?", written):
+                yield where, f"{format_value(written)} is text: write the number without quotes"
+        elif isinstance(value, BaseModel):
+            yield from _coercion_errors(value, written, where)
+        elif isinstance(value, list) and isinstance(written, list):
+            for index, (item, one) in enumerate(zip(value, written, strict=False)):
+                if isinstance(item, BaseModel):
+                    yield from _coercion_errors(item, one, (*where, index))

@@ -1,0 +1,108 @@
+"""Static checks of target selection: empty sets, too few nodes, nodes on no side or on two.
+
+Each fault's own selection runs on the declared nodes with a fixed seed. Problems that depend on the random
+choice are left to the planner.
+"""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+from faults.fault import ChoiceError, NodeInfo, Pool, Undecided
+from faults.fields import Duration
+from runner.networks.base import describe_nodes
+from runner.scenario.model import Network, Step
+from runner.scenario.name_resolution import Names
+from runner.scenario.network import ParsedNetwork, members
+from runner.scenario.parse_context import Context
+from runner.scenario.problems import Loc
+from runner.scenario.steps import ParsedStep
+
+
+def check_choices(drafts: Sequence[ParsedStep], read: ParsedNetwork, names: Names, context: Context) -> None:
+    """Run each fault's target selection on the declared nodes and report failures."""
+    if not read.complete or any(g.made is None for g in read.groups):
+        return
+    nodes = node_infos(read)
+    wrong = {m.step for m in context.mentions if m.kind == "target" and _refers_to_step(m.value, names)}
+    absent = frozenset(m for g in read.groups if g.made and g.made.waits for m in g.members)
+    started = _any_start(drafts)
+    seen: dict[tuple[str, str, float | None], str | None] = {}
+    for draft in drafts:
+        if draft.step is None or draft.index in wrong:
+            continue
+        lasting = _duration_s(draft.step, names)
+        key = (draft.kind, repr(draft.step.fault), lasting)
+        if key not in seen:
+            pool = Pool(
+                nodes=nodes,
+                rng=random.Random(0),
+                quorum=read.quorum,
+                absent=frozenset() if started else absent,
+                units=names.units,
+                lasting_s=lasting,
+            )
+            seen[key] = _selection_error(draft, pool)
+        message = seen[key]
+        if message is not None:
+            loc = _error_location(draft)
+            if not context.report.found_at(loc) and not _names_unknown(draft, names, context):
+                context.report.add(loc, message)
+
+
+def _selection_error(draft: ParsedStep, pool: Pool) -> str | None:
+    assert draft.step is not None
+    try:
+        draft.step.fault.choose(pool)
+    except ChoiceError as error:
+        return str(error)
+    except Undecided:
+        return None
+    return None
+
+
+def _duration_s(step: Step, names: Names) -> float | None:
+    """Return the step's duration in seconds, or None if it is unknown."""
+    try:
+        return step.lasting.seconds(names.units) if isinstance(step.lasting, Duration) else None
+    except KeyError:
+        return None
+
+
+def _any_start(drafts: Sequence[ParsedStep]) -> bool:
+    return any(d.kind in ("start", "churn") for d in drafts)
+
+
+def _refers_to_step(word: Any, names: Names) -> bool:
+    return isinstance(word, str) and word.split(".")[0] in names.steps
+
+
+def _names_unknown(draft: ParsedStep, names: Names, context: Context) -> bool:
+    """Return whether the step names an unknown target, which is reported separately."""
+    known = {"nodes", *names.groups, *names.nodes}
+    return any(
+        m.step == draft.index
+        and m.kind == "target"
+        and isinstance(m.value, str)
+        and m.value not in known
+        and "*" not in m.value
+        for m in context.mentions
+    )
+
+
+def _error_location(draft: ParsedStep) -> Loc:
+    """Locate the fault's ``pick``, ``sides`` or ``of`` key, falling back to the fault itself."""
+    raw = draft.raw.get(draft.kind)
+    where = (*draft.loc, draft.kind)
+    if isinstance(raw, Mapping):
+        for key in ("pick", "sides", "of"):
+            if key in raw:
+                return (*where, key)
+    return where
+
+
+def node_infos(read: ParsedNetwork) -> tuple[NodeInfo, ...]:
+    """Return the declared nodes in the form that selectors use."""
+    return describe_nodes(Network("", members(read.groups)))

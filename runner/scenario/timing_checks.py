@@ -1,0 +1,270 @@
+"""Static timing checks: steps before the steady state, past the time limit, or in a cycle.
+
+These checks need no nodes. The planner computes the actual schedule.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+
+from faults.fields import Duration, Moment
+from runner.scenario.expectations import ParsedExpectation, split_occurrence
+from runner.scenario.model import Limits, Step
+from runner.scenario.name_resolution import Names
+from runner.scenario.parse_context import Context
+from runner.scenario.steps import ParsedStep
+
+
+@dataclass(frozen=True)
+class Times:
+    """A step's earliest start and end in timeline seconds, and whether each is exact."""
+
+    start: float
+    end: float | None
+    exact_start: bool
+    exact_end: bool
+
+
+@dataclass
+class _TimeResolver:
+    names: Names
+    context: Context
+    known: dict[str, Times | None] = field(default_factory=dict)
+
+    def seconds(self, duration: Duration | None) -> float | None:
+        """Convert to seconds. Return None for no duration or an unknown unit (reported elsewhere)."""
+        if duration is None:
+            return None
+        try:
+            return duration.seconds(self.names.units)
+        except KeyError:
+            return None
+
+    def times(self, draft: ParsedStep) -> Times | None:
+        """Return a step's start and end, or None if they cannot be determined."""
+        chain = {draft.name: draft}
+        last = draft
+        while (before := self._anchor_step(last)) is not None and before.name not in self.known:
+            if before.name in chain:
+                self._report_cycle(list(chain), before, last)
+                break
+            chain[before.name] = last = before
+        for one in reversed(chain.values()):
+            if one.name not in self.known:
+                self.known[one.name] = self._times(one, one.step) if one.step is not None else None
+        return self.known[draft.name]
+
+    def _anchor_step(self, draft: ParsedStep) -> ParsedStep | None:
+        """Return the other step whose start or end this step's ``at`` refers to."""
+        at = draft.step.at if draft.step is not None else None
+        if at is None or at.anchor not in ("start", "end"):
+            return None
+        other = self.names.steps.get(split_occurrence(at.name)[0])
+        return other if other is not draft else None
+
+    def _report_cycle(self, names: list[str], first: ParsedStep, last: ParsedStep) -> None:
+        way = " → ".join([*names[names.index(first.name) :], first.name])
+        self.context.report.add((*last.loc, "at"), f"steps wait for each other in a cycle: {way}")
+        self.known.update(dict.fromkeys(names[names.index(first.name) :]))
+
+    def _times(self, draft: ParsedStep, step: Step) -> Times | None:
+        at = self.moment(step.at, draft) if step.at is not None else (0.0, step.when is None)
+        if at is None:
+            return None
+        start, exact = at[0], at[1] and step.when is None
+        if start < 0:
+            self.context.report.add(
+                (*draft.loc, "at"),
+                f"'{step.at}' is {-start:g}s before the steady state, where the timeline begins",
+            )
+            return None
+        length, exact_length = self.length(step)
+        end = None if length is None else start + length
+        return Times(start, end, exact, exact and exact_length)
+
+    def length(self, step: Step) -> tuple[float | None, bool]:
+        """Return a step's minimum duration, including repeats, and whether it is exact.
+
+        The duration is None if the step lasts until the end of the run.
+        """
+        if step.lasting == "rest":
+            return None, True
+        lasting = self.seconds(step.lasting if isinstance(step.lasting, Duration) else Duration(0))
+        exact = step.until is None and step.roll is None and not step.fault.beside
+        length = (0.0 if step.until is not None else lasting or 0.0) + (
+            (self.seconds(step.heal.over) or 0.0) if step.heal is not None else 0.0
+        )
+        if step.repeat is not None:
+            length += (step.repeat.times - 1) * (self.seconds(step.repeat.every) or 0.0)
+        return length, exact and lasting is not None
+
+    def moment(self, moment: Moment, draft: ParsedStep) -> tuple[float, bool] | None:
+        """Return the earliest value of a scheduled time in seconds, and whether it is exact."""
+        plus = self.seconds(moment.plus)
+        if plus is None:
+            return None
+        plus *= moment.sign
+        if moment.anchor == "steady":
+            return plus, True
+        if moment.anchor in ("next", "nth"):
+            return max(0.0, plus), False
+        name, trial = split_occurrence(moment.name)
+        other = self.names.steps.get(name)
+        if other is None or other is draft:
+            return None
+        times = self.known.get(name)
+        if times is None:
+            return None
+        return self._of_step(moment, trial, other, times, plus, draft)
+
+    def _of_step(
+        self,
+        moment: Moment,
+        trial: int | None,
+        other: ParsedStep,
+        times: Times,
+        plus: float,
+        draft: ParsedStep,
+    ) -> tuple[float, bool] | None:
+        offset = 0.0
+        step = other.step
+        if trial is not None and step is not None and step.repeat is not None:
+            offset = (trial - 1) * (self.seconds(step.repeat.every) or 0.0)
+        if moment.anchor == "start":
+            return times.start + offset + plus, times.exact_start
+        if step is not None and step.fault.beside and moment.sign < 0:
+            text = (
+                f"'{moment}': the end of '{moment.name}' ({other.kind}) is not known in advance: use a "
+                "positive offset"
+            )
+            self.context.report.add((*draft.loc, "at"), text)
+            return None
+        if times.end is None:
+            self.context.report.add(
+                (*draft.loc, "at"),
+                f"'{moment.name}' lasts to the end of the run ('for: rest'): no step can start after it",
+            )
+            return None
+        if trial is not None and step is not None and step.repeat is not None:
+            whole = (step.repeat.times - 1) * (self.seconds(step.repeat.every) or 0.0)
+            return times.end - whole + offset + plus, times.exact_end
+        return times.end + plus, times.exact_end
+
+
+def check_times(
+    drafts: Sequence[ParsedStep], names: Names, limits: Limits, context: Context
+) -> Mapping[str, Times | None]:
+    """Report all timing problems, and return each step's start and end."""
+    clock = _TimeResolver(names, context)
+    most = clock.seconds(limits.time)
+    for draft in drafts:
+        times = clock.times(draft)
+        if draft.step is None:
+            continue
+        _check_durations(draft, draft.step, clock)
+        if times is not None and most is not None and times.start >= most:
+            context.report.add(
+                (*draft.loc, "at" if "at" in draft.raw else "when"),
+                f"step '{draft.name}' would begin at {times.start:g}s, and limits.time ends the run "
+                f"at {limits.time}",
+            )
+    return clock.known
+
+
+def _check_durations(draft: ParsedStep, step: Step, clock: _TimeResolver) -> None:
+    """Check the durations within one step against each other."""
+
+    def bad(key: str, message: str) -> None:
+        clock.context.report.add((*draft.loc, key), message)
+
+    lasting = clock.seconds(step.lasting) if isinstance(step.lasting, Duration) else None
+    if lasting is not None and lasting <= 0:
+        bad("for", f"a fault must last longer than {step.lasting}")
+        return
+    for key, over in (("within", step.within), ("repeat", step.repeat.every if step.repeat else None)):
+        if over is not None and clock.seconds(over) == 0:
+            bad(key, f"the duration in '{key}' must be longer than {over}")
+    if step.onset is not None and lasting is not None and (clock.seconds(step.onset.over) or 0) >= lasting:
+        bad(
+            "onset",
+            f"'onset' ({step.onset.over}) must be shorter than 'for' ({step.lasting}), or the first target "
+            "heals before the last one is faulted",
+        )
+    if step.flap is not None:
+        every, on = clock.seconds(step.flap.every), clock.seconds(step.flap.lasting)
+        if every is not None and on is not None and not 0 < on < every:
+            bad(
+                "flap",
+                f"'flap' is active for {step.flap.lasting} of every {step.flap.every}: its 'for' must be "
+                "above 0 and less than 'every'",
+            )
+        elif every is not None and lasting is not None and every > lasting:
+            bad("flap", f"one flap takes {step.flap.every}, longer than the step ({step.lasting})")
+    if step.repeat is not None and lasting is not None:
+        heal = (clock.seconds(step.heal.over) or 0.0) if step.heal is not None else 0.0
+        every = clock.seconds(step.repeat.every)
+        if every is not None and step.repeat.times > 1 and 0 < every <= lasting + heal and step.until is None:
+            bad(
+                "repeat",
+                f"repeating a {step.lasting} fault every {step.repeat.every} would overlap its occurrences: "
+                "increase 'every'",
+            )
+
+
+def check_phases(expected: Sequence[ParsedExpectation], names: Names, context: Context) -> None:
+    """Require the step of a ``during`` to have a duration, and the step of an ``after`` to end."""
+    clock = _TimeResolver(names, context)
+    for one in expected:
+        if one.phase not in ("during", "after"):
+            continue
+        word = one.raw.get(one.phase)
+        draft = names.steps.get(split_occurrence(word)[0]) if isinstance(word, str) else None
+        where = (*one.loc, one.phase)
+        if word == "faults" and one.phase == "after" and names.steps and _all_to_the_end(names):
+            context.report.add(
+                where, "every fault lasts to the end of the run ('for: rest'): 'after' can never be checked"
+            )
+        if draft is None or draft.step is None:
+            continue
+        step = draft.step
+        if one.phase == "after" and step.lasting == "rest":
+            context.report.add(
+                where,
+                f"'{draft.name}' lasts to the end of the run ('for: rest'): 'after' can never be checked",
+            )
+        elif one.phase == "during" and step.fault.beside:
+            context.report.add(
+                where,
+                f"'{draft.name}' ({draft.kind}) has no active period for 'during' to check: use 'after'",
+            )
+        elif one.phase == "during" and _is_instantaneous(draft, step):
+            context.report.add(where, f"'{draft.name}' ({draft.kind}) is instantaneous: use 'after'")
+        elif one.phase == "during" and one.made is not None:
+            _during(one, draft, step, clock, context)
+
+
+def _is_instantaneous(draft: ParsedStep, step: Step) -> bool:
+    """Return whether a step is instantaneous."""
+    stays = step.fault.stays and step.lasting is None and step.onset is None
+    return (draft.momentary or stays) and step.roll is None
+
+
+def _all_to_the_end(names: Names) -> bool:
+    return all(d.step is not None and d.step.lasting == "rest" for d in names.steps.values())
+
+
+def _during(
+    one: ParsedExpectation, draft: ParsedStep, step: Step, clock: _TimeResolver, context: Context
+) -> None:
+    assert one.made is not None
+    lasting = clock.seconds(step.lasting) if isinstance(step.lasting, Duration) else None
+    if lasting is None or step.roll is not None:
+        return
+    within = clock.seconds(one.made.within) or 0.0
+    if within >= lasting:
+        context.report.add(
+            (*one.loc, "within"),
+            f"'within: {one.made.within}' leaves no time to check '{draft.name}', which lasts "
+            f"{step.lasting}: shorten 'within'",
+        )

@@ -1,0 +1,246 @@
+"""Validation of a scenario document after parameter substitution.
+
+This module defines the order of the checks. The checks themselves are in other modules.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Any
+
+import faults.fault
+import runner.predicates.predicate
+from faults.fields import Duration, format_value
+from runner.scenario import overrides, parameters
+from runner.scenario.chaostoolkit_settings import KEY, read_toolkit
+from runner.scenario.expectations import ParsedExpectation, read_abort, read_expectation, with_default_names
+from runner.scenario.links import check_links
+from runner.scenario.model import Abort, Limits, Scenario, Toolkit
+from runner.scenario.name_resolution import (
+    Names,
+    check_definitions,
+    check_mentions,
+    collect_names,
+    name_steps,
+)
+from runner.scenario.network import ParsedNetwork, read_network
+from runner.scenario.parse_context import Context
+from runner.scenario.predicates import read_condition
+from runner.scenario.problems import Loc, Report, misspelt, nearest_or_all
+from runner.scenario.pydantic_errors import validate_model
+from runner.scenario.steps import ParsedStep, read_step
+from runner.scenario.sweep import read_sweep
+from runner.scenario.target_checks import check_choices, node_infos
+from runner.scenario.timing_checks import check_phases, check_times
+from runner.scenario.top_level import TOP_KEYS, TopFields
+from runner.scenario.versions import check_upgrades
+from runner.scenario.workload import read_workload
+from runner.scenario.workload_checks import check_waiting, check_workload_predicates
+from runner.workload.config import Workload
+
+RESOLVED = "resolved"
+"""The key under which a resolved scenario records its source file."""
+
+
+class Checker:
+    """Parses the sections of a substituted document, then checks them against each other."""
+
+    def __init__(
+        self,
+        whole: overrides.Assembly,
+        data: dict[str, Any],
+        report: Report,
+        values: dict[str, Any],
+        origin: Mapping[str, Any],
+        sha256: str,
+    ) -> None:
+        self.whole, self.data, self.report, self.values = whole, data, report, values
+        self.origin, self.sha256 = origin, sha256
+        define = data.get("define")
+        self.context = Context(
+            report,
+            faults.fault.catalogue(),
+            runner.predicates.predicate.catalogue(),
+            defined=define if isinstance(define, dict) else {},
+            words=whole.document.words,
+            cut=whole.document.cut,
+            folder=whole.folder,
+        )
+
+    def scenario(self) -> Scenario | None:
+        """Return the validated scenario, or None if any problem was reported."""
+        top = self._top()
+        read = read_network(self.data.get("network"), ("network",), self.context)
+        self.context.facts = read.facts
+        names = collect_names(read.groups, read.complete, read.units or {}, self.context)
+        self._define()
+        drafts = self._timeline(names)
+        expected = self._list("expect", self._expectation)
+        aborts = self._list("abort", lambda raw, loc: read_abort(raw, loc, self.context))
+        known = parameters.names_in_commands(self.data.get("network"))
+        workload = read_workload(self.data.get("workload"), ("workload",), self.context, known)
+        limits = self._limits(top)
+        parameters_ = self.origin.get("parameters", self.values)
+        toolkit = read_toolkit(self.data.get(KEY), parameters_, self.context)
+        sweep: Mapping[str, tuple[str, ...]] = {}
+        if not self.origin:  # a run's resolved scenario has one value per parameter
+            sweep = read_sweep(self.data.get("sweep"), self.values, self.whole.document.words, self.report)
+        check_definitions(self.context, whole=not self.origin)
+        check_mentions(names, self.context)
+        check_times(drafts, names, limits, self.context)
+        check_phases(expected, names, self.context)
+        check_workload_predicates(workload, self.context)
+        check_waiting(drafts, expected, aborts, self.context)
+        check_choices(drafts, read, names, self.context)
+        if read.network is not None:
+            check_upgrades(drafts, read.network.groups, self.context)
+        self._links(read)
+        if not self.report.found and (read.network is None or top is None):
+            self.report.add(("network",), "the 'network' section is invalid: see 'seatrial explain network'")
+        if self.report.found or read.network is None:
+            return None
+        return self._build_scenario(top, read, drafts, expected, aborts, limits, toolkit, sweep, workload)
+
+    def _top(self) -> TopFields | None:
+        version = self.data.get("seatrial")
+        if "seatrial" not in self.data and not misspelt("seatrial", self.data, TOP_KEYS):
+            self.report.add((), "'seatrial: 1' is missing: add it to declare the scenario format version")
+        elif "seatrial" in self.data and (version != 1 or isinstance(version, bool)):
+            self.report.add(
+                ("seatrial",),
+                f"{format_value(version)} is not a supported scenario format version: write seatrial: 1",
+            )
+        if "network" not in self.data and not misspelt("network", self.data, TOP_KEYS):
+            self.report.add(
+                (), "'network' is missing: write network: {driver: local, nodes: {count: 9, use: devnet}}"
+            )
+        for key in self.data:
+            if key not in TOP_KEYS:
+                self.report.add((key,), f"unknown key '{key}'{nearest_or_all(key, TOP_KEYS)}", key=True)
+        self.context.free_text(("about",))
+        plain = {k: v for k, v in self.data.items() if k in TopFields.model_fields}
+        return validate_model(TopFields, plain, (), self.report)
+
+    def _define(self) -> None:
+        raw = self.data.get("define")
+        if raw is not None and not isinstance(raw, dict):
+            self.report.add(
+                ("define",), "'define' must be a mapping, such as {healthy: [connected, {agree: head}]}"
+            )
+        for name in self.context.defined:
+            used = name in self.context.used_definitions
+            read_condition(name, ("define", name), self.context)
+            if not used:
+                self.context.used_definitions.discard(name)
+
+    def _timeline(self, names: Names) -> list[ParsedStep]:
+        called = name_steps(self.data.get("timeline"), names, self.context)
+        lines = self.origin.get("lines", {}).get("timeline", []) if self.origin else []
+
+        def one(raw: Any, loc: Loc) -> ParsedStep | None:
+            index = int(loc[1]) if len(loc) > 1 else 0
+            line = lines[index] if index < len(lines) else self.report.where(loc, False).line
+            return read_step(raw, loc, called[index], index, self.context, line)
+
+        drafts = self._list("timeline", one)
+        for draft in drafts:
+            names.steps.setdefault(draft.name, draft)
+        return drafts
+
+    def _expectation(self, raw: Any, loc: Loc) -> ParsedExpectation | None:
+        lines = self.origin.get("lines", {}).get("expect", []) if self.origin else []
+        index = int(loc[1])
+        line = lines[index] if index < len(lines) else self.report.where(loc, False).line
+        return read_expectation(raw, loc, self.context, line)
+
+    def _list(self, key: str, read: Any) -> list[Any]:
+        raw = self.data.get(key)
+        if raw is None:
+            return []
+        if not isinstance(raw, list):
+            self.report.add((key,), f"'{key}' must be a list: begin each item with '- '")
+            return []
+        made = (read(one, (key, i)) for i, one in enumerate(raw))
+        return [m for m in made if m is not None]
+
+    def _links(self, read: ParsedNetwork) -> None:
+        if read.complete and all(g.made is not None for g in read.groups):
+            loc = ("network", "links")
+            check_links(read.links, self.data["network"].get("links"), node_infos(read), loc, self.context)
+
+    def _limits(self, top: TopFields | None) -> Limits:
+        limits = (top and top.limits) or Limits()
+        for key in ("time", "blind"):
+            value = getattr(limits, key)
+            if isinstance(value, Duration):
+                self.context.mention("duration", value, ("limits", key))
+        return limits
+
+    def _build_scenario(
+        self,
+        top: TopFields | None,
+        read: ParsedNetwork,
+        drafts: list[ParsedStep],
+        expected: list[ParsedExpectation],
+        aborts: list[Abort],
+        limits: Limits,
+        toolkit: Toolkit,
+        sweep: Mapping[str, tuple[str, ...]],
+        workload: tuple[Workload, ...],
+    ) -> Scenario | None:
+        assert read.network is not None
+        if top is None:
+            return None
+        file = str(self.origin.get("file", self.whole.file))
+        name = top.name or _title(file)
+        steps = tuple(d.step for d in drafts if d.step is not None)
+        values = dict(self.origin.get("parameters", self.values))
+        folder, home = str(self.whole.folder.absolute()), str(self.whole.home.absolute())
+        sha256 = str(self.origin.get("sha256", self.sha256))
+        data = {k: v for k, v in self.data.items() if k not in ("parameters", "sweep")}
+        for key in ("network", "workload"):
+            if key in data:
+                data[key] = parameters.with_verbatim_scalars(data[key], (key,), self.whole.document.words)
+        resolved = {
+            **{k: parameters.escape_dollars(v, (k,)) for k, v in data.items()},
+            "name": name,
+            RESOLVED: {
+                "file": file,
+                "folder": folder,
+                "home": home,
+                "sha256": sha256,
+                "parameters": values,
+                "lines": {
+                    "timeline": [s.line for s in steps],
+                    "expect": [e.made.line for e in expected if e.made],
+                },
+            },
+        }
+        return Scenario(
+            name=name,
+            network=read.network,
+            workload=workload,
+            timeline=steps,
+            expect=with_default_names(expected),
+            about=top.about,
+            seed=top.seed,
+            abort=tuple(aborts),
+            limits=limits,
+            chaostoolkit=toolkit,
+            parameters=values,
+            sweep=sweep,
+            resolved=resolved,
+            sha256=sha256,
+            folder=folder,
+            home=home,
+            file=file,
+            programs=tuple(sorted(self.context.programs, key=lambda p: p.at)),
+        )
+
+
+def _title(file: str) -> str:
+    """Derive a path-safe scenario name from a file name without its extension."""
+    stem = Path(file).name.split(".")[0]
+    return re.sub(r"[^A-Za-z0-9._-]+", "-", stem).strip("-._") or "scenario"

@@ -1,0 +1,96 @@
+"""Validation of workload predicates.
+
+The workload must exist, its read-back must support the predicate, and no trigger may wait for a result that
+is only known at the end of the run.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from runner.predicates.workload import Included, NoStaleRead, NothingTwice, WorkloadPredicate
+from runner.scenario.expectations import ParsedExpectation
+from runner.scenario.model import Abort, All, Is, Not, That
+from runner.scenario.parse_context import Context
+from runner.scenario.problems import Loc, nearest_or_all
+from runner.scenario.steps import ParsedStep
+from runner.workload.config import Workload
+
+
+def check_workload_predicates(loads: Sequence[Workload], context: Context) -> None:
+    """Check each workload predicate against the declared workloads."""
+    for predicate, loc in context.of_loads:
+        chosen = [load for load in loads if predicate.load in (None, load.name)]
+        if not loads:
+            context.report.add(loc, f"'{predicate.name}' needs a workload: add a 'workload' section")
+        elif not chosen:
+            known = nearest_or_all(str(predicate.load), [load.name for load in loads])
+            context.report.add(loc, f"there is no workload '{predicate.load}'{known}")
+        elif isinstance(predicate, NoStaleRead) and (mute := [load.name for load in chosen if not load.read]):
+            text = f"'no_stale_read' needs a read request for workload '{mute[0]}': give it a 'read'"
+            context.report.add(loc, text)
+        elif predicate.afterwards and (why := _unsupported_reason(predicate, chosen)):
+            context.report.add(loc, why)
+
+
+def _unsupported_reason(predicate: WorkloadPredicate, loads: Sequence[Workload]) -> str:
+    """Return why the workloads' read-back cannot support the predicate, or an empty string."""
+    for load in loads:
+        if load.find is None:
+            return f"the writes of workload '{load.name}' cannot be read back: give it a 'find'"
+        by_program = isinstance(predicate, NothingTwice) and load.find.program
+        if isinstance(predicate, Included | NothingTwice) and not (
+            load.find.by_height or (by_program and load.find.counts)
+        ):
+            how = "which is read back by key: use a 'find' that reads blocks by their '$height'"
+            if by_program:
+                how += ", or whose program reports 'KEY twice' ('counts: true')"
+            return f"'{predicate.name}' cannot be evaluated for workload '{load.name}', {how}"
+    return ""
+
+
+def check_waiting(
+    drafts: Sequence[ParsedStep],
+    expected: Sequence[ParsedExpectation],
+    aborts: Sequence[Abort],
+    context: Context,
+) -> None:
+    """Reject conditions that wait for a predicate which is only evaluated after the run."""
+    for loc, that in _awaited_conditions(drafts, expected, aborts):
+        if name := next(_post_run_predicates(that), None):
+            text = (
+                f"'{name}' is evaluated only after the run, so it cannot be used in a trigger, an abort "
+                "condition or 'before'"
+            )
+            context.report.add(loc, f"{text}; use 'serves', which is evaluated continuously")
+
+
+def _awaited_conditions(
+    drafts: Sequence[ParsedStep], expected: Sequence[ParsedExpectation], aborts: Sequence[Abort]
+) -> Iterator[tuple[Loc, That]]:
+    for draft in drafts:
+        if draft.step is not None:
+            at = ("timeline", draft.index)
+            roll = draft.step.roll.next if draft.step.roll else None
+            for way, that in (
+                (("when",), draft.step.when),
+                (("until",), draft.step.until),
+                (("roll", "next"), roll),
+            ):
+                if that is not None:
+                    yield (*at, *way), that
+    for one in expected:
+        if one.phase == "before" and one.made is not None:
+            yield (*one.loc, "that"), one.made.that
+    for index, abort in enumerate(aborts):
+        yield ("abort", index, "when"), abort.when
+
+
+def _post_run_predicates(that: That) -> Iterator[str]:
+    if isinstance(that, All):
+        for part in that.parts:
+            yield from _post_run_predicates(part)
+    elif isinstance(that, Not):
+        yield from _post_run_predicates(that.inner)
+    elif not isinstance(that, Is) and that.predicate.afterwards:
+        yield that.predicate.name

@@ -1,0 +1,208 @@
+"""Field models and value parsers for workloads.
+
+Cross-field checks are in ``workload``.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+from typing import Annotated, Any, ClassVar, Literal
+
+from pydantic import BeforeValidator, Field, model_validator
+
+from faults.fields import NUMBER, Duration, DurationField, SetField, Values, format_value, problem
+from runner.networks.config import SecretFields
+from runner.networks.description import Argument, PortField
+from runner.scenario.model import NameField
+from runner.workload.config import ExpectedValue, SuccessCondition
+
+MAX_RATE_HZ = 20_000.0
+_DEMAND = r"\S+ *(?:==|!=|>=|<=|>|<) *\S.*"
+_VALUE = r"(?:(\S+?) *== *)?([^$]*\$(?:key|word|number).*)"
+_RATE = rf"{NUMBER}/[sm]"
+
+
+def json_path(text: str) -> tuple[str | int, ...]:
+    """Split ``kvs.0.value`` or ``kvs[0].value`` into keys and indexes."""
+    steps = re.sub(r"\[([0-9]+)\]", r".\1", text).removeprefix(".").split(".")
+    return tuple(int(step) if step.isdecimal() else step for step in steps)
+
+
+def _value(value: Any) -> Any:
+    found = re.fullmatch(_VALUE, value) if isinstance(value, str) else None
+    if found is None or re.match(r"[^$]*(?:!=|[<>]=?| =) ", found[2]):
+        text = "invalid 'value' {v}: expected the text that 'send' writes, as in $word or data.value == $word"
+        raise problem("value", text, v=format_value(value))
+    if other := re.search(r"\$(?!key|word|number)\S+", found[2].replace("$$", "")):
+        raise problem("value", "'value' cannot use {v}: use $key, $word or $number", v=format_value(other[0]))
+    return ExpectedValue(json_path(found[1]) if found[1] else (), found[2].strip("'\""))
+
+
+def _parse_success_condition(value: Any) -> Any:
+    """Parse a condition on a response, such as ``result.height > 0``."""
+    found = re.fullmatch(r"(\S+?) *(==|!=|>=|<=|>|<) *(\S.*)", value) if isinstance(value, str) else None
+    if found is None:
+        raise problem(
+            "demand",
+            "{v} is not a valid success condition: write a comparison such as {form}",
+            v=format_value(value),
+            form="result.height > 0",
+        )
+    place = json_path(found[1])
+    try:
+        wanted = json.loads(found[3])
+    except ValueError:
+        wanted = found[3].strip("'\"")
+    if isinstance(wanted, list | dict):
+        raise problem(
+            "demand", "{v}: compare the response with one value, not a list or mapping", v=format_value(value)
+        )
+    return SuccessCondition(place, found[2], wanted)  # type: ignore[arg-type]
+
+
+def _rate(value: Any) -> Any:
+    """Parse a rate such as ``50/s`` into requests per second."""
+    if isinstance(value, float):
+        return value
+    if not isinstance(value, str) or not re.fullmatch(_RATE, value):
+        raise problem("rate", "{v} is not a request rate: write 50/s or 30/m", v=format_value(value))
+    rate = float(value[:-2]) / (60 if value.endswith("m") else 1)
+    if not 0 < rate <= MAX_RATE_HZ:
+        raise problem(
+            "rate",
+            "{v}: a workload's rate must be above 0 and at most {most}/s",
+            v=format_value(value),
+            most=f"{MAX_RATE_HZ:g}",
+        )
+    return rate
+
+
+def _schema(pattern: str, example: str) -> Any:
+    return Field(json_schema_extra={"type": "string", "pattern": f"^{pattern}$", "examples": [example]})
+
+
+SuccessConditionField = Annotated[
+    Any, BeforeValidator(_parse_success_condition), _schema(_DEMAND, "result.height > 0")
+]
+ValueField = Annotated[Any, BeforeValidator(_value), _schema(_VALUE, "data.value == $word")]
+RateField = Annotated[Any, BeforeValidator(_rate), _schema(_RATE, "50/s")]
+
+
+class RequestFields(Values):
+    """The fields common to a workload's write and read requests."""
+
+    http: Annotated[str, Field(pattern=r"^/\S*$")] | None = None
+    """Path of the HTTP request, or of the JSON-RPC endpoint with ``rpc``."""
+    post: Any = None
+    """JSON body of the HTTP request."""
+    body: Argument | None = None
+    """Plain-text body of the HTTP request, instead of ``post``."""
+    method: Annotated[str, Field(pattern=r"^[A-Z]+$")] | None = None
+    """HTTP method. Default: POST with a body, otherwise GET."""
+    rpc: Annotated[str, Field(min_length=1)] | None = None
+    """JSON-RPC method to call."""
+    params: list[Any] | dict[str, Any] | None = None
+    """Parameters of the JSON-RPC call."""
+    command: Annotated[list[Argument], Field(min_length=1)] | None = None
+    """Command to run for each request: exit code 0 is success and 1 is refusal. Requires ``--allow-exec``."""
+    program: Annotated[list[Argument], Field(min_length=1)] | None = None
+    """Long-running client, one per node, that uses the line protocol described in ``send``. Requires
+    ``--allow-exec``.
+    """
+    ok: SuccessConditionField | None = None
+    """Condition that a successful response must meet. The JSON path starts at the response's root."""
+    errors: list[Annotated[str, Field(pattern=r"^\S+$")]] | None = None
+    """JSON paths at which a non-zero value marks the response as an error."""
+    ports: dict[str, PortField] | None = None
+    """Ports by name; requests go to the first. Required with ``http`` and ``rpc``."""
+    on: Literal["address"] | None = None
+    """Sends requests to the node's IP address instead of 127.0.0.1."""
+    login: SecretFields | None = None
+    """Source of ``user:password`` for HTTP basic authentication."""
+    token: SecretFields | None = None
+    """Source of a bearer token."""
+    headers: dict[str, str | SecretFields] | None = None
+    """HTTP request headers. Secret values must be ``{env: NAME}`` or ``{file: PATH}``."""
+    env: dict[str, Argument | SecretFields] | None = None
+    """Environment variables for ``command`` or ``program``."""
+
+
+class SendFields(RequestFields):
+    """A workload's write request, sent from inside each node's network namespace.
+
+    Set one of ``use``, ``http``, ``rpc``, ``command`` and ``program``, as in ``{http: /put, post: {id: $key},
+    ports: {api: 8080}}``. A 2xx response is a success, unless its JSON has an ``error`` or ``errors`` member,
+    or it fails the checks in the fields ``ok`` and ``errors``.
+
+    Requests can use ``$key`` (a unique alphanumeric key), ``$key_base64``, ``$key_hex``, ``$number`` (a
+    sequence number) and ``$word`` (a random value from the seed). Write ``$$`` for a literal dollar sign.
+
+    A ``program`` reads the lines ``send KEY NUMBER WORD`` and ``find KEY`` on stdin. It replies with ``KEY
+    ok``, ``KEY refused WHY``, ``KEY unknown WHY``, ``KEY found``, ``KEY missing`` or ``KEY twice``.
+    """
+
+    use: str | None = None
+    """Name of a preset. Only ``ports``, ``on``, ``login``, ``token`` and ``headers`` can be overridden."""
+
+
+class ReadFields(RequestFields):
+    """A request that reads a write by its ``$key``, at all nodes or at those named by ``at``."""
+
+    at: SetField | None = None
+    """Nodes to read from. ``read`` falls back to ``find.at``. Default: all nodes."""
+    value: ValueField | None = None
+    """Expected value, optionally at a JSON path. Without it, only presence is checked."""
+
+
+class LookupFields(ReadFields):
+    """A workload's ``find`` request, which reads acknowledged writes back at the end of the run.
+
+    With ``$key``, each write is requested separately. ``value: data.value == $word`` compares the value at a
+    JSON path with the one that was sent. ``value: $word`` compares the whole response, a command's output, or
+    the text after a program's ``KEY found``.
+
+    With ``$height`` (``0x$height`` for hexadecimal), blocks are searched for keys. ``value: $key=$number`` is
+    then the text that a transaction must contain.
+    """
+
+    within: DurationField = Duration(30)
+    """How long a missing write may take to appear."""
+    coded: Literal["base64", "hex"] | None = None
+    """Encoding in which blocks are searched for keys, in addition to plain text."""
+    behind: Annotated[int, Field(ge=0, le=10_000)] = 0
+    """Confirmation depth: a block counts only once this many blocks are above it."""
+    hash: Annotated[str, Field(min_length=1)] | None = None
+    """JSON-RPC method that returns the ``$hash`` of the block at a height, such as ``getblockhash``."""
+    counts: bool = False
+    """Whether the ``program`` reports duplicates as ``KEY twice``."""
+
+
+class WorkloadFields(Values):
+    """Client requests that are sent from before the steady state until the end of the run.
+
+    The workload is open-loop: a slow response does not delay the next request.
+    """
+
+    short: ClassVar[str | None] = "send"
+    send: str | SendFields
+    """Write request, or a preset: ``transactions``, ``bitcoind``, ``cometbft``, ``etcd`` or ``geth``."""
+    find: LookupFields | None = None
+    """Request that reads acknowledged writes back at the end. A preset has its own, of which ``at``,
+    ``within`` and ``behind`` can be overridden.
+    """
+    read: ReadFields | None = None
+    """Request that reads each write from other nodes once it is acknowledged, for ``no_stale_read``."""
+    rate: RateField | None = None
+    """Total request rate across all nodes. Default: ``10/s``."""
+    to: SetField | None = None
+    """Nodes that receive the requests, round-robin. Default: all nodes."""
+    timeout: DurationField = Duration(5)
+    """Request timeout. After a timeout the outcome is unknown: the write may have been applied."""
+    name: NameField | None = None
+    """Name by which predicates refer to the workload. Default: the preset's name, otherwise ``load``."""
+
+    @model_validator(mode="before")
+    @classmethod
+    def _expand_short_form(cls, value: Any) -> Any:
+        return {"send": value} if isinstance(value, str) else value

@@ -1,0 +1,67 @@
+"""Compact bitsets of mostly consecutive numbers, used for acknowledged and found requests."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+
+BITS = 4096
+FULL = (1 << BITS) - 1
+
+
+def parse_ranges(text: str) -> Iterator[tuple[int, int]]:
+    """Parse ``1200-1248,1250`` into inclusive (first, last) ranges. Raise ValueError if invalid."""
+    for part in text.split(",") if text else ():
+        first, _, last = part.partition("-")
+        a = int(first)
+        b = int(last) if last else a
+        if not 0 <= a <= b:
+            raise ValueError(f"{part!r} is not a valid range of numbers")
+        yield a, b
+
+
+class Bitset:
+    """A set of non-negative integers, stored in bitmap blocks. Full blocks share one object."""
+
+    def __init__(self, given: Iterable[tuple[int, int]] = ()) -> None:
+        self._blocks: dict[int, int] = {}
+        for first, last in given:
+            self.add(first, last)
+
+    def add(self, first: int, last: int) -> None:
+        """Add the numbers from ``first`` to ``last``, inclusive."""
+        for block in range(first // BITS, last // BITS + 1):
+            a, b = max(first - block * BITS, 0), min(last - block * BITS, BITS - 1)
+            bits = self._blocks.get(block, 0) | ((1 << (b - a + 1)) - 1) << a
+            self._blocks[block] = FULL if bits == FULL else bits
+
+    def __len__(self) -> int:
+        return sum(bits.bit_count() for bits in self._blocks.values())
+
+    def __bool__(self) -> bool:
+        return bool(self._blocks)
+
+    def __contains__(self, number: int) -> bool:
+        return bool(self._blocks.get(number // BITS, 0) >> number % BITS & 1)
+
+    def __iter__(self) -> Iterator[int]:
+        for block, bits in sorted(self._blocks.items()):
+            while bits:
+                lowest = bits & -bits
+                yield block * BITS + lowest.bit_length() - 1
+                bits ^= lowest
+
+    def __sub__(self, other: Bitset) -> Bitset:
+        return self._made((n, bits & ~other._blocks.get(n, 0)) for n, bits in self._blocks.items())
+
+    def __and__(self, other: Bitset) -> Bitset:
+        return self._made((n, bits & other._blocks.get(n, 0)) for n, bits in self._blocks.items())
+
+    def __or__(self, other: Bitset) -> Bitset:
+        both = self._blocks.keys() | other._blocks.keys()
+        return self._made((n, self._blocks.get(n, 0) | other._blocks.get(n, 0)) for n in both)
+
+    @staticmethod
+    def _made(blocks: Iterable[tuple[int, int]]) -> Bitset:
+        made = Bitset()
+        made._blocks = {n: FULL if bits == FULL else bits for n, bits in blocks if bits}
+        return made

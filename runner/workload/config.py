@@ -1,0 +1,105 @@
+"""Value types that describe a workload. No I/O."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import dataclass
+from typing import Any, Literal
+
+from faults.fields import Duration, Targets
+from runner.networks.description import Observe
+
+REQUEST_VARIABLES = ("key", "key_base64", "key_hex", "number", "word", "height", "hash")
+"""Per-request variables, substituted at send time in addition to the per-node variables."""
+
+
+@dataclass(frozen=True)
+class SuccessCondition:
+    """A success condition that compares the response's JSON path ``place`` with ``value``.
+
+    A ``value`` of None stands for null or absent.
+    """
+
+    place: tuple[str | int, ...]
+    op: Literal["==", "!=", ">", ">=", "<", "<="]
+    value: int | float | str | bool | None
+
+    def __str__(self) -> str:
+        shown = self.value if isinstance(self.value, str) else json.dumps(self.value)
+        return f"{'.'.join(map(str, self.place))} {self.op} {shown}"
+
+
+@dataclass(frozen=True)
+class ExpectedValue:
+    """The text that a lookup must return at the JSON path ``place``; with no path, as its whole response."""
+
+    place: tuple[str | int, ...]
+    text: str
+
+
+@dataclass(frozen=True)
+class RequestTemplate:
+    """A request template.
+
+    The request goes to a node as specified by ``ask`` (``http``, ``rpc`` or ``command``), or to a
+    long-running ``program`` with a line-based protocol. ``body`` is raw text sent instead of JSON.
+    """
+
+    ask: Observe
+    method: str | None = None
+    body: str | None = None
+    program: tuple[str, ...] = ()
+    ok: SuccessCondition | None = None
+    coded: Literal["base64", "hex"] | None = None
+    """The encoding in which keys are searched for in blocks, in addition to plain text."""
+    behind: int = 0
+    """The confirmation depth: the number of blocks required above a block before it is read."""
+    counts: bool = False
+    """Whether the program reports duplicate keys."""
+    hash: str | None = None
+    """The JSON-RPC method that maps a height to a block hash, if blocks are fetched by hash."""
+    value: ExpectedValue | None = None
+    errors: tuple[tuple[str | int, ...], ...] = ()
+    """JSON paths that report an error unless they are absent, empty or zero."""
+
+    @property
+    def by_height(self) -> bool:
+        """Whether the request fetches blocks in sequence instead of individual keys."""
+        ask: Any = (self.ask.http, self.ask.sent, self.ask.params, self.ask.command, self.body)
+        return "$height" in str(ask) or "$hash" in str(ask)
+
+    @property
+    def about(self) -> str:
+        """A short description of the request."""
+        if words := self.program or self.ask.command:
+            return " ".join(words)
+        method = self.method or ("POST" if self.ask.sent or self.body else "GET")
+        return self.ask.rpc or f"{method} {self.ask.http}"
+
+
+@dataclass(frozen=True)
+class Workload:
+    """A workload: ``rate_hz`` requests per second in total, sent round-robin to the nodes in ``to``.
+
+    A request with no response within ``timeout`` has an unknown outcome. At the end of the run, ``find``
+    reads each acknowledged write back from all nodes in ``at``, retrying for at most ``within``.
+    """
+
+    name: str
+    send: RequestTemplate
+    find: RequestTemplate | None
+    rate_hz: float
+    timeout: Duration
+    to: Targets
+    at: Targets
+    within: Duration
+    preset: str = ""
+    read: RequestTemplate | None = None
+    """The request that reads each write from other nodes as soon as it is acknowledged."""
+    read_at: Targets | None = None
+    """The nodes that ``read`` goes to. Default: those of ``at``."""
+
+    @property
+    def about(self) -> str:
+        """A short description of the request and its rate."""
+        return f"{self.preset or self.send.about}, {self.rate_hz:g} requests/s"

@@ -1,0 +1,336 @@
+"""Workload request outcomes, at one byte each so that hours of high-rate load fit in memory.
+
+This module has the queries that predicates and the verdict need. ``runner.judge.state.workload_writes`` fills
+in the data from the journal. Times are seconds on the run clock.
+"""
+
+from __future__ import annotations
+
+from array import array
+from bisect import bisect_left, bisect_right
+from collections import Counter
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from functools import cached_property
+from math import ceil, inf, log2
+from types import MappingProxyType
+
+from runner.workload.bitset import Bitset
+from runner.workload.lookups import Controls, Reads
+from runner.workload.read_back import Inclusion, MissingWrites
+
+UNRECORDED, REFUSED, UNKNOWN, ERROR, CLIENT_FAILED, ACKNOWLEDGED = range(6)
+"""A request's outcome; ``ERROR`` is an indefinite error response. Higher codes give the latency."""
+BUCKETS_PER_DOUBLING = 10
+"""The number of latency buckets per doubling, which gives a precision of 4%."""
+MIN_LATENCY_MS = 0.05
+MAX_CACHED_CODES = 1 << 16
+SLOT_S = 0.1
+
+
+class Codes(dict[float, int]):
+    """A cache from latency in ms to its outcome byte. Most latencies recur."""
+
+    def __missing__(self, ms: float) -> int:
+        if len(self) > MAX_CACHED_CODES:
+            self.clear()
+        step = round(BUCKETS_PER_DOUBLING * log2(max(ms, MIN_LATENCY_MS) / MIN_LATENCY_MS))
+        self[ms] = code = min(ACKNOWLEDGED + step, 255)
+        return code
+
+
+def latency_ms(code: int) -> float:
+    """Decode an outcome byte into its latency."""
+    return float(MIN_LATENCY_MS * 2 ** ((code - ACKNOWLEDGED) / BUCKETS_PER_DOUBLING))
+
+
+@dataclass(frozen=True)
+class Tally:
+    """The requests that were due in an interval. ``missed`` counts those that were not sent, failed in the
+    workload's own client, or have no recorded response.
+    """
+
+    codes: Counter[int] = field(default_factory=Counter)
+    missed: int = 0
+
+    @property
+    def due(self) -> int:
+        """The number of scheduled requests."""
+        return self.codes.total() + self.missed
+
+    @property
+    def refused(self) -> int:
+        """The number of refused requests."""
+        return self.codes[REFUSED]
+
+    @property
+    def unknown(self) -> int:
+        """The number of requests with an indeterminate outcome."""
+        return self.codes[UNKNOWN] + self.codes[ERROR]
+
+    @property
+    def rejected(self) -> int:
+        """The number of refusals and error responses, as opposed to time-outs."""
+        return self.codes[REFUSED] + self.codes[ERROR]
+
+    @property
+    def acknowledged(self) -> int:
+        """The number of acknowledged requests."""
+        return self.codes.total() - self.refused - self.unknown
+
+    def quantile_ms(self, share: float) -> float | None:
+        """Return the ``share`` quantile (0..1) of acknowledged latencies; None without any."""
+        wanted, seen = share * self.acknowledged, 0
+        for code in sorted(self.codes):
+            if code >= ACKNOWLEDGED:
+                seen += self.codes[code]
+                if seen >= wanted:
+                    return latency_ms(code)
+        return None
+
+
+def tally(parts: Iterable[tuple[Stream, float, float]]) -> Tally:
+    """Count the outcomes of each stream's requests scheduled in ``[start, end)``."""
+    codes, due = Counter[int](), 0
+    for stream, start, end in parts:
+        a, b = stream.from_(start), stream.from_(end)
+        codes.update(stream.told[a:b])
+        due += max(b - a, 0)
+    del codes[UNRECORDED], codes[CLIENT_FAILED]
+    return Tally(codes, due - codes.total())
+
+
+@dataclass(frozen=True)
+class Baseline:
+    """The baseline of request outcomes before the first fault.
+
+    ``busy`` means that the load generator was late or short of CPU for too much of that time, so the network
+    may be faster than measured.
+    """
+
+    seen: Tally = field(default_factory=Tally)
+    busy: bool = False
+    late_s: float = 0.0
+    """The load generator's greatest lateness in that time."""
+
+
+@dataclass
+class Stream:
+    """The open-loop requests to one node, sent at intervals of ``every`` seconds from ``first``."""
+
+    node: str
+    number: int
+    first: float
+    every: float
+    sent: int = 0
+    """The number of requests started; they are numbered from 0."""
+    told: bytearray = field(default_factory=bytearray)
+    acknowledged: Bitset = field(default_factory=Bitset)
+    late: list[tuple[float, float, float]] = field(default_factory=list)
+    """The periods in which the load generator was late, as (start, end, maximum delay)."""
+    busy: list[tuple[float, float]] = field(default_factory=list)
+    """The periods of high CPU pressure on the load generator's host."""
+    heard: float = 0.0
+    """The time of the latest report on this stream."""
+    served: bytearray = field(default_factory=bytearray)
+    """For each 0.1 s slot since the workload started, whether an acknowledgement arrived."""
+    whys: Counter[str] = field(default_factory=Counter)
+    """The counts of refused and indeterminate requests, by reason."""
+    _settled: int = 0
+
+    def due(self, number: int) -> float:
+        """Return a request's scheduled time."""
+        return self.first + number * self.every
+
+    def from_(self, t: float) -> int:
+        """Return the number of the first request scheduled at ``t`` or later."""
+        return max(0, ceil((t - self.first) / self.every - 1e-6))
+
+    def acknowledged_at(self, number: int) -> float:
+        """Return the time at which a request was acknowledged."""
+        return self.due(number) + latency_ms(self.told[number]) / 1000
+
+    def acknowledged_between(self, start: float, end: float) -> int:
+        """Count the writes that were both due and acknowledged in an interval."""
+        numbers = range(self.from_(start), min(self.from_(end), len(self.told)))
+        return sum(self.told[n] >= ACKNOWLEDGED and self.acknowledged_at(n) <= end for n in numbers)
+
+    def late_s(self, start: float, end: float) -> float:
+        """Return the load generator's maximum delay in an interval."""
+        first = bisect_left(self.late, start, key=lambda span: span[1])
+        last = bisect_right(self.late, end, key=lambda span: span[0])
+        return max((by for _, _, by in self.late[first:last]), default=0.0)
+
+    def on_time(self, start: float, end: float, most_s: float) -> Iterator[tuple[Stream, float, float]]:
+        """Yield the intervals in which the generator was at most ``most_s`` late and its host not busy."""
+        late = [(a, b) for a, b, by in self.late if by > most_s]
+        for a, b in sorted(late + self.busy):
+            if a < end and b > start:
+                if a > start:
+                    yield self, start, a
+                start = b
+        if end > start:
+            yield self, start, end
+
+    def settled(self) -> float:
+        """Return the time before which every scheduled request has a recorded outcome."""
+        found = self.told.find(UNRECORDED, self._settled, self.sent)
+        self._settled = self.sent if found < 0 else found
+        return self.due(self._settled)
+
+    def serve(self, since: float, first: int, ms: Sequence[float]) -> None:
+        """Mark the 0.1 s slots after ``since`` in which requests from ``first`` were acknowledged."""
+        due, each = (self.due(first) - since) / SLOT_S, self.every / SLOT_S
+        if each <= 1 and max(ms) < 1000 * SLOT_S:  # The slots are contiguous.
+            slots: Iterable[int] = range(int(due), int(due + each * (len(ms) - 1)) + 1)
+        else:
+            slots = {int(due + n * each + took / 1000 / SLOT_S) for n, took in enumerate(ms)}
+        self.served.extend(bytes(max(max(slots) + 1 - len(self.served), 0)))
+        for slot in slots:
+            self.served[slot] = 1
+
+
+@dataclass
+class NodeReadBack:
+    """The writes read back from one node. ``times`` and ``heights`` record a block scan's progress."""
+
+    found: dict[int, Bitset] = field(default_factory=dict)
+    """Stream number → request numbers."""
+    twice: dict[int, Bitset] = field(default_factory=dict)
+    wrong: dict[int, Bitset] = field(default_factory=dict)
+    """Keys that were returned with another value."""
+    absent: dict[int, Bitset] = field(default_factory=dict)
+    """Keys that the node reported missing after ``find.within``."""
+    unconfirmed: dict[int, Bitset] = field(default_factory=dict)
+    """Keys in blocks that had fewer than ``behind`` others above them at the final audit."""
+    before_audit: dict[int, Bitset] = field(default_factory=dict)
+    """Keys that were in the node's blocks during the run; the final audit replaces ``found``."""
+    audited_height: int | None = None
+    times: list[float] = field(default_factory=list)
+    heights: list[int] = field(default_factory=list)
+
+    def height(self, t: float) -> int:
+        """Return the greatest height that had been read by ``t``."""
+        at = bisect_right(self.times, t)
+        return self.heights[at - 1] if at else self.heights[0] - 1
+
+    def passed(self, more: int) -> float:
+        """Return the time before which acknowledged writes have at least ``more`` later blocks read."""
+        if not self.heights:
+            return -inf
+        top = self.heights[-1] if self.audited_height is None else self.audited_height
+        if self.heights[0] - 1 > top - more:
+            return -inf
+        return self.times[bisect_right(self.heights, top - more)]
+
+
+@dataclass
+class WorkloadHistory:
+    """All requests of one workload, and their read-back."""
+
+    name: str
+    prefix: str
+    at: float
+    every: float
+    timeout: float
+    streams: Mapping[str, Stream]
+    """The streams by destination node."""
+    readers: tuple[str, ...] = ()
+    """The nodes from which writes are read back."""
+    walks: bool = False
+    """Whether the read-back scans blocks instead of querying each key."""
+    counts: bool = False
+    """Whether the read-back can detect duplicates."""
+    about: str = ""
+    read: dict[str, NodeReadBack] = field(default_factory=dict)
+    busy: list[tuple[float, float]] = field(default_factory=list)
+    """CPU pressure on the load generator's host, as (end of the period, fraction)."""
+    audits: bool = False
+    """Whether the run had controls and a final audit; false for old journals."""
+    ready: float | None = None
+    """The end of the warm-up. Earlier latencies include the start of the client."""
+    controls: Mapping[str, Controls] = field(default_factory=dict)
+    """By lookup: ``find`` and ``read``."""
+    reads: Reads = field(default_factory=Reads)
+    client_failure: str = ""
+    """The latest failure of the workload's own client."""
+    during: Mapping[str, Tally] = field(default_factory=dict)
+    """Fault → the requests that were due while it was active."""
+    came: dict[int, array[int]] = field(default_factory=dict)
+    """Stream → when each write's block was first seen, in ms after ``at``; 0 if never."""
+    came_after: dict[int, array[int]] = field(default_factory=dict)
+    """Stream → the last time at which that block was known not to exist."""
+    within: float = 0.0
+    """The time that the final read-back allowed for missing writes to appear."""
+    waits: Counter[int] = field(default_factory=Counter)
+    """A histogram of the number of blocks read until a write was found."""
+    sought: Mapping[str, bool | str] | None = None
+    """Reader → True if its read-back completed, else False or the reason. None if it never ran."""
+    until: float = 0.0
+    """The end of the final read-back."""
+    away: frozenset[str] = frozenset()
+    """Readers that were commanded down or paused at the end of the read-back."""
+    wiped: Mapping[str, float] = field(default_factory=dict)
+    """Readers whose disk a fault wiped after blocks had been read there, and when."""
+    whole: bool = False
+    """Whether the whole journal has been processed."""
+    missing: MissingWrites | None = None
+    """The cached result of ``losses.missing``."""
+    included: dict[float, Inclusion] = field(default_factory=dict)
+    """The cached inclusion counts, by latency limit in seconds."""
+    calm: dict[tuple[object, ...], Baseline] = field(default_factory=dict)
+    """The cached baselines, keyed by the destination nodes and the baseline's end time."""
+
+    @cached_property
+    def nodes(self) -> dict[int, str]:
+        """The destination node of each stream number."""
+        return {stream.number: node for node, stream in self.streams.items()}
+
+    @property
+    def acknowledged(self) -> int:
+        """The number of acknowledged writes."""
+        return sum(len(stream.acknowledged) for stream in self.streams.values())
+
+    @property
+    def running_readers(self) -> list[str]:
+        """The nodes of ``find.at`` that should be running at the end."""
+        return [reader for reader in self.readers if reader not in self.away]
+
+    def key(self, stream: int, number: int) -> str:
+        """Return the key that a request writes."""
+        return f"{self.prefix}s{stream:04}n{number:09}"
+
+    def late_s(self, nodes: Iterable[str], start: float, end: float) -> float:
+        """Return the load generator's maximum delay for these nodes in an interval."""
+        return max((self.streams[n].late_s(start, end) for n in nodes), default=0.0)
+
+    def busy_share(self, start: float, end: float) -> float:
+        """Return the mean CPU pressure in an interval, or 0 if none was reported."""
+        first = bisect_left(self.busy, (start, 0.0))
+        last = bisect_right(self.busy, (end, 1.0))
+        told = [share for _, share in self.busy[first : last + 1]]
+        return sum(told) / len(told) if told else 0.0
+
+    def known_until(self, nodes: Iterable[str]) -> float:
+        """Return the time up to which all outcomes are recorded; infinite for a whole journal."""
+        if self.whole:
+            return inf
+        return min((self.streams[n].settled() for n in nodes), default=-inf)
+
+    @property
+    def stopped(self) -> float:
+        """The scheduled time of the last request sent."""
+        return max((s.due(s.sent - 1) for s in self.streams.values() if s.sent), default=self.at)
+
+
+class WorkloadHistories(dict[str, WorkloadHistory]):
+    """All workloads of a run, by name."""
+
+    calm: tuple[float, float] = (-inf, inf)
+    """The start and end of the period before the first fault."""
+    needed: float = -inf
+    """The end of the last fault, until which the workloads must keep sending."""
+    faults: Mapping[str, tuple[float, float]] = MappingProxyType({})
+    """The start and end of each fault, once the journal is complete."""
+    excused: Mapping[str, Sequence[tuple[float, float]]] = MappingProxyType({})
+    """Node → the intervals in which it is stopped, starting or without a quorum."""

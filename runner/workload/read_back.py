@@ -1,0 +1,49 @@
+"""The results derived from a workload's read-back: missing writes and inclusion counts."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+
+from runner.workload.bitset import Bitset
+
+WritesByStream = Mapping[int, Bitset]
+"""Stream number → request numbers."""
+
+
+@dataclass(frozen=True)
+class MissingWrites:
+    """The acknowledged writes that were not read back."""
+
+    lost: Mapping[str, WritesByStream] = field(default_factory=dict)
+    """Reader → the writes that it definitely lacks."""
+    coming: Mapping[str, WritesByStream] = field(default_factory=dict)
+    """Reader → the writes that its chain has not advanced far enough to include."""
+    unread: Mapping[str, str] = field(default_factory=dict)
+    """Reader → the reason why its read-back is incomplete."""
+    wrong: Mapping[str, WritesByStream] = field(default_factory=dict)
+    """Reader → the lost writes whose key is present with another value."""
+
+
+@dataclass(frozen=True)
+class Inclusion:
+    """Cumulative write counts for each whole second since the workload started.
+
+    ``surely`` and ``maybe`` are the lower and upper bound on acknowledged writes included in time.
+    ``unheard`` counts writes without a recorded response.
+    """
+
+    acknowledged: Sequence[int]
+    surely: Sequence[int]
+    maybe: Sequence[int]
+    unheard: Sequence[int]
+
+    def between(self, start: int, end: int) -> tuple[int, int, int, int]:
+        """Return the four counts for the writes scheduled in seconds ``[start, end)``."""
+        a, b = (min(max(second, 0), len(self.maybe) - 1) for second in (start, end))
+        return (
+            self.acknowledged[b] - self.acknowledged[a],
+            self.surely[b] - self.surely[a],
+            self.maybe[b] - self.maybe[a],
+            self.unheard[b] - self.unheard[a],
+        )

@@ -1,0 +1,267 @@
+"""What is bent, followed, restored or abandoned neither crashes, nor is interrupted, nor sees a torn time."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import random
+import signal
+import subprocess
+import sys
+import time
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from faults.agent.clock import Keeper
+from faults.agent.clock.errors import ProcessGone
+from faults.agent.clock.vdso_patch import Target, patch_plan
+from tests import world_readable_checkout
+from tests.builders.clock_lab import HOUR, Node, compiled, end, members, needs_clock, start, untouched, waited
+
+pytestmark = [needs_clock, pytest.mark.lab]
+
+
+@pytest.fixture(scope="module")
+def folder(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    return tmp_path_factory.mktemp("clock")
+
+
+@pytest.fixture
+def keeper() -> Iterator[Keeper]:
+    keeper = Keeper()
+    yield keeper
+    keeper.close()
+
+
+@pytest.fixture
+def run() -> Iterator[object]:
+    nodes: list[Node] = []
+
+    def launch(*argv: str) -> Node:
+        nodes.append(start(argv))
+        return nodes[-1]
+
+    yield launch
+    for node in nodes:
+        end(node)
+
+
+@pytest.mark.parametrize("signals", ["0", "1"], ids=["quiet", "pelted-with-signals"])
+def test_threads_that_hammer_the_clock_survive_and_never_see_a_torn_time(
+    folder: Path, keeper: Keeper, run, signals: str
+) -> None:
+    node = run(compiled(folder, "hammer"), "4", signals)
+    assert node.line() == "ready"
+    for _ in range(25):
+        done = keeper.set("a", node.inode, {"offset_ns": HOUR})
+        assert done["problems"] == []
+        for _ in range(5):
+            keeper.set("a", node.inode, {"offset_ns": 0})
+            keeper.set("a", node.inode, {"offset_ns": HOUR})
+        assert keeper.set("a", node.inode, None) | {"took_s": 0, "pids": []} == {
+            "put_back": [],
+            "restored": True,
+            "problems": [],
+            "pids": [],
+            "offset_ns": [],
+            "took_s": 0,
+        }
+        assert untouched(node.pid)
+    honest, bent, wrong = map(int, node.finish().split())
+    assert honest > 0
+    assert bent > 0
+    assert wrong == 0
+
+
+def test_sleepers_are_never_interrupted(folder: Path, keeper: Keeper, run) -> None:
+    node = run(compiled(folder, "sleepers"))
+    assert node.line() == "ready"
+    for _ in range(60):
+        assert keeper.set("a", node.inode, {"offset_ns": HOUR})["problems"] == []
+        assert keeper.set("a", node.inode, None)["restored"]
+    woken, interrupted = map(int, node.finish().split())
+    assert woken > 100
+    assert interrupted == 0
+
+
+def test_a_process_stopped_in_the_middle_of_a_reading_is_restored_where_it_stands(
+    folder: Path, keeper: Keeper, run
+) -> None:
+    """Most of its threads are stopped inside the blob: they are stepped out of it, and stay stopped."""
+    node = run(compiled(folder, "hammer"), "4", "0", "20", "200")  # it stands still between two readings
+    assert node.line() == "ready"
+    for _ in range(15):
+        keeper.set("a", node.inode, {"offset_ns": HOUR})
+        os.kill(node.pid, signal.SIGSTOP)
+        time.sleep(0.005)
+        done = keeper.set("a", node.inode, None)
+        assert done["problems"] == []
+        assert untouched(node.pid)
+        for _ in range(2):  # stopped anew as their tracer goes, and lastingly
+            waited(iter(lambda: "State:\tT" in Path(f"/proc/{node.pid}/status").read_text(), None))
+            time.sleep(0.01)
+        keeper.set("a", node.inode, {"offset_ns": HOUR})
+        os.kill(node.pid, signal.SIGCONT)
+        time.sleep(0.005)
+    assert node.finish().split()[2] == "0"
+
+
+FORKS = """
+import os, time
+true = time.clock_gettime(time.CLOCK_MONOTONIC) - time.time()
+while True:
+    pid = os.fork()
+    if pid == 0:
+        error = time.time() + true - time.clock_gettime(time.CLOCK_MONOTONIC)
+        os._exit(0 if abs(error) < 60 else 1 if abs(error - 3600) < 60 else 2)
+    print(os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]), flush=True)
+"""
+
+
+def test_forks_in_the_middle_of_it_neither_crash_nor_keep_anything(keeper: Keeper, run) -> None:
+    node = run("python3", "-c", FORKS)
+    node.line()
+    for _ in range(15):
+        for line, shown in (({"offset_ns": HOUR}, "1"), (None, "0")):
+            assert keeper.set("a", node.inode, line)["problems"] == []
+            if line is None:
+                assert all(untouched(p) for p in members(node.inode))
+            codes = [node.line()]
+            while codes[-1] != shown:  # those that were forked, or printed, before
+                codes.append(node.line())
+            assert set(codes) <= {"0", "1"}
+            assert {node.line() for _ in range(5)} == {shown}
+
+
+ABANDON = """
+import sys
+from faults.agent.clock import Keeper
+keeper = Keeper()
+print(keeper.pid, flush=True)
+while True:
+    keeper.set("a", int(sys.argv[1]), {"offset_ns": 3600 * 10**9})
+    keeper.set("a", int(sys.argv[1]), None)
+"""
+
+
+def test_keepers_killed_in_the_act_leave_targets_that_run_on(folder: Path, keeper: Keeper, run) -> None:
+    node = run(compiled(folder, "hammer"), "3", "1")
+    assert node.line() == "ready"
+    chance = random.Random(7)
+    for _ in range(8):
+        holder = subprocess.Popen(
+            [sys.executable, "-c", ABANDON, str(node.inode)],
+            stdout=subprocess.PIPE,
+            stderr=subprocess.DEVNULL,
+        )
+        assert holder.stdout
+        victim = int(holder.stdout.readline())
+        time.sleep(0.15 + chance.random() / 20)
+        os.kill(victim, signal.SIGKILL)
+        holder.wait()
+        holder.stdout.close()
+        assert keeper.set("a", node.inode, {"offset_ns": HOUR})["problems"] == []
+        assert keeper.set("a", node.inode, None)["restored"]
+        assert untouched(node.pid)
+    assert node.finish().split()[2] == "0"
+
+
+INSIDE = """
+import os, subprocess, sys, time
+sys.path.insert(0, {root!r})
+from faults.agent.clock import Keeper
+keeper = Keeper()
+node = subprocess.Popen(["unshare", "-n", "sh", "-c", "while read x; do date +%s; done"],
+                        stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+def ask():
+    node.stdin.write("x\\n"); node.stdin.flush()
+    return int(node.stdout.readline())
+ask()
+inode = os.stat(f"/proc/{{node.pid}}/ns/net").st_ino
+done = keeper.set("a", inode, {{"offset_ns": 3600 * 10**9}})
+assert done["problems"] == [], done
+assert abs(ask() - time.time() - 3600) < 5
+assert keeper.set("a", inode, None)["restored"]
+assert abs(ask() - time.time()) < 5
+keeper.close()
+node.stdin.close(); node.wait()
+print("good", os.getuid())
+"""
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="becomes nobody, which takes root")
+def test_it_works_for_nobody_inside_a_user_namespace() -> None:
+    root = world_readable_checkout.checkout()
+    python = os.path.realpath("/usr/bin/python3")
+    outcome = subprocess.run(
+        [
+            "setpriv",
+            "--reuid=65534",
+            "--regid=65534",
+            "--clear-groups",
+            "unshare",
+            "-Urpf",
+            "--mount-proc",
+            python,
+            "-c",
+            INSIDE.format(root=str(root)),
+        ],
+        capture_output=True,
+        text=True,
+        timeout=60,
+        cwd="/",
+        env={"PATH": os.environ["PATH"], "PYTHONDONTWRITEBYTECODE": "1"},
+    )
+    if "unshare failed" in outcome.stderr or "Operation not permitted" in outcome.stderr:
+        pytest.skip("user namespaces are not allowed here")
+    assert outcome.stdout.split() == ["good", "0"], outcome.stderr
+
+
+def test_a_thread_that_stands_where_the_jump_goes_is_moved(folder: Path, keeper: Keeper, run) -> None:
+    """Provoked, as chance would take a million attempts: it is stopped at the second instruction."""
+    from faults.agent.clock import ptrace_stops
+
+    inside = [at for at, new in patch_plan().inside.items() if new is not None]
+    if not inside:
+        pytest.skip("this kernel's functions begin with long instructions")
+    node = run(compiled(folder, "hammer"), "1", "0")
+    assert node.line() == "ready"
+    with Target(node.pid) as target:
+        places = {target.base + at for at in inside}
+    tracer = ptrace_stops.Tracer()
+
+    def stand_there() -> bool:
+        for tid in ptrace_stops.tasks(node.pid):
+            if tid == node.pid:  # it waits for input, or is about to
+                continue
+            ptrace_stops.ptrace(ptrace_stops.SEIZE, tid)
+            ptrace_stops.ptrace(ptrace_stops.INTERRUPT, tid)
+            os.waitpid(tid, ptrace_stops.WALL)
+            for _ in range(5000):
+                if ptrace_stops.registers(tid).rip in places:
+                    os.kill(node.pid, signal.SIGSTOP)
+                    return True
+                ptrace_stops.ptrace(ptrace_stops.SINGLESTEP, tid)
+                os.waitpid(tid, ptrace_stops.WALL)
+        return False
+
+    assert tracer.call(stand_there)
+    tracer.end()
+    waited(iter(lambda: "State:\tT" in Path(f"/proc/{node.pid}/status").read_text(), None))
+    assert keeper.set("a", node.inode, {"offset_ns": HOUR})["problems"] == []
+    os.kill(node.pid, signal.SIGCONT)
+    time.sleep(0.02)
+    assert keeper.set("a", node.inode, None)["restored"]
+    _, bent, wrong = map(int, node.finish().split())
+    assert bent > 0
+    assert wrong == 0
+
+
+def test_a_process_amid_its_exec_is_no_program_without_a_vdso(run) -> None:
+    node = run("sh", "-c", 'exec sh -c "$0" "$0"', 'exec sh -c "$0" "$0"')
+    until = time.monotonic() + 1
+    while time.monotonic() < until:
+        with contextlib.suppress(ProcessGone), Target(node.pid):
+            pass

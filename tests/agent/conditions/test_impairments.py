@@ -1,0 +1,208 @@
+"""Link conditions without a kernel: what is wanted, how packets are told apart, what becomes of one."""
+
+from __future__ import annotations
+
+import struct
+from random import Random
+
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from faults.agent.conditions.links.impairments import (
+    Impairment,
+    Key,
+    lay_out_all,
+    lay_out_of,
+    pack,
+    read_links,
+    reject_indistinguishable,
+    reject_mixed_duplication,
+)
+from faults.agent.conditions.links.packet_model import PacketModel, flip_bit
+from faults.agent.conditions.links.qdiscs import leaf_of
+from faults.model import LinkCondition, NetworkModel
+
+NAMES = [f"n{i}" for i in range(1, 7)]
+ADDRESS = {name: f"10.0.0.{i}" for i, name in enumerate(NAMES, 1)}
+TEN_MS = {"delay_s": 0.01}
+
+
+def addresses(name: str) -> list[bytes]:
+    return pack([ADDRESS[name]])
+
+
+class Numbers:
+    """Gives each key a number."""
+
+    def __init__(self) -> None:
+        self.of: dict[Key, int] = {}
+
+    def __call__(self, key: Key) -> int:
+        return self.of.setdefault(key, len(self.of) + 1)
+
+    def condition(self, number: int) -> Impairment:
+        return next(key[0] for key, n in self.of.items() if n == number)
+
+
+@pytest.mark.parametrize(
+    ("raw", "said"),
+    [
+        ({"blocks": [["a"]], "shaped": [[0, 1, TEN_MS]]}, "not in 'blocks'"),
+        ({"blocks": [["a"]], "shaped": [[0, 0, {"loss": 1.5}]]}, "1.5 is not a valid loss"),
+        ({"blocks": [["a"]], "shaped": [[0, 0, {"delay_s": -1}]]}, "-1 is not a valid delay_s"),
+        ({"blocks": [["a"]], "shaped": [[0, 0, {"smell": 1}]]}, "unknown link impairment: smell"),
+    ],
+)
+def test_what_is_no_condition_is_refused_in_words(raw: dict, said: str) -> None:
+    with pytest.raises(ValueError, match=said):
+        read_links(raw)
+
+
+def test_a_condition_that_does_nothing_is_none() -> None:
+    assert not read_links({"blocks": [["a"], ["b"]], "shaped": [[0, 1, {"delay_s": 0}]]}).shaped
+    assert not read_links(None).shaped
+
+
+conditions = st.builds(
+    LinkCondition,
+    delay_s=st.sampled_from([0, 0.01, 0.02]),
+    loss=st.sampled_from([0, 0.1]),
+    rate_bit_s=st.sampled_from([None, 1e6]),
+)
+subsets = st.sets(st.sampled_from(NAMES), min_size=1).map(frozenset)
+
+
+def model_of(rules: list) -> NetworkModel:
+    model = NetworkModel(tuple(NAMES))
+    for sources, targets, condition in rules:
+        model = model.with_link(sources, targets, condition)
+    return model
+
+
+def wanted(model: NetworkModel, a: str, b: str) -> Impairment:
+    return Impairment(**{name: float(value) for name, value in model.link(a, b).describe().items()})
+
+
+@settings(max_examples=200, deadline=None)
+@given(rules=st.lists(st.tuples(subsets, subsets, conditions), max_size=4), by_source=st.booleans())
+def test_every_packet_finds_the_class_of_its_link(rules: list, by_source: bool) -> None:
+    model = model_of(rules)
+    numbers = Numbers()
+    links = read_links(model.describe().get("links"))
+    layout = lay_out_all(links, addresses, numbers, by_source=by_source)
+    for a in NAMES:
+        for b in NAMES:
+            if a == b:
+                continue
+            number = layout.classes.get((layout.groups.get(addresses(a)[0], -1), addresses(b)[0]))
+            found = numbers.condition(number) if number else Impairment()
+            assert found == wanted(model, a, b)
+    if by_source:  # links with a rate of their own, at each receiver
+        for (condition, owner), _ in numbers.of.items():
+            assert bool(owner) == bool(condition.rate_bit_s)
+
+
+@settings(max_examples=100, deadline=None)
+@given(rules=st.lists(st.tuples(subsets, subsets, conditions), max_size=4), sending=st.booleans())
+def test_a_node_tells_its_own_packets_apart(rules: list, sending: bool) -> None:
+    model = model_of(rules)
+    links = read_links(model.describe().get("links"))
+    numbers = Numbers()
+    for own in NAMES:
+        layout = lay_out_of(links, addresses, numbers, [own], sending=sending)
+        for other in NAMES:
+            a, b = (own, other) if sending else (other, own)
+            number = layout.classes.get((addresses(a)[0], addresses(b)[0]))
+            found = numbers.condition(number) if number else Impairment()
+            assert a == b or found == wanted(model, a, b)
+
+
+def test_a_thousand_nodes_in_zones_are_told_apart_by_few_elements() -> None:
+    names = [f"z{i}" for i in range(1000)]
+    model = NetworkModel(tuple(names))
+    zones = [frozenset(names[i::5]) for i in range(5)]
+    for i, zone in enumerate(zones):
+        for j, other in enumerate(zones):
+            if i != j:
+                model = model.with_link(zone, other, LinkCondition(delay_s=0.01 * (i + j)))
+    where = {name: pack([f"10.1.{i // 250}.{i % 250 + 1}"]) for i, name in enumerate(names)}
+    links = read_links(model.describe()["links"])
+    layout = lay_out_all(links, where.__getitem__, Numbers(), by_source=True)
+    assert len(layout.groups) == 1000
+    assert len(layout.classes) == 4000
+
+
+def test_twins_are_refused() -> None:
+    with pytest.raises(ValueError, match="a and b share a network namespace"):
+        reject_indistinguishable({"a": 7, "b": 7}, {"a": ["10.0.0.1"], "b": ["10.0.0.2"]})
+    with pytest.raises(ValueError, match=r"a and b share the address 10\.0\.0\.1"):
+        reject_indistinguishable({"a": 7, "b": 8}, {"a": ["10.0.0.1"], "b": ["10.0.0.1"]})
+    reject_indistinguishable({"a": 0, "b": 0}, {"a": [], "b": []})
+
+
+def test_what_a_kernel_cannot_mix_is_refused() -> None:
+    double = {"duplicate": 0.1}
+    blocks = [["a"], ["b"], ["c"]]
+    alone = read_links(
+        {"blocks": blocks, "shaped": [[0, 1, double], [0, 2, TEN_MS], [1, 2, {"rate_bit_s": 1e6}]]}
+    )
+    reject_mixed_duplication(alone, by_source=True)
+    mixed = read_links({"blocks": blocks, "shaped": [[0, 1, double], [2, 1, TEN_MS]]})
+    with pytest.raises(ValueError, match="one interface: b"):
+        reject_mixed_duplication(mixed, by_source=True)
+    reject_mixed_duplication(mixed, by_source=False)
+
+
+def test_delay_and_jitter_are_around_what_was_asked() -> None:
+    fate = PacketModel(Impairment(delay_s=0.04, jitter_s=0.01), Random(1).random)
+    due = [fate.due(5.0, b"", 100) for _ in range(2000)]
+    assert all(d is not None and 5.03 <= d <= 5.05 for d in due)
+    assert sum(d < 5.035 for d in due if d) == pytest.approx(500, abs=80)
+
+
+def test_a_rate_sends_one_after_the_other_for_each_link_by_itself() -> None:
+    fate = PacketModel(Impairment(rate_bit_s=8e5, delay_s=1), Random(1).random)
+    assert [fate.due(0.0, b"a", 1000) for _ in range(3)] == pytest.approx([1.01, 1.02, 1.03])
+    assert fate.due(0.0, b"b", 1000) == pytest.approx(1.01)
+    assert fate.due(5.0, b"a", 1000) == pytest.approx(6.01)
+
+
+def test_a_link_that_is_full_loses_packets() -> None:
+    condition = Impairment(rate_bit_s=8e5)
+    fate = PacketModel(condition, Random(1).random)
+    due = [fate.due(0.0, b"a", 1000) for _ in range(100)]
+    passed = [d for d in due if d is not None]
+    assert condition.backlog_bytes // 1000 <= len(passed) <= condition.backlog_bytes // 1000 + 1
+    assert passed[-1] <= condition.longest_s + 0.011
+
+
+def test_losses_and_copies_are_independent() -> None:
+    fate = PacketModel(Impairment(loss=0.5, duplicate=0.5), Random(1).random)
+    count = [fate.copies() for _ in range(4000)]
+    for copies, share in ((0, 0.25), (1, 0.5), (2, 0.25)):
+        assert count.count(copies) / 4000 == pytest.approx(share, abs=0.03)
+
+
+def test_what_is_sent_at_once_is_not_delayed() -> None:
+    fate = PacketModel(Impairment(delay_s=0.1, reorder=0.25), Random(1).random)
+    due = [fate.due(0.0, b"", 1) for _ in range(2000)]
+    assert due.count(0.0) == pytest.approx(500, abs=80)
+    assert due.count(0.1) == 2000 - due.count(0.0)
+
+
+@given(size=st.integers(1, 200), seed=st.integers(0, 1000), version=st.sampled_from([4, 6]))
+def test_one_bit_behind_the_head_turns(size: int, seed: int, version: int) -> None:
+    head = (b"\x45" + bytes(19)) if version == 4 else (b"\x60" + bytes(39))
+    packet = head + bytes(size)
+    bent = flip_bit(packet, Random(seed))
+    assert bent[: len(head)] == head
+    assert sum((a ^ b).bit_count() for a, b in zip(packet, bent, strict=True)) == 1
+
+
+def test_a_netem_with_a_rate_holds_what_is_under_way_and_what_waits() -> None:
+    kind, options = leaf_of(Impairment(delay_s=0.1, rate_bit_s=1e7))
+    assert kind == "netem"
+    _, limit, *_ = struct.unpack_from("=6I", options)
+    assert limit == int((0.1 + 0.25) * 1e7 / 8 / 1514) + 1
+    assert leaf_of(Impairment(rate_bit_s=1e7))[0] == "bfifo"

@@ -1,0 +1,174 @@
+"""Limits on nodes that others started: what was there before is there afterwards, whoever was killed."""
+
+from __future__ import annotations
+
+import os
+import signal
+import subprocess
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from tests.agent.host_agent_client import FoundAgent
+from tests.agent.resource_hogs import group_of
+from tests.builders.agent_client import Refused
+from tests.builders.agent_lab import wait_for
+from tests.builders.cgroups import groups
+from tests.external_network import ExternalNetwork, differences
+from tests.kernel_snapshot import snapshot
+
+pytestmark = pytest.mark.root
+
+LIMITS = {"n1": {"cpu": 0.2, "memory": 1 << 28}}
+MARK = "seatrial."
+
+
+@pytest.fixture
+def network() -> Iterator[ExternalNetwork]:
+    with ExternalNetwork(2) as made:
+        yield made
+
+
+@pytest.fixture
+def alone(network: ExternalNetwork) -> Iterator[FoundAgent]:
+    """An agent that has attached nothing yet."""
+    one = FoundAgent()
+    try:
+        yield one
+    finally:
+        one.close()
+
+
+@pytest.fixture
+def agent(network: ExternalNetwork, alone: FoundAgent) -> FoundAgent:
+    alone.attach(network, data=str(network.folder))
+    return alone
+
+
+@pytest.fixture
+def disk(tmp_path: Path) -> Iterator[Path]:
+    """A file system on a loop device, made by somebody else."""
+    image, folder = tmp_path / "image", tmp_path / "disk"
+    folder.mkdir()
+    with image.open("wb") as file:
+        file.truncate(64 << 20)
+    subprocess.run(["mkfs.ext4", "-q", "-F", str(image)], check=True)
+    subprocess.run(["mount", "-o", "loop,nosuid", str(image), str(folder)], check=True)
+    try:
+        yield folder
+    finally:
+        subprocess.run(["umount", str(folder)], check=True)
+
+
+def groups_of(agent: FoundAgent) -> list[str]:
+    return sorted(map(str, groups(f"{MARK}{agent.pid}-")))
+
+
+def test_processes_go_back_to_the_groups_they_came_from(network: ExternalNetwork, agent: FoundAgent) -> None:
+    network.group("n1", "cpu")
+    network.group("n1", "memory")
+    before = network.snapshot()
+    assert agent.change(1, {"limits": LIMITS})["problems"] == []
+    assert f"{MARK}{agent.pid}-" in group_of(network.pids["n1"], "cpu")
+    assert f"{MARK}{agent.pid}-" in group_of(network.pids["n1"], "memory")
+    assert f"{MARK}{agent.pid}-" not in group_of(network.pids["n2"], "cpu")
+    assert agent.change(2)["problems"] == []
+    assert differences(before, network.snapshot()) == []
+    assert groups_of(agent) == []
+    assert agent.ask("bye") == {"left": []}
+
+
+def test_narrower_limits_of_before_hold_on(network: ExternalNetwork, agent: FoundAgent) -> None:
+    cpu, memory = (Path(network.group("n1", one)) for one in ("cpu", "memory"))
+    (cpu / "cpu.cfs_quota_us").write_text("5000")
+    (memory / "memory.limit_in_bytes").write_text(str(100 << 20))
+    assert agent.change(1, {"limits": LIMITS})["problems"] == []
+    inner = [Path("/sys/fs/cgroup", one + group_of(network.pids["n1"], one)) for one in ("cpu", "memory")]
+    assert inner[0].parent == cpu
+    assert (inner[0] / "cpu.cfs_quota_us").read_text().strip() == "5000"
+    assert int((inner[1] / "memory.limit_in_bytes").read_text()) <= 100 << 20
+    agent.change(2)
+    assert (cpu / "cpu.cfs_quota_us").read_text().strip() == "5000"
+
+
+@pytest.mark.parametrize("also", ["daemon", "everybody"])
+def test_a_killed_agent_leaves_nothing(
+    network: ExternalNetwork, alone: FoundAgent, also: str, disk: Path
+) -> None:
+    agent = alone
+    network.group("n1", "cpu")
+    before, mounts = network.snapshot(), snapshot(marked=str(disk))
+    agent.attach(network, "n1", data=str(disk))
+    limits = {"n1": {**LIMITS["n1"], "disk_full": True, "disk_bytes_s": 1 << 20}}
+    assert agent.change(1, {"limits": limits})["problems"] == []
+    assert groups_of(agent)
+    assert any(name.startswith(".seatrial") for name in os.listdir(disk))
+    if also == "everybody":
+        for pid in _of_session(agent.pid):
+            os.kill(pid, signal.SIGKILL)
+        assert not wait_for(lambda: not groups_of(agent), 0.5)
+        assert agent.heal()["left"] == []
+    else:
+        os.kill(agent.pid, signal.SIGKILL)
+    assert wait_for(lambda: not groups_of(agent), 10)
+    assert wait_for(lambda: os.listdir(disk) == ["lost+found"], 10)
+    assert differences(before, network.snapshot()) == []
+    assert snapshot(marked=str(disk)) == mounts
+    assert agent.heal()["left"] == []
+
+
+def _of_session(leader: int) -> list[int]:
+    """The daemon and everybody whom it started, its watcher too."""
+    found = [leader]
+    for name in filter(str.isdecimal, os.listdir("/proc")):
+        try:
+            stat = Path(f"/proc/{name}/stat").read_text().rpartition(")")[2].split()
+        except OSError:
+            continue
+        if int(stat[1]) == leader:
+            found.insert(0, int(name))
+    return found
+
+
+def test_a_disk_of_its_own_is_filled_and_slowed_and_is_as_before(
+    network: ExternalNetwork, alone: FoundAgent, disk: Path
+) -> None:
+    agent = alone
+    agent.attach(network, "n1", data=str(disk))
+    before, free = snapshot(marked=str(disk)), os.statvfs(disk).f_bfree
+    assert agent.change(1, {"limits": {"n1": {"disk_full": True}}})["problems"] == []
+    with pytest.raises(OSError, match="No space left"):
+        (disk / "more").write_bytes(bytes(1 << 16))
+    (disk / "more").unlink()
+    usage = agent.ask("usage", nodes=["n1"])["n1"]["disk"]
+    assert usage["written"] is False
+    assert agent.change(2, {"limits": {"n1": {"disk_bytes_s": 100_000}}})["problems"] == []
+    slow = agent.ask("usage", nodes=["n1"], speeds={"n1": 100_000})["n1"]["disk"]
+    assert slow["written"] is True
+    assert slow["accepts_bytes_s"] < 120_000
+    assert "sync" in snapshot(marked=str(disk)).mounts[str(disk)]
+    assert agent.change(3)["problems"] == []
+    assert agent.ask("usage", nodes=["n1"], speeds={"n1": 100_000})["n1"]["disk"]["bytes_s"] > 200_000
+    assert snapshot(marked=str(disk)) == before
+    assert os.statvfs(disk).f_bfree == free
+    assert groups_of(agent) == []
+
+
+def test_what_would_meet_the_host_is_refused(network: ExternalNetwork, agent: FoundAgent) -> None:
+    for limits in ({"disk_full": True}, {"disk_bytes_s": 1000}):
+        with pytest.raises(Refused, match="is not a mount point"):
+            agent.change(1, {"limits": {"n1": limits}})
+
+
+def test_a_node_that_others_start_again_comes_under_its_limits(
+    network: ExternalNetwork, agent: FoundAgent
+) -> None:
+    agent.change(1, {"limits": LIMITS})
+    network.end("n1")
+    network.start("n1")
+    for controller in ("cpu", "memory"):
+        assert wait_for(lambda c=controller: MARK in group_of(network.pids["n1"], c), 5), controller
+    assert agent.change(2)["problems"] == []
+    assert MARK not in group_of(network.pids["n1"], "cpu")
+    assert groups_of(agent) == []

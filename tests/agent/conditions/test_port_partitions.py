@@ -1,0 +1,179 @@
+"""Cuts of some ports: what was asked for does not pass, in either direction, and everything else does."""
+
+from __future__ import annotations
+
+import select
+import socket
+from collections.abc import Iterator
+from typing import Any
+
+import pytest
+
+from tests.agent.host_agent_client import FoundAgent
+from tests.builders.agent_client import Agent, Refused, node
+from tests.builders.agent_lab import Lab
+from tests.external_network import ExternalNetwork, differences
+
+P2P, API = 7000, 7001
+
+
+def cut(*ways: tuple[str, str], ports: list[Any]) -> dict[str, Any]:
+    """A STATE in which packets from the one to the other are dropped at these ports."""
+    names = list(dict.fromkeys(name for way in ways for name in way))
+    pairs = [[names.index(a), names.index(b), ports] for a, b in ways]
+    return {"port_cuts": {"blocks": [[name] for name in names], "cut": pairs}}
+
+
+def declare(lab: Lab, **ports: dict[str, int]) -> None:
+    lab.agent.ask("describe", nodes=[{**node(name), "ports": own} for name, own in ports.items()])
+
+
+def arrives(lab: Lab, a: str, from_port: int, b: str, to_port: int) -> bool:
+    """Whether a datagram of these two ports does."""
+    with (
+        lab.socket(a, socket.SOCK_DGRAM, from_port) as here,
+        lab.socket(b, socket.SOCK_DGRAM, to_port) as there,
+    ):
+        here.sendto(b"x", (lab.addresses[b], to_port))
+        return bool(select.select([there], [], [], 0.3)[0])
+
+
+class Stream:
+    """A connection from one node to a port of another."""
+
+    def __init__(self, lab: Lab, a: str, b: str, port: int) -> None:
+        with lab.socket(b, socket.SOCK_STREAM, port) as listening:
+            listening.listen()
+            self.near = lab.socket(a, socket.SOCK_STREAM)
+            self.near.settimeout(5)
+            self.near.connect((lab.addresses[b], port))
+            self.far = listening.accept()[0]
+
+    def passes(self, within_s: float = 0.4) -> bool:
+        """Whether a byte comes through now, or one that was under way."""
+        self.near.send(b"x")
+        came = bool(select.select([self.far], [], [], within_s)[0])
+        return came and bool(self.far.recv(64))
+
+    def close(self) -> None:
+        self.near.close()
+        self.far.close()
+
+
+@pytest.mark.lab
+def test_in_a_lab_only_these_ports_are_cut_and_only_that_way(lab: Lab) -> None:
+    declare(lab, n1={"p2p": 6999}, n2={"p2p": P2P})
+    lab.agent.change(1, cut(("n1", "n2"), ports=["p2p"]))
+    passing = {
+        ("n1", 4000, "n2", P2P): False,  # a port of the receiver
+        ("n1", 6999, "n2", 4000): False,  # a port of the sender
+        ("n1", 4000, "n2", API): True,
+        ("n1", P2P, "n2", 4000): True,  # it is not a valid port of n1
+        ("n1", 4000, "n2", 6999): True,  # nor this one of n2
+        ("n2", 4000, "n1", 6999): True,
+        ("n2", P2P, "n1", 4000): True,
+        ("n3", 4000, "n2", P2P): True,
+        ("n1", 4000, "n3", P2P): True,
+    }
+    assert {way: arrives(lab, *way) for way in passing} == passing
+    assert lab.reach(lab.everything()) == lab.everything()
+    lab.agent.change(2)
+    assert all(arrives(lab, *way) for way in passing)
+
+
+@pytest.mark.lab
+def test_an_established_stream_stands_still_and_its_neighbour_goes_on(lab: Lab) -> None:
+    gossip, api = Stream(lab, "n1", "n2", P2P), Stream(lab, "n1", "n2", API)
+    assert gossip.passes()
+    lab.agent.change(1, cut(("n1", "n2"), ("n2", "n1"), ports=[P2P]))
+    assert not gossip.passes()
+    assert api.passes()
+    lab.agent.change(2)
+    assert gossip.passes(5)
+    gossip.close()
+    api.close()
+
+
+@pytest.mark.lab
+def test_both_kinds_of_cuts_hold_beside_each_other(lab: Lab) -> None:
+    whole = {"cuts": {"blocks": [["n1"], ["n3"]], "cut": [[0, 1]]}}
+    lab.agent.change(1, {**whole, **cut(("n1", "n2"), ports=[P2P])})
+    assert lab.reach(lab.everything() - {("n1", "n3")}) == lab.everything() - {("n1", "n3")}
+    assert not arrives(lab, "n1", 4000, "n2", P2P)
+    lab.agent.change(2, whole)
+    assert arrives(lab, "n1", 4000, "n2", P2P)
+
+
+@pytest.mark.lab
+def test_what_nobody_can_mean_is_refused_in_words(lab: Lab) -> None:
+    for ports, said in (
+        (["p2p"], "none of n1, n2 has a port 'p2p'"),
+        ([], "'ports' must be a list"),
+        ([70000], "70000 is not a valid port"),
+        ("p2p", "'ports' must be a list"),
+    ):
+        with pytest.raises(Refused, match=said):
+            lab.agent.change(1, cut(("n1", "n2"), ports=ports))
+    with pytest.raises(Refused, match="a node group that is not in 'blocks'"):
+        lab.agent.change(1, {"port_cuts": {"blocks": [["n1"]], "cut": [[0, 1, [P2P]]]}})
+
+
+@pytest.mark.lab
+def test_a_port_that_is_none_is_refused_where_it_is_declared(agent: Agent) -> None:
+    with pytest.raises(Refused, match="n1: 0 is not a valid port"):
+        agent.ask("create", nodes=[{**node("n1"), "ports": {"p2p": 0}}])
+
+
+# --- nodes that others started
+
+
+@pytest.fixture(params=[False, True, "only"], ids=["ipv4", "both", "ipv6"])
+def network(request: pytest.FixtureRequest) -> Iterator[ExternalNetwork]:
+    with ExternalNetwork(3, ipv6=request.param) as made:
+        yield made
+
+
+@pytest.mark.root
+def test_found_nodes_are_cut_at_their_port_and_all_is_as_before(network: ExternalNetwork) -> None:
+    before = network.snapshot()
+    with FoundAgent() as agent:
+        agent.attach(network)
+        agent.change(1, cut(("n1", "n2"), ("n2", "n1"), ports=["api"]))
+        assert network.ask("n1", "n2", 0.4) is None
+        assert network.ask("n2", "n1", 0.4) is None
+        assert network.ask("n3", "n2")
+        assert network.reach() == network.everything()
+        assert network.reach(4000) == network.everything()
+        agent.change(2, cut(("n1", "n2"), ports=[4000]))
+        assert network.ask("n1", "n2")
+        assert network.reach(4000) == network.everything() - {("n1", "n2")}
+    assert differences(before, network.snapshot()) == []
+
+
+@pytest.mark.root
+def test_in_a_shared_namespace_a_port_of_one_is_cut() -> None:
+    with ExternalNetwork(3, shared=2) as mixed, FoundAgent() as agent:
+        agent.attach(mixed)
+        agent.change(1, cut(("n3", "n1"), ports=["api"]))
+        assert mixed.ask("n3", "n1", 0.4) is None
+        assert mixed.ask("n3", "n2")
+        assert mixed.reach() == mixed.everything()
+
+
+@pytest.mark.root
+def test_between_hosts_the_others_ports_are_known_by_name() -> None:
+    with ExternalNetwork(2) as network, FoundAgent() as east, FoundAgent() as west:
+        for agent, own, other in ((east, "n1", "n2"), (west, "n2", "n1")):
+            agent.attach(network, own)
+            told = {
+                "peers": {other: network.addresses[other]},
+                "ports": {other: {"p2p": network.ports[other]}},
+            }
+            agent.ask("peers", **told)
+        # What n1 asks still arrives at n2: only the answers come from the port that is cut.
+        assert network.ask("n1", "n2")
+        east.change(1, cut(("n2", "n1"), ports=["p2p"]))
+        assert network.ask("n1", "n2", 0.4) is None
+        assert network.reach() == network.everything()
+        with pytest.raises(Refused, match="none of n1, n2 has a port 'gossip'"):
+            east.change(2, cut(("n1", "n2"), ports=["gossip"]))

@@ -1,0 +1,421 @@
+"""Cuts at the receivers' ends: what gets through between nodes that we did not start, and what is left."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import signal
+import socket
+import subprocess
+import time
+from collections.abc import Iterator
+from typing import Any
+
+import pytest
+
+from faults.agent.conditions.cuts.receiver_tables import ssh_connection
+from faults.agent.kernel import nft
+from tests.agent.host_agent_client import FoundAgent, halves
+from tests.builders.agent_client import Refused
+from tests.builders.agent_lab import cuts, wait_for
+from tests.external_network import ExternalNetwork, differences
+
+pytestmark = pytest.mark.root
+
+FAMILY = nft.NFPROTO_INET
+BEATS = 9
+"""The port of heartbeats, which is cut with a node's declared ports."""
+
+
+@pytest.fixture(params=[False, True, "only"], ids=["ipv4", "both", "ipv6"])
+def network(request: pytest.FixtureRequest) -> Iterator[ExternalNetwork]:
+    with ExternalNetwork(4, ipv6=request.param) as made:
+        yield made
+
+
+@pytest.fixture
+def plain() -> Iterator[ExternalNetwork]:
+    with ExternalNetwork(4) as made:
+        yield made
+
+
+@pytest.fixture
+def agent() -> Iterator[FoundAgent]:
+    with FoundAgent() as started:
+        yield started
+
+
+def across(network: ExternalNetwork) -> set[tuple[str, str]]:
+    left, right = network.names[:2], network.names[2:]
+    return {(a, b) for x, y in ((left, right), (right, left)) for a in x for b in y}
+
+
+def nft_inside(network: ExternalNetwork, name: str, *commands: bytes) -> None:
+    """Our own hands in a node's namespace, behind the agent's back."""
+
+    def act() -> None:
+        by_hand = nft.Nft()
+        by_hand.commit(list(commands))
+        by_hand.close()
+
+    network.inside(name, act)
+
+
+def has_table(network: ExternalNetwork, name: str) -> bool:
+    def look() -> bool:
+        with contextlib.closing(nft.Nft()) as table:
+            return table.has_table("seatrial", family=FAMILY)
+
+    return bool(network.inside(name, look))
+
+
+def test_halves_are_cut_and_all_is_as_before(network: ExternalNetwork, agent: FoundAgent) -> None:
+    before = network.snapshot()
+    agent.attach(network)
+    began = agent.change(1, halves(network.names))
+    assert began["problems"] == []
+    assert network.reach() == network.everything() - across(network)
+    assert network.ask("n1", "n2")
+    assert network.ask("n1", "n3", 0.3) is None
+    agent.change(2)
+    assert network.reach() == network.everything()
+    assert wait_for(lambda: not has_table(network, "n1"), 2)
+    assert differences(before, network.snapshot()) == []
+    agent.ask("bye")
+    assert differences(before, network.snapshot()) == []
+
+
+def test_goodbye_takes_everything_away_at_once(plain: ExternalNetwork, agent: FoundAgent) -> None:
+    before = plain.snapshot()
+    agent.attach(plain)
+    agent.change(1, halves(plain.names))
+    assert differences(before, plain.snapshot())
+    assert agent.ask("bye") == {"left": []}
+    assert differences(before, plain.snapshot()) == []
+
+
+def test_one_way_is_one_end(network: ExternalNetwork, agent: FoundAgent) -> None:
+    agent.attach(network)
+    agent.change(1, cuts([["n1"], ["n2"]], (0, 1)))
+    assert network.reach() == network.everything() - {("n1", "n2")}
+    assert [n for n in network.names if has_table(network, n)] == ["n2"]
+
+
+def test_one_cut_replaces_another(plain: ExternalNetwork, agent: FoundAgent) -> None:
+    agent.attach(plain)
+    agent.change(1, cuts([["n1"], ["n2"]], (0, 1), (1, 0)))
+    agent.change(2, cuts([plain.names], (0, 0)))
+    assert plain.reach() == set()
+    agent.change(3, cuts([["n3"], ["n2"]], (0, 1), (1, 0)))
+    assert plain.reach() == plain.everything() - {("n2", "n3"), ("n3", "n2")}
+
+
+def test_changes_sent_ahead_are_ready_at_their_moment(plain: ExternalNetwork, agent: FoundAgent) -> None:
+    agent.attach(plain)
+    at = agent.ask("hello")["now"] + 0.4
+    changes = [
+        {"at": at, "key": "a", "state": halves(plain.names), "events": []},
+        {"at": at + 1.0, "key": "b", "state": {}, "events": []},
+    ]
+    agent.ask("reconcile", generation=1, changes=changes)
+    assert has_table(plain, "n1")
+    assert plain.reach(patience_s=0.1) == plain.everything()
+    began = agent.event("began", key="a")
+    assert began["done"] - at < 0.2
+    assert plain.reach(patience_s=0.2) == plain.everything() - across(plain)
+    agent.event("began", key="b")
+    assert plain.reach() == plain.everything()
+
+
+def test_loopback_stays(plain: ExternalNetwork, agent: FoundAgent) -> None:
+    agent.attach(plain)
+    agent.change(1, cuts([plain.names], (0, 0)))
+    assert plain.ask("n1", "n1")
+    gets = [{"key": n, "node": n, "port": plain.ports[n], "path": "/"} for n in plain.names]
+    answers = agent.ask("fetch", eye=True, gets=gets)
+    assert {k: v["status"] for k, v in answers.items()} == dict.fromkeys(plain.names, 200)
+
+
+def test_an_established_stream_stops_and_goes_on(plain: ExternalNetwork, agent: FoundAgent) -> None:
+    agent.attach(plain)
+    server = plain.inside("n4", lambda: socket.create_server((plain.addresses["n4"][0], 7777)))
+    client = plain.inside("n1", lambda: socket.create_connection((plain.addresses["n4"][0], 7777), 2))
+    with server, client, server.accept()[0] as stream:
+        stream.settimeout(0.4)
+        client.send(b"before")
+        assert stream.recv(64) == b"before"
+        agent.change(1, halves(plain.names))
+        client.send(b"during")
+        with pytest.raises(TimeoutError):
+            stream.recv(64)
+        agent.change(2)
+        stream.settimeout(5)
+        assert stream.recv(64) == b"during"
+
+
+# --- nodes that share a namespace
+
+
+@pytest.fixture
+def mixed() -> Iterator[ExternalNetwork]:
+    """n1 and n2 share a namespace, n3 and n4 have their own."""
+    with ExternalNetwork(4, shared=2) as made:
+        yield made
+
+
+def test_of_a_shared_namespace_only_declared_ports_are_cut(mixed: ExternalNetwork, agent: FoundAgent) -> None:
+    before = mixed.snapshot()
+    found = agent.attach(mixed)
+    assert [found[n]["shared"] for n in mixed.names] == [True, True, False, False]
+    agent.change(1, cuts([["n1"], ["n3"]], (0, 1), (1, 0)))
+    both = {("n1", "n3"), ("n3", "n1")}
+    assert mixed.reach(BEATS) == mixed.everything() - both
+    assert mixed.reach() == mixed.everything() - {("n1", "n3")}  # another port of n1 is another program's
+    assert mixed.ask("n3", "n1", 0.3) is None
+    assert mixed.ask("n3", "n2")
+    assert mixed.ask("n4", "n1")
+    agent.ask("bye")
+    assert differences(before, mixed.snapshot()) == []
+
+
+def test_answers_of_a_cut_peer_do_not_come_back(mixed: ExternalNetwork, agent: FoundAgent) -> None:
+    """One way, from n3 to n1: what n1 asks n3 is heard, and what n3 answers is not."""
+    agent.attach(mixed)
+
+    def ask() -> bytes:
+        to, source = (mixed.addresses["n3"][0], 7000), (mixed.addresses["n1"][0], 0)
+        with socket.create_connection(to, 0.5, source_address=source) as stream:
+            stream.sendall(b"GET / HTTP/1.0\r\n\r\n")
+            return stream.recv(64)
+
+    assert mixed.inside("n1", ask).startswith(b"HTTP")
+    agent.change(1, cuts([["n3"], ["n1"]], (0, 1)))
+    with pytest.raises(TimeoutError):
+        mixed.inside("n1", ask)
+
+
+def test_two_in_one_namespace_are_cut_by_their_addresses(mixed: ExternalNetwork, agent: FoundAgent) -> None:
+    agent.attach(mixed)
+    agent.change(1, cuts([["n1"], ["n2"]], (0, 1), (1, 0)))
+    assert mixed.reach(BEATS) == mixed.everything() - {("n1", "n2"), ("n2", "n1")}
+    assert mixed.ask("n3", "n2")
+
+
+def test_who_cannot_be_told_apart_is_not_cut_and_named(mixed: ExternalNetwork, agent: FoundAgent) -> None:
+    same = mixed.addresses["n1"]
+    agent.attach(mixed, "n1", "n2", addresses=same)
+    agent.attach(mixed, "n3", "n4")
+    before = mixed.snapshot()
+    for state, text in (
+        (cuts([["n1"], ["n2"]], (0, 1)), "n1 and n2 have the same address"),
+        (cuts([["n3"], ["n2"]], (0, 1)), "n3 cannot be partitioned from only one of them"),
+        (cuts([["n1"], ["n4"]], (0, 1)), "n4 cannot be partitioned from only one of them"),
+    ):
+        with pytest.raises(Refused, match=text) as refused:
+            agent.change(1, state)
+        assert refused.value.kind == "refused"
+    assert differences(before, mixed.snapshot()) == []
+    agent.change(1, cuts([["n1", "n2"], ["n3"]], (0, 1), (1, 0)))
+    assert mixed.ask("n3", "n1", 0.3) is None
+    assert mixed.ask("n4", "n1")
+
+
+def test_without_ports_a_node_of_a_shared_namespace_is_not_cut(
+    mixed: ExternalNetwork, agent: FoundAgent
+) -> None:
+    agent.attach(mixed, "n1", ports={})
+    agent.attach(mixed, "n2", "n3")
+    with pytest.raises(
+        Refused, match="n1 cannot be partitioned: it shares its network namespace and declares no ports"
+    ):
+        agent.change(1, cuts([["n3"], ["n1"]], (0, 1)))
+
+
+@pytest.mark.parametrize("is_sshd", [True, False])
+def test_the_agents_own_path_is_never_cut(mixed: ExternalNetwork, is_sshd: bool) -> None:
+    """Ssh says on which way the agent is spoken to; here n3 plays the runner's host, and n1 has the sshd. A
+    connection that is made again comes from another port.
+    """
+    client, here = mixed.addresses["n3"][0], mixed.addresses["n1"][0]
+
+    def ask() -> bytes:
+        with socket.create_connection((here, mixed.ports["n1"]), 0.5) as stream:
+            stream.sendall(b"GET / HTTP/1.0\r\n\r\n")
+            return stream.recv(64)
+
+    server = mixed.ports["n1"] if is_sshd else 22
+    with FoundAgent(env={"SSH_CONNECTION": f"{client} 40001 {here} {server}"}) as agent:
+        agent.attach(mixed)
+        agent.change(1, cuts([["n3"], ["n1"]], (0, 1)))
+        if is_sshd:
+            assert mixed.inside("n3", ask).startswith(b"HTTP")
+        else:
+            with pytest.raises(TimeoutError):
+                mixed.inside("n3", ask)
+
+
+def test_how_ssh_names_the_path(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("SSH_CONNECTION", "2001:db8::1 4000 2001:db8::2 22")
+    assert ssh_connection() == ("2001:db8::1", 22)
+    monkeypatch.setenv("SSH_CONNECTION", "nonsense")
+    assert ssh_connection() is None
+
+
+# --- others' hands
+
+
+def test_a_table_of_another_run_is_not_touched_and_named(plain: ExternalNetwork, agent: FoundAgent) -> None:
+    mine = nft.table("seatrial", family=FAMILY, note="run of-somebody-else")
+    nft_inside(plain, "n2", mine)
+    before = plain.snapshot()
+    agent.attach(plain)
+    with pytest.raises(
+        Refused, match=r"namespace of n2 already has an nftables table 'seatrial' \(run of-somebody-else"
+    ):
+        agent.change(1, halves(plain.names))
+    agent.ask("bye")
+    assert differences(before, plain.snapshot()) == []
+
+
+@pytest.mark.parametrize(
+    ("damage", "detail"),
+    [
+        (
+            [nft.delete_table("seatrial", family=FAMILY)],
+            "table seatrial is gone from the network namespace of n3",
+        ),
+        ([nft.flush("seatrial", "any4", family=FAMILY)], "set of partitions"),
+        ([nft.flush("seatrial", "alive", family=FAMILY)], "lease element for the partitions"),
+        ([nft.rule("seatrial", "ingress", nft.verdict(nft.ACCEPT), family=FAMILY)], "rules for partitions"),
+    ],
+)
+def test_what_others_take_away_is_reported_and_not_repaired(
+    plain: ExternalNetwork, agent: FoundAgent, damage: list[bytes], detail: str
+) -> None:
+    agent.attach(plain)
+    agent.change(1, halves(plain.names))
+    nft_inside(plain, "n3", *damage)
+    lapsed = agent.event("lapsed", what="cuts")
+    assert detail in lapsed["detail"]
+    assert lapsed["to"] is None
+    agent.listen(0.3)
+    if "rules" not in detail:
+        open_again = {("n1", "n3"), ("n2", "n3")}
+        assert plain.reach() == (plain.everything() - across(plain)) | open_again
+    agent.change(2, cuts([["n1"], ["n3"]], (0, 1)))  # a new order is carried out in full
+    assert plain.reach() == plain.everything() - {("n1", "n3")}
+
+
+def test_what_others_add_is_nobodys_business_and_stays(plain: ExternalNetwork, agent: FoundAgent) -> None:
+    agent.attach(plain)
+    agent.change(1, halves(plain.names))
+    nft_inside(plain, "n1", nft.table("theirs"), nft.chain("theirs", "c", nft.HOOK_FORWARD, 0))
+    agent.listen(0.4)
+    agent.change(2)
+    agent.ask("bye")
+    assert not [e for e in agent.events if e["event"] == "lapsed"]
+    assert "table ip theirs" in plain.snapshot()["namespaces"][plain.netns["n1"]]["nft"]
+
+
+# --- when nobody of ours is there
+
+
+def test_the_kernel_heals_when_all_of_ours_stand_still(plain: ExternalNetwork, agent: FoundAgent) -> None:
+    agent.attach(plain)
+    agent.ask("renew", lease=1)
+    agent.change(1, halves(plain.names))
+    os.kill(agent.pid, signal.SIGSTOP)
+    try:
+        assert plain.reach(patience_s=0.2) != plain.everything()
+        assert wait_for(lambda: plain.reach(patience_s=0.2) == plain.everything(), 5)
+    finally:
+        os.kill(agent.pid, signal.SIGCONT)
+    assert agent.event("lease")["left"] == []
+
+
+def test_a_killed_agents_tables_are_removed_from_the_records(
+    plain: ExternalNetwork, agent: FoundAgent
+) -> None:
+    before = plain.snapshot()
+    agent.attach(plain)
+    agent.change(1, halves(plain.names))
+    assert differences(before, plain.snapshot())
+    os.kill(agent.pid, signal.SIGKILL)
+    assert wait_for(lambda: not any(has_table(plain, n) for n in plain.names), 10)
+    healed = agent.heal()
+    assert healed["left"] == []
+    assert differences(before, plain.snapshot()) == []
+
+
+def test_a_record_never_removes_the_table_of_another_run(plain: ExternalNetwork, agent: FoundAgent) -> None:
+    agent.attach(plain)
+    agent.change(1, cuts([["n1"], ["n2"]], (0, 1)))
+    other = nft.table("seatrial", family=FAMILY, note="run other")
+    os.kill(agent.pid, signal.SIGSTOP)
+    nft_inside(plain, "n2", nft.delete_table("seatrial", family=FAMILY), other)
+    os.kill(agent.pid, signal.SIGKILL)
+    time.sleep(0.5)
+    assert agent.heal()["left"] == []
+    assert has_table(plain, "n2")
+
+
+def test_many_ends_take_a_moment(agent: FoundAgent) -> None:
+    """Fifty namespaces; the bound is generous, the figure is printed."""
+    home = os.stat("/proc/self/ns/net").st_ino
+    spaces: list[Any] = []
+    try:
+        nodes = []
+        for _ in range(50):
+            process = subprocess.Popen(["unshare", "--net", "sleep", "100"], start_new_session=True)
+            spaces.append(process)
+        for i, process in enumerate(spaces):
+            space = f"/proc/{process.pid}/ns/net"
+            assert wait_for(lambda where=space: os.stat(where).st_ino != home)
+            address = [f"10.99.0.{i + 1}"]
+            pidfile = agent.folder / f"{i}.pid"
+            pidfile.write_text(str(process.pid))
+            nodes.append({"name": f"m{i}", "find": {"pidfile": str(pidfile)}, "addresses": address})
+        agent.ask("attach", nodes=nodes)
+        names = [n["name"] for n in nodes]
+        agent.change(1, halves(names))
+        began = agent.change(2, {})
+        print(f"healed {len(names)} ends in {(began['done'] - began['at']) * 1000:.1f} ms")
+        at = agent.ask("hello")["now"] + 0.5
+        change = {"at": at, "key": "", "state": halves(names), "events": []}
+        agent.ask("reconcile", generation=3, changes=[change])
+        began = agent.event("began", generation=3)
+        print(f"cut {len(names)} ends in {(began['done'] - began['at']) * 1000:.1f} ms")
+        assert began["done"] - began["at"] < 0.5
+    finally:
+        for process in spaces:
+            process.kill()
+            process.wait()
+
+
+def test_addresses_of_a_link_are_no_way_around(plain: ExternalNetwork, agent: FoundAgent) -> None:
+    """IPv6 works beside IPv4 wherever there is a link, with addresses that nobody gave."""
+    places = {"n1": "fe80::1:1", "n2": "fe80::1:2"}
+    for name, address in places.items():
+        more = ("addr", "add", f"{address}/64", "dev", "eth0", "nodad")
+        subprocess.run(["ip", "-n", plain.netns[name], *more], check=True)
+
+    def bound(address: str) -> socket.socket:
+        sock = socket.socket(socket.AF_INET6, socket.SOCK_DGRAM)
+        sock.settimeout(0.3)
+        sock.bind((address, 6, 0, socket.if_nametoindex("eth0")))
+        return sock
+
+    def passes() -> bool:
+        link = plain.inside("n1", lambda: socket.if_nametoindex("eth0"))
+        one, other = (plain.inside(n, lambda n=n: bound(places[n])) for n in ("n1", "n2"))
+        with one, other, contextlib.suppress(TimeoutError):
+            one.sendto(b"x", (places["n2"], 6, 0, link))
+            return other.recv(8) == b"x"
+        return False
+
+    assert wait_for(passes, 3)
+    agent.attach(plain)
+    agent.change(1, cuts([["n1"], ["n2"]], (0, 1)))
+    assert not passes()
+    agent.change(2)
+    assert passes()

@@ -1,0 +1,61 @@
+"""Who has a container's name, as the clients of Docker and Podman tell it; both are scripts here."""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from faults.agent.discovery import container_engines
+
+pytestmark = pytest.mark.quick
+ID = "ab" * 32
+DOCKER = {"Id": ID, "LogPath": f"/var/lib/docker/containers/{ID}/{ID}-json.log", "HostConfig": {}}
+PODMAN = {"Id": ID, "HostConfig": {"AutoRemove": True, "LogConfig": {"Type": "k8s-file", "Path": "/ctr.log"}}}
+
+
+@pytest.fixture
+def client(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Any:
+    """Makes a client that knows one container, or says why not."""
+    monkeypatch.setenv("PATH", f"{tmp_path}:/usr/bin:/bin")
+    monkeypatch.delenv("DOCKER_HOST", raising=False)
+
+    def make(name: str, answer: object) -> None:
+        known = isinstance(answer, dict)
+        said = f"echo '{json.dumps([answer])}'" if known else f"echo '{answer}' >&2; exit 1"
+        (tmp_path / name).write_text(f"#!/bin/sh\n{said}\n")
+        (tmp_path / name).chmod(0o755)
+
+    return make
+
+
+def test_docker_knows_it(client: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+    client("docker", DOCKER)
+    monkeypatch.setenv("DOCKER_HOST", "unix:///run/other.sock")
+    found = container_engines.look_up("chain-1")
+    assert (found.id, found.log, found.passing) == (ID, DOCKER["LogPath"], False)
+    words = ["docker", "-H", "unix:///run/other.sock", "stop", "--time", "0", "chain-1"]
+    assert container_engines.stop_start_commands(found, "chain-1")["down"] == words
+
+
+def test_podman_is_asked_where_docker_does_not_know_it(client: Any) -> None:
+    client("docker", "Error: No such container: chain-1")
+    client("podman", PODMAN)
+    found = container_engines.look_up("chain-1")
+    assert (found.id, found.log, found.passing) == (ID, "/ctr.log", True)
+    assert container_engines.stop_start_commands(found, "chain-1")["back"] == [
+        "podman",
+        "restart",
+        "--time",
+        "0",
+        "chain-1",
+    ]
+
+
+def test_who_was_asked_in_vain_is_said(client: Any) -> None:
+    client("docker", "permission denied")
+    client("podman", "no such container chain-1")
+    with pytest.raises(LookupError, match="no container chain-1: docker: permission denied; podman: no such"):
+        container_engines.look_up("chain-1")

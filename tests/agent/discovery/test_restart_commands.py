@@ -1,0 +1,30 @@
+"""Commands of the host that leave a node down and bring it back, where the first one is late."""
+
+from types import SimpleNamespace
+
+from faults.agent.discovery.restart_commands import finish_wait, run_restart_command, run_stop_command
+from faults.agent.event_loop import Loop
+from faults.agent.node_state import DOWN, RUNNING
+
+
+def test_what_a_late_command_still_ends_is_not_the_node_that_came_back(tmp_path):
+    def command(text, first="true"):
+        return ("sh", "-c", f"{first}; echo {text} >> {tmp_path}/log")
+
+    go = tmp_path / "go"
+    spec = SimpleNamespace(
+        down=command("down", f"while ! test -e {go}; do sleep 0.01; done"), back=command("back")
+    )
+    node = SimpleNamespace(name="n1", spec=spec, orders=[], awaited=None, want=SimpleNamespace(status=DOWN))
+    loop, problems, seen = Loop(), [], []
+    run_stop_command(loop, node, problems.append)
+    node.want.status = RUNNING
+    run_restart_command(loop, node, lambda pid, why: seen.append((pid, why)))
+    finish_wait(node, 7)  # by the engine's own policy, before it was told not to
+    assert seen == []
+    go.touch()
+    while node.orders:
+        loop.step(0.1)
+    assert (tmp_path / "log").read_text().split() == ["down", "back"]
+    finish_wait(node, 8)
+    assert (seen, problems) == ([(8, None)], [])

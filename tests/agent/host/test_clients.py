@@ -1,0 +1,436 @@
+"""The daemon of a host and its clients: who is let in, what is kept for whom, what cutting a pipe costs."""
+
+from __future__ import annotations
+
+import json
+import os
+import signal
+import socket
+import stat
+import subprocess
+import sys
+import time
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from faults.agent.event_loop import Loop
+from faults.agent.host.clients import SocketChannel
+from faults.agent.host.event_buffer import EventBuffer
+from faults.agent.host.state_folder import FolderLocked, StateFolder
+from tests.agent.daemon_fixtures import RUN, Host, kill, lives, ready, wait_for
+from tests.agent.host_agent_client import FoundAgent
+from tests.builders.agent_client import AGENT, Refused
+from tests.external_network import ExternalNetwork
+
+pytestmark = pytest.mark.root
+
+
+@pytest.fixture
+def host(tmp_path: Path) -> Iterator[Host]:
+    with Host(tmp_path / "state") as made:
+        yield made
+
+
+def problem(host: Host, client_fd: int) -> None:
+    """Make the daemon say an event: a line that is no request."""
+    os.write(client_fd, b"no request\n")
+
+
+def stdin(client: object) -> int:
+    return client.process.stdin.fileno()  # type: ignore[attr-defined,no-any-return]
+
+
+# --- coming and going
+
+
+def test_bye_heals_and_ends_and_leaves_nothing(host: Host) -> None:
+    client = host.client()
+    assert client.greeting["run"] == RUN
+    assert (client.greeting["resumed"], client.greeting["undone"], client.greeting["left"]) == (False, [], [])
+    assert {"daemon", "watcher", "eye"} <= host.processes().keys()
+    assert client.ask("bye") == {"left": []}
+    client.close()
+    assert client.process.returncode == 0
+    assert host.ended()
+    assert not host.state.exists()
+    assert host.heal() == {"undone": [], "left": [], "holder": None}
+
+
+def test_a_host_so_slow_that_all_patience_is_over_gets_a_daemon_all_the_same(tmp_path: Path) -> None:
+    code = f"""
+import sys; sys.path.insert(0, {str(AGENT.parents[2])!r})
+from faults.agent.host import relay
+from faults.agent.host.state_folder import StateFolder as Folder
+relay._PATIENCE_S = 0
+relay.relay(Folder({str(tmp_path / "state")!r}), "test", "")
+"""
+    client = FoundAgent(folder=str(tmp_path / "state"), relay=[sys.executable, "-E", "-s", "-c", code])
+    assert client.pid
+    client.close()
+
+
+def test_the_folder_is_ours_alone_and_says_who_holds_it(host: Host) -> None:
+    host.client()
+    assert stat.S_IMODE(host.state.stat().st_mode) == 0o700
+    assert stat.S_IMODE((host.state / "socket").stat().st_mode) == 0o600
+    holder = json.loads((host.state / "lock").read_text())
+    assert holder["run"] == RUN
+    assert holder["pid"] == host.daemon()
+
+
+def test_the_daemon_outlives_its_relay_and_resumes(host: Host) -> None:
+    first = host.client()
+    daemon = host.daemon()
+    first.cut()
+    second = host.client()
+    assert host.daemon() == daemon
+    assert second.greeting["resumed"] is True
+
+
+def test_the_daemon_belongs_to_no_terminal_session_or_parent(host: Host) -> None:
+    client = host.client()
+    for pid in host.processes().values():
+        fields = Path(f"/proc/{pid}/stat").read_text().rsplit(")", 1)[1].split()
+        assert int(fields[3]) != os.getsid(0), "its session"
+        assert fields[4] == "0", "its terminal"
+        assert os.readlink(f"/proc/{pid}/cwd") == "/"
+    assert os.getsid(host.daemon()) != os.getsid(client.process.pid)
+    assert os.getpgid(host.daemon()) != os.getpgid(client.process.pid)
+
+
+def test_the_closing_of_a_terminal_ends_the_relay_alone(host: Host) -> None:
+    ours, theirs = os.openpty()
+    argv = [sys.executable, "-I", "-S", str(AGENT), "attach", "--state", str(host.state), "--run", RUN]
+    relay = subprocess.Popen(["setsid", "--ctty", *argv], stdin=theirs, stdout=theirs, stderr=theirs)
+    os.close(theirs)
+    os.write(ours, json.dumps({"id": 1, "do": "hello", "run": RUN}).encode() + b"\n")
+    said = b""
+    while b'"ok"' not in said:
+        assert ready(ours, 10), said
+        said += os.read(ours, 4096)
+    daemon = host.daemon()
+    host.processes()
+    os.write(ours, b"\x03")  # Ctrl-C
+    time.sleep(0.3)
+    os.close(ours)
+    relay.wait(10)
+    assert lives(daemon)
+    assert host.client().greeting["resumed"] is True
+
+
+def test_with_nobody_connected_and_nothing_held_it_ends(host: Host) -> None:
+    host.client().cut()
+    assert host.ended(15)
+    assert host.daemon() == 0
+
+
+def test_sigterm_heals_and_ends_and_what_it_said_is_kept(host: Host) -> None:
+    client = host.client()
+    os.kill(host.daemon(), signal.SIGTERM)
+    told = client.event("problem")
+    assert "SIGTERM" in told["text"]
+    assert client.process.wait(10) == 0
+    assert host.ended()
+    again = host.client(seen=told["seq"] - 1)
+    assert again.greeting["resumed"] is False
+    assert again.event("problem")["seq"] == told["seq"]
+    assert again.event("began", key="SIGTERM")["seq"] == told["seq"] + 1
+
+
+def test_another_runs_events_are_not_told(host: Host) -> None:
+    client = host.client()
+    os.kill(host.daemon(), signal.SIGTERM)
+    client.process.wait(10)
+    assert host.ended()
+    other = host.client("run-2")
+    assert other.greeting["seq"] == 0
+
+
+# --- one client at a time
+
+
+def test_another_run_is_refused_and_told_who_holds_the_host(host: Host) -> None:
+    first = host.client(hello=False)
+    first.ask("hello", run=RUN, owner="ann@desk")
+    with pytest.raises(Refused, match=r"held by run run-1 of ann@desk since 20") as refused:
+        host.client("run-2")
+    assert refused.value.kind == "held"
+    assert first.ask("hello", run=RUN)["pid"] == host.daemon()
+
+
+def test_nodes_that_another_run_has_found_in_another_way_are_its_own(tmp_path: Path) -> None:
+    with (
+        ExternalNetwork(3, shared=2) as network,
+        Host(tmp_path / "one") as one,
+        Host(tmp_path / "two") as two,
+    ):
+        find = {n: {"pidfile": str(f)} for n, f in network.pidfiles.items()}
+        rows = [
+            {
+                "name": n,
+                "find": find[n],
+                "addresses": network.addresses[n],
+                "ports": {"api": network.ports[n]},
+            }
+            for n in network.names
+        ]
+        first, second = one.client(), two.client("run-2")
+        first.ask("attach", nodes=[rows[0], rows[2]])
+        # Of n2 the first run knows nothing: all that lives in its namespace is n1 for it.
+        for row in (rows[0], rows[1], {"name": "x", "find": {"netns": network.netns["n3"]}}):
+            with pytest.raises(
+                Refused, match=rf"{row['name']} is in use by another run: .* by run {RUN} "
+            ) as refused:
+                second.ask("attach", nodes=[row])
+            assert refused.value.kind == "held"
+        assert second.ask("members") == {}
+        first.ask("bye")
+        assert wait_for(lambda: not one.daemon())
+        second.ask("attach", nodes=rows)
+
+
+def test_another_run_is_let_in_when_the_first_is_over(host: Host) -> None:
+    host.client().cut()
+    with pytest.raises(Refused, match="its runner has disconnected, and its faults heal within"):
+        host.client("run-2")
+    assert host.ended(15)
+    assert host.client("run-2").greeting["run"] == "run-2"
+
+
+def test_the_same_run_takes_the_place_of_a_connection_that_hangs(host: Host) -> None:
+    first = host.client()
+    os.kill(first.process.pid, signal.SIGSTOP)
+    second = host.client()
+    assert second.greeting["resumed"] is True
+    os.kill(first.process.pid, signal.SIGCONT)
+    assert first.process.wait(10) == 0
+    assert second.ask("hello", run=RUN)["run"] == RUN
+
+
+def test_who_does_not_say_hello_is_refused(host: Host) -> None:
+    host.client()
+    stranger = host.client(hello=False)
+    with pytest.raises(Refused, match="the first request must be 'hello'"):
+        stranger.ask("bye")
+    assert lives(host.daemon())
+
+
+def test_two_relays_that_come_at_once_share_one_daemon(host: Host) -> None:
+    argv = [sys.executable, "-I", "-S", str(AGENT), "attach", "--state", str(host.state), "--run", RUN]
+    relays = [subprocess.Popen(argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE) for _ in range(6)]
+    try:
+        pids = []
+        for relay in relays:
+            assert relay.stdin
+            assert relay.stdout
+            relay.stdin.write(json.dumps({"id": 1, "do": "holder"}).encode() + b"\n")
+            relay.stdin.flush()
+            pids.append(json.loads(relay.stdout.readline())["ok"]["pid"])
+        host.processes()
+        assert set(pids) == {host.daemon()}
+    finally:
+        for relay in relays:
+            relay.kill()
+            relay.communicate()
+
+
+# --- events
+
+
+def test_events_are_numbered_kept_and_told_again_until_acknowledged(host: Host) -> None:
+    first = host.client()
+    for _ in range(3):
+        problem(host, stdin(first))
+    assert [first.event("problem")["seq"] for _ in range(3)] == [1, 2, 3]
+    os.write(stdin(first), b'{"do": "ack", "seq": 1}\n')
+    first.ask("hello", run=RUN)
+    first.cut()
+    second = host.client(seen=0)
+    assert [second.event("problem")["seq"] for _ in range(2)] == [2, 3]
+    assert second.events == []
+    second.cut()
+    third = host.client(seen=3)
+    third.listen(0.3)
+    assert third.events == []
+
+
+def test_what_happens_while_nobody_is_connected_is_told_to_the_next(host: Host) -> None:
+    client = host.client()
+    watcher = host.processes()["watcher"]
+    client.cut()
+    kill(watcher)
+    assert wait_for(lambda: host.processes().get("watcher", watcher) != watcher)
+    again = host.client()
+    assert again.event("watcher")["pid"] == watcher
+
+
+def test_events_beyond_the_memory_for_them_are_counted() -> None:
+    events = EventBuffer(most=1000)
+    line = b'{"event": "x", "at": 1.0}\n'
+    for _ in range(100):
+        events.number(line)
+    lost, kept = events.after(0)
+    assert 0 < len(kept) <= 1000 // len(line)
+    assert lost == 100 - len(kept)
+    assert json.loads(kept[-1])["seq"] == 100
+    events.acknowledge(100)
+    assert events.after(0) == (0, [])
+    copy = EventBuffer.restored(events.rows())
+    assert json.loads(copy.number(line))["seq"] == 101
+    assert copy.after(100)[0] == 0
+
+
+def test_the_next_client_is_told_how_many_events_are_lost(tmp_path: Path) -> None:
+    loop, listener = Loop(), socket.socket(socket.AF_UNIX)
+    listener.bind(str(tmp_path / "s"))
+    channel = SocketChannel(loop, listener, RUN, EventBuffer(most=1000), dict, lambda _: {})
+    channel.open(lambda line: channel.send(b'{"id": %d, "ok": {}}' % json.loads(line)["id"]), loop.stop)
+    for _ in range(100):
+        channel.send(b'{"event": "x", "at": 1.0}')
+    with socket.socket(socket.AF_UNIX) as client, client.makefile("rb") as lines:
+        client.connect(str(tmp_path / "s"))
+        client.sendall(json.dumps({"run": RUN, "do": "hello", "id": 7}).encode() + b"\n")
+        for _ in range(4):
+            loop.step(0.1)
+        assert json.loads(lines.readline()) == {"id": 7, "ok": {}}
+        lost = json.loads(lines.readline())
+        assert lost["event"] == "lost"
+        assert json.loads(lines.readline())["seq"] == lost["count"] + 1
+    listener.close()
+
+
+# --- pipes that are cut
+
+
+def test_a_pipe_that_is_cut_in_the_middle_of_a_request_costs_that_request_alone(host: Host) -> None:
+    first = host.client()
+    os.write(stdin(first), b'{"id": 5, "do": "by')
+    time.sleep(0.1)
+    first.cut()
+    second = host.client()
+    os.write(stdin(second), b"e\n")
+    assert second.event("problem")["text"] == "the agent ignored a line that is not a valid request"
+    assert second.ask("hello", run=RUN)["resumed"] is True
+
+
+def test_a_pipe_that_is_cut_in_the_middle_of_a_big_reply_costs_that_reply_alone(host: Host) -> None:
+    """The client stops reading while much is sent to it."""
+    sock = socket.socket(socket.AF_UNIX)
+    host.client().cut()
+    sock.connect(str(host.state / "socket"))
+    sock.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
+    sock.sendall(json.dumps({"id": 1, "do": "hello", "run": RUN}).encode() + b"\n")
+    program = "import sys; sys.stdout.write('y' * 60000)"
+    for number in range(2, 40):
+        request = {"id": number, "do": "command", "argv": [sys.executable, "-c", program], "timeout": 20}
+        sock.sendall(json.dumps(request).encode() + b"\n")
+    time.sleep(1.0)
+    assert ready(sock.fileno(), 5)
+    sock.recv(100_000)
+    sock.close()
+    again = host.client()
+    assert again.greeting["resumed"] is True
+    assert again.ask("command", argv=["echo", "whole"], timeout=5)["out"] == "whole\n"
+
+
+def test_a_reply_to_a_former_connection_reaches_nobody(host: Host, tmp_path: Path) -> None:
+    """Two clients ask with the same number; the first is answered when the second is connected."""
+
+    def when(name: str) -> list[str]:
+        return ["sh", "-c", f"until [ -e {tmp_path / name} ]; do sleep 0.05; done; echo {name}"]
+
+    first = host.client()
+    number = first.send("command", argv=when("first"), timeout=60)
+    time.sleep(0.2)
+    first.cut()
+    second = host.client()
+    assert second.send("command", argv=when("second"), timeout=60) == number
+    (tmp_path / "first").touch()
+    second.listen(1.0)
+    (tmp_path / "second").touch()
+    assert second.reply(number)["out"] == "second\n"
+
+
+# --- the lock
+
+
+def free(folder: StateFolder) -> bool:
+    try:
+        folder.lock({"run": "y"}).release()
+    except FolderLocked:
+        return False
+    return True
+
+
+def test_what_the_holder_of_the_lock_forks_does_not_hold_it(tmp_path: Path) -> None:
+    folder = StateFolder(str(tmp_path / "s"))
+    (tmp_path / "s" / "else").touch()  # so that the folder stays
+    lock = folder.lock({"run": "x"})
+    with pytest.raises(FolderLocked):
+        folder.lock({"run": "y"})
+    child = os.fork()
+    if child == 0:
+        time.sleep(60)
+        os._exit(0)
+    try:
+        lock.release()
+        assert wait_for(lambda: free(folder), 5)  # as soon as the child runs
+    finally:
+        kill(child)
+        os.waitpid(child, 0)
+
+
+# --- what is refused
+
+
+def attach(state: Path, *prefix: str) -> subprocess.CompletedProcess[str]:
+    argv = [sys.executable, "-I", "-S", str(AGENT), "attach", "--state", str(state), "--run", RUN]
+    return subprocess.run(
+        [*prefix, *argv], stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=60
+    )
+
+
+def refused(done: subprocess.CompletedProcess[str], what: str) -> None:
+    assert done.returncode == 69, done
+    assert done.stderr.count("\n") == 1
+    assert what in done.stderr
+
+
+def test_without_the_rights_one_line_says_what_is_missing(tmp_path: Path) -> None:
+    prefix = ("setpriv", "--bounding-set", "-all", "--inh-caps", "-all")
+    refused(attach(tmp_path / "s", *prefix), "needs CAP_KILL, CAP_NET_ADMIN")
+    assert not (tmp_path / "s").exists()
+
+
+def test_a_link_in_the_place_of_the_folder_is_not_followed(tmp_path: Path) -> None:
+    (tmp_path / "real").mkdir()
+    (tmp_path / "link").symlink_to(tmp_path / "real")
+    refused(attach(tmp_path / "link"), "is not a usable state folder")
+    assert list((tmp_path / "real").iterdir()) == []
+
+
+def test_somebody_elses_folder_is_not_used(tmp_path: Path) -> None:
+    (tmp_path / "theirs").mkdir()
+    os.chown(tmp_path / "theirs", 65534, 65534)
+    refused(attach(tmp_path / "theirs"), "belongs to user 65534")
+
+
+def test_a_link_in_the_place_of_the_lock_is_not_followed(tmp_path: Path) -> None:
+    (tmp_path / "s").mkdir(mode=0o700)
+    (tmp_path / "precious").write_text("as it was")
+    (tmp_path / "s" / "lock").symlink_to(tmp_path / "precious")
+    assert attach(tmp_path / "s").returncode == 70
+    assert (tmp_path / "precious").read_text() == "as it was"
+
+
+@pytest.mark.parametrize(
+    "arguments", [["attach"], ["attach", "--run", "x"], ["what", "--state", "x"], ["--x", "y"]]
+)
+def test_a_wrong_command_line_is_told(arguments: list[str]) -> None:
+    done = subprocess.run(
+        [sys.executable, "-I", "-S", str(AGENT), *arguments], capture_output=True, text=True
+    )
+    assert done.returncode == 64
+    assert done.stderr.startswith("seatrial: usage: ")

@@ -1,0 +1,128 @@
+"""What the eye sees between nodes that others started, whichever way they talk."""
+
+import os
+import subprocess
+import sys
+import time
+
+import pytest
+
+from tests.agent.host_agent_client import FoundAgent
+from tests.agent.test_tcp_resets import Streams
+from tests.external_network import ExternalNetwork
+
+pytestmark = [pytest.mark.root, pytest.mark.skipif(os.geteuid() != 0, reason="needs root")]
+
+
+@pytest.fixture
+def agent():
+    started = FoundAgent()
+    yield started
+    started.close()
+
+
+PEER = """
+import socket, sys, threading, time
+me, other = sys.argv[1:]
+server = socket.create_server((me, 7077), family=socket.AF_INET6 if ":" in me else socket.AF_INET)
+if other:
+    kept = None
+    while not kept:
+        try:
+            kept = socket.create_connection((other, 7077), 5)
+        except OSError:
+            time.sleep(0.1)
+    while True:
+        kept.sendall(b"x")
+        time.sleep(0.05)
+kept, _ = server.accept()
+while kept.recv(99):
+    pass
+"""
+
+
+class Peers:
+    """Two programs that do not say from where they talk: the second is connected to the first, all the time.
+
+    ``places``: for each the namespace in which it lives, and its own address there.
+    """
+
+    def __init__(self, folder, *places):
+        self.nodes, self._running = [], []
+        for i, (netns, address) in enumerate(places, 1):
+            other = places[0][1] if i == 2 else ""
+            words = ["ip", "netns", "exec", netns, sys.executable, "-c", PEER, address, other]
+            self._running.append(subprocess.Popen(words))
+            pidfile = folder / f"p{i}.pid"
+            pidfile.write_text(str(self._running[-1].pid))  # 'ip' becomes the program
+            find = {"find": {"pidfile": str(pidfile)}, "addresses": [address], "ports": {"p2p": 7077}}
+            self.nodes.append({"name": f"p{i}", **find})
+        time.sleep(0.5)
+
+    def close(self):
+        for one in self._running:
+            one.kill()
+            one.wait()
+
+
+@pytest.mark.parametrize("apart", [False, True], ids=["one namespace", "one on the host's side"])
+def test_connections_are_told_by_whose_process_has_them(agent, tmp_path, apart):
+    """Whoever talks within a namespace has the address of the other, which no cut by addresses reaches."""
+    with ExternalNetwork(3, shared=2) as network:
+        a, b, c = (network.addresses[n][0] for n in network.names)
+        shared = network.netns["n1"]
+        peers = Peers(tmp_path, (network.netns["n3"], c) if apart else (shared, a), (shared, b))
+        try:
+            if apart:  # somebody else has to live with it, or it does not share
+                agent.attach(network, "n1")
+            agent.ask("attach", nodes=peers.nodes)
+            until(lambda: edges(agent) == [["p1", "p2"]])
+            of = {"blocks": [["p1"], ["p2"]], "cut": [[0, 1], [1, 0]]}
+            agent.change(1, {"cuts": of})
+            time.sleep(0.5)
+            seen = [agent.ask("streams", eye=True, of=of)["streams"] for _ in range(2) if not time.sleep(0.3)]
+            sent = [max(acked for *_, acked in streams) for streams in seen]
+            assert len(seen[0]) == 2
+            assert sent[1] > sent[0]
+        finally:
+            peers.close()
+
+
+def until(so):
+    end = time.monotonic() + 10
+    while not so():
+        assert time.monotonic() < end
+        time.sleep(0.1)
+
+
+def edges(agent):
+    return [e[:2] for e in agent.ask("sockets", eye=True)["edges"]]
+
+
+@pytest.mark.parametrize("declared", [False, True])
+def test_connections_over_ipv6_are_seen_also_where_it_was_not_declared(agent, declared):
+    with ExternalNetwork(2, ipv6=True) as network:
+        for name in network.names:
+            given = {"addresses": network.addresses[name][:1]} if declared else {}
+            agent.attach(network, name, **given)
+        assert edges(agent) == []
+        streams = Streams(network.inside)
+        try:
+            streams.between("n1", "n2", network.addresses["n2"][1])
+            assert edges(agent) == [["n1", "n2"]]
+        finally:
+            streams.close()
+
+
+def test_an_address_that_a_node_gets_later_is_known(agent):
+    with ExternalNetwork(2) as network:
+        agent.attach(network)
+        for i, name in enumerate(network.names, 1):
+            words = ["addr", "add", f"10.87.0.{i}/24", "dev", "eth0"]
+            subprocess.run(["ip", "-n", network.netns[name], *words], check=True)
+        streams = Streams(network.inside)
+        try:
+            streams.between("n1", "n2", "10.87.0.2")
+            until(lambda: edges(agent) == [["n1", "n2"]])
+        finally:
+            streams.close()

@@ -1,0 +1,151 @@
+"""Asking by command: programs inside a node's network, ended whole and never in anybody's way."""
+
+import os
+import time
+
+import pytest
+
+from tests.builders.monitor_lab import Lab, address, possible
+
+pytestmark = [
+    pytest.mark.lab,
+    pytest.mark.skipif(not possible(), reason="network namespaces cannot be created here"),
+]
+
+
+@pytest.fixture
+def lab():
+    made = Lab(2)
+    yield made
+    made.close()
+
+
+def run(eye, *words, node="n0", timeout=10.0, **more):
+    gets = [{"key": "it", "node": node, "command": list(words), **more}]
+    said = eye.ask("fetch", gets=gets, timeout=timeout)["it"]
+    del said["at"]
+    return said
+
+
+def children(pid):
+    with open(f"/proc/{pid}/task/{pid}/children") as file:
+        return file.read().split()
+
+
+def test_a_program_runs_inside_the_nodes_network(eye):
+    for i in (0, 1):
+        said = run(eye, "ip", "-o", "-4", "addr", "show", "dev", "eth0", node=f"n{i}")
+        assert said["status"] == 200
+        assert address(i) in said["body"]
+    assert "eth0" not in os.popen("ip -o addr show dev lo").read()
+
+
+@pytest.mark.parametrize(
+    ("script", "seen"),
+    [
+        ("echo $SECRET; echo careful >&2", {"status": 200, "body": "s3\n"}),
+        (
+            "echo no >&2; echo 'wrong password' >&2; exit 3",
+            {"status": 0, "why": "exit code 3: wrong password"},
+        ),
+        ("exit 1", {"status": 0, "why": "exit code 1"}),
+        ("sh -c 'kill -9 $$'; exit 0", {"status": 200, "body": ""}),
+        ("yes", {"status": 0, "why": "too large"}),
+        ("yes >&2", {"status": 0, "why": "timeout"}),
+        ("cat; pwd", {"status": 200, "body": "/tmp\n"}),
+    ],
+)
+def test_what_a_program_says(eye, script, seen):
+    timeout = 0.5 if "yes >" in script else 10
+    said = run(eye, "sh", "-c", script, env={"SECRET": "s3"}, cwd="/tmp", timeout=timeout)
+    assert said == seen
+
+
+def test_a_program_that_is_not_there(eye):
+    said = run(eye, "no-such-program")
+    assert said == {"status": 0, "why": "no-such-program cannot be run: No such file or directory"}
+    assert run(eye, "true", cwd="/no/such/folder")["status"] == 0
+    assert run(eye, "true")["status"] == 200
+
+
+def test_a_program_that_hangs_is_ended_with_all_that_it_started(eye, tmp_path):
+    """Also what has detached itself; and none is left as a zombie."""
+    beats = tmp_path / "beats"
+    detached = f"setsid sh -c 'while :; do echo >>{beats}; sleep 0.02; done' & sleep 60"
+    assert run(eye, "sh", "-c", detached, timeout=0.5)["why"] == "timeout"
+    end = time.monotonic() + 5
+    while children(eye.pid) and time.monotonic() < end:
+        time.sleep(0.02)
+    assert children(eye.pid) == []
+    size = beats.stat().st_size
+    assert size > 0
+    time.sleep(0.2)
+    assert beats.stat().st_size == size
+
+
+def test_what_a_program_leaves_behind_ends_with_it(eye, tmp_path):
+    beats = tmp_path / "beats"
+    left = f"setsid sh -c 'while :; do echo >>{beats}; sleep 0.02; done' & sleep 0.2; echo done"
+    assert run(eye, "sh", "-c", left)["body"] == "done\n"
+    size = beats.stat().st_size
+    time.sleep(0.2)
+    assert beats.stat().st_size == size
+
+
+def test_slow_programs_hold_up_no_sample_but_their_first(eye):
+    """They are asked as often as they say, and their answers are told when they come."""
+    quick = {"key": "quick", "node": "n0", "command": ["date", "+%N"]}
+    slow = {
+        "key": "slow",
+        "node": "n1",
+        "command": ["sh", "-c", "sleep 0.7; date +%N"],
+        "every": 1.0,
+        "timeout": 3,
+    }
+    eye.ask("observe", every=0.2, fetch=[quick, slow])
+    samples = [eye.event("sample") for _ in range(20)]
+    told = [s["answers"].get("slow") for s in samples]
+    assert 2 <= told.count(True) <= 5
+    assert told.count(True) + told.count(None) == len(told)
+    assert sum(s["answers"].get("quick") is True for s in samples) >= 15
+    held_up = [s for s in samples if s["took_s"] > 0.17]
+    assert len(held_up) <= 8
+
+
+def test_programs_end_with_the_observation_and_with_the_eye(lab, eye):
+    eye.ask("observe", every=0.1, fetch=[{"node": "n0", "command": ["sleep", "60"], "timeout": 60}])
+    while not children(eye.pid):
+        time.sleep(0.01)
+    eye.ask("observe", every=None)
+    end = time.monotonic() + 5
+    while children(eye.pid) and time.monotonic() < end:
+        time.sleep(0.01)
+    assert children(eye.pid) == []
+
+
+@pytest.mark.parametrize(
+    "wrong",
+    [
+        {"command": "date"},
+        {"command": []},
+        {"command": [""]},
+        {"command": [["date"]]},
+        {"command": ["date"], "env": ["A=1"]},
+        {"command": ["date"], "env": {"A": 1}},
+        {"command": ["date"], "cwd": "here"},
+        {"command": ["date"], "every": "1s"},
+        {"command": ["date"], "timeout": 0},
+    ],
+)
+def test_commands_that_make_no_sense(eye, wrong):
+    assert eye.refused("fetch", gets=[{"key": "it", "node": "n0", **wrong}])["kind"] == "refused"
+
+
+def test_a_program_of_ours_is_none_of_the_nodes(eye):
+    """Nor what it starts in a session of its own."""
+    words = ["sh", "-c", "setsid sleep 60 & sleep 60"]
+    number = eye.send("fetch", gets=[{"key": "it", "node": "n0", "command": words}], timeout=1.0)
+    end = time.monotonic() + 0.9
+    while time.monotonic() < end:
+        assert eye.ask("processes")["nodes"]["n0"] == "none"
+    assert eye.reply(number)["ok"]["it"]["why"] == "timeout"

@@ -1,0 +1,127 @@
+"""Asking name servers from inside a node: a server of our own in another node's namespace."""
+
+import socket
+import struct
+import subprocess
+import time
+
+import pytest
+
+from faults.agent.monitor.probes.dns import _encode_name, _parse_server
+from faults.agent.reply import Refused
+from tests.builders.monitor_lab import Lab, address, possible
+
+pytestmark = [
+    pytest.mark.lab,
+    pytest.mark.skipif(not possible(), reason="network namespaces cannot be created here"),
+]
+
+
+def serve():
+    """Knows good.example, says of everything else that there is no such name, is silent of quiet.example, and
+    hears only the third time of slow.example.
+    """
+    sock = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
+    sock.bind((address(1), 53))
+    heard: dict[bytes, int] = {}
+    while True:
+        data, who = sock.recvfrom(512)
+        name = data[12:-4]
+        heard[name] = heard.get(name, 0) + 1
+        if b"quiet" in name or (b"slow" in name and heard[name] < 3):
+            continue
+        code = 0 if b"good" in name or b"slow" in name else 3
+        sock.sendto(data[:2] + struct.pack(">HHHHH", 0x8180 | code, 1, 0, 0, 0) + data[12:], who)
+
+
+@pytest.fixture
+def lab():
+    made = Lab(2)
+    made.fork(1, serve)
+    yield made
+    made.close()
+
+
+def until_served(eye):
+    end = time.monotonic() + 5
+    while not eye.ask("resolve", node="n0", hosts=["good.example"], server=address(1), timeout=0.3)[
+        "good.example"
+    ]["answered"]:
+        assert time.monotonic() < end
+
+
+def test_every_answer_counts_and_says_what_it_was(eye):
+    until_served(eye)
+    hosts = ["good.example", "no.example", "quiet.example", "slow.example"]
+    found = eye.ask("resolve", node="n0", hosts=hosts, server=f"{address(1)}:53", timeout=0.6)
+    assert list(found) == hosts
+    assert found["good.example"] == {"answered": True, "why": "ok"}
+    assert found["no.example"] == {"answered": True, "why": "no such name"}
+    assert found["quiet.example"] == {"answered": False, "why": "timeout"}
+    assert found["slow.example"] == {"answered": True, "why": "ok"}
+
+
+def test_without_a_server_the_eye_answers_itself_on_the_nodes_loopback(lab, eye):
+    def ask():
+        return eye.ask("resolve", node="n0", hosts=["api.example", "other.example"], timeout=0.3)
+
+    lab.cut((0, 1), (1, 0))
+    assert ask() == {h: {"answered": True, "why": "ok"} for h in ("api.example", "other.example")}
+    drops_answers_about(lab, 0, b"\3api\7example\0")
+    found = ask()
+    assert found["api.example"] == {"answered": False, "why": "timeout"}
+    assert found["other.example"]["answered"]
+
+
+def drops_answers_about(lab, i, name):
+    """With the packet filter's own words: what comes from port 53 and has the name in its question."""
+    match = f"@th,{8 * 20},{8 * len(name)} 0x{name.hex()}"  # behind the heads of UDP and DNS
+    lab.inside(
+        i,
+        lambda: subprocess.run(
+            ["nft", "-f", "-"],
+            input="add table inet bad\n"
+            "add chain inet bad in { type filter hook input priority 0; }\n"
+            f"add rule inet bad in udp sport 53 {match} drop\n",
+            text=True,
+            check=True,
+        ),
+    )
+
+
+def test_a_server_that_is_not_there(lab, eye):
+    def ask(server):
+        return eye.ask("resolve", node="n0", hosts=["good.example"], server=server, timeout=0.3)[
+            "good.example"
+        ]
+
+    assert ask(f"{address(0)}:53") == {"answered": False, "why": "no DNS server is listening"}
+    until_served(eye)
+    lab.cut((0, 1))
+    assert ask(address(1)) == {"answered": False, "why": "timeout"}
+    lab.heal((0, 1))
+    assert ask(address(1))["answered"]
+
+
+def test_what_cannot_be_asked_is_said_in_words(eye):
+    for fields, words in (
+        ({"node": "who", "hosts": ["a.example"]}, "'who'"),
+        ({"node": "n0", "hosts": []}, "hosts"),
+        ({"node": "n0", "hosts": ["a..example"]}, "a..example"),
+        ({"node": "n0", "hosts": ["x" * 70]}, "host name"),
+        ({"node": "n0", "hosts": ["a.example"], "server": "dns.example"}, "dns.example"),
+        ({"node": "n0"}, "'hosts'"),
+    ):
+        assert words in eye.refused("resolve", **{"server": "127.0.0.1", **fields})["error"]
+
+
+def test_servers_and_names_as_they_are_written():
+    assert _parse_server("10.0.0.1") == ("10.0.0.1", 53)
+    assert _parse_server("10.0.0.1:5353") == ("10.0.0.1", 5353)
+    assert _parse_server("fd00::1") == ("fd00::1", 53)
+    assert _parse_server("[fd00::1]:5353") == ("fd00::1", 5353)
+    assert _encode_name("a.example.") == b"\1a\7example\0"
+    assert _encode_name("bücher.example") == b"\x0dxn--bcher-kva\7example\0"
+    for wrong in ("10.0.0.1:no", "10.0.0.1:70000", "[fd00::1"):
+        with pytest.raises(Refused):
+            _parse_server(wrong)

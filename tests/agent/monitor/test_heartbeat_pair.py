@@ -1,0 +1,14 @@
+"""Heartbeats on a link that is lossy at some time in the plan."""
+
+import pytest
+
+from faults.agent.monitor.probes.heartbeat_pair import Pair
+
+
+@pytest.mark.parametrize(("cut", "changes"), [(False, []), (True, [(False, 10), (True, 20)])])
+def test_a_short_silence_is_reported_only_if_the_link_was_cut(cut, changes):
+    pair = Pair(0, "a", "b", patience=(0.0, 100))
+    for t in range(30):
+        pair.cut = cut and 11 <= t < 20  # the runner's request arrives after the cut has begun
+        pair.sent(t, t).arrived = not 10 <= t < 20
+    assert list(pair.judge(40, lambda: None)) == [(True, 0), *changes]

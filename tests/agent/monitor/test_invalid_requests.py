@@ -1,0 +1,96 @@
+"""Whatever a request of the eye's holds, it gets one answer, and the eye goes on."""
+
+from collections import Counter
+
+import pytest
+
+from tests.builders.monitor_lab import Lab, possible
+
+pytestmark = [
+    pytest.mark.lab,
+    pytest.mark.skipif(not possible(), reason="network namespaces cannot be created here"),
+]
+ODD = [
+    *(None, True, 0, -1, 1.5, 1e308, -1e308, 10**400, float("nan"), float("inf")),
+    *("", "x", "\ud800", "\0", "n0", "[", [], [0], [None], ["n0"], [["n0"]], [[0, 1]], [["n0", "n1", "n2"]]),
+    *({}, {"": 0}, {"n0": None}, {"n0": []}, {"n0": "("}, {"blocks": 1}, [{}], [{"n0": {}}]),
+]
+ASKED = {"key": "k", "node": "n0", "port": 1, "path": "/", "host": "127.0.0.1", "headers": {}, "post": {}}
+RUN = {"node": "n0", "command": ["true"], "env": {}, "cwd": "/", "every": 1, "timeout": 0.1, "keep": ["x"]}
+CUT = {"blocks": [["n0"], ["n1"]], "cut": [[0, 1]]}
+PATIENCE = {"blocks": [["n0"], ["n1"]], "pairs": [[0, 1, 0.1, 1]]}
+REQUESTS = {
+    "watch": {"pairs": [["n0", "n1"]], "hz": 20, "mark": 1, "patience": PATIENCE},
+    "sweep": {"nodes": ["n0"], "wait": 0.01, "mark": 1, "at": 0},
+    "sockets": {"nodes": ["n0"], "since": 0},
+    "streams": {"of": CUT},
+    "fetch": {"gets": [ASKED], "timeout": 0.1},
+    "fetch ": {"gets": [RUN], "timeout": 0.1},
+    "observe": {
+        "every": 1,
+        "fetch": [ASKED],
+        "sockets": 1,
+        "sweep": 1,
+        "processes": 1,
+        "timeout": 1,
+        "at": 0,
+    },
+    "heights": {"of": {"k": 1}},
+    "probe": {"node": "n0", "to": "n1", "port": 1, "kind": "tcp", "timeout": 0.1},
+    "measure": {"pairs": [["n0", "n1"]], "count": 4, "over": 0.1, "rate": None, "wait": 0.01},
+    "resolve": {"node": "n0", "hosts": ["x"], "server": None, "timeout": 0.1},
+    "tail": {
+        "files": {"n0": "/no/log"},
+        "patterns": {"a": {"match": "a"}, "b": {"text": "b"}},
+        "from": "end",
+    },
+    "logs": {},
+    "processes": {"nodes": ["n0"]},
+}
+
+
+def bent(fields):
+    """The fields with one of them odd, or left out, also inside of what they hold."""
+    for key, value in fields.items():
+        yield {k: v for k, v in fields.items() if k != key}
+        for odd in ODD:
+            yield {**fields, key: odd}
+        inner = value[0] if isinstance(value, list) else value
+        if isinstance(inner, dict):
+            for other in bent(inner):
+                yield {**fields, key: [other] if isinstance(value, list) else other}
+
+
+@pytest.fixture
+def lab():
+    made = Lab(2)
+    yield made
+    made.close()
+
+
+@pytest.mark.parametrize("do", REQUESTS)
+def test_every_request_gets_one_answer(eye, do):
+    eye.ask("observe", every=1, fetch=[{**ASKED, "path": "/$height"}])
+    asked, told = {}, []
+    for fields in [{}, *bent(REQUESTS[do])]:
+        asked[eye.send(do.strip(), **fields)] = fields
+        if len(asked) % 20 == 0:  # so that neither side has to keep much
+            eye.reply(eye.send("processes", nodes=[]))
+    eye.ask("observe", every=None)
+    for _ in range(40):  # a busy machine takes its time
+        told += eye.listen(0.5)
+        seen = Counter(m["id"] for m in told if "id" in m)
+        if not asked.keys() - seen.keys():
+            break
+    told += eye.listen(0.5)
+    seen = Counter(m["id"] for m in told if "id" in m)
+    assert {number: fields for number, fields in asked.items() if seen[number] != 1} == {}
+
+
+def test_what_is_no_request_at_all(eye):
+    for id_ in ([], {"a": 1}, "x", None, 1.5):
+        assert "error" in eye.reply(eye.send("dance", id=id_) and id_)
+    for line in (b"[]", b"\xff", b"7", b"{", b'{"id": ' + b"[" * 100_000):
+        eye._sock.sendall(line + b"\n")
+        eye.event("problem")
+    assert eye.ask("heights", of={}) == {"unknown": []}

@@ -1,0 +1,261 @@
+"""Measuring links from inside the namespaces: each kind of damage, made by something else than ourselves."""
+
+import os
+import signal
+import socket
+import threading
+import time
+
+import pytest
+
+from faults.agent.monitor.probes.flow_stats import HEAD, LEAST, Flow, packet, parse_header
+from faults.agent.monitor.probes.tolerances import ProbeTolerances
+from faults.agent.reply import Refused
+from tests.agent.impaired_links import detour, loses, narrows, shown
+from tests.builders.monitor_lab import Lab, address, possible
+
+pytestmark = [
+    pytest.mark.lab,
+    pytest.mark.skipif(not possible(), reason="network namespaces cannot be created here"),
+]
+
+
+@pytest.fixture
+def lab():
+    made = Lab(4)
+    yield made
+    made.close()
+
+
+def test_a_good_link_has_nothing_to_show(lab, eye):
+    found = eye.ask("measure", pairs=[["n0", "n1"], ["n1", "n0"]], count=200, over=0.5)
+    assert found["at"] < found["until"] < time.monotonic()
+    for a, b in ((0, 1), (1, 0)):
+        one = shown(found, a, b)
+        assert (one["sent"], one["received"], one["duplicated"], one["corrupted"]) == (200, 200, 0, 0)
+        assert (one["reordered"], one["rate_bit_s"], one["doubt"]) == (0, None, None)
+        assert (
+            one["delay_s"]["min"]
+            <= one["delay_s"]["median"]
+            <= one["delay_s"]["p90"]
+            <= one["delay_s"]["max"]
+        )
+        assert one["delay_s"]["median"] < 0.02
+
+
+def test_loss_is_counted_on_the_pair_and_direction_that_has_it(lab, eye):
+    loses(lab, 0, 1, 0.3)
+    found = eye.ask("measure", pairs=[["n0", "n1"], ["n1", "n0"], ["n2", "n1"]], count=400, over=1.0)
+    assert 0.2 < 1 - shown(found, 0, 1)["received"] / 400 < 0.4
+    assert shown(found, 1, 0)["received"] == shown(found, 2, 1)["received"] == 400
+
+
+@pytest.mark.root
+def test_delay_and_jitter_show_in_the_quantiles(lab, eye):
+    detour(lab, 0, 1, lambda rng, n: [(0.05 + rng.uniform(-0.02, 0.02), False)])
+    found = eye.ask("measure", pairs=[["n0", "n1"], ["n1", "n0"]], count=300, over=1.0)
+    delay = shown(found, 0, 1)["delay_s"]
+    assert shown(found, 0, 1)["received"] == 300
+    assert 0.04 < delay["median"] < 0.07
+    assert 0.005 < delay["p90"] - delay["median"] < 0.04
+    assert shown(found, 1, 0)["delay_s"]["median"] < 0.02
+
+
+@pytest.mark.root
+def test_what_comes_after_the_last_packet_is_waited_for(lab, eye):
+    detour(lab, 0, 1, lambda rng, n: [(0.6, False)])
+    assert shown(eye.ask("measure", pairs=[["n0", "n1"]], count=20, over=0.1), 0, 1)["received"] == 20
+    short = eye.ask("measure", pairs=[["n0", "n1"]], count=20, over=0.1, wait=0.2)
+    assert shown(short, 0, 1)["received"] == 0
+
+
+@pytest.mark.root
+def test_doubled_damaged_and_overtaking_packets_are_counted_apart(lab, eye):
+    def fate(rng, n):
+        kind = n % 10
+        if kind == 0:
+            return [(0.05, False), (0.05, False)]
+        return [(0.0 if kind == 1 else 0.05, kind in (2, 3))]
+
+    detour(lab, 0, 1, fate)
+    one = shown(eye.ask("measure", pairs=[["n0", "n1"]], count=400, over=2.0), 0, 1)
+    assert (one["sent"], one["received"]) == (400, 400)
+    assert (one["duplicated"], one["corrupted"]) == (40, 80)
+    assert 35 <= one["reordered"] <= 45
+
+
+@pytest.mark.root
+@pytest.mark.parametrize(("rate", "bits"), [("256kbit", 256e3), ("2mbit", 2e6), ("20mbit", 20e6)])
+def test_a_narrow_link_is_measured_by_what_passes(lab, eye, rate, bits):
+    narrows(lab, 1, rate, 20000 if bits > 5e6 else 3000)
+    found = eye.ask("measure", pairs=[["n0", "n1"], ["n1", "n0"]], count=100, over=0.5, rate=bits)
+    one, other = shown(found, 0, 1), shown(found, 1, 0)
+    assert 0.85 * bits < one["rate_bit_s"] < 1.1 * bits
+    assert one["received"] == one["sent"]  # the steady stream does not fill it
+    assert other["rate_bit_s"] > 1.3 * bits
+    assert other["offered_bit_s"] > 1.3 * bits
+
+
+def test_a_lossy_narrow_link_is_offered_more(lab, eye):
+    loses(lab, 0, 1, 0.5)
+    one = shown(eye.ask("measure", pairs=[["n0", "n1"]], count=200, over=0.5, rate=2e6), 0, 1)
+    assert one["offered_bit_s"] > 4.5e6
+    assert one["rate_bit_s"] > 2e6
+
+
+def test_our_own_full_buffer_is_a_doubt_and_not_loss(lab, eye):
+    number = eye.send("measure", pairs=[["n0", "n1"]], count=200, over=1.0)
+    time.sleep(0.3)
+    port = udp_port_of(lab, 1)
+    os.kill(eye.pid, signal.SIGSTOP)
+    flood = lab.inside(2, lambda: socket.socket(socket.AF_INET, socket.SOCK_DGRAM))
+    for _ in range(12000):
+        flood.sendto(b"x" * 1000, (address(1), port))
+    os.kill(eye.pid, signal.SIGCONT)
+    one = shown(eye.reply(number)["ok"], 0, 1)
+    assert "overflowed" in one["doubt"]
+    flood.close()
+
+
+def udp_port_of(lab, i):
+    def read():
+        with open("/proc/thread-self/net/udp") as table:
+            return [int(line.split()[1].split(":")[1], 16) for line in table.readlines()[1:]]
+
+    return next(p for p in lab.inside(i, read) if p > 100)
+
+
+def test_delays_that_were_read_late_do_not_count(lab, eye):
+    number = eye.send("measure", pairs=[["n0", "n1"]], count=200, over=1.0)
+    threading.Timer(0.3, os.kill, (eye.pid, signal.SIGSTOP)).start()
+    threading.Timer(0.6, os.kill, (eye.pid, signal.SIGCONT)).start()
+    one = shown(eye.reply(number)["ok"], 0, 1)
+    assert (one["sent"], one["received"], one["doubt"]) == (200, 200, None)
+    assert one["delay_s"]["max"] < 0.25
+
+
+def test_a_cut_pair_receives_nothing(lab, eye):
+    lab.cut((0, 1))
+    one = shown(eye.ask("measure", pairs=[["n0", "n1"]], count=20, over=0.1, wait=0.1), 0, 1)
+    assert (one["sent"], one["received"]) == (20, 0)
+    assert one["delay_s"] == {"min": None, "median": None, "p90": None, "max": None}
+
+
+def test_heartbeats_go_on_meanwhile(lab, eye):
+    eye.ask("watch", pairs=[["n2", "n3"]])
+    eye.event("beat", lambda e: e["through"])
+    eye.ask("measure", pairs=[["n0", "n1"], ["n1", "n0"]], count=400, over=0.5, rate=20e6)
+    assert not [e for e in eye.listen(0.4) if e["event"] == "beat"]
+
+
+def test_a_namespace_that_goes_away_ends_the_measurement(lab, eye):
+    number = eye.send("measure", pairs=[["n0", "n1"]], count=50, over=5.0)
+    time.sleep(0.1)
+    lab.renew(1)
+    eye.ask("nodes", nodes=lab.described(1))
+    reply = eye.reply(number)
+    assert (reply["kind"], "replaced" in reply["error"]) == ("failed", True)
+    assert shown(eye.ask("measure", pairs=[["n0", "n1"]], count=20, over=0.1), 0, 1)["received"] == 20
+
+
+@pytest.mark.parametrize(
+    ("fields", "words"),
+    [
+        ({"pairs": []}, "pairs"),
+        ({"pairs": [["n0", "n0"]]}, "n0 twice"),
+        ({"pairs": [["n0", "who"]]}, "'who'"),
+        ({"pairs": [["n0", "n1"]], "count": 10**7}, "'count'"),
+        ({"pairs": [["n0", "n1"]], "over": 10**7}, "'over'"),
+        ({"pairs": [["n0", "n1"]], "rate": 5}, "'rate'"),
+        ({}, "'pairs'"),
+    ],
+)
+def test_what_cannot_be_measured_is_said_in_words(eye, fields, words):
+    assert words in eye.refused("measure", **fields)["error"]
+
+
+def test_a_damaged_head_leaves_its_packet_known():
+    head = HEAD.pack(b"marked!!", 1, 2, 3.0)
+    good = packet(head, 200)
+    for place in range(LEAST):
+        bent = bytearray(good)
+        bent[place] ^= 4
+        assert parse_header(bytes(bent)) == head
+    assert parse_header(b"\0" * 200) is None
+    assert parse_header(b"short") is None
+
+
+def test_only_packets_that_overtook_an_earlier_one_are_reordered():
+    flow = Flow(0, "a", "b", sent=6)
+    for number in (3, 0, 1, 2, 5, 4):
+        head = HEAD.pack(b"marked!!", 0, number, 0.0)
+        flow.record_arrival(packet(head, 200), head, number, 0.0, 1.0)
+    assert flow.statistics(())["reordered"] == 2
+
+
+def test_what_was_read_in_a_stall_has_no_delay_and_too_much_of_it_is_a_doubt():
+    flow = Flow(0, "a", "b", sent=5)
+    for number, arrival in enumerate((1.0, 2.0, 3.0, 4.0, 5.0)):
+        head = HEAD.pack(b"marked!!", 0, number, arrival - (0.5 if number > 3 else 0.1))
+        flow.record_arrival(packet(head, 200), head, number, HEAD.unpack(head)[3], arrival)
+    assert flow.statistics(())["delay_s"]["max"] == pytest.approx(0.5)
+    believed = flow.statistics([(4.9, 5.1)])
+    assert believed["delay_s"]["max"] == pytest.approx(0.1)
+    assert (believed["received"], believed["doubt"]) == (5, None)
+    doubtful = flow.statistics([(0.9, 3.1)])
+    assert "too busy" in doubtful["doubt"]
+    assert doubtful["delay_s"]["median"] is None
+
+
+# -- heartbeats and sweeps of links that are bad on purpose
+
+SLOW = {"blocks": [["n0"], ["n1", "n2", "n3"]], "pairs": [[0, 1, 0.5, 1]]}
+LOSSY = {"blocks": [["n0"], ["n1", "n2", "n3"]], "pairs": [[0, 1, 0.0, 12]]}
+
+
+def beats(eye, seconds):
+    return [(e["pair"], e["through"]) for e in eye.listen(seconds) if e["event"] == "beat"]
+
+
+@pytest.mark.root
+def test_a_slow_pair_is_not_called_cut(lab, eye):
+    detour(lab, 0, 1, lambda rng, n: [(0.4, False)])
+    eye.ask("watch", pairs=[["n0", "n1"]])
+    assert beats(eye, 0.8)[-1] == (["n0", "n1"], False)  # as long as nobody says that it is slow
+    assert eye.ask("sweep")["reach"]["cut"]
+    eye.ask("watch", pairs=[["n0", "n1"]], patience=SLOW)
+    assert beats(eye, 1.2) == [(["n0", "n1"], True)]
+    assert eye.ask("sweep")["reach"]["cut"] == []
+    lab.cut((0, 1))
+    assert eye.event("beat", lambda e: not e["through"])["pair"] == ["n0", "n1"]
+    assert eye.ask("sweep")["reach"]["cut"]
+
+
+def test_a_lossy_pair_is_not_called_cut_and_a_cut_one_is(lab, eye):
+    loses(lab, 0, 1, 0.3)
+    eye.ask("watch", pairs=[["n0", "n1"]], patience=LOSSY)
+    assert beats(eye, 2.0) == [(["n0", "n1"], True)]
+    for _ in range(10):
+        assert eye.ask("sweep")["reach"]["cut"] == []
+    before = time.monotonic()
+    lab.cut((0, 1))
+    lost = eye.event("beat")
+    assert lost["through"] is False
+    # Dated by the first of the row; once in 15,000 times more than 8 before the cut are lost by chance.
+    assert before - 0.4 < lost["since"] < before + 0.2
+    assert eye.ask("sweep")["reach"] == {"blocks": [["n0"], ["n1"], ["n2", "n3"]], "cut": [[0, 1]]}
+
+
+def test_patience_is_by_ordered_pairs_of_blocks():
+    patience = ProbeTolerances({"blocks": [["a"], ["b", "c"]], "pairs": [[0, 1, 0.3, 5], [1, 1, 0.0, 2]]})
+    assert patience.of("a", "b") == (0.3, 5)
+    assert patience.of("b", "a") == (0.0, 1)
+    assert patience.of("b", "c") == (0.0, 2)
+    assert patience.of("a", "stranger") == (0.0, 1)
+    assert patience.slack(["a", "b"]) == 0.3
+    assert patience.slack(["b", "c"]) == 0.0
+    assert patience
+    assert not ProbeTolerances()
+    for wrong in ({}, {"blocks": [], "pairs": [[0, 0, 0, 1]]}, {"blocks": [["a"]], "pairs": [[0, 0, -1, 1]]}):
+        with pytest.raises(Refused):
+            ProbeTolerances(wrong)

@@ -1,0 +1,64 @@
+"""Whether a text stands in a log, as it is or in the files of engines."""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from faults.agent.monitor.logs import text_search as room
+from faults.agent.monitor.logs.text_search import search_log
+
+pytestmark = pytest.mark.quick
+CRI = "2026-01-01T00:00:00.1Z stdout F "
+
+
+def look(path: Path | str, text: str, start: int = 0) -> dict[str, Any]:
+    """To the end of the task."""
+    task = search_log(str(path), text, start)
+    while True:
+        try:
+            next(task)
+        except StopIteration as end:
+            return dict(end.value)
+
+
+@pytest.mark.parametrize("text", ['"up" <now> é', "up"])
+@pytest.mark.parametrize("by", ["itself", "docker", "go", "cri"])
+def test_what_was_said_is_found_however_it_is_kept(tmp_path: Path, by: str, text: str) -> None:
+    said = f"it is {text} at last"
+    kept = json.dumps({"log": said + "\n", "stream": "stdout"}, ensure_ascii=False, separators=(",", ":"))
+    go = kept.replace("<", "\\u003c").replace(">", "\\u003e")
+    line = {"itself": said, "docker": kept, "go": go, "cri": CRI + said}[by]
+    log = tmp_path / "log"
+    log.write_text(f"first\n{line}\nlast\n")
+    assert look(log, text)["found"] is True
+    assert look(log, "stdout") == {"found": False, "read": log.stat().st_size, "last": "last"}
+
+
+def test_nothing_is_looked_through_twice_and_a_line_without_an_end_counts(tmp_path: Path) -> None:
+    log = tmp_path / "log"
+    log.write_text("ready\nhalf a li")
+    former = look(log, "line")
+    assert (former["found"], former["read"]) == (False, len("ready\n"))
+    assert look(log, "ready", former["read"])["found"] is False
+    assert look(log, "a li", former["read"])["found"] is True
+    with log.open("a") as more:
+        more.write("ne\n")
+    assert look(log, "a line", former["read"])["found"] is True
+    log.write_text("ready\n")
+    assert look(log, "ready", 400)["found"] is True, "a log that is shorter now is another one"
+
+
+def test_files_that_a_path_fits_are_one_log(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(room, "_BLOCK", 7)
+    for number in (1, 2, 10):
+        (tmp_path / f"{number}.log").write_text(f"start {number} of it\n")
+    every = tmp_path / "*.log"
+    before = len("start 1 of it\n")
+    assert look(every, "start 1 of", before)["found"] is False
+    assert look(every, "start 2 of", before)["found"] is True
+    assert look(every, "no") == {"found": False, "read": 3 * before + 1, "last": "start 10 of it"}
+    assert look(tmp_path / "none", "x", 5) == {"found": False, "read": 0, "last": ""}

@@ -1,0 +1,122 @@
+"""Ports as the eye probes them: each way by itself, whoever listens there, and no program notices."""
+
+from __future__ import annotations
+
+import select
+import socket
+
+import pytest
+
+from faults.agent.kernel import nft
+from faults.agent.monitor.connections.socket_table import at_ports, ports_between
+from faults.agent.monitor.probes.port_packets import TCP, UDP, Path, probe_payload
+from tests.builders.monitor_lab import Lab, MonitorClient, address, possible
+
+pytestmark = [
+    pytest.mark.lab,
+    pytest.mark.skipif(not possible(), reason="network namespaces cannot be created here"),
+]
+P2P = 7000
+WAYS = ["tcp to", "tcp from", "udp to", "udp from"]
+
+
+@pytest.fixture
+def lab():
+    made = Lab(4)
+    yield made
+    made.close()
+
+
+def drop(lab: Lab, protocol: int, place: int, port: int, *, undo: bool = False) -> None:
+    """Somebody's rule in the switch: segments with this port at this place of their head do not pass."""
+
+    def act() -> None:
+        table = nft.Nft()
+        if undo:
+            table.commit([nft.delete_table("others")])
+        else:
+            head = [nft.load_meta(nft.META_L4PROTO, 8), nft.same(8, bytes([protocol]))]
+            at_port = [nft.load_transport(place, 2, 8), nft.same(8, port.to_bytes(2, "big"))]
+            rule = nft.rule("others", "forward", *head, *at_port, nft.verdict(nft.DROP))
+            table.commit([nft.table("others"), nft.forward_chain("others", "forward"), rule])
+        table.close()
+
+    lab.inside(-1, act)
+
+
+def watch(lab: Lab, eye: MonitorClient) -> None:
+    eye.ask("nodes", nodes=lab.described(), ports={"n0": {"p2p": 6999}, "n1": {"p2p": P2P}})
+    assert eye.ask("watch", pairs=[["n0", "n1"]], ports=[["n0", "n1", "p2p"]]) == {"pairs": 2}
+    came = {(e.get("way"), *e["pair"], e["through"]) for e in heard(eye)}
+    assert came == {(way, "n0", "n1", True) for way in (None, *WAYS)}
+
+
+def heard(eye: MonitorClient) -> list[dict]:
+    return [e for e in eye.listen(1.0) if e["event"] in ("beat", "port_beat")]
+
+
+@pytest.mark.parametrize(
+    ("way", "protocol", "place", "port"),
+    [
+        ("tcp to", TCP, 2, P2P),
+        ("tcp from", TCP, 0, 6999),
+        ("udp to", UDP, 2, P2P),
+        ("udp from", UDP, 0, 6999),
+    ],
+)
+def test_each_way_is_seen_by_itself(lab, eye, way, protocol, place, port):
+    watch(lab, eye)
+    drop(lab, protocol, place, port)
+    assert [(e["event"], e["way"], e["through"]) for e in heard(eye)] == [("port_beat", way, False)]
+    drop(lab, protocol, place, port, undo=True)
+    assert [(e["event"], e["way"], e["through"]) for e in heard(eye)] == [("port_beat", way, True)]
+
+
+def test_between_two_hosts_the_receiver_tells_each_way(lab):
+    ports = {"n0": {"p2p": 6999}, "n1": {"p2p": P2P}}
+    here, there = MonitorClient(), MonitorClient()
+    here.ask("nodes", nodes=lab.described(0), far={"n1": [address(1)]}, ports=ports)
+    there.ask("nodes", nodes=lab.described(1), far={"n0": [address(0)]}, ports=ports)
+    for eye in (here, there):
+        eye.ask("watch", pairs=[], ports=[["n0", "n1", "p2p"]], mark=7)
+    assert {(e["way"], e["through"]) for e in heard(there) if e["through"]} == {(way, True) for way in WAYS}
+    drop(lab, TCP, 2, P2P)
+    assert [(e["way"], e["through"]) for e in heard(there)] == [("tcp to", False)]
+    assert heard(here) == []
+    assert (here.close(), there.close()) == (0, 0)
+
+
+def test_a_program_at_the_port_hears_nothing(lab, eye):
+    stream = lab.inside(1, lambda: socket.create_server((address(1), P2P)))
+    packets = lab.inside(1, lambda: socket.socket(socket.AF_INET, socket.SOCK_DGRAM))
+    lab.inside(1, lambda: packets.bind((address(1), P2P)))
+    watch(lab, eye)
+    eye.listen(0.5)
+    assert select.select([stream, packets], [], [], 0)[0] == []
+    stream.close()
+    packets.close()
+
+
+def test_a_port_that_neither_has_is_refused(lab, eye):
+    assert (
+        "neither n0 nor n1 has a port" in eye.refused("watch", pairs=[], ports=[["n0", "n1", "p2p"]])["error"]
+    )
+
+
+@pytest.mark.parametrize("ends", [("10.0.0.1", "10.0.0.2"), ("fd00::1", "fd00::2")])
+@pytest.mark.parametrize("protocol", [TCP, UDP])
+def test_what_was_packed_is_found_again(ends, protocol):
+    family = socket.AF_INET6 if ":" in ends[0] else socket.AF_INET
+    packet = Path(protocol, ends[0], 9, ends[1], P2P).encapsulate(b"a beat")
+    came = packet if family == socket.AF_INET6 else bytes([0x45]) + bytes(19) + packet
+    assert probe_payload(protocol, family, came) == b"a beat"
+    assert probe_payload(protocol, family, bytes(len(came))) == b""
+
+
+def test_of_connections_across_a_cut_of_ports_only_those_at_these_ports_count():
+    blocks, cut = [["a"], ["b", "c"]], [[0, 1, ["p2p", 9000]]]
+    declared = {"a": {"p2p": 6999}, "b": {"p2p": P2P}}
+    hit = [["a", "b", f"4000>{P2P}", 1], ["b", "a", "4000.1>6999", 1], ["a", "c", "9000>4000 passed on", 1]]
+    others = [["a", "b", "4000>6999", 1], ["a", "c", f"4000>{P2P}", 1], ["b", "c", "4000>9000", 1]]
+    assert at_ports([*hit, *others], ports_between(blocks, cut), declared) == hit
+    assert ports_between(blocks, [[0, 1]]) == {}

@@ -1,0 +1,130 @@
+"""What the eye sees of a node's processes: whether they run, and since when the oldest has been there."""
+
+from __future__ import annotations
+
+import os
+import signal
+import subprocess
+import time
+from collections.abc import Callable, Iterator
+
+import pytest
+
+from faults.agent.monitor.node_registry import WatchedNode
+from faults.agent.monitor.process_state import summarize_processes
+
+pytestmark = [pytest.mark.lab, pytest.mark.root]
+
+
+@pytest.fixture
+def start() -> Iterator[Callable[..., subprocess.Popen[bytes]]]:
+    """Start a program in a session of its own, in a new network namespace or in that of another process."""
+    started: list[subprocess.Popen[bytes]] = []
+
+    def run(beside: subprocess.Popen[bytes] | None = None, **env: str) -> subprocess.Popen[bytes]:
+        enter = ["unshare", "-n"] if beside is None else ["nsenter", f"--net=/proc/{beside.pid}/ns/net"]
+        words = [*enter, "sleep", "100"]
+        started.append(subprocess.Popen(words, start_new_session=True, env={**os.environ, **env}))
+        until = time.monotonic() + 10
+        while started[-1].poll() is None and time.monotonic() < until:
+            with open(f"/proc/{started[-1].pid}/comm") as comm:
+                if comm.read() == "sleep\n":
+                    break
+            time.sleep(0.005)
+        return started[-1]
+
+    yield run
+    for process in started:
+        process.kill()
+        process.wait()
+
+
+def node(process: subprocess.Popen[bytes]) -> WatchedNode:
+    found = os.stat(f"/proc/{process.pid}/ns/net")
+    return WatchedNode("n1", 0, "10.0.0.1", -1, (found.st_dev, found.st_ino))
+
+
+def home() -> int:
+    return os.stat("/proc/self/ns/net").st_ino
+
+
+def test_the_oldest_process_is_dated_and_who_came_later_does_not_change_that(start):
+    before = time.monotonic()
+    first = start()
+    seen = node(first)
+    born = summarize_processes([seen], home())["n1"].start_time()
+    assert born is not None
+    assert before - 0.05 <= born <= time.monotonic()
+    time.sleep(0.05)
+    second = start(beside=first)
+    assert summarize_processes([seen], home())["n1"].start_time() == pytest.approx(born, abs=1e-3)
+    first.kill()
+    first.wait()
+    later = summarize_processes([seen], home())["n1"].start_time()
+    assert later is not None
+    assert later > born + 0.03
+    second.kill()
+    second.wait()
+    assert summarize_processes([seen], home())["n1"] == ("none", None)
+
+
+def test_one_that_runs_among_stopped_ones_counts(start):
+    first = start()
+    second = start(beside=first)
+    os.kill(first.pid, signal.SIGSTOP)
+    os.waitid(os.P_PID, first.pid, os.WSTOPPED)
+    assert summarize_processes([node(first)], home())["n1"].state == "running"
+    os.kill(second.pid, signal.SIGSTOP)
+    os.waitid(os.P_PID, second.pid, os.WSTOPPED)
+    assert summarize_processes([node(first)], home())["n1"].state == "stopped"
+
+
+def test_what_runs_beside_a_node_is_not_its(start):
+    first = start(SEATRIAL_BESIDE="1")
+    assert summarize_processes([node(first)], home())["n1"] == ("none", None)
+    start(beside=first)
+    assert summarize_processes([node(first)], home())["n1"].state == "running"
+
+
+def test_nodes_that_share_a_namespace_are_left_out(start):
+    one = node(start())
+    other = WatchedNode("n2", 1, "10.0.0.2", -1, one.identity)
+    assert summarize_processes([one, other], home()) == {}
+
+
+def test_a_process_that_is_known_is_still_looked_at(start):
+    """Older ones are found once, and what they do is read again."""
+    first = start()
+    seen = node(first)
+    time.sleep(2.1)
+    born = [summarize_processes([seen], home())["n1"].start_time() for _ in range(2)]
+    assert born[0] == pytest.approx(born[1], abs=1e-3)
+    os.kill(first.pid, signal.SIGSTOP)
+    os.waitid(os.P_PID, first.pid, os.WSTOPPED)
+    assert summarize_processes([seen], home())["n1"].state == "stopped"
+
+
+def test_a_known_process_whose_number_another_has(start):
+    first = start()
+    seen = node(first)
+    with open(f"/proc/{first.pid}/ns/net") as place:
+        time.sleep(2.1)
+        born = summarize_processes([seen], home())["n1"].start_time()
+        first.kill()
+        first.wait()
+        words = ["nsenter", f"--net=/proc/self/fd/{place.fileno()}", "sleep", "100"]
+        for _ in range(50):
+            with open("/proc/sys/kernel/ns_last_pid", "w") as last:
+                last.write(str(first.pid - 1))
+            other = subprocess.Popen(words, start_new_session=True, pass_fds=[place.fileno()])
+            try:
+                time.sleep(0.05)
+                now = summarize_processes([seen], home())["n1"]
+            finally:
+                other.kill()
+                other.wait()
+            if other.pid == first.pid:
+                break
+    assert other.pid == first.pid
+    assert now.state == "running"
+    assert now.start_time() > born + 2

@@ -1,0 +1,80 @@
+"""Samples say how old what is known of connections is, where these could not be looked at."""
+
+from faults.agent.monitor import sampler
+from faults.agent.monitor.connections.socket_table import Sockets
+from faults.agent.monitor.event_loop import MonitorLoop
+from faults.agent.monitor.node_registry import WatchedNodes
+from faults.agent.monitor.probes.reachability_scan import ReachabilityScanner
+from faults.agent.monitor.queries.router import QueryRouter
+from faults.agent.monitor.sampler import RoundObserver, SamplingConfig
+from faults.agent.reply import Refused
+
+
+class Refusing(Sockets):
+    """The kernel answers the first question alone."""
+
+    asked = 0
+
+    def table(self, names, *, listened_s=0.0):
+        self.asked += 1
+        if self.asked > 1:
+            raise Refused("no buffer space", "failed")
+        return (yield from super().table(names, listened_s=listened_s))
+
+
+def test_samples_without_connections_say_since_when():
+    loop, nodes, samples = MonitorLoop(), WatchedNodes(), []
+
+    def emit(event):
+        if event["event"] == "sample":
+            samples.append(event)
+            if len(samples) == 4:
+                loop.stop()
+
+    parts = QueryRouter(loop, nodes), Refusing(nodes), ReachabilityScanner(loop, nodes)
+    observer = RoundObserver(loop, nodes, *parts, emit, lambda: False)
+    observer.observe(SamplingConfig(0.05, (), sockets=True))
+    loop.run()
+    loop.close()
+    first, *others = [event.get("unread_s") for event in samples]
+    assert first is None
+    assert others == sorted(others)
+    assert others[0] > 0
+
+
+class Many(WatchedNodes):
+    def __len__(self):
+        return 100
+
+
+class Counting(Sockets):
+    asked = 0
+
+    def table(self, names, *, listened_s=0.0):
+        self.asked += 1
+        return super().table(names, listened_s=listened_s)
+
+
+def test_connections_of_many_nodes_are_read_less_often_while_nothing_changes(monkeypatch):
+    monkeypatch.setattr(sampler, "CALM_S", 0.3)
+    loop, nodes, samples, asked = MonitorLoop(), Many(), [], []
+    sockets = Counting(nodes)
+
+    def emit(event):
+        samples.append(event)
+        asked.append(sockets.asked)
+        if len(samples) == 30:
+            observer.mark_changed()
+        if len(samples) == 34:
+            loop.stop()
+
+    observer = RoundObserver(
+        loop, nodes, QueryRouter(loop, nodes), sockets, ReachabilityScanner(loop, nodes), emit, lambda: False
+    )
+    observer.observe(SamplingConfig(0.03, (), sockets=True))
+    loop.run()
+    loop.close()
+    assert asked[4] == 5, "the first samples have them all"
+    assert asked[29] - asked[19] == 5
+    assert asked[33] - asked[29] == 4, "something has changed"
+    assert not [event for event in samples if "unread_s" in event]

@@ -1,0 +1,172 @@
+"""Random sets of overlapping faults of all kinds that last, with random starts and ends, and others who end
+processes and replace namespaces in the middle: after every change the network is held against the model.
+
+``SEATRIAL_EXAMPLES`` (6) says how many for each ground, ``SEATRIAL_SEED`` (1) which. An example that failed
+is found again by its name.
+"""
+
+from __future__ import annotations
+
+import os
+import random
+import time
+from collections.abc import Iterator
+from dataclasses import dataclass
+from typing import Any
+
+import pytest
+
+from faults.fault import ChoiceError, Chosen, Fault, Hit, catalogue
+from faults.model import NetworkModel, Status
+from tests.agent.model_checks import agrees
+from tests.agent.network_fixtures import NAMES, NOTE, STAGES, FoundStage, Stage, StagePool
+from tests.agent.test_every_fault import CASES, pool
+from tests.agent.test_tcp_resets import Streams, is_broken
+from tests.builders.agent_lab import wait_for
+from tests.external_network import differences
+
+pytestmark = [pytest.mark.root, pytest.mark.timeout(240)]
+
+EXAMPLES = int(os.environ.get("SEATRIAL_EXAMPLES", "6"))
+SEED = os.environ.get("SEATRIAL_SEED", "1")
+MOMENTS = 3
+"""A fault begins at one of them and ends at a later one, or after the last."""
+MOST = 5
+"""Faults of an example."""
+DISK = "memory"
+
+
+@dataclass
+class Drawn:
+    """A fault of an example, and whom it hit."""
+
+    fault: Fault
+    chosen: Chosen
+    begins: int
+    ends: int
+    since_s: float | None = None
+
+    def holds(self, moment: int) -> bool:
+        return self.begins <= moment < self.ends
+
+
+def draw(stage: Stage, rng: random.Random) -> list[Drawn]:
+    """Faults that can hold together, of kinds and at times drawn."""
+    kinds = [k for k, fault in catalogue().items() if not fault.momentary and not fault.timed]
+    found: list[Drawn] = []
+    for _ in range(rng.randint(2, MOST)):
+        kind = rng.choice(kinds)
+        case = rng.choice(
+            [c for c in CASES[kind] if c.disk in ("", DISK) and stage.ground not in c.refused] or [None]
+        )
+        if case is None:
+            continue
+        fault = catalogue()[kind].model_validate(case.fields(rng))
+        begins = rng.randrange(MOMENTS)
+        try:
+            chosen = fault.choose(pool(stage, rng))
+        except ChoiceError:  # of two sets one happened to be empty
+            continue
+        one = Drawn(fault, chosen, begins, rng.randint(begins + 1, MOMENTS))
+        shared = [d for d in found if d.fault.kind == kind and set(d.chosen.targets) & set(chosen.targets)]
+        if not any(fault.conflict(d.fault, NAMES) for d in shared):
+            found.append(one)
+    return found
+
+
+def model_at(drawn: list[Drawn], moment: int) -> NetworkModel:
+    model = NetworkModel(NAMES)
+    for one in drawn:
+        if one.holds(moment):
+            one.since_s = one.since_s or time.monotonic()
+            model = one.fault.effect(model, Hit(one.chosen, one.since_s))
+    return model
+
+
+EVENTS = ("restart", "reset", "end", "nothing")
+
+
+def disturb(stage: Stage, rng: random.Random, model: NetworkModel) -> str:
+    """Let something happen in the middle; says what."""
+    others = ("replace",) if isinstance(stage, FoundStage) else ()
+    what, node = rng.choice(EVENTS + others), rng.choice(NAMES)
+    if what == "restart":
+        assert stage.change(model, {"do": "restart", "nodes": [node], "signal": "kill", "wipe": False}) == []
+    elif what == "reset":
+        reset(stage, model)
+    elif what == "end" and model.status_of(node).status is not Status.DOWN:
+        stage.end(node)
+    elif what == "replace" and isinstance(stage, FoundStage):
+        stage.replace(node)
+    return f"{what} {node}"
+
+
+def reset(stage: Stage, model: NetworkModel) -> None:
+    """Connections that could be opened are ended, whatever else holds."""
+    streams = Streams(stage.inside)
+    plain = [
+        (a, b)
+        for a in NAMES
+        for b in NAMES
+        if a < b and not any(model.is_cut(*p) or model.link(*p) for p in ((a, b), (b, a)))
+    ]
+    try:
+        opened = [streams.between(a, b, stage.addresses[b]) for a, b in plain]
+        every = {"blocks": [list(NAMES)], "pairs": [[0, 0]]}
+        assert stage.change(model, {"do": "reset", "pairs": every}) == []
+        assert all(is_broken(end) for ends in opened for end in ends)
+    finally:
+        streams.close()
+
+
+@pytest.fixture(scope="module")
+def kept() -> Iterator[StagePool]:
+    stages = StagePool()
+    yield stages
+    stages.close()
+
+
+@pytest.fixture
+def stage(ground: str, kept: StagePool) -> Iterator[Stage]:
+    made = kept.take(ground, DISK)
+    yield made
+    kept.put_back(made)
+
+
+@pytest.mark.parametrize("example", range(EXAMPLES))
+@pytest.mark.parametrize("ground", list(STAGES))
+def test_the_kernel_agrees_with_the_model(ground: str, example: int, stage: Stage) -> None:
+    rng = random.Random(f"{SEED} {ground} {example}")
+    healthy = NetworkModel(NAMES)
+    assert agrees(stage, healthy) == []
+    before, records = stage.snapshot(), stage.open_records()
+    drawn, happened = draw(stage, rng), []
+    for moment in range(MOMENTS):
+        stage.agent.ask("renew", lease=60)
+        model = model_at(drawn, moment)
+        assert stage.change(model) == [], model
+        assert agrees(stage, model, 6) == [], (moment, happened, model)
+        happened.append(disturb(stage, rng, model))
+        assert agrees(stage, model, 6) == [], (moment, happened, model)
+    assert stage.change(healthy) == []
+    assert agrees(stage, healthy, 6) == [], happened
+    replaced = any(what.startswith("replace") for what in happened)
+    wait_for(lambda: not left(stage, before, replaced), 5)
+    assert left(stage, before, replaced) == []
+    assert stage.open_records() == records
+    unexpected = [e for e in stage.agent.events if e["event"] in ("lapsed", "problem")]
+    assert [e for e in unexpected if not (replaced and e.get("what") == "down")] == []
+    for name in NAMES:
+        (stage.at(name) / NOTE).touch()
+    stage.agent.events.clear()
+    stage.clean = not replaced
+
+
+def left(stage: Stage, before: dict[str, Any], replaced: bool) -> list[str]:
+    """What is not as before; a namespace that was replaced has links and addresses of its own numbers."""
+    now = stage.snapshot()
+    if replaced:
+        for one in (before, now):
+            kept = ("nft", "tc", "routes")
+            one["namespaces"] = {s: {k: of[k] for k in kept} for s, of in one["namespaces"].items()}
+    return differences(before, now)

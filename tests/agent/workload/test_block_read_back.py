@@ -1,0 +1,156 @@
+"""Blocks are read one after the other, and keys found in them."""
+
+import time
+
+import pytest
+
+from tests.agent.workload.mock_servers import PORT, WorkloadEvents, begin, end, start
+from tests.builders.monitor_lab import Lab, possible
+
+pytestmark = [
+    pytest.mark.lab,
+    pytest.mark.skipif(not possible(), reason="network namespaces cannot be created here"),
+]
+WALK = {"node": "n0", "port": PORT, "path": "/block/$height", "from": 0}
+
+
+@pytest.fixture
+def lab():
+    made = Lab(2)
+    yield made
+    made.close()
+
+
+def tell(eye, *paths):
+    """Have the node's server do this."""
+    for path in paths:
+        gets = [{"key": "it", "node": "n0", "port": PORT, "path": path}]
+        assert eye.ask("fetch", gets=gets)["it"]["status"] == 200
+
+
+def key(number, stream=0):
+    return f"st3fa9c1s{stream:04d}n{number:09d}"
+
+
+@pytest.mark.parametrize("coded", [None, "base64", "hex"])
+def test_blocks_are_walked(lab, eye, coded):
+    start(lab, eye, 0)
+    path = f"/put/$key_{coded}" if coded else "/put/$key"
+    begin(eye, {"node": "n0", "path": path}, walks=[{**WALK, "coded": coded}])
+    time.sleep(0.5)
+    sent = end(eye).sent["n0"]
+    tell(eye, "/seal")
+    assert eye.ask("seek", load="it", of={"0": f"0-{sent - 1}"}, within=5) == {"nodes": {"n0": True}}
+    told = WorkloadEvents(eye.events)
+    assert told.found == {"n0": {"0": list(range(sent))}}
+    assert not told.twice
+    assert told.height == {"n0": 0}
+
+
+def test_what_stands_in_two_blocks_is_there_twice(lab, eye):
+    """Or twice in one; that a transaction names its key twice is none."""
+    start(lab, eye, 0)
+    tell(eye, f"/put/{key(1)}", f"/put/{key(2)}={key(2)}", "/seal", "/seal", f"/put/{key(1)}", "/seal")
+    tell(eye, f"/put/{key(3, 4)}", f"/put/{key(3, 4)}", "/seal")
+    begin(eye, walks=[WALK])
+    assert eye.ask("seek", load="it", of={"0": "1-2", "4": "3"}, within=5) == {"nodes": {"n0": True}}
+    assert WorkloadEvents(eye.events).twice == {"n0": {"0": [1], "4": [3]}}
+
+
+def test_looking_is_not_over_before_all_blocks_were_read(lab, eye):
+    """What was found in the first may be there again in the last."""
+    start(lab, eye, 0)
+    tell(eye, f"/put/{key(1)}", *["/seal"] * 300, f"/put/{key(1)}", "/seal")
+    begin(eye, walks=[WALK])
+    assert eye.ask("seek", load="it", of={"0": "1"}, within=20) == {"nodes": {"n0": True}}
+    assert WorkloadEvents(eye.events).twice == {"n0": {"0": [1]}}
+
+
+def test_what_was_there_when_the_time_was_over_counts(lab, eye):
+    """Though the node was asked for the next block a moment before."""
+    start(lab, eye, 0)
+    tell(eye, "/seal")
+    begin(eye, walks=[WALK])
+    eye.event("found", lambda e: e["height"] == 0)
+    time.sleep(0.3)
+    tell(eye, f"/put/{key(0)}", "/seal")
+    assert eye.ask("seek", load="it", of={"0": "0"}, within=0.05) == {"nodes": {"n0": True}}
+    assert WorkloadEvents(eye.events).found == {"n0": {"0": [0]}}
+
+
+def test_a_block_is_read_when_others_are_above_it(lab, eye):
+    start(lab, eye, 0)
+    tell(eye, f"/put/{key(0)}", "/seal", f"/put/{key(1)}", "/seal", "/seal")
+    begin(eye, walks=[{**WALK, "behind": 2}])
+    sought = eye.ask("seek", load="it", of={"0": "0-1"}, within=1.5)
+    assert sought == {"nodes": {"n0": True}}, "it was read as far as it may be"
+    told = WorkloadEvents(eye.events)
+    assert told.found == {"n0": {"0": [0]}}
+    assert told.height == {"n0": 0}
+
+
+def test_a_block_that_was_replaced_after_it_was_read(lab, eye):
+    """The final chain decides: a key that a reorg has moved is there, and only once."""
+    start(lab, eye, 0)
+    tell(eye, f"/put/{key(0)}", "/seal", f"/put/{key(1)}", "/seal", "/seal", "/seal")
+    begin(eye, walks=[{**WALK, "behind": 1}])
+    events = []
+    while WorkloadEvents(events).height.get("n0") != 2:
+        events.append(eye.event("found"))
+    tell(eye, "/swap/0", f"/put/{key(0)}", "/swap/3", "/seal")
+    sought = eye.ask("seek", load="it", of={"0": "0-1"}, within=3)
+    assert sought == {"nodes": {"n0": True}}
+    assert WorkloadEvents([*events, *eye.events]).found == {"n0": {"0": [0, 1]}}
+    assert not WorkloadEvents([*events, *eye.events]).twice
+
+
+def test_what_is_there_twice_is_told_once_all_was_read_again(lab, eye):
+    start(lab, eye, 0)
+    tell(eye, f"/put/{key(0)}", "/seal", f"/put/{key(0)}", f"/put/{key(1)}", "/seal", "/seal")
+    begin(eye, walks=[{**WALK, "behind": 1}])
+    assert eye.ask("seek", load="it", of={"0": "0-1"}, within=5) == {"nodes": {"n0": True}}
+    assert WorkloadEvents(eye.events).twice == {"n0": {"0": [0]}}
+
+
+def test_blocks_that_are_asked_for_by_their_hash(lab, eye):
+    start(lab, eye, 0)
+    tell(eye, f"/put/{key(0)}", "/seal", "/seal", f"/put/{key(1)}", "/seal", "/seal")
+    rpc = {"node": "n0", "port": PORT, "path": "/rpc", "rpc": True, "from": 0, "coded": "hex"}
+    hashed = {"method": "getblockhash", "params": ["$height"]}
+    for behind in (0, 1):
+        walk = {**rpc, "post": {"method": "getblock", "params": ["$height"]}, "hash": hashed}
+        begin(eye, walks=[{**walk, "behind": behind}])
+        assert eye.ask("seek", load="it", of={"0": "0-1"}, within=5) == {"nodes": {"n0": True}}
+        assert WorkloadEvents(eye.events).found == {"n0": {"0": [0, 1]}}
+        eye.ask("drop", load="it")
+        eye.events.clear()
+
+
+def test_blocks_that_another_load_reads_from_now_on(lab, eye):
+    start(lab, eye, 0)
+    begin(eye, walks=[{**WALK, "path": "/status/503/$height"}, {**WALK, "node": "n1"}])
+    eye.ask("hand_over", load="it", of={"n0": 0})
+    assert eye.ask("seek", load="it", of={"0": "0"}, within=0.5) == {"nodes": {"n1": "refused"}}
+
+
+def test_heights_in_hexadecimal(lab, eye):
+    start(lab, eye, 0)
+    tell(eye, *["/seal"] * 17, f"/put/{key(0)}", "/seal")
+    begin(eye, walks=[{**WALK, "path": "/block/0x$height"}])
+    assert eye.ask("seek", load="it", of={"0": "0"}, within=5) == {"nodes": {"n0": True}}
+
+
+@pytest.mark.parametrize(
+    ("path", "why"),
+    [
+        ("/status/503/$height", "status 503"),
+        ("/status/500/$height", "there was no block 0 yet: status 500"),
+        ("/reset/$height", "reset"),
+    ],
+)
+def test_blocks_that_cannot_be_read(lab, eye, path, why):
+    """Then it is not known what is in them."""
+    start(lab, eye, 0)
+    begin(eye, walks=[{**WALK, "path": path}, {**WALK, "node": "n1"}])
+    sought = eye.ask("seek", load="it", of={"0": "0"}, within=0.5)
+    assert sought == {"nodes": {"n0": why, "n1": "refused"}}

@@ -1,0 +1,111 @@
+"""Following and auditing a chain, on a virtual clock: empty slots, reorgs, pruning and errors."""
+
+import heapq
+import json
+from itertools import count
+from types import SimpleNamespace
+
+import pytest
+
+from faults.agent.monitor.event_loop import MonitorTimer
+from faults.agent.monitor.queries.model import QueryResult
+from faults.agent.workload import block_source, chain_reader
+from faults.agent.workload.keys import KeyFinder, key_text
+
+END = 30.0
+"""When the audit begins. Block N appears at N seconds."""
+
+
+class Chain:
+    """The event loop and the node. ``block(t, height)`` returns key numbers or an HTTP status."""
+
+    def __init__(self, block):
+        self.block, self.now, self.timers, self.order = block, 0.5, [], count()
+
+    def at(self, when, call):
+        timer = MonitorTimer(call)
+        heapq.heappush(self.timers, (when, next(self.order), timer))
+        return timer
+
+    def ask(self, question, timeout, done):
+        height = int(question.data.split()[1][1:])
+        block = self.block(self.now, height) if height <= self.now else 404
+        if isinstance(block, int):
+            done(QueryResult(self.now, block, b"{}"))
+        else:
+            done(
+                QueryResult(
+                    self.now, 200, json.dumps([key_text("st0", (0, n)).decode() for n in block]).encode()
+                )
+            )
+        return SimpleNamespace(done=None)
+
+    def run(self):
+        while self.timers:
+            when, _, timer = heapq.heappop(self.timers)
+            self.now = max(self.now, when)
+            if timer.call:
+                timer.call()
+
+
+@pytest.fixture
+def audited(monkeypatch):
+    """Return the audit's result and event, and the interval in which each key's block appeared."""
+
+    def run(block, behind=0):
+        chain = Chain(block)
+        for module in (chain_reader, block_source):
+            monkeypatch.setattr(module, "monotonic", lambda: chain.now)
+        described = {"node": "n1", "port": 1, "path": "/$height", "behind": behind}
+        reader = chain_reader.ChainReader(chain, chain, KeyFinder("st0"), described, 5.0)
+        chain.at(0.0, reader.step)
+        chain.at(END, lambda: reader.audit({0: [range(2)]}, 10.0))
+        chain.run()
+        events = reader.report(0.0)
+        times = {keys["0"]: (a and -a, -b) for event in events for a, b, keys in event.get("blocks", ())}
+        return reader.result(), next((event for event in events if event.get("audit")), None), times
+
+    return run
+
+
+def healthy(t, height):
+    return {3: [0], 21: [1]}.get(height, [])
+
+
+@pytest.mark.parametrize("empty", [range(1, 3), range(0, 99, 2), range(5, 20)])
+def test_empty_slots_are_skipped(audited, empty):
+    result, audit, _ = audited(lambda t, height: 404 if height in empty else healthy(t, height))
+    assert (result, audit["of"]) == (True, {"0": "0-1"})
+
+
+def test_waiting_for_confirmations_is_not_inclusion_time(audited):
+    assert audited(healthy, behind=6)[2] == {"0": (2.5, 3.5), "1": (20.5, 21.5)}
+
+
+def test_a_key_that_a_reorg_dropped_is_not_found(audited):
+    result, audit, times = audited(lambda t, height: [] if t > 25 and height == 3 else healthy(t, height))
+    assert (result, audit["of"], list(times)) == (True, {"0": "1"}, ["1"])
+
+
+def test_a_key_that_a_reorg_moved_is_there_once_and_late(audited):
+    result, audit, times = audited(lambda t, h: {21: [1], 27: [0]}.get(h, []) if t > 25 else healthy(t, h))
+    assert (result, audit["of"], "twice" in audit, times["0"]) == (True, {"0": "0-1"}, False, (26.5, 27.5))
+
+
+def test_a_chain_that_is_gone_has_no_keys(audited):
+    result, audit, _ = audited(lambda t, height: 404 if t > 25 else healthy(t, height))
+    assert (result, audit["of"]) == (True, {})
+
+
+@pytest.mark.parametrize(
+    ("block", "why"),
+    [
+        (lambda t, height: 500 if t > 25 else healthy(t, height), "status 500"),
+        (lambda t, height: 500 if height == 21 else healthy(t, height), "status 500"),
+        (lambda t, height: 404 if height < t - 10 else healthy(t, height), "pruned"),
+    ],
+)
+def test_errors_and_pruning_are_not_empty_slots(audited, block, why):
+    result, audit, _ = audited(block)
+    assert why in result
+    assert audit is None

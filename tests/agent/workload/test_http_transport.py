@@ -1,0 +1,288 @@
+"""Requests over HTTP: what each kind of answer is taken for, against real servers in namespaces."""
+
+import json
+import os
+import signal
+import time
+
+import pytest
+
+from tests.agent.workload.mock_servers import PORT, PREFIX, WorkloadEvents, begin, end, start
+from tests.builders.monitor_lab import Lab, possible
+
+pytestmark = [
+    pytest.mark.lab,
+    pytest.mark.skipif(not possible(), reason="network namespaces cannot be created here"),
+]
+PUT = {"path": "/put/$key"}
+
+
+@pytest.fixture
+def lab():
+    made = Lab(3)
+    yield made
+    made.close()
+
+
+def children(pid):
+    with open(f"/proc/{pid}/task/{pid}/children") as file:
+        return [int(child) for child in file.read().split()]
+
+
+def rpc(code):
+    return {"path": "/say", "post": {"jsonrpc": "2.0", "error": {"code": code, "message": "no"}}, "rpc": True}
+
+
+def ok(place, op, value):
+    return {"place": place, "op": op, "value": value}
+
+
+@pytest.mark.parametrize(
+    ("asked", "kind", "why"),
+    [
+        ({"path": "/status/201"}, "acked", None),
+        ({"path": "/status/400"}, "refused", "status 400"),
+        ({"path": "/status/408"}, "unknown", "status 408"),
+        ({"path": "/status/307"}, "unknown", "status 307"),
+        ({"path": "/status/503"}, "unknown", "status 503"),
+        ({"path": "/reset"}, "unknown", "reset"),
+        ({"path": "/hang"}, "unknown", "timeout"),
+        ({**PUT, "ok": ok(["header", "revision"], ">", 6)}, "acked", None),
+        ({**PUT, "ok": ok(["header", "revision"], ">", 7)}, "refused", 'header.revision is "7"'),
+        ({**PUT, "ok": ok(["result"], "==", None)}, "acked", None),
+        (
+            {"path": "/say", "body": "$key", "ok": ok(["code"], "==", 0)},
+            "unknown",
+            "the response is not JSON",
+        ),
+        (rpc(-32602), "refused", "error -32602: no"),
+        (rpc(-32603), "unknown", "error -32603: no"),
+        ({**rpc(-32602), "rpc": False}, "refused", "error -32602: no"),
+        ({"path": "/say", "post": {"jsonrpc": "2.0", "result": "$number"}, "rpc": True}, "acked", None),
+        ({**PUT, "port": PORT + 1}, "refused", "refused"),
+    ],
+)
+def test_what_an_answer_is_taken_for(lab, eye, asked, kind, why):
+    start(lab, eye, 0)
+    begin(eye, {"node": "n0", **asked}, rate=50, timeout=0.3)
+    time.sleep(0.3)
+    told = end(eye)
+    assert told.sent["n0"] > 0
+    assert set(getattr(told, kind)["n0"]) == set(range(told.sent["n0"]))
+    if why is not None:
+        assert set(getattr(told, kind)["n0"].values()) == {why}
+
+
+def test_what_is_acknowledged_is_there_and_found_by_its_key(lab, eye):
+    for i in (0, 1):
+        start(lab, eye, i)
+    put = {"path": "/put", "post": {"key": "$key", "n": "$number", "word": "$word"}}
+    begin(eye, {"node": "n0", **put}, {"node": "n1", **PUT})
+    time.sleep(1)
+    told = end(eye)
+    assert told.sent["n0"] > 30
+    assert len(told.acked["n0"]) == told.sent["n0"]
+    of = {"0": f"0-{told.sent['n0'] - 1}", "1": "0"}
+    ask = {"port": PORT, "path": "/get/$key", "ok": ok(["count"], "==", 1)}
+    readers = [{"node": n, **ask} for n in ("n0", "n1", "n2")]
+    sought = eye.ask("seek", load="it", of=of, within=0.5, streams=readers)
+    assert sought == {"nodes": {"n0": True, "n1": True, "n2": "refused"}}
+    assert WorkloadEvents(eye.events).sent == told.sent, "nothing more was sent"
+    found = WorkloadEvents(eye.events).found
+    assert found == {"n0": {"0": list(range(told.sent["n0"]))}, "n1": {"1": [0]}}
+
+
+def test_what_comes_late_is_found_all_the_same(lab, eye):
+    """It is asked for again, and what a node cannot say is not taken for missing."""
+    start(lab, eye, 0)
+    begin(eye)
+    ask = {"node": "n0", "port": PORT, "path": "/get/$key", "ok": ok(["count"], "==", 1)}
+    number = eye.send("seek", load="it", of={"3": "7-8"}, within=10, streams=[ask])
+    time.sleep(0.3)
+    put = {"key": "it", "node": "n0", "port": PORT}
+    for i in (7, 8):
+        assert eye.ask("fetch", gets=[{**put, "path": f"/put/st3fa9c1s0003n{i:09d}"}])["it"]["status"] == 200
+    assert eye.reply(number)["ok"] == {"nodes": {"n0": True}}
+    assert WorkloadEvents(eye.events).found == {"n0": {"3": [7, 8]}}
+    failing = {"node": "n0", "port": PORT, "path": "/status/500/$key"}
+    sought = eye.ask("seek", load="it", of={"3": "9"}, within=0.7, streams=[failing])
+    assert sought == {"nodes": {"n0": "status 500"}}
+    absent = {"node": "n0", "port": PORT, "path": "/status/404/$key"}
+    sought = eye.ask("seek", load="it", of={"3": "9"}, within=0.2, streams=[absent])
+    assert sought == {"nodes": {"n0": True}}
+
+
+def test_a_node_that_stalls_does_not_slow_the_load(lab, eye):
+    """What it answers late was late from when it was due, also what found no connection until then."""
+    pid = start(lab, eye, 0)
+    every = 1 / 800
+    first = begin(eye, {"node": "n0", **PUT}, {"node": "n1", **PUT}, rate=1600, timeout=10)
+    time.sleep(0.5)
+    lab.kill(pid, signal.SIGSTOP)
+    stopped = time.monotonic()
+    eye.event("load", lambda e: e["at"] > stopped)
+    time.sleep(0.5)
+    before = eye.event("load", lambda e: e["at"] > stopped + 0.5)
+    goes_on = time.monotonic()
+    os.kill(pid, signal.SIGCONT)
+    assert before["nodes"]["n0"]["sent"] >= (stopped + 0.4 - first) / every
+    assert eye.ask("unload", load="it")["sent"]["n0"] >= (goes_on - first) / every - 1
+    told = WorkloadEvents(eye.events)
+    late = {n: ms for n, ms in told.acked["n0"].items() if stopped + 0.1 < first + n * every < goes_on}
+    assert len(late) > 256, "more than there are connections"
+    assert all(first + n * every + ms / 1000 >= goes_on - 0.001 for n, ms in late.items())
+
+
+def test_how_late_we_were_ourselves_is_told(lab, eye):
+    """And all that was due meanwhile is sent."""
+    start(lab, eye, 0)
+    first = begin(eye, {"node": "n0", **PUT}, rate=500, timeout=10)
+    eye.event("load")
+    (sender,) = children(eye.pid)
+    os.kill(sender, signal.SIGSTOP)
+    time.sleep(1)
+    os.kill(sender, signal.SIGCONT)
+    resumed = time.monotonic()
+    late = eye.event("load", lambda e: e["at"] > resumed - 0.1)
+    assert late["late_s"] > 0.9, "already in the first event"
+    after = eye.event("load", lambda e: e["late_s"] < 0.9)
+    assert after["nodes"]["n0"]["sent"] >= (resumed - first) * 500
+
+
+def test_what_found_no_connection_in_time_was_never_sent(lab, eye):
+    pid = start(lab, eye, 0)
+    lab.kill(pid, signal.SIGSTOP)
+    begin(eye, {"node": "n0", **PUT}, rate=4000, timeout=0.6)
+    time.sleep(1)
+    told = end(eye)
+    assert set(told.unknown["n0"].values()) == {"timeout"}
+    assert set(told.refused["n0"].values()) == {"no connection was free"}
+    assert not told.acked["n0"]
+
+
+def test_a_node_that_is_killed_and_comes_back(lab, eye):
+    pid = start(lab, eye, 0)
+    begin(eye, {"node": "n0", **PUT}, rate=200)
+    time.sleep(0.4)
+    lab.kill(pid)
+    time.sleep(0.4)
+    start(lab, eye, 0)
+    time.sleep(0.4)
+    told = end(eye)
+    refused = told.refused["n0"]
+    assert set(refused.values()) == {"refused"}
+    assert min(told.acked["n0"]) < min(refused) < max(refused) < max(told.acked["n0"])
+    under_way = told.unknown["n0"]
+    assert set(under_way.values()) <= {"reset"}
+    assert all(n < min(refused) for n in under_way)
+
+
+def test_a_server_that_closes_after_each_answer_loses_nothing(lab, eye):
+    start(lab, eye, 0)
+    begin(eye, {"node": "n0", "path": "/close/$key"}, rate=200)
+    time.sleep(0.4)
+    told = end(eye)
+    assert len(told.acked["n0"]) == told.sent["n0"] > 20
+
+
+def test_answers_in_pieces_and_long_requests(lab, eye):
+    start(lab, eye, 0)
+    long = "x" * 300_000
+    begin(eye, {"node": "n0", "path": "/pieces", "post": {"k": "$key", "long": long}}, rate=20, timeout=5)
+    time.sleep(0.3)
+    told = end(eye)
+    assert len(told.acked["n0"]) == told.sent["n0"] > 2
+
+
+def test_requests_are_filled_in(lab, eye):
+    """The same words for the same seed; numbers are numbers."""
+    start(lab, eye, 0)
+    post = {
+        "n": "$number",
+        "key": "$key",
+        "at $number": ["$word", "$key_base64", "$key_hex", "100%", "\x02key"],
+    }
+    said = []
+    for _ in range(2):
+        begin(eye, {"node": "n0", "path": "/put?$number", "post": post}, rate=100)
+        time.sleep(0.2)
+        end(eye)
+        eye.ask("drop", load="it")
+        eye.events.clear()
+        gets = [{"key": "it", "node": "n0", "port": PORT, "path": "/puts"}]
+        said.append([json.loads(one) for one in json.loads(eye.ask("fetch", gets=gets)["it"]["body"])])
+    first = said[0][:12]
+    in_hex = b"st3fa9c1s0000n000000011".hex()
+    assert said[1][len(said[0]) :][:12] == first
+    assert [one["n"] for one in first] == list(range(12))
+    assert first[11]["at 11"][1:] == ["c3QzZmE5YzFzMDAwMG4wMDAwMDAwMTE=", in_hex, "100%", "$key"]
+    assert len({one[f"at {one['n']}"][0] for one in first}) > 6
+
+
+@pytest.mark.parametrize(
+    "wrong",
+    [
+        {"prefix": "a b"},
+        {"every": 0},
+        {"timeout": 0},
+        {"streams": [{"node": "n9", "stream": "0", "port": 1}]},
+        {"streams": [{"node": "n0", "stream": 0, "port": 0}]},
+        {"streams": [{"node": "n0", "stream": 0, "port": 1}] * 2},
+        {"streams": [{"node": "n0", "stream": 0, "port": 1, "ok": {"place": "x", "op": "=="}}]},
+        {"streams": [{"node": "n0", "stream": 0, "port": 1, "ok": {"place": ["x"], "op": "="}}]},
+        {"walks": [{"node": "n0", "port": 1, "path": "/block"}]},
+        {"walks": [{"node": "n0", "port": 1, "path": "/$height"}] * 2},
+        {"walks": [{"node": "n0", "port": 1, "path": "/$height", "from": -1}]},
+    ],
+)
+def test_loads_that_make_no_sense(eye, wrong):
+    asked = {"load": "it", "prefix": "st3fa9c1", "every": 1, "streams": [], "walks": [], **wrong}
+    assert eye.refused("load", **asked)["kind"] == "refused"
+    eye.ask("load", **{**asked, "streams": [], "walks": [], "prefix": "st3", "every": 1, "timeout": 1})
+    assert eye.refused("load", **{**asked, "streams": [], "walks": []})["kind"] == "refused"
+
+
+def test_a_load_that_there_is_not(eye):
+    for do in ("unload", "seek"):
+        assert eye.refused(do, load="it", of={})["kind"] == "missing"
+    begin(eye)
+    assert eye.refused("unload", load="other")["kind"] == "missing"
+    assert eye.refused("seek", load="it", of={"0": "5-1"})["kind"] == "refused"
+    eye.ask("drop", load="it")
+    assert eye.refused("unload", load="it")["kind"] == "missing"
+
+
+def test_where_a_node_is_may_change(lab, eye):
+    """What it owes is unknown, and the rest is sent where it is now."""
+    start(lab, eye, 0)
+    begin(eye, {"node": "n0", **PUT}, rate=100)
+    time.sleep(0.3)
+    lab.renew(0)
+    eye.ask("nodes", nodes=lab.described(0))
+    time.sleep(0.1)  # some find nobody who listens there yet
+    start(lab, eye, 0)
+    time.sleep(0.3)
+    eye.ask("nodes", nodes=[{**lab.described(0)[0], "away": True}])
+    time.sleep(0.1)
+    told = end(eye)
+    assert set(told.refused["n0"].values()) == {"refused", "unreachable"}
+    came_back = [n for n in told.acked["n0"] if n > min(told.refused["n0"])]
+    assert came_back
+
+
+def test_another_host_sends_from_a_number_on(lab, eye):
+    """Two loads of one eye stand for those of two hosts."""
+    start(lab, eye, 0)
+    at = begin(eye, {"node": "n0", **PUT}, rate=50)
+    eye.ask("hand_over", load="it", of={"n0": 20, "n9": 3})
+    stream = {"node": "n0", "stream": 0, "phase": 0.0, "number": 20, "port": PORT, **PUT}
+    eye.ask("load", load="it/1", prefix=PREFIX, at=at, every=0.02, timeout=2.0, streams=[stream])
+    time.sleep(0.8)
+    for name in ("it", "it/1"):
+        eye.ask("unload", load=name)
+    told = {name: WorkloadEvents([e for e in eye.events if e.get("load") == name]) for name in ("it", "it/1")}
+    assert sorted(told["it"].acked["n0"]) == list(range(20))
+    after = sorted(told["it/1"].acked["n0"])
+    assert after == list(range(20, 20 + len(after)))
+    assert len(after) > 10
+    assert max(told["it/1"].acked["n0"].values()) < 1000, "counted from when each was due"

@@ -1,0 +1,117 @@
+"""Keys in texts, and numbers as text."""
+
+import base64
+import json
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from faults.agent.reply import Refused
+from faults.agent.workload import number_ranges
+from faults.agent.workload.found_keys import FoundKeys
+from faults.agent.workload.keys import KeyFinder, stream_prefix
+
+PREFIX = "st3fa9c1"
+
+
+def key(stream, number):
+    return (stream_prefix(PREFIX, stream) + b"%09d" % number).decode()
+
+
+def found(answer, coded=None):
+    return sorted(key for key, _ in KeyFinder(PREFIX, coded).transactions(answer.encode()))
+
+
+def test_a_key_stands_in_plain_text_and_in_base64():
+    one, two = key(2, 17), key(9999, 999_999_999)
+    assert one == "st3fa9c1s0002n000000017"
+    plain = json.dumps({"txs": [f"{one}=5", {"k": two}]})
+    assert found(plain) == found(plain, "base64") == [(2, 17), (9999, 999_999_999)]
+    texts = [f"{before}{one}={two}" for before in ("", "?", "??", "~~~")]
+    for encode in (base64.b64encode, base64.urlsafe_b64encode):
+        packed = [encode(text.encode()).decode() for text in texts]
+        for written in (json.dumps(packed), json.dumps(packed).replace("/", "\\/").replace("+", "\\u002B")):
+            assert found(written) == []
+            assert found(written, "base64") == sorted([(2, 17), (9999, 999_999_999)] * 4)
+    assert found(json.dumps([base64.b64encode(one.encode()).decode().rstrip("=")]), "base64") == [(2, 17)]
+
+
+@pytest.mark.parametrize("write", [str, str.upper])
+def test_a_key_stands_in_hexadecimal(write):
+    """Also in the middle of other bytes, and with half a byte before it."""
+    one, two = key(2, 17), key(9999, 999_999_999)
+    raw = write(f"{one}={two}".encode().hex())
+    for text in (f"0x{raw}", f"f6a{raw}00", raw):
+        assert found(json.dumps([text])) == []
+        assert found(json.dumps([text]), "hex") == [(2, 17), (9999, 999_999_999)]
+    assert found(json.dumps([raw + raw]), "hex") == [(2, 17), (9999, 999_999_999)]
+    assert found(json.dumps([raw, raw]), "hex") == sorted([(2, 17), (9999, 999_999_999)] * 2)
+    assert found(json.dumps([one]), "hex") == [(2, 17)]
+
+
+def test_an_unknown_code_is_refused():
+    with pytest.raises(Refused, match="base64, hex"):
+        KeyFinder(PREFIX, "base32")
+
+
+def test_a_transaction_that_names_its_key_twice_is_one():
+    one = key(0, 1)
+    assert found(json.dumps([f'{{"k": "{one}", "v": "{one}"}}'])) == [(0, 1)]
+    assert found(json.dumps([one, one])) == [(0, 1)] * 2
+    packed = base64.b64encode(f"{one}={one}".encode()).decode()
+    assert found(json.dumps([packed]), "base64") == [(0, 1)]
+    assert found(json.dumps([packed, packed]), "base64") == [(0, 1)] * 2
+
+
+K = key(0, 1)
+
+
+@pytest.mark.parametrize(
+    ("block", "copies"),
+    [
+        ({"txs": [{"key": K, "events": [{"log": K}, {"log": K}]}]}, 1),
+        ({"txs": [[K, K]]}, 1),
+        ({"txs": [K], "events": [K, K]}, 1),
+        ({"items": [{"key": K, "value": K}], "receipts": [{"key": K}]}, 1),
+        ({"txs": [{"key": K, "events": [K]}, {"key": K, "events": []}]}, 2),
+        ({"txs": [K, K], "receipts": [K], "last": K}, 2),
+        ({"blocks": [{"items": [K, K]}], "last": K}, 2),
+    ],
+)
+def test_copies_are_counted_by_transaction_and_not_by_mention(block, copies):
+    assert found(json.dumps(block)) == [(0, 1)] * copies
+
+
+@pytest.mark.parametrize(("stored", "intact"), [("=1", True), ("=2", False), ("=17", False), ("", False)])
+def test_the_payload_in_a_block_is_compared(stored, intact):
+    finder = KeyFinder(PREFIX, "base64", lambda _: f"{K}=1".encode())
+    for text in (K + stored, base64.b64encode((K + stored).encode()).decode()):
+        assert list(finder.transactions(json.dumps([text]).encode())) == [((0, 1), intact)]
+
+
+def test_keys_of_other_runs_are_none():
+    assert found(key(0, 1).replace("c1s", "c2s")) == []
+
+
+@given(st.sets(st.integers(0, 60)))
+def test_ranges_are_read_as_they_are_written(numbers):
+    text = number_ranges.format_ranges(sorted(numbers))
+    assert {n for part in number_ranges.read(text) for n in part} == numbers
+    assert text.count(",") == max(0, sum(n - 1 not in numbers for n in numbers) - 1)
+
+
+@pytest.mark.parametrize("text", ["a", "1-", "5-4", "1,,2", "-1", "1234567890"])
+def test_texts_that_are_no_ranges(text):
+    with pytest.raises(Refused):
+        number_ranges.read(text)
+
+
+@given(st.sets(st.integers(16_300, 16_500)), st.integers(16_300, 16_500), st.integers(0, 200))
+def test_what_was_seen_is_known(numbers, first, length):
+    finds = FoundKeys("n0")
+    for number in numbers:
+        finds.record_found((1, number))
+    asked = range(first, first + length)
+    assert finds.has({1: [asked]}) == (set(asked) <= numbers)
+    assert finds.has({2: [asked]}) == (not length)

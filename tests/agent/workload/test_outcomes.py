@@ -1,0 +1,102 @@
+"""Classification of responses, and the controls that check a lookup."""
+
+import json
+from types import SimpleNamespace
+
+import pytest
+
+from faults.agent.workload.lookup_controls import Control, Lookup
+from faults.agent.workload.outcomes import DONE, ResponseClassifier
+from faults.agent.workload.read_after_write import Reads
+
+VALUE = {"value": {"place": ["value"], "text": "$word"}}
+CODE = {"errors": [["result", "code"]]}
+
+
+def classify(described, body, *, finding):
+    judge = ResponseClassifier(described, finding)
+    return judge.judge(200, json.dumps(body).encode(), lambda text: text.replace("$word", "abc"))[0]
+
+
+@pytest.mark.parametrize(
+    ("described", "body", "outcome"),
+    [
+        ({}, {"jsonrpc": "2.0", "error": {"code": -32603, "message": "full"}}, "unknown"),
+        ({}, {"errors": [{"message": "full"}]}, "unknown"),
+        ({"rpc": True}, {"result": False}, "refused"),
+        ({"rpc": True}, {"result": {"error": "full"}}, "unknown"),
+        ({}, {"success": False}, "unknown"),
+        ({}, {"status": "error"}, "unknown"),
+        ({}, {"error": None, "errors": [], "result": None}, "acked"),
+        ({"ok": {"place": ["error"], "op": "==", "value": "none"}}, {"error": "none"}, "acked"),
+        (CODE, {"result": {"code": 2}}, "refused"),
+        (CODE, {"result": {"code": "0"}}, "acked"),
+    ],
+)
+def test_an_error_in_a_200_response_is_not_an_acknowledgement(described, body, outcome):
+    assert classify(described, body, finding=False) == outcome
+
+
+@pytest.mark.parametrize(
+    ("described", "body", "outcome"),
+    [
+        ({"rpc": True}, {"result": None}, "refused"),
+        ({"rpc": True}, {"result": 0}, "acked"),
+        ({"rpc": True}, {"error": {"code": -5, "message": "key not found"}}, "refused"),
+        ({"rpc": True}, {"error": {"code": -5, "message": "leader not found"}}, "unknown"),
+        (VALUE, {"value": "abc"}, "acked"),
+        (VALUE, {"value": "abd"}, "wrong"),
+        (VALUE, {}, "refused"),
+        (VALUE, {"error": "no quorum"}, "unknown"),
+        ({"value": {"text": "$word"}}, "abc", "acked"),
+        ({"ok": {"place": ["v"], "op": "==", "value": "$word"}}, {"v": "abc"}, "acked"),
+    ],
+)
+def test_a_lookup_tells_missing_from_wrong_and_from_failed(described, body, outcome):
+    assert classify(described, body, finding=True) == outcome
+
+
+def lookup_of(respond):
+    """Return a lookup that ``respond(node, key)`` answers at once."""
+
+    def way(described, done, finding):
+        return SimpleNamespace(ask=lambda key, text, until: done(key, 0.0, respond(described["node"], key)))
+
+    return Lookup("find", SimpleNamespace(open_transport=way))
+
+
+@pytest.mark.parametrize(
+    ("written", "other", "results", "afterwards"),
+    [
+        (DONE, ("refused", "status 404"), (True, True), "refused"),
+        (DONE, DONE, (True, False), "acked"),
+        (("refused", "status 404"), ("refused", "status 404"), (False, True), "refused"),
+        (DONE, ("unknown", "error 7: nothing under k{}"), (True, True), "refused"),
+        (DONE, ("unknown", "error -32603: Internal error"), (True, True), "unknown"),
+        (("unknown", "error 7: no leader"), ("unknown", "error 7: no leader"), (False, None), "unknown"),
+    ],
+)
+def test_controls_check_both_ways_and_learn_the_error_for_a_missing_key(written, other, results, afterwards):
+    lookup = lookup_of(lambda node, key: written if key == (0, 0) else (other[0], other[1].format(key[1])))
+    reports, outcomes = [], []
+    control = Control(lookup, {"node": "n1"}, "st0", 5.0, reports.append)
+    control.offer((0, 0))
+    for second in range(10):
+        control.advance(float(second))
+    assert (reports[-1]["finds_written"], reports[-1]["rejects_unsent"]) == results
+    lookup.open_transport({"node": "n2"}, lambda key, at, said: outcomes.append(said[0])).ask(
+        (0, 5), b"", 0.0
+    )
+    assert outcomes == [afterwards]
+
+
+@pytest.mark.parametrize("count", [2, 3, 5])
+def test_every_writer_reader_pair_gets_its_turn(count):
+    pairs = []
+    reads = Reads("st0", 5.0, own_writes=False)
+    lookup = lookup_of(lambda node, key: pairs.append((key[0], int(node))) or DONE)
+    reads.add(lookup, [{"node": str(n)} for n in range(count)])
+    for number in range(count - 1):
+        for writer in range(count):
+            reads.ask((writer, number), str(writer), 1)
+    assert sorted(pairs) == [(a, b) for a in range(count) for b in range(count) if a != b]

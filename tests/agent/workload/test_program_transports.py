@@ -1,0 +1,190 @@
+"""Requests by programs: one for each, and one for all that speaks lines."""
+
+import contextlib
+import os
+import signal
+import sys
+import time
+
+import pytest
+
+from tests.agent.workload.mock_servers import PORT, WorkloadEvents, begin, end, start
+from tests.builders.monitor_lab import Lab, address, possible
+
+pytestmark = [
+    pytest.mark.lab,
+    pytest.mark.skipif(not possible(), reason="network namespaces cannot be created here"),
+]
+PROGRAM = """
+import os, sys, time
+for line in sys.stdin:
+    do, key, *more = line.split()
+    number = int(key[-9:])
+    {}
+"""
+
+
+@pytest.fixture
+def lab():
+    made = Lab(2)
+    yield made
+    made.close()
+
+
+def program(*lines):
+    """A program that does this for each line; ``key``, ``number`` and ``more`` are what it was told."""
+    return [sys.executable, "-c", PROGRAM.format("\n    ".join(lines))]
+
+
+@pytest.mark.parametrize(
+    ("script", "kind", "why"),
+    [
+        ("exit 0", "acked", None),
+        ("echo no money >&2; exit 1", "refused", "exit code 1: no money"),
+        ("exit 2", "unknown", "exit code 2"),
+        ("sleep 9", "unknown", "timeout"),
+        (None, "refused", "/no/such cannot be run: No such file or directory"),
+    ],
+)
+def test_a_program_for_each_request(lab, eye, script, kind, why):
+    words = ["/no/such"] if script is None else ["sh", "-c", script]
+    begin(eye, {"node": "n0", "command": words}, rate=20, timeout=0.7)
+    time.sleep(0.3)
+    told = end(eye)
+    got = getattr(told, kind)["n0"]
+    assert len(got) == told.sent["n0"] > 2
+    if why is not None:
+        assert set(got.values()) <= {why, "timeout"}
+        assert why in got.values()
+
+
+def test_programs_are_told_of_the_request_and_run_inside_the_node(lab, eye, tmp_path):
+    told = tmp_path / "told"
+    script = f'echo "$0 $1 $(ip -o -4 addr show dev eth0)" >>{told}; exit 0'
+    begin(eye, {"node": "n1", "command": ["sh", "-c", script, "$key", "n=$number"]}, rate=10)
+    time.sleep(0.3)
+    sent = end(eye).sent["n1"]
+    lines = sorted(told.read_text().splitlines())
+    assert [line.split()[:2] for line in lines] == [[f"st3fa9c1s0000n{i:09d}", f"n={i}"] for i in range(sent)]
+    assert all(address(1) in line for line in lines)
+
+
+def test_a_program_of_ones_own_speaks_lines(lab, eye):
+    """Its answers may come in any order, and each counts for its key."""
+    said = program(
+        "said = ['ok', 'refused no money', 'unknown perhaps', 'hm'][number % 4]",
+        "print(key, said) if do == 'send' and int(more[0]) == number and len(more[1]) == 8 else None",
+    )
+    begin(eye, {"node": "n0", "program": said}, rate=100, timeout=5)
+    time.sleep(1)
+    told = end(eye)
+    count = told.sent["n0"]
+    assert count > 30
+    assert sorted(told.acked["n0"]) == list(range(0, count, 4))
+    assert told.refused["n0"] == dict.fromkeys(range(1, count, 4), "no money")
+    assert {why for n, why in told.unknown["n0"].items() if n % 4 == 2} == {"perhaps"}
+    assert {why for n, why in told.unknown["n0"].items() if n % 4 == 3} == {"it said: hm"}
+
+
+def test_a_program_that_answers_in_order_may_leave_out_the_key(lab, eye):
+    """Also after one that it answered too late."""
+    said = program("time.sleep(0.8 if number == 2 else 0)", "print('refused', number)")
+    begin(eye, {"node": "n0", "program": said}, rate=20, timeout=0.4)
+    time.sleep(1.8)
+    told = end(eye)
+    assert told.unknown["n0"][2] == "timeout"
+    assert len(told.refused["n0"]) > 3
+    assert all(why == str(n) for n, why in told.refused["n0"].items())
+
+
+def test_a_program_that_dies_is_started_again(lab, eye):
+    """What it owed may have happened."""
+    said = program("if number == 30: sys.exit('dead')", "if number < 25 or number > 30: print(key, 'ok')")
+    begin(eye, {"node": "n0", "program": said}, rate=20, timeout=5)
+    time.sleep(3)
+    told = end(eye)
+    why = "the program has ended: exit code 1: dead"
+    assert {n: w for n, w in told.unknown["n0"].items() if n <= 30} == dict.fromkeys(range(25, 31), why)
+    assert max(told.acked["n0"]) > 40
+
+
+@pytest.mark.parametrize("words", [["/no/such"], ["sh", "-c", "exec <&-; sleep 60"]])
+def test_a_program_that_takes_nothing_was_sent_nothing(lab, eye, words):
+    begin(eye, {"node": "n0", "program": words}, rate=20, timeout=0.3)
+    time.sleep(0.6)
+    told = end(eye)
+    assert len(told.refused["n0"]) + len(told.unknown["n0"]) == told.sent["n0"] > 0
+    assert told.refused["n0"]
+
+
+def test_a_program_looks_for_keys(lab, eye):
+    finds = program("print(key, ['found', 'missing', 'twice'][number % 3] if do == 'find' else 'ok')")
+    begin(eye)
+    reader = {"node": "n0", "program": finds}
+    sought = eye.ask("seek", load="it", of={"2": "0-8"}, within=0.5, streams=[reader])
+    assert sought == {"nodes": {"n0": True}}
+    told = WorkloadEvents(eye.events)
+    assert sorted(told.found["n0"]["2"]) == [0, 2, 3, 5, 6, 8]
+    assert sorted(told.twice["n0"]["2"]) == [2, 5, 8]
+
+
+def of_load(eye):
+    """The process that sends the eye's loads, and all that it has started."""
+    found, queue = [], [eye.pid]
+    while queue:
+        pid = queue.pop()
+        with open(f"/proc/{pid}/task/{pid}/children") as file:
+            queue += map(int, file.read().split())
+        found.append(pid)
+    return found[1:]
+
+
+def test_nothing_is_left_whoever_is_killed(lab, eye):
+    """Neither the process that sends nor its programs, also those that have detached themselves."""
+    assert of_load(eye) == []
+    stays = ["sh", "-c", "setsid sleep 60 & exec sleep 60"]
+    begin(eye, {"node": "n0", "program": stays}, {"node": "n1", "command": stays}, rate=10, timeout=60)
+    deadline = time.monotonic() + 5
+    while len(there := of_load(eye)) < 5:
+        assert time.monotonic() < deadline
+        time.sleep(0.02)
+    with open(f"/proc/{there[0]}/comm") as comm:
+        assert comm.read() == "seatrial-load\n"
+    os.kill(there[0], signal.SIGKILL)
+    assert eye.event("problem")["text"] == "the load generator has exited"
+    assert gone(there)
+    assert eye.refused("unload", load="it")["kind"] == "missing"
+    pid = start(lab, eye, 0)
+    begin(eye, {"node": "n0", "port": PORT, "path": "/put/$key"})
+    time.sleep(0.2)
+    assert end(eye).acked["n0"], "another is sent from a new process"
+    lab.kill(pid)
+
+
+def test_it_ends_with_the_eye(lab):
+    from tests.builders.monitor_lab import MonitorClient
+
+    for killed in (False, True):
+        client = MonitorClient(lab)
+        begin(client, {"node": "n0", "program": ["sleep", "60"]}, rate=10)
+        time.sleep(0.2)
+        there = of_load(client)
+        assert len(there) == 2
+        if killed:
+            os.kill(client.pid, signal.SIGKILL)
+        client.close()
+        assert gone(there)
+
+
+def gone(pids):
+    """Whether all of these end soon."""
+    deadline = time.monotonic() + 5
+    while time.monotonic() < deadline:
+        left = []
+        for pid in pids:
+            with contextlib.suppress(OSError), open(f"/proc/{pid}/stat") as stat:
+                left += [pid] if stat.read().rsplit(")", 1)[1].split()[0] != "Z" else []
+        if not left:
+            return True
+        time.sleep(0.02)
+    return False

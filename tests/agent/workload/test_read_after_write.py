@@ -1,0 +1,36 @@
+"""What was acknowledged is read at once, at another node."""
+
+import time
+
+import pytest
+
+from tests.agent.workload.mock_servers import PORT, begin, end, numbers, start
+from tests.builders.monitor_lab import Lab, possible
+
+pytestmark = [
+    pytest.mark.lab,
+    pytest.mark.skipif(not possible(), reason="network namespaces cannot be created here"),
+]
+
+
+@pytest.fixture
+def lab():
+    made = Lab(3)
+    yield made
+    made.close()
+
+
+def test_each_is_read_at_another_node_as_soon_as_it_was_acknowledged(lab, eye):
+    for i in (0, 1):
+        start(lab, eye, i)
+    ok = {"place": ["count"], "op": "==", "value": 1}
+    reads = [{"node": n, "port": PORT, "path": "/get/$key", "ok": ok} for n in ("n0", "n1", "n2")]
+    begin(eye, {"node": "n0", "path": "/put/$key"}, reads=reads)  # the others know nothing of it
+    time.sleep(0.6)
+    told = end(eye)
+    read = [event for event in eye.events if event["event"] == "read" and "why" not in event]
+    assert {event["node"] for event in read} == {"n1"}, "not where it was written, nor where nobody answers"
+    assert all(not event["there"] for event in read)
+    missing = {number for event in read for number in numbers(event["missing"]["0"])}
+    assert missing
+    assert missing < set(told.acked["n0"])

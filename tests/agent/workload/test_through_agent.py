@@ -1,0 +1,50 @@
+"""Loads asked of a whole agent, of root and of an ordinary user, to nodes that it started."""
+
+import time
+
+import pytest
+
+from tests.agent.workload.mock_servers import PORT, PREFIX, WorkloadEvents
+from tests.builders.agent_client import node
+from tests.builders.agent_lab import unprivileged_python
+
+pytestmark = pytest.mark.lab
+SERVER = """
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+class Handler(BaseHTTPRequestHandler):
+    protocol_version = "HTTP/1.1"
+    def do_POST(self):
+        self.rfile.read(int(self.headers["Content-Length"]))
+        self.send_response(201)
+        self.send_header("Content-Length", "0")
+        self.end_headers()
+    def log_message(self, *_): pass
+ThreadingHTTPServer(("127.0.0.1", %d), Handler).serve_forever()
+"""
+
+
+def test_a_load_is_sent_to_the_nodes_of_an_agent(anyones):
+    server = [unprivileged_python(), "-c", SERVER % PORT]
+    anyones.ask("create", nodes=[node("a", *server), node("b")])
+    anyones.ask("start", nodes=["a", "b"])
+    by_http = {"port": PORT, "path": "/", "post": "$key"}
+    by_program = {"program": ["sh", "-c", "while read -r do key rest; do echo $key ok; done"]}
+    streams = [
+        {"node": name, "stream": i, "phase": 0, **ask}
+        for i, (name, ask) in enumerate((("a", by_http), ("b", by_program)))
+    ]
+    how = {"prefix": PREFIX, "every": 0.02, "timeout": 5}
+    anyones.ask("load", eye=True, load="it", at=time.monotonic(), streams=streams, **how)
+    deadline = time.monotonic() + 15
+    while time.monotonic() < deadline:
+        anyones.listen(0.5)
+        told = WorkloadEvents(anyones.events)
+        if told.acked["a"] and told.acked["b"]:
+            break
+    sent = anyones.ask("unload", eye=True, load="it")["sent"]
+    told = WorkloadEvents(anyones.events)
+    assert {name: len(told.all(name)) for name in sent} == sent
+    assert told.acked["a"]
+    assert told.acked["b"]
+    anyones.close()
+    assert anyones.process.returncode == 0

@@ -1,0 +1,60 @@
+"""The dashboard for Grafana, and what its queries give where they are asked as Grafana asks them."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Iterator, Mapping
+from pathlib import Path
+from typing import Any
+
+from tests.builders.prometheus import Ask
+
+DASHBOARD = json.loads((Path(__file__).parents[2] / "runner/exporters/grafana.json").read_text())
+PANELS = [panel for panel in DASHBOARD["panels"] if panel["type"] != "row"]
+PAST_S, STEP_S = 600, 5
+VARIABLES = {
+    "$__range": f"{PAST_S}s",
+    "$__rate_interval": "8s",
+    "$__interval": f"{STEP_S}s",
+    "${metric:raw}": next(v["query"] for v in DASHBOARD["templating"]["list"] if v["name"] == "metric"),
+}
+
+
+def queries(dashboard: Mapping[str, Any]) -> Iterator[str]:
+    """All that it asks."""
+    yield from (mark["expr"] for mark in dashboard["annotations"]["list"])
+    yield from (target["expr"] for panel in PANELS for target in panel["targets"])
+
+
+def panel_values(ask: Ask, title: str) -> dict[str, float]:
+    """What a panel shows: names as its legend has them, each with its highest value."""
+    panel = next(panel for panel in PANELS if panel["title"] == title)
+    found = {}
+    for target in panel["targets"]:
+        past = {} if target.get("instant") else {"past_s": PAST_S, "step_s": STEP_S}
+        for series in ask(_filled(target["expr"]), **past):
+            values = series.get("values") or [series["value"]]
+            name = _named(target["legendFormat"], series["metric"])
+            found[name] = max(float(value) for _, value in values)
+    return found
+
+
+def annotation_values(ask: Ask, name: str) -> dict[str, list[float]]:
+    """What an annotation marks: titles with their times."""
+    mark = next(mark for mark in DASHBOARD["annotations"]["list"] if mark["name"] == name)
+    found = ask(_filled(mark["expr"]), past_s=PAST_S, step_s=STEP_S)
+    return {
+        _named(mark["titleFormat"], series["metric"]): [t for t, value in series["values"] if float(value)]
+        for series in found
+    }
+
+
+def _filled(query: str) -> str:
+    for name, value in VARIABLES.items():
+        query = query.replace(name, value)
+    return query
+
+
+def _named(legend: str, labels: Mapping[str, str]) -> str:
+    return re.sub(r"{{(\w+)}}", lambda label: labels[label[1]], legend)

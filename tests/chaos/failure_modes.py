@@ -1,0 +1,217 @@
+"""What is done to Seatrial in a try: an injury waits for its instant, strikes, and says what may follow."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import random
+import signal
+import subprocess
+import time
+from collections.abc import Callable
+from dataclasses import dataclass
+from pathlib import Path
+
+from tests.chaos.networks import LEASE_S, marked
+
+BOTH = frozenset({"local", "attach"})
+HELD, VIOLATED, BAD_INPUT, INCONCLUSIVE, ABORTED, NOT_HEALED = range(6)
+KILLED = -signal.SIGKILL
+ENDED = frozenset({HELD, VIOLATED, INCONCLUSIVE, ABORTED})
+
+
+@dataclass
+class Victim:
+    """A run that is to be hurt. ``mark`` is in the environment of every process of ours."""
+
+    ground: str
+    process: subprocess.Popen[str]
+    mark: str
+    out: Path
+    rng: random.Random
+    struck: Callable[[], None] = lambda: None
+    """To be called at the instant."""
+
+    @property
+    def runs(self) -> bool:
+        """Whether the runner has not ended."""
+        return self.process.poll() is None
+
+    def ours(self) -> dict[int, str]:
+        """Every process of ours but the runner."""
+        return {p: c for p, c in marked(self.mark).items() if p != self.process.pid}
+
+    def journal(self) -> str:
+        """What was journalled so far."""
+        with contextlib.suppress(OSError, StopIteration):
+            return next(self.out.glob("*/journal.jsonl")).read_text(errors="replace")
+        return ""
+
+    def phase(self) -> str:
+        """How far the run has come."""
+        text = self.journal()
+        if not self.runs:
+            return "over"
+        if '"event":"heal"' in text:
+            return "healing"
+        if '"event":"model"' in text:
+            return "in the faults"
+        if '"event":"steady"' in text:
+            return "before the faults"
+        return "starting" if text else "before the journal"
+
+    def wait(self, most_s: float) -> None:
+        """Let a random time pass, mostly counted from the journal's begin; the runner may end meanwhile."""
+        if self.rng.random() < 0.85:
+            deadline = time.monotonic() + 20
+            while self.runs and not self.journal() and time.monotonic() < deadline:
+                self.sleep(0.02)
+        self.sleep(self.rng.uniform(0.0, most_s))
+        self.struck()
+
+    def sleep(self, seconds: float) -> None:
+        """Let time pass, or the runner end."""
+        with contextlib.suppress(subprocess.TimeoutExpired):
+            self.process.wait(seconds)
+
+    def kill(self, pid: int, number: int = signal.SIGKILL) -> None:
+        """Send a signal to a process of ours."""
+        with contextlib.suppress(ProcessLookupError):
+            os.kill(pid, number)
+
+
+@dataclass(frozen=True)
+class FailureMode:
+    """``strike`` returns the exit codes that are right; ``heals``: ``seatrial heal`` follows.
+
+    Where the trial must hold (``undisturbed``), tries beside it and a lease of few seconds would do it harm
+    too: it is tried alone, with the usual lease.
+    """
+
+    strike: Callable[[Victim], frozenset[int]]
+    grounds: frozenset[str] = BOTH
+    heals: bool = False
+    small_disk: bool = False
+    undisturbed: bool = False
+
+
+SPAN_S = 5.0
+"""The instants lie in so many seconds, which hold all phases of a run."""
+
+
+def runner(victim: Victim) -> frozenset[int]:
+    """SIGKILL of the runner."""
+    victim.wait(SPAN_S)
+    victim.kill(victim.process.pid)
+    return ENDED | {KILLED}
+
+
+def agent(victim: Victim) -> frozenset[int]:
+    """SIGKILL of the agent, of what watches it, or of some of all that is ours."""
+    victim.wait(SPAN_S)
+    ours = victim.ours()
+    agents = [p for p, c in ours.items() if c in ("seatrial-agent", "seatrial-watch")] or list(ours)
+    many = victim.rng.choice([1, 1, 2, len(agents)])
+    for pid in victim.rng.sample(sorted(agents), min(many, len(agents))):
+        victim.kill(pid)
+    return ENDED | {NOT_HEALED}
+
+
+def anything(victim: Victim) -> frozenset[int]:
+    """SIGKILL of any one of our processes: the eye, the keeper, the delay engine, pid 1, the relay."""
+    victim.wait(SPAN_S)
+    ours = sorted(victim.ours())
+    if ours:
+        victim.kill(victim.rng.choice(ours))
+    return ENDED | {NOT_HEALED}
+
+
+def everything(victim: Victim) -> frozenset[int]:
+    """SIGKILL of the runner and of all that is ours, at once."""
+    victim.wait(SPAN_S)
+    for pid in [victim.process.pid, *victim.ours()]:
+        victim.kill(pid)
+    return ENDED | {KILLED}
+
+
+def interrupt(victim: Victim) -> frozenset[int]:
+    """Ctrl-C, SIGTERM, or Ctrl-C twice."""
+    victim.wait(SPAN_S)
+    first = victim.rng.choice([signal.SIGINT, signal.SIGTERM])
+    if victim.runs:
+        victim.process.send_signal(first)
+    if victim.rng.random() < 0.5:
+        victim.sleep(victim.rng.uniform(0, 0.6))
+        if victim.runs:
+            victim.process.send_signal(victim.rng.choice([signal.SIGINT, signal.SIGTERM]))
+    # Python itself ends by the signal while it has hardly begun.
+    return ENDED | {NOT_HEALED, 130, -signal.SIGINT, -signal.SIGTERM}
+
+
+def disk(victim: Victim) -> frozenset[int]:
+    """A disk under the run directory that is full from some time on (made by the harness)."""
+    victim.sleep(60)
+    return frozenset({ABORTED, NOT_HEALED, INCONCLUSIVE, HELD, VIOLATED, BAD_INPUT})
+
+
+def clock(victim: Victim) -> frozenset[int]:
+    """The runner's own clock is bent: no lease, moment or verdict may hang on it."""
+    from faults.agent.clock import Keeper
+
+    while victim.runs and not victim.journal():
+        victim.sleep(0.02)  # whoever it starts while it is bent is followed, and would be bent too
+    victim.wait(3.0)
+    keeper = Keeper()
+    try:
+        hour_ns = victim.rng.choice([-1, 1]) * 3_600_000_000_000
+        still = {"rate_q32": 0, "ref_ns": 0, "strobe_half_ns": 0, "strobe_ns": 0}
+        line = {"offset_ns": hour_ns, **still}
+        if victim.runs:
+            keeper.set("runner", 0, line, pids=[victim.process.pid])
+        victim.sleep(30)
+    finally:
+        keeper.close()
+    return frozenset({HELD})
+
+
+def pipe_short(victim: Victim) -> frozenset[int]:
+    """The relay is killed: the way is made again within the lease."""
+    victim.wait(SPAN_S)
+    for pid in _relays(victim):
+        victim.kill(pid)
+    return frozenset({HELD, INCONCLUSIVE, ABORTED})
+
+
+def pipe_long(victim: Victim) -> frozenset[int]:
+    """Nothing passes for longer than the lease: the agent heals alone."""
+    victim.wait(SPAN_S)
+    stopped = _relays(victim)
+    for pid in stopped:
+        victim.kill(pid, signal.SIGSTOP)
+    victim.sleep(LEASE_S[victim.ground] + 2.5)
+    for pid in stopped:
+        victim.kill(pid, signal.SIGCONT)
+    return ENDED
+
+
+def _relays(victim: Victim) -> list[int]:
+    """The runner's own children among our processes."""
+    found = []
+    for pid in victim.ours():
+        with contextlib.suppress(OSError):
+            if int(Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[1]) == victim.process.pid:
+                found.append(pid)
+    return found
+
+
+INJURIES = {
+    "runner": FailureMode(runner),
+    "agent": FailureMode(agent, heals=True),
+    "anything": FailureMode(anything, heals=True),
+    "everything": FailureMode(everything, heals=True),
+    "interrupt": FailureMode(interrupt),
+    "disk": FailureMode(disk, small_disk=True),
+    "clock": FailureMode(clock, undisturbed=True),
+    "pipe_short": FailureMode(pipe_short, frozenset({"attach"})),
+    "pipe_long": FailureMode(pipe_long, frozenset({"attach"})),
+}

@@ -1,0 +1,278 @@
+"""The cluster from outside: it runs while anybody holds ``used()``, or has asked for it to stay.
+
+Locks say who is there, since they end with whoever holds them: a killed test run leaves nothing behind.
+"""
+
+from __future__ import annotations
+
+import base64
+import contextlib
+import fcntl
+import json
+import os
+import shutil
+import ssl
+import subprocess
+import sys
+import time
+import urllib.request
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+from typing import IO, Any
+
+from tests.cluster import build, cgroups, images, layout
+from tests.cluster.layout import Machine
+
+USERS = layout.FOLDER / "users.lock"
+"""Shared by all who use the cluster; the cluster takes it for itself when it ends."""
+ROOM = layout.FOLDER / "room.lock"
+"""Held as long as the cluster's first process lives."""
+START = layout.FOLDER / "start.lock"
+CALM = layout.FOLDER / "calm.lock"
+"""Shared by tests that need all nodes as they are; who takes power or cables away has it alone."""
+KEPT = layout.FOLDER / "kept"
+VERSION = layout.FOLDER / "version"
+"""Of the image that the nodes have."""
+PROGRAMS = {
+    "unshare": "util-linux",
+    "ip": "iproute2",
+    "nft": "nftables",
+    "openssl": "openssl",
+    "containerd": "containerd",
+    "runc": "runc",
+    "/usr/lib/cni/ptp": "containernetworking-plugins",
+}
+WITHIN_S = 180.0
+
+
+class ClusterError(Exception):
+    """The cluster does not do what it was asked for; says in a few lines why."""
+
+
+def unavailable_reason() -> str | None:
+    """Why there can be no cluster here now, or None."""
+    if os.geteuid() != 0:
+        return "a cluster of one's own needs root"
+    for program, package in PROGRAMS.items():
+        if shutil.which(program) is None:
+            return f"{program} is not installed (Debian's package {package})"
+    if not build.PROGRAM.exists() or not build.PAUSE.exists():
+        return "Kubernetes is not built here yet: python -m tests.cluster build (once, about ten minutes)"
+    return None
+
+
+@contextlib.contextmanager
+def used() -> Iterator[None]:
+    """The cluster runs and is ready as long as this lasts. Raises ClusterError."""
+    layout.FOLDER.mkdir(mode=0o700, exist_ok=True)
+    if layout.FOLDER.stat().st_uid != os.geteuid():
+        raise ClusterError(f"{layout.FOLDER} belongs to somebody else")
+    with locked(USERS, fcntl.LOCK_SH):
+        with locked(START, fcntl.LOCK_EX):
+            # Without a kubeconfig it is beginning or ending: wait to see which.
+            while (free := _take(ROOM)) is None and not layout.KUBECONFIG.exists():
+                time.sleep(0.05)
+            if free is not None:
+                with free:
+                    _start(free)
+            wait_for(*filter(has_power, layout.MACHINES))
+            if VERSION.read_text() != images.version():
+                _renew_image()
+        yield
+
+
+def keep() -> None:
+    """Start the cluster, and let it stay until ``release``. Raises ClusterError."""
+    with used():
+        KEPT.touch()
+
+
+def release() -> bool:
+    """The cluster need not stay: it ends now, and this machine is as before. False if others use it still."""
+    KEPT.unlink(missing_ok=True)
+    if not layout.FOLDER.exists():
+        return True
+    end = time.monotonic() + 2 * cgroups.PATIENCE_S
+    with locked(START, fcntl.LOCK_EX):
+        while time.monotonic() < end:
+            if (free := _take(ROOM)) is not None:
+                with free:
+                    sweep()
+                return True
+            time.sleep(0.1)
+    return False
+
+
+def sweep() -> None:
+    """Remove what a killed cluster leaves: files and control groups. The kernel has removed all else."""
+    cgroups.remove(layout.GROUP)
+    for path in layout.FOLDER.iterdir():
+        if path.suffix != ".lock" and path != layout.DISKS:
+            shutil.rmtree(path) if path.is_dir() else path.unlink()
+
+
+def close() -> IO[str] | None:
+    """Let nobody in any more; None if somebody uses the cluster."""
+    return None if KEPT.exists() else _take(USERS)
+
+
+def _start(lock: IO[str]) -> None:
+    """Begin the cluster's first process, which holds the lock from now on."""
+    if why := unavailable_reason():
+        raise ClusterError(why)
+    sweep()
+    for folder in (layout.LOGS, layout.PIDS, layout.IMAGES, layout.DISKS):
+        folder.mkdir(exist_ok=True)
+    images.write_pause(layout.IMAGES / "pause.tar")
+    images.write_node(layout.IMAGES / "node.tar")
+    VERSION.write_text(images.version())
+    argv = ["setsid", "--fork", "unshare", "--mount", "--pid", "--fork", "--kill-child", "--"]
+    with open(layout.LOGS / "room.log", "ab") as log:
+        subprocess.run(
+            [*argv, sys.executable, "-m", "tests.cluster.init_process"],
+            cwd=Path(__file__).resolve().parents[2],
+            stdin=subprocess.DEVNULL,
+            stdout=log,
+            stderr=log,
+            pass_fds=[lock.fileno()],
+            check=True,
+        )
+
+
+def _renew_image() -> None:
+    """Another checkout started the cluster, or its code has changed since."""
+    images.write_node(layout.IMAGES / "node.tar")
+    take_in(layout.IMAGES / "node.tar")
+    VERSION.write_text(images.version())
+
+
+# -- nodes --
+
+
+def has_power(machine: Machine) -> bool:
+    """Whether it is to run."""
+    return not _off(machine).exists()
+
+
+def _off(machine: Machine) -> Path:
+    return layout.FOLDER / f"{machine.name}.off"
+
+
+def cut_power(machine: Machine) -> None:
+    """All that runs on a node is gone at once."""
+    _off(machine).touch()
+    pid = layout.PIDS / machine.name
+    while pid.exists() and Path("/proc", pid.read_text()).exists():
+        time.sleep(0.05)
+
+
+def restore_power(machine: Machine) -> None:
+    """Start a node again, and wait until it is ready. Raises ClusterError."""
+    _off(machine).unlink(missing_ok=True)
+    wait_for(machine)
+
+
+def plug(machine: Machine, *, into: bool) -> None:
+    """Connect a node with the switch, or pull its cable."""
+    enter("room", ["ip", "-n", "switch", "link", "set", machine.name, "up" if into else "down"])
+
+
+def take_in(archive: Path) -> None:
+    """Give an image to all nodes, and to those that start later."""
+    kept = layout.IMAGES / archive.name
+    if archive != kept:
+        shutil.copy(archive, kept)
+    for machine in filter(has_power, layout.MACHINES):
+        enter(machine.name, ["ctr", "--namespace", "k8s.io", "images", "import", str(kept)])
+
+
+def enter(where: str, argv: Sequence[str]) -> str:
+    """What a command says that runs in a node, or in the ``room`` where they all are. Raises ClusterError."""
+    pid = (layout.PIDS / where).read_text()
+    done = subprocess.run(["nsenter", "-t", pid, "--all", *argv], capture_output=True, text=True, check=False)
+    if done.returncode:
+        raise ClusterError(f"{' '.join(argv)} in {where}: {done.stderr.strip()}")
+    return done.stdout
+
+
+# -- whether it is ready --
+
+
+def wait_for(*machines: Machine) -> None:
+    """Wait until nodes are ready and really answer. Raises ClusterError, with what the cluster said last."""
+    end = time.monotonic() + WITHIN_S
+    while not all(_is_ready(machine) for machine in machines):
+        if (free := _take(ROOM)) is not None:
+            free.close()
+            raise ClusterError(f"the cluster ended:\n{_last('room')}")
+        if time.monotonic() > end:
+            raise ClusterError(f"the cluster is not ready after {WITHIN_S:.0f} s: see {layout.LOGS}")
+        time.sleep(0.1)
+
+
+def _is_ready(machine: Machine) -> bool:
+    """The server may take a dead node for a living one for some time: the node itself is asked, too."""
+    path = f"/api/v1/nodes/{machine.name}"
+    try:
+        conditions = json.loads(_ask(path))["status"]["conditions"]
+        ready = any(one["type"] == "Ready" and one["status"] == "True" for one in conditions)
+        return ready and _ask(f"{path}/proxy/healthz") == b"ok"
+    except (OSError, KeyError):
+        return False
+
+
+def _authority(kubeconfig: dict[str, Any]) -> str:
+    return base64.b64decode(kubeconfig["clusters"][0]["cluster"]["certificate-authority-data"]).decode()
+
+
+def _ask(path: str) -> bytes:
+    given: dict[str, Any] = json.loads(layout.KUBECONFIG.read_text())
+    token = given["users"][0]["user"]["token"]
+    trusted = ssl.create_default_context(cadata=_authority(given))
+    request = urllib.request.Request(layout.API + path, headers={"Authorization": f"Bearer {token}"})
+    with urllib.request.urlopen(request, timeout=5, context=trusted) as answer:
+        body: bytes = answer.read()
+        return body
+
+
+def _last(name: str) -> str:
+    log = layout.LOGS / f"{name}.log"
+    return "\n".join(log.read_text(errors="replace").splitlines()[-15:]) if log.exists() else ""
+
+
+# -- locks --
+
+
+@contextlib.contextmanager
+def locked(path: Path, how: int) -> Iterator[None]:
+    """Wait for a lock, and hold it as long as this lasts."""
+    with open(path, "a") as file:
+        fcntl.flock(file, how)
+        yield
+
+
+def _take(path: Path) -> IO[str] | None:
+    """A lock of one's own, held until the file is closed; None if others have it."""
+    file = open(path, "a")  # noqa: SIM115 - the caller closes it
+    try:
+        fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+    except BlockingIOError:
+        file.close()
+        return None
+    return file
+
+
+def processes_of(uid: str) -> Iterator[int]:
+    """The processes of a pod, as this machine counts them."""
+    for pid in filter(str.isdigit, os.listdir("/proc")):
+        with contextlib.suppress(OSError):
+            groups = Path(f"/proc/{pid}/cgroup").read_text()
+            if uid in groups or uid.replace("-", "_") in groups:
+                yield int(pid)
+
+
+def space_of(uid: str) -> str:
+    """The network namespace of a pod, by any of its processes."""
+    for pid in processes_of(uid):
+        return f"/proc/{pid}/ns/net"
+    raise AssertionError(f"no process of pod {uid}")

@@ -1,0 +1,27 @@
+"""The nodes of benches with real kernels: ``node_program.py MARK PORT`` answers HTTP with what its clock
+shows.
+"""
+
+import json
+import sys
+import time
+from http.server import BaseHTTPRequestHandler, HTTPServer
+
+
+class ClockHandler(BaseHTTPRequestHandler):
+    """Answers every question with the same."""
+
+    def do_GET(self) -> None:
+        """The wall clock, as this process sees it."""
+        body = json.dumps({"clock_ns": time.time_ns()}).encode()
+        self.send_response(200)
+        self.send_header("Content-Length", str(len(body)))
+        self.end_headers()
+        self.wfile.write(body)
+
+    def log_message(self, format: str, *args: object) -> None:
+        """Nothing is logged."""
+
+
+if __name__ == "__main__":
+    HTTPServer(("0.0.0.0", int(sys.argv[2])), ClockHandler).serve_forever()

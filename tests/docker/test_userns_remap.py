@@ -1,0 +1,30 @@
+"""An engine with ``userns-remap``: root in its containers is nobody on the machine, but for the agent's."""
+
+from __future__ import annotations
+
+import json
+import os
+
+import pytest
+
+from runner.networks.agents import deployment
+from runner.networks.docker.agent_container import AgentContainer
+from runner.networks.docker.engine import DockerEngine
+from tests.dockerd import IMAGE, engine
+
+UIDS = ["python3", "-c", "print(open('/proc/self/uid_map').read())"]
+"""Tells which users of the machine those of a container are."""
+pytestmark = [pytest.mark.root, pytest.mark.timeout(300)]
+
+
+def test_the_agent_has_its_rights_over_the_machine_there_too():
+    there, key = engine(remapped=True), f"remapped{os.getpid()}"
+    whose = there.docker("run", "--rm", IMAGE, *UIDS).split()
+    assert whose[:2] == ["0", "300000"], "it is not remapped: the test shows nothing"
+    helper = AgentContainer(DockerEngine(there.host), IMAGE, run=key, key=key)
+    try:
+        healed = there.docker("exec", f"seatrial-{key}", *deployment.heal(f"{deployment.STATE}/{key}"))
+        assert json.loads(healed)["left"] == []
+        assert there.docker("exec", f"seatrial-{key}", *UIDS).split()[:2] == ["0", "0"]
+    finally:
+        helper.remove()

@@ -1,0 +1,61 @@
+"""Whom a fact names: by its name, its address or an id of its own."""
+
+from __future__ import annotations
+
+import random
+
+import pytest
+
+from faults.fault import ChoiceError, NodeInfo, Pool
+from faults.fields import Targets
+from faults.node_references import resolve_node_reference
+from faults.select import select
+
+ADDRESSES = {"e1": "10.77.0.1", "e2": "10.77.0.2", "e3": "10.77.0.3"}
+IDS = {"e1": "AB01", "e2": "cd02", "e3": "77"}
+
+
+def told(leader, **more):
+    """What three nodes say that each have an id."""
+    return {n: {"id": IDS[n], "height": 77, "leader": leader, **more.get(n, {})} for n in IDS}
+
+
+@pytest.mark.parametrize(
+    "leader", ["e2", "E2", "CD02", "10.77.0.2", "http://10.77.0.2:2379", "10.77.0.2:6379"]
+)
+def test_the_one_that_is_named_is_it(leader):
+    assert resolve_node_reference("leader", told(leader), ADDRESSES) == {"e1": False, "e2": True, "e3": False}
+
+
+@pytest.mark.parametrize("value", ["10.77.0.25", "nobody", "0", 5, True, None, ""])
+def test_what_names_nobody_is_another_kind_of_fact(value):
+    assert resolve_node_reference("leader", told(value), ADDRESSES) == {}
+
+
+def test_a_number_is_an_id_and_no_height():
+    assert resolve_node_reference("leader", told(77), ADDRESSES) == {"e1": False, "e2": False, "e3": True}
+
+
+def test_each_says_it_of_itself_and_of_the_silent_the_others_do():
+    split = told("cd02", e1={"leader": "ab01"})
+    assert resolve_node_reference("leader", split, ADDRESSES) == {"e1": True, "e2": True, "e3": False}
+    master = told("10.77.0.1", e1={"leader": None})
+    assert resolve_node_reference("leader", master, ADDRESSES) == {"e1": True, "e2": False, "e3": False}
+
+
+def test_an_id_that_two_nodes_have_names_neither():
+    both = told("same", e1={"id": "same"}, e2={"id": "same"})
+    assert resolve_node_reference("leader", both, ADDRESSES) == {}
+
+
+def test_where_hits_the_one_that_is_named():
+    nodes = tuple(NodeInfo(n, "e", i, address=a) for i, (n, a) in enumerate(ADDRESSES.items(), 1))
+
+    def hit(facts, where):
+        return select(Targets(where=where), Pool(nodes, random.Random(1), facts=facts))
+
+    assert hit(told("cd02"), "leader") == ("e2",)
+    assert hit(told("cd02"), {"not": "leader"}) == ("e1", "e3")
+    assert hit(told("cd02"), "leader == cd02") == ("e1", "e2", "e3")
+    with pytest.raises(ChoiceError, match="no node matches"):
+        hit(told("stranger"), "leader")

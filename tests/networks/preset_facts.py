@@ -1,0 +1,29 @@
+"""What nodes said in a trial, and what a preset promises that they say."""
+
+from runner.scenario.observe import facts_of, preset
+
+
+def promised(name):
+    """The facts of a preset."""
+    return facts_of(preset(name).asks)
+
+
+def reported_facts(trial):
+    """Every fact → all that nodes said of it, as text; 'None' where one no longer said it."""
+    found = {}
+    for sample in trial.events("sample"):
+        for node in sample["nodes"].values():
+            for name, value in node.get("facts", {}).items():
+                found.setdefault(name, set()).add(str(value))
+    return found
+
+
+def changed(trial):
+    """The facts of which some node said two things, one after the other."""
+    found = {}
+    for sample in trial.events("sample"):
+        for node, entry in sample["nodes"].items():
+            for name, value in entry.get("facts", {}).items():
+                if value is not None:
+                    found.setdefault((name, node), set()).add(str(value))
+    return {name for (name, _), values in found.items() if len(values) > 1}

@@ -1,0 +1,187 @@
+"""Programs of networks and monitoring that are not ours: which there are, and how each is got, once for all
+checkouts.
+
+Adding one is a line in ``PROGRAMS``. What is built is kept where nodes of scenarios find it without its being
+in PATH (``runner.networks.program_lookup.cache_directory``; ``SEATRIAL_PROGRAMS`` names another folder).
+Needs nothing but Python.
+"""
+
+from __future__ import annotations
+
+import fcntl
+import json
+import os
+import shutil
+import subprocess
+import sys
+import tempfile
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from pathlib import Path
+
+from runner.networks.program_lookup import cache_directory, path
+
+
+class InstallError(Exception):
+    """Says in a line what is missing."""
+
+
+@dataclass(frozen=True)
+class GoProgram:
+    """A program of a Go module, built at one version. ``takes`` says how long, on two cores."""
+
+    package: str
+    version: str
+    takes: str
+    flags: tuple[str, ...] = ()
+
+    def find(self, name: str) -> Path | None:
+        """The program of this very version, as nodes find it too."""
+        link, made = cache_directory() / name, cache_directory() / f"{name}-{self.version}"
+        return link if made.exists() and link.exists() and link.samefile(made) else None
+
+    def command(self, folder: Path, name: str) -> list[str]:
+        """How it is made in a folder, which is Go's own for programs."""
+        return ["go", "install", *self.flags, f"{self.package}@{self.version}"]
+
+    def get(self, name: str) -> None:
+        """Build what is not kept yet; a build that was broken off leaves nothing that counts."""
+        made = cache_directory() / f"{name}-{self.version}"
+        if not made.exists():
+            if shutil.which("go") is None:
+                raise InstallError(f"Go is not installed: {name} is built from its module")
+            print(f"building {name} {self.version}: once, {self.takes}", file=sys.stderr)
+            with tempfile.TemporaryDirectory(dir=cache_directory(), prefix="building-") as folder:
+                words = self.command(Path(folder), name)
+                if subprocess.run(words, env={**os.environ, "GOBIN": folder}, check=False).returncode:
+                    raise InstallError(f"{name} could not be built: see above")
+                next(p for p in Path(folder).iterdir() if os.access(p, os.X_OK) and p.is_file()).rename(made)
+        link = cache_directory() / f"{name}.new"
+        link.unlink(missing_ok=True)
+        link.symlink_to(made.name)
+        link.rename(cache_directory() / name)
+
+
+@dataclass(frozen=True)
+class Collector(GoProgram):
+    """An OpenTelemetry Collector of some parts, made by its makers' builder (``package``). The modules of
+    ``parts`` have the builder's version.
+    """
+
+    parts: Mapping[str, str] = field(default_factory=dict)
+
+    def command(self, folder: Path, name: str) -> list[str]:
+        """How it is made in a folder."""
+        modules = {kind: [{"gomod": f"{module} {self.version}"}] for kind, module in self.parts.items()}
+        manifest = folder / "manifest.yaml"
+        manifest.write_text(json.dumps({"dist": {"name": name, "output_path": str(folder)}, **modules}))
+        return ["go", "run", f"{self.package}@{self.version}", "--config", str(manifest)]
+
+
+@dataclass(frozen=True)
+class PackagedProgram:
+    """A program of a Debian package."""
+
+    package: str
+
+    def find(self, name: str) -> Path | None:
+        """The program that the system has."""
+        found = shutil.which(name, path=path())
+        return Path(found) if found else None
+
+    def get(self, name: str) -> None:
+        """Install the package, or say how."""
+        words = ["apt-get", "install", "-y", "-qq", "--no-install-recommends", self.package]
+        if shutil.which("apt-get") is None:
+            raise InstallError(
+                f"{name} is not installed, and there is no apt-get to install '{self.package}' with"
+            )
+        if os.geteuid() != 0:
+            raise InstallError(f"{name} is not installed: sudo {' '.join(words)}")
+
+        def done(words: list[str]) -> bool:
+            quiet = {**os.environ, "DEBIAN_FRONTEND": "noninteractive"}
+            return subprocess.run(words, env=quiet, stdout=sys.stderr, check=False).returncode == 0
+
+        if not done(words) and not (done(["apt-get", "update", "-qq"]) and done(words)):
+            raise InstallError(f"{name} could not be installed: see above")
+
+
+@dataclass(frozen=True)
+class CondaProgram:
+    """A program of packages of conda-forge, which have a folder of their own, with ``program`` in it."""
+
+    packages: tuple[str, ...]
+    program: str
+    takes: str
+
+    def find(self, name: str) -> Path | None:
+        """The program of these very versions."""
+        link, made = cache_directory() / name, self._folder(name) / self.program
+        return link if link.exists() and made.exists() and link.samefile(made) else None
+
+    def get(self, name: str) -> None:
+        """Install the packages; an installation that was broken off is begun anew."""
+        if shutil.which("micromamba") is None:
+            raise InstallError(f"micromamba is not installed: {name} comes from conda-forge")
+        print(f"installing {' '.join(self.packages)}: once, {self.takes}", file=sys.stderr)
+        folder = self._folder(name)
+        shutil.rmtree(folder, ignore_errors=True)
+        words = ["micromamba", "create", "-y", "-q", "-p", str(folder), "-c", "conda-forge", *self.packages]
+        if subprocess.run(words, stdout=sys.stderr, check=False).returncode:
+            raise InstallError(f"{name} could not be installed: see above")
+        (cache_directory() / name).unlink(missing_ok=True)
+        (cache_directory() / name).symlink_to(folder / self.program)
+
+    def _folder(self, name: str) -> Path:
+        return cache_directory() / f"{name}-{self.packages[0].partition('=')[2]}"
+
+
+PROGRAMS: Mapping[str, GoProgram | PackagedProgram | CondaProgram] = {
+    "cometbft": GoProgram("github.com/cometbft/cometbft/cmd/cometbft", "v0.38.26", "two minutes"),
+    "geth": GoProgram(
+        # It reaches into the runtime, which Go allows since 1.23 only where it is asked to.
+        "github.com/ethereum/go-ethereum/cmd/geth",
+        "v1.13.15",
+        "three minutes",
+        ("-ldflags=-checklinkname=0",),
+    ),
+    "kwok": GoProgram("sigs.k8s.io/kwok/cmd/kwok", "v0.7.0", "five minutes"),
+    "otelcol": Collector(
+        "go.opentelemetry.io/collector/cmd/builder",
+        "v0.166.0",
+        "five minutes",
+        parts={
+            "receivers": "go.opentelemetry.io/collector/receiver/otlpreceiver",
+            "exporters": "github.com/open-telemetry/opentelemetry-collector-contrib/exporter/fileexporter",
+        },
+    ),
+    "etcd": PackagedProgram("etcd-server"),
+    "litecoind": PackagedProgram("litecoind"),
+    "nats-server": PackagedProgram("nats-server"),
+    "opensearch": CondaProgram(
+        ("opensearch=3.5.0", "openjdk=21"), "libexec/opensearch/bin/opensearch", "two minutes, 800 MB"
+    ),
+    "redis-server": PackagedProgram("redis-server"),
+}
+
+
+def find(name: str) -> Path | None:
+    """The program, if it is there."""
+    return PROGRAMS[name].find(name)
+
+
+def get(name: str) -> Path:
+    """The program, made or installed where it is not there. Raises CannotGet.
+
+    Who asks while another one builds waits for that.
+    """
+    cache_directory().mkdir(parents=True, exist_ok=True)
+    with (cache_directory() / "lock").open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        if find(name) is None:
+            PROGRAMS[name].get(name)
+    found = find(name)
+    if found is None:
+        raise InstallError(f"{name} is still not there")
+    return found

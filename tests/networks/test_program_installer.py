@@ -1,0 +1,81 @@
+"""Programs of others are built once, at the version that is asked for, and found by nodes."""
+
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+import yaml
+
+from runner.networks import program_lookup as found
+from runner.scenario import bundled_examples
+from tests.networks import program_installer
+
+ROOT = Path(__file__).resolve().parents[2]
+GO = """#!/bin/sh
+echo "$@" >>"$(dirname "$0")/calls"
+sleep 0.3
+printf '#!/bin/sh\\necho "$0"\\n' >"$GOBIN/cometbft"
+chmod +x "$GOBIN/cometbft"
+"""
+
+
+@pytest.fixture
+def place(tmp_path, monkeypatch):
+    """A folder of kept programs, and a 'go' that notes what it is asked."""
+    tools = tmp_path / "tools"
+    tools.mkdir()
+    (tools / "go").write_text(GO)
+    (tools / "go").chmod(0o755)
+    monkeypatch.setenv("PATH", f"{tools}:/usr/bin:/bin")
+    monkeypatch.setenv("SEATRIAL_PROGRAMS", str(tmp_path / "kept"))
+    return tools
+
+
+def test_two_who_ask_at_once_get_one_build(place, tmp_path):
+    words = [sys.executable, "-m", "tests.networks", "build", "cometbft"]
+    both = [subprocess.Popen(words, cwd=ROOT, text=True, stdout=subprocess.PIPE) for _ in range(2)]
+    said = {process.communicate(timeout=30)[0].strip() for process in both}
+    program = tmp_path / "kept" / "cometbft"
+    assert said == {f"cometbft: {program}"}
+    version = program_installer.PROGRAMS["cometbft"].version
+    assert (place / "calls").read_text() == f"install github.com/cometbft/cometbft/cmd/cometbft@{version}\n"
+    assert subprocess.check_output(["cometbft"], env={"PATH": found.path()}, text=True).strip() == str(
+        program
+    )
+
+
+def test_another_version_is_built_beside_the_old_one(place, monkeypatch):
+    old = program_installer.get("cometbft").resolve()
+    newer = program_installer.GoProgram("example.org/cometbft", "v9.9.9", "a moment")
+    monkeypatch.setitem(program_installer.PROGRAMS, "cometbft", newer)
+    assert program_installer.find("cometbft") is None
+    assert program_installer.get("cometbft").resolve().name == "cometbft-v9.9.9"
+    assert old.exists()
+
+
+def test_a_build_that_fails_leaves_nothing_that_counts(place, tmp_path):
+    (place / "go").write_text("#!/bin/sh\ntouch $GOBIN/cometbft\nexit 1\n")
+    with pytest.raises(program_installer.InstallError, match="could not be built"):
+        program_installer.get("cometbft")
+    assert program_installer.find("cometbft") is None
+    assert [p.name for p in (tmp_path / "kept").iterdir()] == ["lock"]
+
+
+def test_without_go_it_says_so(place):
+    (place / "go").unlink()
+    with pytest.raises(program_installer.InstallError, match="Go is not installed"):
+        program_installer.get("cometbft")
+
+
+@pytest.mark.quick
+def test_example_hints_install_the_tested_programs_without_the_checkout():
+    networks = [yaml.safe_load(file.read_text()) for file in bundled_examples.root().glob("*/network.yaml")]
+    hints = {name: hint for network in networks for name, hint in network.get("needs", {}).items()}
+    assert {"cometbft", "etcd"} <= set(hints)
+    for name, hint in hints.items():
+        program = program_installer.PROGRAMS[name]
+        if isinstance(program, program_installer.GoProgram):
+            assert hint.endswith(" ".join(program.command(found.cache_directory(), name)))
+        else:
+            assert hint == f"sudo apt-get install {program.package}"

@@ -1,0 +1,63 @@
+"""The module paths and names of earlier releases still import."""
+
+import re
+import subprocess
+import sys
+from importlib import import_module
+from pathlib import Path
+
+import pytest
+
+from faults.alias_table import MODULES, NAMES
+
+ROOT = Path(__file__).parents[2]
+
+
+def test_every_released_module_imports():
+    for path in (Path(__file__).parent / "655a1e8" / "modules.txt").read_text().split():
+        assert import_module(path).__name__ in (path, MODULES.get(path))
+
+
+def test_a_moved_module_is_not_loaded_twice():
+    for old, new in MODULES.items():
+        if not old.endswith("__main__") and not hasattr(import_module(old), "__path__"):
+            assert import_module(old) is import_module(new)
+
+
+def test_every_old_name_resolves_to_its_replacement():
+    for path, names in NAMES.items():
+        for old, new in names.items():
+            module, _, name = new.rpartition(":")
+            expected = getattr(import_module(module or MODULES.get(path, path)), name)
+            assert getattr(import_module(path), old) is expected, (path, old)
+
+
+def test_no_alias_hides_a_file():
+    paths = [ROOT / old.replace(".", "/") for old in MODULES]
+    assert [p for p in paths if p.with_suffix(".py").exists() or (p / "__init__.py").exists()] == []
+
+
+def test_the_source_uses_no_old_path():
+    """The agent is delivered to hosts without the alias table."""
+    for file in [*ROOT.glob("runner/**/*.py"), *ROOT.glob("faults/**/*.py")]:
+        assert MODULES.keys().isdisjoint(re.findall(r"from ([\w.]+) import", file.read_text())), file
+
+
+@pytest.mark.parametrize(
+    "code",
+    [
+        "from runner.gates import decision as m",
+        "import runner.gates.decision as m",
+        "import runner.gates.decision; m = runner.gates.decision",
+    ],
+)
+def test_each_form_of_import_works_in_a_new_process(code):
+    output = subprocess.check_output(
+        [sys.executable, "-c", f"{code}; print(m.__name__)"], text=True, cwd=ROOT
+    )
+    assert output.strip() == MODULES["runner.gates.decision"]
+
+
+def test_an_unknown_name_is_still_an_error():
+    with pytest.raises(ImportError):
+        from runner.networks.ways import no_such_name  # noqa: F401

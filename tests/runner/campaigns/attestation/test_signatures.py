@@ -1,0 +1,94 @@
+"""Evidence signed with real keys of OpenSSH."""
+
+import shutil
+import subprocess
+
+import pytest
+
+from runner.campaigns.attestation import manifest as evidence
+from runner.campaigns.attestation.signatures import SignatureError, sign
+from runner.cli.shared import manifest
+from tests.runner.campaigns.builders import GOOD, put
+
+pytestmark = pytest.mark.skipif(
+    shutil.which("ssh-keygen") is None, reason="ssh-keygen is missing (Debian: openssh-client)"
+)
+
+
+def key(file, passphrase=""):
+    words = ["ssh-keygen", "-q", "-t", "ed25519", "-N", passphrase, "-C", "", "-f", str(file)]
+    subprocess.run(words, check=True)
+    return file
+
+
+@pytest.fixture
+def signers(tmp_path):
+    """A list with one signer, whose key is ``mine``."""
+    public = key(tmp_path / "mine").with_suffix(".pub").read_text()
+    (tmp_path / "signers").write_text(f"release@example.org {public}")
+    return tmp_path / "signers"
+
+
+@pytest.fixture
+def run(folder):
+    return folder / GOOD
+
+
+def test_the_signer_is_named_where_a_list_vouches_for_it(run, signers, verify):
+    evidence.write_manifest(run, signers.with_name("mine"))
+    code, said = verify(run, "--no-judge", "--signers", signers)
+    assert (code, said[-1].partition(" with ED25519 key SHA256:")[0]) == (0, "signed by release@example.org")
+    code, said = verify(run, "--no-judge")
+    assert (code, "signer not verified" in said[-1]) == (0, True)
+
+
+def test_another_signer_or_none_is_not_enough(run, signers, verify, tmp_path):
+    evidence.write_manifest(run)
+    words = (run, "--no-judge", "--signers", signers)
+    assert verify(*words) == (
+        1,
+        ["evidence.json.sig: missing: the manifest is not signed", "not verified: 1 finding"],
+    )
+    evidence.write_manifest(run, key(tmp_path / "other"))
+    code, said = verify(*words)
+    assert code == 1
+    assert f"which {signers} does not allow" in said[0]
+
+
+def test_evidence_that_was_made_to_fit_is_not_what_was_signed(run, signers, verify):
+    evidence.write_manifest(run, signers.with_name("mine"))
+    signature = (run / "evidence.json.sig").read_bytes()
+    put(run / "verdict.json", '"held"', '"violated"')
+    evidence.write_manifest(run)
+    assert not (run / "evidence.json.sig").exists()
+    (run / "evidence.json.sig").write_bytes(signature)
+    code, said = verify(run, "--no-judge")
+    assert code == 1
+    assert said[0].startswith("evidence.json.sig: the signature does not match")
+
+
+def test_evidence_signed_by_hand_counts_too(run, signers, verify):
+    evidence.write_manifest(run)
+    mine = str(signers.with_name("mine"))
+    subprocess.run(
+        ["ssh-keygen", "-q", "-Y", "sign", "-f", mine, "-n", "seatrial", run / "evidence.json"], check=True
+    )
+    assert verify(run, "--no-judge", "--signers", signers)[0] == 0
+
+
+def test_a_key_that_cannot_sign_is_told_before_anything_starts(tmp_path, capsys):
+    locked = key(tmp_path / "locked", "secret")
+    with pytest.raises(SignatureError, match=f"the key has a passphrase: .* 'ssh-add {locked}'"):
+        sign(b"", locked)
+    with pytest.raises(Exception) as ended:
+        manifest.validate_key(tmp_path / "none")
+    assert ended.value.exit_code == 2
+    assert "none: signing key not found" in capsys.readouterr().err
+
+
+def test_without_openssh_the_remedy_is_told(run, signers, verify, monkeypatch):
+    evidence.write_manifest(run, signers.with_name("mine"))
+    monkeypatch.setenv("PATH", "/nowhere")
+    code, said = verify(run, "--no-judge")
+    assert (code, len(said)) == (2, 1)
+    assert "install OpenSSH's client" in said[0]

@@ -1,0 +1,180 @@
+"""Evidence of real runs that were stored: what is done to a folder afterwards is named."""
+
+import json
+import os
+
+import pytest
+
+from runner.campaigns.attestation import manifest
+from runner.records.compression import compress
+from tests.runner.campaigns.builders import BAD, GOOD, put
+
+
+def test_what_nobody_touched_is_verified(folder, verify):
+    code, said = verify(folder)
+    assert (code, said[0].partition(";")[0]) == (0, "verified: do not launch"), said
+    assert "2 runs, verdicts reproduced" in said[0]
+    assert said[-1].startswith("not signed")
+
+
+def test_a_packed_journal_is_still_the_same(folder, verify):
+    compress(folder / GOOD / "journal.jsonl")
+    code, said = verify(folder)
+    assert (code, "2 runs, verdicts reproduced" in said[0]) == (0, True), said
+    packed = folder / GOOD / "journal.jsonl.xz"
+    os.truncate(packed, packed.stat().st_size - 9)
+    assert verify(folder)[:1] == (1,)
+    assert verify(folder)[1][0] == f"{GOOD}/journal.jsonl: changed: damaged or not a regular file"
+
+
+@pytest.mark.parametrize("name", ["gate.json", "summary.md", *(f"{GOOD}/{n}" for n in manifest.RUN_FILES)])
+def test_each_file_that_was_changed_or_taken_away_is_named(folder, verify, name):
+    with (folder / name).open("a") as file:
+        file.write("\n")
+    code, said = verify(folder, "--no-judge")
+    assert (code, said) == (1, [f"{name}: changed", "not verified: 1 finding"])
+    (folder / name).unlink()
+    assert verify(folder, "--no-judge")[1][0] == f"{name}: missing"
+
+
+def test_runs_that_came_or_went_are_one_finding_each(folder, verify):
+    (folder / BAD).rename(folder / "trials/better")
+    assert verify(folder)[1][:2] == [
+        f"{BAD}: missing",
+        "trials/better: added: not listed in the manifest",
+    ]
+
+
+def test_a_verdict_that_does_not_follow_is_found_though_all_hashes_fit(folder, verify):
+    put(folder / BAD / "verdict.json", '"verdict": "violated"', '"verdict": "held"')
+    put(folder / "gate.json", '"verdict": "violated"', '"verdict": "held"')
+    put(folder / "gate.json", '"answer": "do not launch"', '"answer": "launch"')
+    manifest.write_manifest(folder)
+    code, said = verify(folder)
+    assert code == 1
+    assert said[0] == f"{BAD}/verdict.json: the verdict recomputed from the journal is violated, not held"
+    assert verify(folder, "--no-judge")[0] == 0
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "found"),
+    [
+        (
+            '"answer": "do not launch"',
+            '"answer": "launch"',
+            "the decision recomputed from the trials is 'do not launch'",
+        ),
+        (
+            '"verdict": "violated"',
+            '"verdict": "held"',
+            f"bad 1 is violated in {BAD}, which does not match its entry",
+        ),
+        ('"run": "devnet-kill-f"', '"run": "../../elsewhere"', "refers to missing run"),
+        ('"held": "1/2"', '"held": "many"', "not a valid gate result"),
+    ],
+)
+def test_what_a_gate_says_must_follow_from_its_trials(folder, verify, old, new, found):
+    put(folder / "gate.json", old, new)
+    manifest.write_manifest(folder)
+    code, said = verify(folder)
+    assert code == 1
+    assert any(line.startswith("gate.json: ") and found in line for line in said), said
+
+
+def test_what_the_evidence_says_beside_the_hashes_is_compared_too(folder, verify):
+    put(folder / "evidence.json", '"name": "', '"name": "better ')
+    assert verify(folder)[1][0] == "evidence.json: the manifest's 'scenarios' field does not match the files"
+
+
+def test_a_single_run_has_evidence_too(folder, verify):
+    run = folder / GOOD
+    assert verify(run) == (2, [f"seatrial: {run}/evidence.json: the manifest is missing: {manifest.REMEDY}"])
+    manifest.write_manifest(run)
+    assert verify(run / "evidence.json")[1][0].startswith("verified: held; 1 run")
+    put(run / "verdict.json", '"held"', '"violated"')
+    assert verify(run, "--no-judge")[1][0] == "verdict.json: changed"
+
+
+def test_evidence_that_is_still_true_stays_as_it_is(folder):
+    put(folder / "evidence.json", '"made": "2', '"made": "1')
+    before = (folder / "evidence.json").read_text()
+    manifest.write_manifest(folder)
+    assert (folder / "evidence.json").read_text() == before
+    (folder / "summary.md").write_text("")
+    manifest.write_manifest(folder)
+    assert (folder / "evidence.json").read_text() != before
+
+
+def test_programs_and_machines_come_from_the_journals(folder):
+    journal = folder / GOOD / "journal.jsonl"
+    first, rest = journal.read_text().split("\n", 1)
+    machine = {"name": "here", "kernel": "Linux 6", "architecture": "x86_64", "processors": 2}
+    programs = [{"group": "nodes", "program": "/bin/node", "sha256": "a" * 64}]
+    told = {"t": 1.0, "wall": "", "event": "programs", "programs": programs}
+    first = json.dumps({**json.loads(first), "machine": machine}, separators=(",", ":"))
+    journal.write_text("\n".join([first, json.dumps(told, separators=(",", ":")), rest]))
+    manifest.write_manifest(folder)
+    found, _ = manifest.read(folder)
+    assert [(p.name, p.sha256, p.runs) for p in found.programs] == [("/bin/node", "a" * 64, 1)]
+    assert [(m.name, m.processor) for m in found.machines] == [("here", "x86_64")]
+
+
+# --- what others may send
+
+
+@pytest.mark.parametrize(
+    "name", ["../outside", "/etc/hostname", "trials/../gate.json", "trials//n1.log", "a\x1b[2J"]
+)
+def test_paths_that_are_none_of_the_folders_are_refused(folder, verify, name):
+    data = json.loads((folder / "evidence.json").read_text())
+    data["files"][name] = "0" * 64
+    (folder / "evidence.json").write_text(json.dumps(data))
+    code, said = verify(folder)
+    assert (code, len(said)) == (2, 1)
+    assert "invalid manifest entry" in said[0]
+    assert "\x1b" not in said[0]
+
+
+@pytest.mark.parametrize(
+    "text", ["", "[]", "{", "[" * 100_000, '{"schema": 7}', '{"schema": 0, "files": 3}', "\x00\xff"]
+)
+def test_what_is_no_evidence_is_one_clear_error(folder, verify, text):
+    (folder / "evidence.json").write_text(text, encoding="latin-1")
+    code, said = verify(folder)
+    assert (code, len(said)) == (2, 1)
+    assert "invalid manifest" in said[0]
+    assert len(said[0]) < 500
+
+
+def test_giants_are_not_read(folder, verify):
+    os.truncate(folder / "evidence.json", 1 << 40)
+    assert verify(folder) == (2, [f"seatrial: {folder}/evidence.json: the file is larger than 64 MiB"])
+
+
+def test_links_are_not_followed(folder, verify, tmp_path):
+    (folder / GOOD).rename(tmp_path / "elsewhere")
+    (folder / GOOD).symlink_to(tmp_path / "elsewhere")
+    plan = folder / BAD / "plan.json"
+    plan.rename(tmp_path / "plan.json")
+    plan.symlink_to(tmp_path / "plan.json")
+    said = verify(folder)[1]
+    assert f"{GOOD}: missing" in said
+    assert f"{BAD}/plan.json: changed: damaged or not a regular file" in said
+
+
+def test_a_scenario_that_names_another_file_is_not_judged_by(folder, verify, tmp_path):
+    (tmp_path / "network.yaml").write_text("driver: local\nnodes: {count: 4, use: devnet}\n")
+    text = "seatrial: 1\nname: x\nnetwork: ../../../network.yaml\ntimeline: []\nexpect: []\n"
+    (folder / GOOD / "scenario.yaml").write_text(text)
+    manifest.write_manifest(folder)
+    said = verify(folder)[1][0]
+    assert said == (
+        f"{GOOD}/verdict.json: the run cannot be judged again: scenario.yaml has no inline network definition"
+    )
+
+
+def test_a_giant_verdict_is_named(folder, verify):
+    os.truncate(folder / GOOD / "verdict.json", 65 << 20)
+    said = verify(folder)[1]
+    assert f"{GOOD}/verdict.json: changed" in said
+    assert f"{GOOD}/verdict.json: the run cannot be judged again: " in "\n".join(said)

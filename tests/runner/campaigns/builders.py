@@ -1,0 +1,49 @@
+"""Gates and results, written short."""
+
+from fractions import Fraction
+
+from runner.campaigns.model import Gate, GateTrial, Recovery, Result, Rules, Series
+
+GOOD, BAD = "trials/devnet-kill-f", "trials/devnet-halves-forgets-peers"
+"""The runs of the gate that is stored: one held, one violated."""
+
+
+def gate(*series, held="1", **more):
+    """A gate of series given as names or ``(name, times)``."""
+    made = [s if isinstance(s, Series) else Series(*_pair(s)) for s in series]
+    rules = Rules(
+        Fraction(held), **{k: more.pop(k) for k in ("never", "inconclusive", "slower") if k in more}
+    )
+    return Gate("test", tuple(made), rules, **more)
+
+
+def _pair(series):
+    name, times = series if isinstance(series, tuple) else (series, 1)
+    return name, f"{name}.yaml", times
+
+
+def results(name, outcomes, *, undisturbed=False, recovered=(), first=1, **more):
+    """Results of a series: ``+`` held, ``-`` violated, ``?`` inconclusive."""
+    words = {"+": "held", "-": "violated", "?": "inconclusive"}
+    out = []
+    for number, mark in enumerate(outcomes, first):
+        found = {"after split": Recovery(recovered[number - first], 15.0)} if recovered else {}
+        out.append(
+            Result(
+                GateTrial(name, number, undisturbed),
+                f"run-{number}",
+                words[mark],
+                reasons=(f"because {mark}",),
+                recoveries=found,
+                sampled_s=0.5,
+                **more,
+            )
+        )
+    return out
+
+
+def put(file, old, new):
+    """Change what a file says."""
+    text = file.read_text()
+    assert old in text
+    file.write_text(text.replace(old, new, 1))

@@ -1,0 +1,52 @@
+"""A gate of stored runs with its evidence, and the command that checks it."""
+
+import shutil
+import tarfile
+
+import pytest
+
+from runner.campaigns.attestation import manifest
+from runner.campaigns.gate.decision import decide
+from runner.campaigns.gate.folder import GateFolder
+from runner.campaigns.model import GateTrial
+from runner.campaigns.trial_results import read_result
+from runner.cli.main import main
+from tests.released.test_released import HERE
+from tests.runner.campaigns.builders import BAD, GOOD, gate
+
+
+@pytest.fixture(scope="module")
+def made(tmp_path_factory):
+    """A gate of two runs, one of them violated, which may be."""
+    folder = tmp_path_factory.mktemp("gate")
+    with tarfile.open(HERE / "87fb3c1" / "runs.tar.xz") as archive:
+        names = {f"runs/{run.split('/')[1]}": run for run in (GOOD, BAD)}
+        inside = [m for m in archive.getmembers() if m.name.rpartition("/")[0] in names]
+        archive.extractall(folder, inside, filter="data")
+    (folder / "runs").rename(folder / "trials")
+    asked = gate("good", "bad", held="1/2")
+    runs = {"good": GOOD, "bad": BAD}
+    results = [read_result(GateTrial(name, 1), folder / run) for name, run in runs.items()]
+    GateFolder(folder).write(asked, decide(asked, results), results, is_over=True)
+    (folder / "summary.md").write_text("do not launch")
+    manifest.write_manifest(folder)
+    return folder
+
+
+@pytest.fixture
+def folder(made, tmp_path):
+    return shutil.copytree(made, tmp_path / "gate")
+
+
+@pytest.fixture
+def verify(capsys):
+    """Calls the command; its exit code and lines."""
+
+    def call(*words):
+        capsys.readouterr()
+        with pytest.raises(SystemExit) as ended:
+            main(["verify", *map(str, words)])
+        said = capsys.readouterr()
+        return ended.value.code, (said.out + said.err).splitlines()
+
+    return call

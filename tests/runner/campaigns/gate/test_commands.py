@@ -1,0 +1,204 @@
+"""``gate``, ``check``, ``report``, ``summary`` and ``verify`` on one project with scripted trials."""
+
+import itertools
+import json
+import shutil
+import subprocess
+
+import pytest
+
+from runner.campaigns import resume, scheduler
+from runner.cli.main import main
+from tests.runner.campaigns.builders import put
+from tests.runner.campaigns.scripted_project import Project, ScriptedTrials
+
+
+class User:
+    """Calls commands in the project's folder; ``output`` is that of the last one."""
+
+    def __init__(self, path, capsys):
+        self.project, self._capsys = Project(path, None), capsys
+        self.define(5, "slower: 50%")
+
+    def define(self, times, rules, more=""):
+        text = f"seatrial: 1\ngate: g\nscenarios: [{{file: s.yaml, times: {times}}}]\npass: {{{rules}}}\n"
+        (self.project.path / "g.yaml").write_text(text + more)
+
+    def __call__(self, *words, trials=("held",)):
+        self.project.script = itertools.chain(trials, itertools.repeat(trials[-1])).__next__
+        with pytest.raises(SystemExit) as ended:
+            main(list(map(str, words)))
+        self.output = "".join(self._capsys.readouterr())
+        return ended.value.code
+
+    @property
+    def folder(self):
+        return max((self.project.path / "runs").iterdir())
+
+    def status(self, rule):
+        rules = json.loads((self.folder / "gate.json").read_text())["rules"]
+        return next(r["status"] for r in rules if r["rule"] == rule)
+
+
+@pytest.fixture
+def user(tmp_path, monkeypatch, capsys):
+    made = User(tmp_path, capsys)
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr(scheduler, "TrialProcesses", lambda *_, **__: ScriptedTrials(made.project))
+    return made
+
+
+def test_a_slower_release_is_refused_on_every_retry(user):
+    assert (user("gate", "g.yaml", "--baseline", "last"), user.status("slower")) == (0, "not applicable")
+    first = user.folder
+    assert "NOT compared" in (first / "summary.md").read_text()
+    user.project.toggle("node")
+    for _ in range(2):
+        assert user("gate", "g.yaml", "--baseline", "last", trials=["slow"]) == 1
+    for text in (user.output, *((user.folder / name).read_text() for name in ("summary.md", "report.html"))):
+        assert all(part in text for part in (f"{first.name},", "Mann–Whitney", "+400%", "p = 0.002"))
+    shutil.rmtree(first)
+    assert user("gate", user.folder, "--baseline", "last") == 1
+    assert user("gate", user.folder, "--baseline", user.folder) == 2
+    assert user("gate", user.folder, "--baseline", "none") == 2
+
+
+@pytest.mark.parametrize(
+    ("file", "old", "new", "why"),
+    [
+        ("g.yaml", "times: 5", "times: 4", "too few trials"),
+        ("g.yaml", "times: 5", "times: 5, name: other", "no scenario of this name"),
+        ("s.yaml", "9s", "8s", "expect.0.within (9s → 8s)"),
+    ],
+)
+def test_a_baseline_that_cannot_be_compared_blocks_the_launch(user, file, old, new, why):
+    user.define(5, "slower: 50%", "baseline: last")
+    assert user("gate", "g.yaml") == 0
+    put(user.project.path / file, old, new)
+    user.project.edited = frozenset({file})
+    assert (user("check", "g.yaml"), why in user.output) == (0, True)
+    assert (user("gate", "g.yaml"), user.status("slower")) == (3, "not evaluated")
+    assert why in (user.folder / "summary.md").read_text()
+    assert user("gate", "g.yaml", "--baseline", "none") == 0
+
+
+def test_a_gate_json_kept_without_its_trials_is_the_last_baseline(user, tmp_path):
+    user("gate", "g.yaml")
+    kept = tmp_path / "cache" / "20200101-000000-g"
+    kept.mkdir(parents=True)
+    shutil.copy(user.folder / "gate.json", kept)
+    words = ["gate", "g.yaml", "--baseline", "last", "--out", "cache"]
+    assert user(*words, trials=["slow"]) == 1
+    (kept / "gate.json").write_text("{")
+    assert user(*words, trials=["slow"]) == 2, "a damaged baseline is not skipped"
+
+
+@pytest.mark.parametrize("name", ["node", "node.toml", "s.yaml"])
+def test_a_gate_resumes_only_on_the_inputs_it_began_with(user, name):
+    assert user("gate", "g.yaml", trials=["held", "interrupted"]) == 4
+    user.project.toggle(name)
+    assert (user("gate", user.folder), name in user.output) == (2, True)
+    user.project.toggle(name)
+    assert user("gate", user.folder) == 0
+    assert "not counted: 1 trial" in user.output
+
+
+@pytest.mark.parametrize(
+    ("first", "code"), [("late", 0), ("late, then fork", 1), ("late, cut short", 3), ("late, unobserved", 3)]
+)
+def test_a_forgiven_trial_must_vouch_for_never(user, first, code):
+    user.define(2, "held: 1 of 2, never: no_conflict", "brief: true")
+    assert user("gate", "g.yaml", trials=[first, "held"]) == code
+
+
+@pytest.mark.parametrize("cache", ["edited", "cut", "deleted"])
+def test_every_command_derives_the_decision_from_the_trials(user, cache):
+    assert user("gate", "g.yaml", trials=["late"]) == 1
+    file = user.folder / "gate.json"
+    text = file.read_text().replace("do not launch", "launch").replace(': "violated"', ': "held"')
+    file.write_text(text if cache == "edited" else text[:50])
+    if cache == "deleted":
+        file.unlink()
+    user("report", user.folder, "--out", "page.html")
+    assert "do not launch" in (user.project.path / "page.html").read_text()
+    user("summary", user.folder)
+    assert "do not launch" in user.output
+    assert user("gate", user.folder) == 1
+
+
+@pytest.mark.parametrize("pattern", ["trials/*", "attempts/*", "trials/*/verdict.json"])
+def test_removing_a_violated_trial_does_not_launch(user, pattern):
+    user.define(1, "inconclusive: 5")
+    assert user("gate", "g.yaml", trials=["late"]) == 1
+    next(user.folder.glob(pattern)).rename("removed")
+    assert user("gate", user.folder) == 2
+    for name in ("evidence.json", "gate.json"):
+        (user.folder / name).unlink()
+    assert user("gate", user.folder) in (1, 3)
+    assert user.status("records") == "not evaluated"
+
+
+def test_a_running_gate_cannot_be_resumed(user):
+    user("gate", "g.yaml", trials=["interrupted"])
+    with resume.locked(user.folder, print):
+        assert (user("gate", user.folder), "another process" in user.output) == (4, True)
+
+
+def test_the_evidence_covers_every_file(user):
+    user.define(1, "held: 100%")
+    user("gate", "g.yaml")
+    assert (user("report", user.folder), user("verify", user.folder, "--no-judge")) == (0, 0)
+    files = [f for f in user.folder.rglob("*.*") if f.name != "evidence.json"]
+    for file in files:
+        file.write_text(file.read_text() + "\n")
+    assert user("verify", user.folder, "--no-judge") == 1
+    assert "\nreport.html: changed" in user.output
+    assert user.output.count(": changed") == len(files)
+
+
+@pytest.mark.parametrize("also", ["gate.json", "evidence.json"])
+def test_removing_the_last_trial_with_its_record_does_not_launch(user, also):
+    user.define(1, "never: no_conflict")
+    assert user("gate", "g.yaml", trials=["fork"]) == 1
+    shutil.rmtree(next(user.folder.glob("trials/*")))
+    for name in ("attempts/00001.json", also):
+        (user.folder / name).unlink()
+    assert [user("gate", user.folder) for _ in range(2)] == [2, 2]
+
+
+@pytest.mark.parametrize("pattern", ["definition.json", "attempts/*", "trials/*/journal*", "evidence.json"])
+def test_altered_results_are_not_signed_again(user, pattern):
+    subprocess.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", "key"], check=True)
+    user.define(1, "held: 100%")
+    assert user("gate", "g.yaml", "--sign", "key") == 0
+    file = next(user.folder.glob(pattern))
+    file.write_text(file.read_text() + " ")
+    assert (user("gate", user.folder, "--sign", "key"), file.name in user.output) == (2, True)
+    assert user("verify", user.folder, "--no-judge") == 1
+
+
+def test_outdated_evidence_does_not_block_a_resume(user):
+    user("gate", "g.yaml")
+    baseline = user.folder
+    assert user("gate", "g.yaml", trials=["late"]) == 1
+    user("gate", user.folder, "--all", "--baseline", baseline, trials=["held", "interrupted"])
+    assert user("verify", user.folder, "--no-judge") == 1
+    assert (user("gate", user.folder, "--all"), user("verify", user.folder, "--no-judge")) == (1, 0)
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "text"),
+    [
+        ("gate: g", "gate: g\nbrief: true", "NOT watched to their end"),
+        ("times: 1", "times: 1, set: {timeline: [], expect: [{always: up}]}", "no fault is injected"),
+        ("held: 100%", "never: up", "only in part of each trial"),
+    ],
+)
+def test_a_launch_states_what_was_not_tested(user, old, new, text):
+    user.define(1, "held: 100%")
+    put(user.project.path / "g.yaml", old, new)
+    assert (user("check", "g.yaml"), text in user.output) == (0, True)
+    assert user("gate", "g.yaml") == 0
+    for part in user.output.split("\n\n")[:2]:  # the headline and the rules
+        assert text in " ".join(part.split())
+    assert all(text in (user.folder / name).read_text() for name in ("summary.md", "report.html"))

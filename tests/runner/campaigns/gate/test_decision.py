@@ -1,0 +1,139 @@
+"""Rules and results to an answer: every way in which a gate can end, and what is still to come meanwhile."""
+
+import random
+from dataclasses import replace
+from fractions import Fraction
+
+import pytest
+
+from runner.campaigns.gate.decision import decide
+from runner.campaigns.model import Baseline
+from runner.campaigns.trial_order import MAX_INCONCLUSIVE_ATTEMPTS, remaining_trials
+from tests.runner.campaigns.builders import gate, results
+
+
+def still(asked, done, running=()):
+    return remaining_trials(asked, decide(asked, done).tallies, done, running)
+
+
+@pytest.mark.parametrize(
+    ("held", "outcomes", "answer", "settled"),
+    [
+        ("1", "+" * 20, "launch", True),
+        ("1", "+" * 19, "cannot tell", False),
+        ("1", "-", "do not launch", True),
+        ("19/20", "+" * 19, "launch", True),
+        ("19/20", "-" + "+" * 18, "cannot tell", False),
+        ("19/20", "-" + "+" * 19, "launch", True),
+        ("19/20", "--", "do not launch", True),
+        ("19/20", "", "cannot tell", False),
+    ],
+)
+def test_counts_decide(held, outcomes, answer, settled):
+    asked = gate(("a", 20), held=held)
+    found = decide(asked, results("a", outcomes))
+    assert (found.answer, found.is_settled) == (answer, settled)
+    if answer == "cannot tell":
+        assert still(asked, results("a", outcomes))
+
+
+def test_what_must_never_happen_outweighs_all_counts():
+    done = results("a", "+" * 8) + results("a", "-", first=9, broken=("no_conflict",))
+    found = decide(gate(("a", 10), held="1/2", never=("no_conflict",)), done)
+    assert found.answer == "do not launch"
+    assert "'no_conflict' must never be violated, and was in a 9" in found.reasons[0]
+
+
+def test_every_trial_is_run_where_something_must_never_happen():
+    """Enough have held, and yet the next could show it."""
+    asked = gate(("a", 10), held="1/2", never=("no_conflict",))
+    assert decide(asked, results("a", "+" * 9)).answer == "cannot tell"
+    assert decide(asked, results("a", "+" * 10)).answer == "launch"
+
+
+def test_what_told_nothing_is_made_up_for_as_often_as_allowed():
+    asked = gate(("a", 10), inconclusive=1)
+    done = results("a", "+" * 9 + "?")
+    assert [t.number for t in still(asked, done)] == [11]
+    assert decide(asked, results("a", "+" * 9 + "?+")).answer == "launch"
+    done = results("a", "+" * 8 + "??")
+    assert still(asked, done) == []
+    found = decide(asked, done)
+    assert found.answer == "cannot tell"
+    assert "2 trials were inconclusive, 1 allowed; a 9: because ?" in found.reasons[0]
+
+
+def test_inconclusive_trials_never_launch():
+    assert decide(gate(("a", 3), inconclusive=5), results("a", "???")).answer == "cannot tell"
+
+
+def test_a_series_that_never_tells_anything_is_given_up():
+    asked = gate(("a", 9), "b", inconclusive=9)
+    done = results("a", "?" * MAX_INCONCLUSIVE_ATTEMPTS)
+    assert [t.series for t in still(asked, done)] == ["b"]
+
+
+def test_who_found_the_network_unwell_counts_against_the_one_before():
+    held, unwell = results("a", "+"), results("a", "?", first=2, unwell=True)
+    asked = gate(("a", 2))
+    assert decide(asked, [replace(held[0], left_unwell=True), *unwell]).answer == "do not launch"
+    assert [t.number for t in still(asked, [*held, *unwell])] == [3]
+
+
+def test_what_fails_without_any_fault_is_said_so():
+    asked = gate("a", undisturbed=1)
+    assert [str(t) for t in still(asked, [])] == ["a undisturbed 1", "a 1"]
+    assert decide(asked, results("a", "+")).answer == "cannot tell"
+    found = decide(asked, results("a", "-", undisturbed=True))
+    assert (found.answer, found.reasons[0]) == (
+        "do not launch",
+        "a: 1 of 1 trials without any fault violated",
+    )
+
+
+def test_slower_than_before():
+    rng = random.Random(1)
+    before = Baseline("old", {"a": {"after split": [10 * rng.uniform(0.7, 1.4) for _ in range(20)]}})
+    asked = gate(("a", 20), slower=0.5)
+    slow = results("a", "+" * 20, recovered=[20 * rng.uniform(0.7, 1.4) for _ in range(20)])
+    found = decide(asked, slow, before)
+    assert found.answer == "do not launch"
+    assert "a: after split: recovers in" in found.reasons[0]
+    assert decide(asked, slow[:19], before).answer == "cannot tell", "nothing is compared before all have run"
+    assert decide(asked, slow).answer == "launch", "there is nothing to compare with"
+
+
+def test_series_take_turns():
+    asked = gate(("a", 2), ("b", 4))
+    assert [str(t) for t in still(asked, [])] == ["a 1", "b 1", "b 2", "a 2", "b 3", "b 4"]
+    running = still(asked, [])[:2]
+    assert [str(t) for t in still(asked, [], running)] == ["b 2", "a 2", "b 3", "b 4"]
+
+
+@pytest.mark.parametrize("seed", range(40))
+def test_whatever_comes_out_it_ends_and_says_why(seed):
+    """One trial after another with any outcome: no launch without what the rules ask for."""
+    rng = random.Random(seed)
+    asked = gate(
+        ("a", rng.randint(1, 6)), ("b", rng.randint(1, 6)), held=str(Fraction(rng.randint(1, 4), 4)),
+        inconclusive=rng.randint(0, 3), undisturbed=rng.randint(0, 2),
+    )  # fmt: skip
+    done = []
+    for _ in range(60):
+        found = decide(asked, done)
+        waiting = still(asked, done)
+        if found.is_settled or not waiting:
+            break
+        trial = waiting[0]
+        assert trial not in [r.trial for r in done]
+        mark = rng.choice("++++-?")
+        done += results(trial.series, mark, undisturbed=trial.undisturbed, first=trial.number)
+    else:
+        pytest.fail(f"seed {seed}: it never ended")
+    assert found.reasons
+    silent = sum(not r.counts for r in done)
+    if found.answer == "launch":
+        assert silent <= asked.rules.allowed_inconclusive(asked.trials())
+        for tally in found.tallies:
+            assert tally.violated <= asked.rules.allowed_failures(tally.wanted)
+            assert not tally.undisturbed[1]

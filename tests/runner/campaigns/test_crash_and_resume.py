@@ -1,0 +1,11 @@
+"""A seeded subset of the histories of crashes, full disks, edits and resumes."""
+
+from tests.runner.campaigns.reference_model import histories, sampled
+
+
+def test_no_history_launches_where_the_model_would_not(tmp_path):
+    assert {sampled(tmp_path, seed) for seed in range(120)} >= {"launch", "do not launch", "cannot tell"}
+
+
+def test_a_failure_at_any_write_gives_no_false_launch(tmp_path):
+    assert len(list(histories(tmp_path, 1))) > 20

@@ -1,0 +1,250 @@
+"""The course of a gate with trials that are stood in for: who runs when, who is blamed, how it goes on."""
+
+import json
+import os
+import signal
+import subprocess
+import sys
+from dataclasses import replace
+
+import pytest
+
+from runner.campaigns import scheduler as courses
+from runner.campaigns.gate.folder import GateFolder, read
+from runner.campaigns.model import Reset, Series
+from runner.campaigns.scheduler import CampaignScheduler
+from tests.runner.campaigns.builders import gate
+
+STAND_IN = """
+import json, os, sys, time
+from pathlib import Path
+words = sys.argv[1:]
+here = Path(words[words.index("--out") + 1])
+name = Path(words[1]).stem
+with open(here.parent / "log", "a") as log: log.write(f"{name} begins\\n")
+while "together" in json.loads((here.parent.parent / "outcomes").read_text()):
+    if (here.parent / "log").read_text().count("begins") > 1: break
+    time.sleep(0.01)
+number = len(list(here.glob(f"*-{name}*")))
+lost = here.parent / "lost"
+is_held = lost.exists() and time.monotonic() < float(lost.read_text())
+plan = json.loads((here.parent.parent / "outcomes").read_text())[name]
+outcome = plan[min(number, len(plan) - 1)]
+with open(here.parent / "log", "a") as log: log.write(f"{name} ends\\n")
+if outcome == "dies": sys.exit("seatrial: no way to the place")
+if outcome == "missing": print("n1: no such pid file\\nnothing was touched", file=sys.stderr); sys.exit(2)
+run = here / words[words.index("--run-name") + 1]
+run.mkdir()
+if outcome == "killed":
+    lost.write_text(str(time.monotonic() + HELD_S))
+    os.kill(os.getpid(), 9)
+if is_held: outcome = "held by another run"
+before = "unknown" if outcome == "unwell" else "held"
+verdict = {"held": "held", "violated": "violated"}.get(outcome, "inconclusive")
+(run / "verdict.json").write_text(json.dumps({
+    "seatrial": "", "schema": 0, "run": run.name, "scenario": {}, "seed": 1, "verdict": verdict,
+    "exit_code": {"held": 0, "violated": 1, "stays": 5}.get(outcome, 3), "reasons": [outcome],
+    "expectations": [{"name": "before", "phase": "before", "verdict": before, "reason": ""}]}))
+print(json.dumps({"run": run.name}))
+sys.exit({"held": 0, "violated": 1, "stays": 5}.get(outcome, 3))
+"""
+
+HELD_S = 1.0
+"""So long a trial that was killed holds its network."""
+
+
+@pytest.fixture
+def run(tmp_path, monkeypatch):
+    """Runs a gate whose trials end as told, series by series."""
+    code = STAND_IN.replace("HELD_S", str(HELD_S))
+    monkeypatch.setattr(courses, "seatrial", lambda *words: [sys.executable, "-c", code, *words])
+    monkeypatch.setattr(courses, "LOCK_EXPIRY_S", HELD_S)
+
+    def call(asked, outcomes, **how):
+        (tmp_path / "outcomes").write_text(json.dumps(outcomes))
+        folder = how.pop("folder", None) or GateFolder.create(tmp_path, asked)
+        course = CampaignScheduler(asked, folder, parallel=how.pop("parallel", 1), **how)
+        decision = course.run()
+        log = folder.path / "log"
+        return decision, course, log.read_text().splitlines() if log.exists() else []
+
+    return call
+
+
+def running(name, times=1):
+    return Series(name, f"{name}.yaml", times, shares="a testnet")
+
+
+def test_it_ends_as_soon_as_the_answer_is_certain(run):
+    decision, course, _ = run(gate(("a", 20), held="9/10"), {"a": ["held", "violated"]})
+    assert decision.answer == "do not launch"
+    assert [r.outcome for r in course.results] == ["held", "violated", "violated", "violated"]
+    assert read(course._folder.path).results == tuple(course.results)
+
+
+def test_all_are_run_where_that_is_asked_for(run):
+    decision, course, _ = run(gate(("a", 4)), {"a": ["violated", "held"]}, whole=True)
+    assert (decision.answer, len(course.results)) == ("do not launch", 4)
+
+
+def test_trials_run_beside_each_other_but_on_one_running_network(run):
+    own = run(gate(("a", 2), ("b", 2)), {"a": ["held"], "b": ["held"], "together": []}, parallel=2)[2]
+    assert sorted(own[:2]) == ["a begins", "b begins"]
+    taken = run(gate(running("a", 2), running("b", 2)), {"a": ["held"], "b": ["held"]}, parallel=4)[2]
+    assert [line.split()[1] for line in taken] == ["begins", "ends"] * 4
+
+
+def test_who_left_the_network_unwell_is_blamed(run):
+    asked = gate(running("a", 3), held="2/3")
+    decision, course, _ = run(asked, {"a": ["held", "unwell", "held", "held"]})
+    assert decision.answer == "launch"
+    assert [(r.left_unwell, r.unwell) for r in course.results[:2]] == [(True, False), (False, True)]
+    assert decision.tallies[0].violated == 1
+
+
+def test_what_a_killed_trial_left_is_not_blamed_on_the_network(run):
+    asked = gate(running("a", 2), inconclusive=1)
+    decision, course, _ = run(asked, {"a": ["killed", "unwell", "held"]})
+    assert decision.answer == "launch", decision
+    assert not any(r.left_unwell for r in course.results)
+    assert (decision.tallies[0].held, decision.tallies[0].violated) == (2, 0)
+
+
+def test_a_network_that_a_killed_trial_holds_is_waited_for(run):
+    decision, course, _ = run(gate(running("a", 2), inconclusive=1), {"a": ["killed", "held"]})
+    assert decision.answer == "launch", decision
+    assert [r.outcome for r in course.results] == ["inconclusive", "held", "held"]
+
+
+def test_a_network_that_stays_unwell_ends_it(run):
+    _, course, _ = run(gate(running("a", 9), held="2/9"), {"a": ["held", "unwell"]})
+    assert "remains unhealthy" in course.ended_by
+    assert len(course.results) == 3
+
+
+def test_a_running_network_is_reset_before_each_trial_but_the_first(run, tmp_path):
+    (tmp_path / "reset").touch()
+    words = (sys.executable, "-c", "open('reset', 'a').write('x')")
+    asked = gate(running("a", 3), reset=Reset(words), folder=str(tmp_path))
+    assert run(asked, {"a": ["held"]})[0].answer == "launch"
+    assert (tmp_path / "reset").read_text() == "xx"
+
+
+def test_a_reset_that_fails_ends_it(run, tmp_path):
+    asked = gate(running("a", 3), reset=Reset((sys.executable, "-c", "raise SystemExit('no rights')")))
+    _, course, _ = run(replace(asked, folder=str(tmp_path)), {"a": ["held"]})
+    assert course.ended_by.endswith("ended with status 1: no rights")
+
+
+def test_a_reset_that_hangs_is_ended_with_all_that_it_started(run, tmp_path):
+    script = "echo waiting for v7 >&2; sleep 600 & echo $! > pid; wait"
+    asked = gate(running("a", 3), reset=Reset(("sh", "-c", script), within_s=0.5), folder=str(tmp_path))
+    _, course, _ = run(asked, {"a": ["held"]})
+    assert "did not end within 0.5 s: waiting for v7" in course.ended_by
+    assert [r.outcome for r in course.results] == ["held", "inconclusive"]
+    started = int((tmp_path / "pid").read_text())
+    _until(lambda: not _runs(started))
+
+
+def test_a_refused_trial_keeps_its_cause(run):
+    assert "n1: no such pid file" in run(gate(running("a")), {"a": ["missing"]})[1].ended_by
+
+
+@pytest.mark.parametrize("failure", ["unwell", "missing"])
+def test_a_network_that_does_not_start_after_a_reset_counts_against_the_release(run, failure):
+    asked = gate(running("a", 2), reset=Reset(("true",)))
+    decision, course, _ = run(asked, {"a": ["held", failure, "held"]})
+    assert decision.answer == "do not launch"
+    assert [r.held for r in course.results] == [True, False]
+    assert "did not start after a reset" in course.results[1].reasons[0]
+
+
+def test_a_network_that_was_used_is_reset_when_the_gate_goes_on(run, tmp_path):
+    (tmp_path / "reset").touch()
+    words = (sys.executable, "-c", "open('reset', 'a').write('x')")
+    asked = gate(running("a", 2), reset=Reset(words), folder=str(tmp_path))
+    _, course, _ = run(asked, {"a": ["held"]}, told=lambda result: os.kill(os.getpid(), signal.SIGINT))
+    assert (tmp_path / "reset").read_text() == ""
+    run(asked, {"a": ["held"]}, folder=course._folder, results=course.results)
+    assert (tmp_path / "reset").read_text() == "x"
+
+
+def test_what_stays_behind_ends_it_at_once(run):
+    _, course, _ = run(gate(("a", 9)), {"a": ["held", "stays"]})
+    assert "left a fault behind; run 'seatrial heal'" in course.ended_by
+    assert len(course.results) == 2
+
+
+def test_a_trial_that_could_not_run_tells_why(run):
+    decision, _, _ = run(gate(("a", 2)), {"a": ["dies"]})
+    assert decision.answer == "cannot tell"
+    assert "no way to the place" in decision.reasons[0]
+
+
+def test_it_goes_on_where_it_was(run):
+    asked = gate(("a", 3))
+    _, course, _ = run(asked, {"a": ["held"]}, told=lambda result: os.kill(os.getpid(), signal.SIGINT))
+    assert course.ended_by == "interrupted (Ctrl-C)"
+    done = read(course._folder.path)
+    assert not done.is_over
+    assert len(done.results) == 1
+    decision, course, _ = run(asked, {"a": ["held"]}, folder=course._folder, results=done.results)
+    assert decision.answer == "launch"
+    assert sorted(r.trial.number for r in course.results) == [1, 2, 3]
+
+
+def test_its_time_is_over(run):
+    decision, course, _ = run(gate(("a", 3), time_s=0.0), {"a": ["held"]})
+    assert (decision.answer, course.ended_by) == ("cannot tell", "the time limit was reached (0 s)")
+    assert read(course._folder.path).results == ()
+
+
+LEADER = """
+import sys
+from runner.campaigns.trial_processes import Processes
+with Processes() as processes:
+    processes.start("a", [sys.executable, "-c", sys.argv[1], sys.argv[2]])
+    while len(processes):
+        for ended in processes.wait(): print(ended.code, ended.out, end="")
+print(processes.stopped)
+"""
+TRIAL = """
+import pathlib, signal, sys, time
+from runner.engine.stop_signals import Stop
+with Stop() as stop:
+    pathlib.Path(sys.argv[1]).write_text("up")
+    while not stop.asked: time.sleep(0.01)
+pathlib.Path(sys.argv[1]).write_text(f"healed after {stop.why}, asked {stop.asked}")
+"""
+
+
+@pytest.mark.parametrize(
+    ("number", "why"), [(signal.SIGINT, "SIGTERM"), (signal.SIGTERM, "SIGTERM"), (signal.SIGKILL, "SIGTERM")]
+)
+def test_however_the_leader_ends_its_trials_heal(tmp_path, number, why):
+    said = tmp_path / "said"
+    leader = subprocess.Popen(
+        [sys.executable, "-c", LEADER, TRIAL, str(said)], stdout=subprocess.PIPE, text=True
+    )
+    _until(lambda: said.exists() and said.read_text() == "up")
+    os.kill(leader.pid, number)
+    leader.communicate(timeout=30)
+    _until(lambda: said.read_text() != "up")
+    assert said.read_text() == f"healed after {why}, asked 1"
+
+
+def _until(true, within_s=30):
+    import time
+
+    end = time.monotonic() + within_s
+    while not true():
+        assert time.monotonic() < end
+        time.sleep(0.01)
+
+
+def _runs(pid):
+    try:
+        with open(f"/proc/{pid}/stat") as stat:
+            return stat.read().rpartition(")")[2].split()[0] != "Z"
+    except OSError:
+        return False

@@ -1,0 +1,56 @@
+"""What trials in processes of their own tell while they go on; who leads them is never waited for."""
+
+import json
+import sys
+
+import pytest
+
+from runner.campaigns.trial_processes import Processes
+from runner.exporters.dispatcher import Exports
+
+TRIAL = """
+import os, signal, sys
+from runner.exporters.dispatcher import Exports
+exports = Exports.to_parent(int(sys.argv[sys.argv.index("--events") + 1]))
+exports.feed({"event": "run", "run": sys.argv[1], "nodes": ["v" * 100] * 10_000})
+exports.feed({"event": "sample"})
+exports.feed({"event": "end"})
+exports.finish()
+if sys.argv[1] == "killed": os.kill(os.getpid(), signal.SIGKILL)
+"""
+
+
+def all_told(*names, **how):
+    told = []
+    with Processes(told.append, **how) as processes:
+        for name in names:
+            processes.start_trial(name, [sys.executable, "-c", TRIAL, name])
+        while len(processes):
+            processes.wait()
+    return told
+
+
+def test_all_of_it_comes_also_what_is_larger_than_a_pipe():
+    told = all_told("a")
+    assert [e["event"] for e in told] == ["run", "end", "exit"]
+    assert len(json.dumps(told[0])) > 1_000_000
+    assert "of" not in told[0]
+
+
+def test_beside_others_each_says_which_trial_it_is_of():
+    told = all_told("a", "killed", side_by_side=True)
+    assert [e["event"] for e in told if e["of"] == "a"] == ["run", "end", "exit"]
+    assert [e.get("code") for e in told if e["of"] == "killed"] == [None, None, -9]
+
+
+@pytest.mark.timeout(60)
+def test_a_leader_that_does_not_read_costs_a_trial_no_moment(monkeypatch):
+    import os
+
+    monkeypatch.setattr("runner.exporters.dispatcher.DRAIN_TIMEOUT_S", 0.1)
+    read, write = os.pipe()
+    exports = Exports.to_parent(write)
+    for _ in range(10_000):
+        exports.feed({"event": "end", "text": "v" * 1000})
+    assert "did not reach" in exports.finish()[0]
+    os.close(read)

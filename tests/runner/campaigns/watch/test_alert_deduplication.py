@@ -1,0 +1,15 @@
+"""An unwell network is told once, however often it is looked at."""
+
+from runner.campaigns.watch.alert_deduplication import AlertDeduplicator
+
+WELL, UNWELL = ("run", "steady", "step", "exit"), ("run", "log", "exit")
+
+
+def test_who_is_told_hears_of_the_first_look_and_of_the_first_trial_after_it():
+    told = []
+    look = AlertDeduplicator(told.append)
+    for number, trial in enumerate([WELL, UNWELL, UNWELL, UNWELL, WELL, WELL, UNWELL]):
+        for kind in trial:
+            look({"event": kind, "of": number})
+    heard = {n: tuple(e["event"] for e in told if e["of"] == n) for n in range(7)}
+    assert heard == {0: WELL, 1: UNWELL, 2: (), 3: (), 4: WELL, 5: WELL, 6: UNWELL}

@@ -1,0 +1,146 @@
+"""When the next trial may begin on a long-lived testnet, when its budget is spent, and what is dropped."""
+
+from datetime import UTC, datetime, timedelta
+from zoneinfo import ZoneInfo
+
+import pytest
+
+from runner.campaigns.model import GateTrial, Result, Series
+from runner.campaigns.watch import options
+from runner.campaigns.watch.history import HistoryEntry
+from runner.campaigns.watch.pacing import Pace, next_trial
+from runner.campaigns.watch.quiet_hours import QuietHours
+from runner.campaigns.watch.retention import Retention, StoredRun
+
+BERLIN = ZoneInfo("Europe/Berlin")
+NIGHT = QuietHours(BERLIN, ((22 * 60, 6 * 60),))
+NOON = datetime(2026, 12, 24, 12, tzinfo=UTC)
+
+
+def berlin(text):
+    return datetime.fromisoformat(text).replace(tzinfo=BERLIN)
+
+
+def past(outcome="held", *, at=NOON, took_s=60.0, series="a", unwell=False, run="r"):
+    result = Result(GateTrial(series, 1), run, outcome, reasons=("because",), unwell=unwell, took_s=took_s)
+    return HistoryEntry(at, at + timedelta(seconds=took_s), result)
+
+
+@pytest.mark.parametrize(
+    ("moment", "begins"),
+    [
+        ("2026-12-24 21:00", "2026-12-24 21:00"),
+        ("2026-12-24 21:30", "2026-12-25 06:00"),  # an hour has no place any more
+        ("2026-12-24 23:00", "2026-12-25 06:00"),
+        ("2026-12-25 05:59", "2026-12-25 06:00"),
+        ("2026-03-28 23:00", "2026-03-29 06:00"),  # the night has an hour less
+        ("2026-10-24 23:00", "2026-10-25 06:00"),  # … and one more
+    ],
+)
+def test_quiet_hours_are_those_of_the_clock_on_the_wall(moment, begins):
+    assert NIGHT.next_window(berlin(moment), 3600).begins == berlin(begins)
+
+
+def test_summer_time_moves_quiet_hours_in_utc():
+    winter, summer = (NIGHT.next_window(berlin(f"2026-{day} 23:00"), 60).begins for day in ("03-27", "03-29"))
+    assert (winter.astimezone(UTC).hour, summer.astimezone(UTC).hour) == (5, 4)
+
+
+def test_trials_keep_to_their_days():
+    week = QuietHours(BERLIN, ((22 * 60, 6 * 60),), options.days("mon-fri"))
+    found = week.next_window(berlin("2026-12-25 21:50"), 3600)  # a Friday
+    assert (found.begins, found.ends) == (berlin("2026-12-28 06:00"), berlin("2026-12-28 22:00"))
+
+
+def test_what_is_longer_than_the_day_has_no_place():
+    assert NIGHT.next_window(NOON, 17 * 3600) is None
+
+
+def test_a_pause_varies_and_is_the_same_after_a_restart():
+    pace, trials = Pace(1800), [past(at=NOON + timedelta(minutes=n)) for n in range(50)]
+    pauses = [(pace.next([t], "a", t.ended).begins - t.ended).total_seconds() for t in trials]
+    assert pauses == [(pace.next([t], "a", t.ended).begins - t.ended).total_seconds() for t in trials]
+    assert 1620 <= min(pauses) < 1700 < 1900 < max(pauses) <= 1980
+
+
+def test_an_unwell_network_is_looked_at_sooner():
+    last = past("inconclusive", unwell=True)
+    assert Pace(1800).next([last], "a", last.ended).begins == last.ended + timedelta(minutes=1)
+
+
+def test_a_clock_that_was_set_back_is_not_waited_for():
+    last = past()
+    for hours, waits_s in ((0, 60), (-1, 0), (-24 * 365, 0)):
+        now = last.ended + timedelta(hours=hours)
+        begins = Pace(60).next([last], "a", now).begins
+        assert (begins - now).total_seconds() == pytest.approx(waits_s, abs=6)
+
+
+def test_a_trial_begins_only_where_one_like_it_ends_before_quiet_hours():
+    long, short = past(took_s=7200, series="long"), past(took_s=60, series="short")
+    now = berlin("2026-12-24 20:30")
+    assert Pace(60, NIGHT).next([long, short], "short", now).begins == now
+    assert Pace(60, NIGHT).next([long, short], "long", now).begins == berlin("2026-12-25 06:00")
+
+
+def test_series_take_turns_by_their_times_and_one_that_found_it_unwell_comes_again():
+    series, done = [Series("a", "", 2), Series("b", "", 1)], []
+    for _ in range(6):
+        done.append(past(series=next_trial(series, done).series))
+    assert [p.result.trial.series for p in done] == ["a", "b", "a", "a", "b", "a"]
+    assert next_trial(series, []) == next_trial(series, [past("inconclusive", unwell=True)])
+
+
+def test_so_many_violated_trials_in_a_window_spend_the_budget():
+    budget = options.error_budget("2 in 24h")
+    done = [past("violated"), past("inconclusive"), past("violated", at=NOON + timedelta(hours=20))]
+    assert budget.spent(done[:2], NOON) == ""
+    spent = budget.spent(done, NOON + timedelta(hours=21))
+    assert spent == "2 violated in 24h, most recently trial a 1: because"
+    assert budget.spent(done, NOON + timedelta(hours=25)) == ""
+
+
+def test_time_unwell_spends_the_budget_and_time_when_nobody_looked_does_not():
+    budget = options.error_budget("9m in 7d")
+    looks = [past("inconclusive", unwell=True, at=NOON + timedelta(minutes=2 * n)) for n in range(5)]
+    assert budget.spent(looks, NOON + timedelta(minutes=9)) == "the network was unhealthy for 9m in 168h"
+    assert budget.spent(looks[:4], NOON + timedelta(minutes=9)) == ""
+    apart = [past("inconclusive", unwell=True, at=NOON + timedelta(hours=n)) for n in range(5)]
+    assert budget.spent(apart, NOON + timedelta(hours=5)) == ""
+
+
+def test_old_journals_go_first_and_those_of_looks_before_them():
+    runs = [StoredRun(f"r{n}", 40, NOON + timedelta(days=n), is_idle=n == 3) for n in range(5)]
+    now = NOON + timedelta(days=5)
+    assert Retention(most_bytes=200).to_drop(runs, now) == []
+    assert Retention(most_bytes=100).to_drop(runs, now) == ["r3", "r0", "r1"]
+    assert Retention(most_s=4.5 * 86400).to_drop(runs, now) == ["r0"]
+
+
+@pytest.mark.parametrize(
+    ("how", "text"),
+    [
+        (options.hours, "22-6"),
+        (options.hours, "22:00-24:01"),
+        (options.hours, "06:00-06:00"),
+        (options.days, "mon-holiday"),
+        (options.zone, "Berlin"),
+        (options.zone, "../etc/passwd"),
+        (options.parse_seconds, "0m"),
+        (options.parse_seconds, "3 epochs"),
+        (options.error_budget, "3"),
+        (options.error_budget, "0 in 24h"),
+        (options.error_budget, "25h in 24h"),
+        (lambda text: options.retention([text]), "10"),
+    ],
+)
+def test_what_cannot_be_meant_is_refused_with_an_example(how, text):
+    with pytest.raises(ValueError, match=r"expected|write|never"):
+        how(text)
+
+
+def test_what_is_written_is_what_is_meant():
+    assert options.hours("22:00-06:00") == (1320, 360)
+    assert options.hours("18:00-24:00") == (1080, 1440)
+    assert options.days("fri-mon,wed") == {4, 5, 6, 0, 2}
+    assert options.retention(["10GB", "14d"]) == Retention(10e9, 14 * 86400)

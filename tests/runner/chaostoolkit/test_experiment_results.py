@@ -1,0 +1,36 @@
+"""What is said of an experiment, beside what its network's run comes to."""
+
+import pytest
+from chaoslib.exceptions import ActivityFailed
+
+from runner.chaostoolkit import experiment_results, network_client
+
+HELD = {"verdict": "held", "reason": "holds from 0.3 s after the end of split"}
+BAD = {"verdict": "violated", "reason": "not within 1 s"}
+OVER = {"exit_code": 0, "verdict": "held", "reasons": ["nothing was expected, the fault proved and gone"]}
+
+
+@pytest.mark.parametrize(
+    ("said", "verdict", "reasons"),
+    [
+        ({}, "held", OVER["reasons"]),
+        ({"after split": HELD}, "held", [f"after split: {HELD['reason']}", "the fault proved and gone"]),
+        ({"after split": HELD, "always": BAD}, "violated", ["always: not within 1 s"]),
+        ({"always": {"verdict": "unknown", "reason": "why"}}, "inconclusive", ["always: why"]),
+    ],
+)
+def test_the_end_of_a_run_tells_what_probes_expected(said, verdict, reasons):
+    over = experiment_results.merge_outcome(OVER, said)
+    assert (over["verdict"], over["reasons"]) == (verdict, reasons)
+    assert bool(over["exit_code"]) is (verdict != "held")
+
+
+def test_what_a_run_itself_found_wrong_stays():
+    over = {"exit_code": 3, "verdict": "inconclusive", "reasons": ["the run was aborted"]}
+    assert experiment_results.merge_outcome(over, {"after split": HELD}) == over
+
+
+def test_who_finds_no_network_is_told_where_it_was_looked_for(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    with pytest.raises(ActivityFailed, match=f"no live network in {tmp_path}/runs: .*'seatrial_run'"):
+        network_client.running({})

@@ -1,0 +1,105 @@
+"""The scenario that the control puts together from an experiment."""
+
+import pytest
+
+from runner.chaostoolkit.scenario_builder import scenario_of
+from runner.chaostoolkit.translation.exporter import export
+from runner.networks.drivers import nodes_of
+from runner.plan.planner import make
+from runner.scenario import load
+from tests.system.conftest import SCENARIOS
+
+NETWORK = {"seatrial": 1, "network": {"driver": "local", "nodes": {"count": 4, "use": "devnet"}}}
+
+
+def action(func, name="one", **arguments):
+    provider = {
+        "type": "python",
+        "module": "runner.chaostoolkit.actions",
+        "func": func,
+        "arguments": arguments,
+    }
+    return {"type": "action", "name": name, "provider": provider}
+
+
+def expect(name="expected", **arguments):
+    provider = {
+        "type": "python",
+        "module": "runner.chaostoolkit.probes",
+        "func": "expect",
+        "arguments": arguments,
+    }
+    return {"type": "probe", "name": name, "provider": provider}
+
+
+@pytest.mark.parametrize("file", sorted(SCENARIOS.glob("*.yaml")), ids=lambda f: f.stem)
+def test_an_exported_scenario_is_planned_as_it_was(file):
+    """The same steps hit the same nodes at the same moments."""
+    scenario = load(file).scenario
+    made = export(scenario).experiment
+    carried = made["controls"][0]["provider"]["arguments"]["scenario"]
+    document, problems = scenario_of(carried, made["method"], made["steady-state-hypothesis"]["probes"])
+    assert problems == []
+    again = load(document, file="x").scenario
+    plans = [make(one, nodes_of(one.network), 7) for one in (scenario, again)]
+    trials = [{t.name: (t.chosen, t.spans, t.start_s, t.end_s) for t in plan.trials} for plan in plans]
+    assert trials[0] == trials[1]
+    assert [(e.phase, e.of, e.that) for e in again.expect] == [
+        (e.phase, e.of, e.that) for e in scenario.expect
+    ]
+
+
+def test_what_begins_when_it_is_called_is_not_planned_nor_what_hangs_on_it():
+    method = [
+        action("partition", name="split", shape="halves", for_="2s"),
+        action("kill", name="crash", of="n1", for_="1s", at="1s"),
+        action("pause", name="nap", of="split.a", for_="1s", at="2s"),
+        action("pause", name="later", of="n4", for_="1s", at="end of nap"),
+        action("restart", of="n4", at="9s"),
+    ]
+    probes = [
+        expect(after="split", within="3s", that="connected"),
+        expect(after="crash", within="3s", that="up"),
+    ]
+    for activity in method[:4]:
+        activity["provider"]["arguments"]["name"] = activity["name"]
+    document, problems = scenario_of(NETWORK, method, probes)
+    assert problems == []
+    assert [s["name"] for s in document["timeline"]] == ["crash"]
+    assert [e["after"] for e in document["expect"]] == ["crash"]
+
+
+def test_what_is_called_like_a_step_does_not_hang_on_it():
+    """Neither a shape of that name, nor a text with it; a definition that names the step does."""
+    called = [action("partition", shape="halves", for_="2s"), action("kill", of="n1", for_="1s", at="1s")]
+    called += [action("partition", shape="halves", for_="2s", at="end of crash + 1s")]
+    for activity, name in zip(called, ("halves", "crash", "again"), strict=True):
+        activity["provider"]["arguments"]["name"] = name
+    probes = [
+        expect(after="crash", within="3s", that="connected", name="halves"),
+        expect(after="crash", within="3s", that="whole"),
+    ]
+    network = {**NETWORK, "define": {"whole": {"up": {"of": "halves"}}}}
+    document, problems = scenario_of(network, called, probes)
+    assert problems == []
+    assert [s["name"] for s in document["timeline"]] == ["crash", "again"]
+    assert [e["that"] for e in document["expect"]] == ["connected"]
+
+
+def test_every_problem_names_its_activity():
+    method = [action("partition", name="cut it", shape="halfs", for_="2s"), action("kill", of="n9", for_="5")]
+    problems = scenario_of(
+        NETWORK, method, [expect(name="later", after="splt", within="2s", that="connected")]
+    )[1]
+    assert len(problems) == 4, problems
+    assert [p.split(": ")[0] for p in problems] == ["cut it", "one", "one", "later"]
+    assert "halves" in problems[0]
+    assert "splt" in problems[3]
+
+
+def test_a_dollar_is_a_dollar():
+    that = {"log": {"match": "^panic: .*$"}}
+    document, problems = scenario_of(NETWORK, [], [expect(always={"not": that})])
+    assert problems == []
+    [expectation] = load(document, file="x").scenario.expect
+    assert expectation.that.inner.predicate.match == "^panic: .*$"

@@ -1,0 +1,38 @@
+"""Unreachable chat and Alertmanager targets do not affect a trial."""
+
+import json
+import socket
+
+import pytest
+
+KINDS = ("slack", "mattermost", "rocketchat", "webhook")
+
+
+@pytest.fixture
+def nobody():
+    """An address where nobody listens, as long as the test goes on."""
+    with socket.socket() as held:
+        held.bind(("127.0.0.1", 0))
+        yield f"http://127.0.0.1:{held.getsockname()[1]}"
+
+
+def test_nobody_answers_and_the_verdict_is_the_same(call, engine, nobody, monkeypatch):
+    monkeypatch.setattr("runner.exporters.dispatcher.DRAIN_TIMEOUT_S", 0.5)
+    monkeypatch.setenv("SEATRIAL_PAGERDUTY_KEY", "k" * 32)
+    for kind in KINDS:
+        monkeypatch.setenv(f"SEATRIAL_{kind.upper()}_URL", f"{nobody}/a-secret")
+    engine.runs = [("violated", 1)]
+    targets = [*KINDS, f"pagerduty:{nobody}", f"alertmanager:{nobody},testnet=alpha"]
+    done = call("run", "good.yaml", "--json", *(word for t in targets for word in ("--export", t)))
+    assert done.exit_code == 1
+    assert json.loads(done.stdout)["verdict"] == "violated"
+    for target in targets[:-1]:  # Alertmanager is asked for nothing, as no fault came
+        assert f"events did not reach {target}: Connection refused" in done.stderr
+    assert "a-secret" not in done.stdout + done.stderr
+
+
+def test_a_silence_over_everything_is_refused_before_anything_starts(call, engine):
+    done = call("run", "good.yaml", "--export", "alertmanager:http://127.0.0.1:9093")
+    assert done.exit_code == 2
+    assert "such as testnet=alpha" in done.stderr
+    assert engine.asked == []

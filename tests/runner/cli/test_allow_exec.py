@@ -1,0 +1,119 @@
+"""External programs need ``--allow-exec``, in every command and in the engine."""
+
+import json
+from pathlib import Path
+
+import pytest
+import typer
+
+from runner.engine.run import RunOptions, run_scenario
+from runner.records.run_directory import RunDirectory
+from runner.scenario import load
+from tests.runner.cli.valid_scenario import GOOD
+
+PROBE = "{probe: {name: api, tolerance: 200, provider: {type: http, url: 'http://127.0.0.1:1'}}}"
+BESIDE = (
+    GOOD.replace(
+        "expect:\n", "  - {at: 3s, activity: {provider: {type: process, path: ./drain.sh}}}\nexpect:\n"
+    )
+    + f"  - {{before: faults, that: {PROBE}}}\n"
+)
+PLACES = ["beside.yaml:7:14: activity 'activity-2'", "beside.yaml:10:29: probe 'api'"]
+
+
+@pytest.fixture(autouse=True)
+def beside(folder):
+    (folder / "beside.yaml").write_text(BESIDE)
+
+
+@pytest.fixture
+def recorded(folder):
+    directory = RunDirectory.create(folder / "runs", "pair")
+    directory.write_scenario(load(folder / "beside.yaml").scenario)
+    header = {"t": 0.0, "event": "run", "schema": 0, "seed": 7, "nodes": [], "scenario": {"name": "pair"}}
+    directory.journal.write_text(json.dumps(header) + "\n")
+    return directory.path
+
+
+@pytest.mark.parametrize("command", ["run", "up"])
+def test_a_network_is_not_started_without_it(call, engine, command):
+    done = call(command, "beside.yaml")
+    assert (done.exit_code, engine.asked) == (2, [])
+    said = done.stderr.splitlines()
+    assert [line.split(" runs external")[0] for line in said] == PLACES
+    assert all(line.endswith("allow it with --allow-exec") for line in said)
+    assert "(./drain.sh)" in said[0]
+    assert call(command, "beside.yaml", "--allow-exec").exit_code == 0
+    assert [options.allow_exec for _, options in engine.asked] == [True]
+
+
+@pytest.mark.parametrize("undisturbed", [False, True])
+def test_the_engine_refuses_external_programs_without_the_cli(folder, undisturbed):
+    scenario = load(Path("beside.yaml")).scenario
+    outcome = run_scenario(scenario, out=folder / "runs", options=RunOptions(undisturbed=undisturbed))
+    assert outcome.exit_code == 2
+    assert [problem.split(" runs external")[0] for problem in outcome.problems] == PLACES
+    assert not (folder / "runs").exists()
+
+
+def test_every_file_is_said_at_once(call, engine, folder):
+    (folder / "other.yaml").write_text(BESIDE)
+    done = call("run", "good.yaml", "beside.yaml", "other.yaml")
+    assert (done.exit_code, len(done.stderr.splitlines()), engine.asked) == (2, 4, [])
+
+
+def test_replay_needs_it_too(call, engine, recorded):
+    done = call("replay", recorded)
+    assert (done.exit_code, engine.asked) == (2, [])
+    assert "allow it with --allow-exec" in done.stderr
+    assert call("replay", recorded, "--allow-exec", "--out", "again").exit_code == 0
+    assert engine.asked[0][1].allow_exec
+
+
+def test_what_starts_nothing_does_not(call, engine, recorded):
+    for command in (["check"], ["plan"], ["run", "--dry-run"]):
+        assert call(*command, "beside.yaml").exit_code == 0
+    assert "inconclusive" in call("judge", recorded, "--json").stdout
+    assert engine.asked == []
+
+
+def test_it_is_passed_on_to_trials_beside_each_other(call, monkeypatch):
+    from runner.cli.shared import parallel_trials
+
+    asked = []
+    monkeypatch.setattr(
+        parallel_trials, "run_all", lambda files, options, extra, **rest: asked.append(extra) or []
+    )
+    call("run", "beside.yaml", "good.yaml", "--jobs", 2, "--allow-exec")
+    call("run", "good.yaml", "good.yaml", "--jobs", 2)
+    assert asked == [["--allow-exec"], []]
+
+
+def test_it_is_passed_on_into_the_cluster(call, monkeypatch):
+    from runner.cli.shared import cluster_trial
+
+    def send(scenario, options, words, **rest):
+        raise typer.Exit(len(words) + 10)
+
+    monkeypatch.setattr(cluster_trial, "run", send)
+    sent = call("run", "beside.yaml", "--in-cluster", "--allow-exec", "--seed", 4)
+    assert sent.exit_code == 13, "--seed 4 --allow-exec"
+    assert call("run", "good.yaml", "--in-cluster").exit_code == 10
+
+
+def test_what_lies_beside_the_scenario_is_not_sent_into_the_cluster(folder, capsys):
+    from runner.cli.shared import cluster_trial
+
+    (folder / "drain.sh").touch()
+    (folder / "mine.py").touch()
+    network = "{driver: kubernetes, namespace: x, observe: devnet, nodes: {group: a, find: {statefulset: a}}}"
+    activities = ["{type: process, path: ./drain.sh}", "{type: python, module: mine, func: f}"]
+    activities += ["{type: process, path: echo}", "{type: python, module: json, func: loads}"]
+    steps = "".join(f"  - {{at: 1s, activity: {{provider: {a}}}}}\n" for a in activities)
+    (folder / "far.yaml").write_text(f"seatrial: 1\nnetwork: {network}\ntimeline:\n{steps}")
+    with pytest.raises(typer.Exit) as ended:
+        cluster_trial.run(load(folder / "far.yaml").scenario, None, [], image="")
+    assert ended.value.exit_code == 2
+    first, second, last = capsys.readouterr().err.splitlines()
+    assert ("activity-1'" in first, "activity-2'" in second) == (True, True)
+    assert "--image" in last

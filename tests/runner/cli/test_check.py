@@ -1,0 +1,72 @@
+"""``seatrial check``: errors, warnings and JSON output."""
+
+import json
+
+from tests.runner.cli.valid_scenario import GOOD
+
+
+def test_activities_are_no_faults(call, folder):
+    step = "  - {at: 1s, activity: {provider: {type: process, path: echo}}}\n"
+    text = (folder / "good.yaml").read_text()
+    for steps, said in ((1, "1 fault, 1 activity, "), (2, "1 fault, 2 activities, ")):
+        (folder / "both.yaml").write_text(text.replace("timeline:\n", "timeline:\n" + step * steps))
+        assert said in call("check", "both.yaml").stdout
+
+
+def test_check_says_what_is_there(call):
+    done = call("check", "good.yaml")
+    assert (done.exit_code, done.output) == (0, "good.yaml: ok (4 nodes, 1 fault, 1 expectation)\n")
+
+
+def test_check_tells_good_files_beside_bad_ones(call, folder):
+    (folder / "bad.yaml").write_text(GOOD.replace("halves", "halfs"))
+    done = call("check", "bad.yaml", "good.yaml")
+    assert done.exit_code == 2
+    assert "good.yaml: ok" in done.stdout
+    assert done.stderr.startswith("bad.yaml:6:")
+
+
+def test_check_plans_too(call, folder):
+    (folder / "nobody.yaml").write_text(GOOD.replace("partition: halves", "kill: {of: n1, but: n1}"))
+    done = call("check", "nobody.yaml")
+    assert done.exit_code == 2
+    assert done.stderr.startswith("nobody.yaml:6:")
+
+
+def test_check_as_json(call, folder):
+    (folder / "bad.yaml").write_text(GOOD.replace("halves", "halfs"))
+    done = call("check", "bad.yaml", "--json")
+    problem = json.loads(done.stdout)["problems"][0]
+    assert (problem["file"], problem["line"], done.exit_code) == ("bad.yaml", 6, 2)
+    assert json.loads(call("check", "good.yaml", "--json").stdout) == {"problems": [], "warnings": []}
+
+
+def test_check_warns_of_what_is_doubtful(call, folder):
+    text = (folder / "good.yaml").read_text()
+    (folder / "idle.yaml").write_text(text.replace("partition: halves", "clock: {of: n1, offset: +0s}"))
+    (folder / "mute.yaml").write_text(text[: text.index("expect:")])
+    done = call("check", "idle.yaml", "mute.yaml")
+    assert done.exit_code == 0
+    idle, mute = done.stderr.splitlines()
+    assert idle.startswith("idle.yaml: warning: split: the fault has no effect")
+    assert mute.startswith("mute.yaml: warning: the scenario has no expectations")
+    told = json.loads(call("check", "mute.yaml", "--json").stdout)["warnings"]
+    assert [(w["file"], "the scenario has no expectations" in w["text"]) for w in told] == [
+        ("mute.yaml", True)
+    ]
+    assert "  ! the scenario has no expectations" in call("plan", "mute.yaml").stdout
+
+
+def test_of_two_values_of_one_parameter_it_is_told_which_counts(call, folder):
+    text = "params: {lasting: 2s}\n" + (folder / "good.yaml").read_text()
+    (folder / "asks.yaml").write_text(text)
+    done = call("check", "asks.yaml", "--param", "lasting=3s", "--param", "lasting=4s")
+    assert "--param lasting is given more than once: using '4s'" in done.stderr
+    assert "more than once" not in call("check", "asks.yaml", "--param", "lasting=3s").stderr
+
+
+def test_problems_do_not_forge_lines(call, folder):
+    (folder / "bad.yaml").write_text(GOOD.replace("halves", '"a\\nb\\e[2J"'))
+    done = call("check", "bad.yaml")
+    assert "\x1b" not in done.stderr
+    assert len(done.stderr.splitlines()) == 1

@@ -1,0 +1,231 @@
+"""A gate's pod pool, with local processes in place of pods."""
+
+from __future__ import annotations
+
+import json
+import os
+import signal
+import subprocess
+import sys
+import threading
+import time
+from dataclasses import replace
+
+import pytest
+import yaml
+
+from runner.campaigns.cluster import pod_entrypoint, pod_pool, trial_job
+from runner.campaigns.gate.folder import GateFolder
+from runner.campaigns.scheduler import CampaignScheduler
+from runner.networks.base import NetworkError
+from tests.runner.campaigns.builders import gate
+
+SCENARIO = {
+    "seatrial": 1,
+    "network": {"driver": "local", "nodes": {"count": 2, "use": "devnet"}},
+    "timeline": [{"at": "1s", "for": "1s", "partition": "halves", "name": "split"}],
+    "expect": [{"after": "split", "within": "5s", "that": ["connected"]}],
+}
+STAND_IN = """
+import sys
+from runner.campaigns.cluster import pod_entrypoint as inside
+real = inside._command
+inside._command = lambda trial: [sys.executable, "-c", TRIAL, *real(trial)[4:]]
+inside.WORDS[sys.argv[1]]()
+"""
+TRIAL = """
+import json, signal, sys, time
+from pathlib import Path
+import yaml
+file, _, out, *words = sys.argv[1:]
+name = yaml.safe_load(Path(file).read_text())["name"]
+run = Path(out, "20261221-101500-same")
+run.mkdir(parents=True)
+ended = []
+signal.signal(signal.SIGTERM, lambda *_: ended.append(1))
+if name == "long": (run / "ready").touch()
+while name == "long" and not ended: time.sleep(0.01)
+pods = Path(out).parents[2]
+while name == "bad" and not list(pods.glob("*/seatrial-run/runs/*/ready")): time.sleep(0.01)
+outcome = "inconclusive" if ended else "violated" if name == "bad" else "held"
+code = {"held": 0, "violated": 1}.get(outcome, 4)
+(run / "verdict.json").write_text(json.dumps({
+    "seatrial": "", "schema": 0, "run": run.name, "scenario": {}, "seed": 1, "verdict": outcome,
+    "exit_code": code, "reasons": [" ".join(words)], "expectations": []}))
+sys.exit(code)
+"""
+
+
+class Stream:
+    """A command's input and output, as ``runner.networks.kubernetes.exec_stream`` gives them."""
+
+    def __init__(self, process):
+        self._process, self.said, self.status = process, b"", None
+        self.read_fd, self.write_fd = os.dup(process.stdout.fileno()), os.dup(process.stdin.fileno())
+        process.stdout.close()
+        process.stdin.close()
+
+    def wait(self, within_s):
+        if self._process.wait(within_s) == 0:
+            self.status = {"status": "Success"}
+        return True
+
+    def end(self):
+        self._process.wait(5)
+
+
+class Job:
+    """Stands in for ``RunnerJob``."""
+
+    made, deleted, lost, folder = {}, [], set(), None
+    namespace, name = "seatrial", "run-x"
+
+    def __init__(self, cluster, namespace, name, index=None):
+        self.index = index
+
+    @classmethod
+    def send(cls, cluster, namespace, **how):
+        cls.made.update(how)
+        return cls(cluster, namespace, cls.name)
+
+    def wait(self, left=None):
+        if self.index in self.lost:
+            raise NetworkError("there is no room for it")
+
+    def ask(self, argv):
+        assert argv[-1] == "stay"
+        return b""
+
+    def delete(self):
+        self.deleted.append(self.name)
+
+    def speak(self, argv):
+        home = self.folder / f"pod-{self.index}"
+        home.mkdir(exist_ok=True)
+        code = STAND_IN.replace("TRIAL", repr(TRIAL))
+        return Stream(
+            subprocess.Popen(
+                [sys.executable, "-c", code, argv[-1]],
+                stdin=subprocess.PIPE,
+                stdout=subprocess.PIPE,
+                env={**os.environ, "TMPDIR": str(home)},
+            )
+        )
+
+
+@pytest.fixture
+def run(tmp_path, monkeypatch):
+    """Runs a gate in so many pods; its series are named after what their trials do."""
+    monkeypatch.setattr(pod_pool, "RunnerJob", Job)
+    monkeypatch.setattr(pod_pool, "RETRY_WITHIN_S", 0.1)
+    monkeypatch.setattr(pod_pool, "PAUSE_S", 0.05)
+    for name, empty in (("made", {}), ("deleted", []), ("lost", set()), ("folder", tmp_path)):
+        monkeypatch.setattr(Job, name, empty)
+
+    def call(*series, count=2, heard=None, **how):
+        for name, _ in series:
+            (tmp_path / f"{name}.yaml").write_text(yaml.safe_dump({**SCENARIO, "name": name}))
+        asked = gate(*((name, times) for name, times in series))
+        files = tuple(replace(s, file=str(tmp_path / f"{s.name}.yaml")) for s in asked.series)
+        asked = replace(asked, series=files)
+        place = pod_pool.PodSettings(None, "seatrial", "an-image", count, privileged=True)
+        folder = GateFolder.create(tmp_path, asked)
+        course = CampaignScheduler(
+            asked, folder, parallel=count, trials=lambda: pod_pool.PodPool(place, heard), **how
+        )
+        decision = course.run()
+        left = [thread for thread in threading.enumerate() if thread.name.startswith("pod ")]
+        assert not left, "threads that speak to the cluster when Python ends crash it"
+        return decision, course
+
+    return call
+
+
+def test_monitoring_gets_each_verdict(run):
+    told = []
+    _, course = run(("good", 2), heard=told.append)
+    expected = [(r.run, event) for r in course.results for event in ("exit", "verdict")]
+    assert sorted((e["of"], e["event"]) for e in told) == sorted(expected)
+    assert len(set(expected)) == 4
+
+
+def test_trials_run_in_pods_and_their_folders_come_here(run):
+    decision, course = run(("good", 4), words=["--allow-exec"])
+    assert decision.answer == "launch", decision
+    assert (Job.made["pods"], Job.made["privileged"], Job.deleted) == (2, True, ["run-x"])
+    runs = {r.run for r in course.results}
+    assert len(runs) == 4, "runs of one name in several pods are kept apart"
+    assert all((course._folder.trials / r / "verdict.json").exists() for r in runs)
+    assert course.results[0].reasons == ("--quiet --allow-exec --fail-early",)
+
+
+def test_what_still_runs_is_ended_and_heals_once_the_answer_is_certain(run):
+    decision, course = run(("bad", 1), ("long", 1))
+    assert (decision.answer, course.ended_by) == ("do not launch", "")
+    assert [r.outcome for r in course.results] == ["violated"]
+    verdicts = [json.loads(f.read_text()) for f in course._folder.trials.glob("*/verdict.json")]
+    (ended,) = (v for v in verdicts if v["exit_code"] == 4)
+    assert ended["verdict"] == "inconclusive"
+    assert Job.deleted == ["run-x"]
+
+
+def test_ctrl_c_ends_the_trials_and_the_job(run):
+    def interrupt():
+        while not list(Job.folder.glob("pod-*/seatrial-run/runs/*/ready")):
+            time.sleep(0.01)
+        os.kill(os.getpid(), signal.SIGINT)
+
+    threading.Thread(target=interrupt).start()
+    _, course = run(("long", 9), count=1)
+    assert course.ended_by == "interrupted (Ctrl-C)"
+    assert (course.results, Job.deleted) == ([], ["run-x"])
+
+
+def test_a_pod_that_cannot_be_had_is_done_without(run):
+    Job.lost.add(1)
+    assert run(("good", 3))[0].answer == "launch"
+
+
+def test_without_any_pod_the_gate_says_why(run):
+    Job.lost.update((0, 1))
+    decision, _ = run(("good", 3))
+    assert decision.answer == "cannot tell"
+    assert "there is no room for it" in decision.reasons[0]
+
+
+def test_a_pod_that_falls_silent_is_not_waited_for(run, monkeypatch):
+    monkeypatch.setattr(pod_pool, "SILENT_S", 1.0)
+    decision, course = run(("long", 1), count=1)
+    assert decision.answer == "cannot tell"
+    assert "stopped responding" in course.results[0].reasons[0]
+
+
+def test_a_trial_whose_way_broke_heals_before_the_next_one_begins_in_its_pod(tmp_path, monkeypatch):
+    monkeypatch.setattr(Job, "folder", tmp_path)
+    pod = Job(None, "", "", 0)
+    first = pod.speak(["trial"])
+    os.write(first.write_fd, pod_entrypoint.encode_trial("name: long", []).encode() + b"\n")
+    runs = tmp_path / "pod-0" / "seatrial-run" / "runs"
+    while not list(runs.glob("*/ready")):
+        time.sleep(0.01)
+    second = pod.speak(["trial"])
+    os.write(second.write_fd, pod_entrypoint.encode_trial("name: good", []).encode() + b"\n")
+    time.sleep(2)
+    assert list(runs.glob("*/ready")), "the first goes on"
+    os.close(first.write_fd)
+    results = []
+    for stream in (first, second):
+        with open(stream.read_fd, "rb") as said:
+            results.append(trial_job.unpack(said.read().lstrip(b"\n"), tmp_path / "out")[0])
+    os.close(second.write_fd)
+    assert results == [4, 0]
+
+
+def test_where_the_pods_are_must_be_known(call, tmp_path):
+    (tmp_path / "one.yaml").write_text(yaml.safe_dump({**SCENARIO, "name": "one"}))
+    asked = {"seatrial": 1, "gate": "launch", "scenarios": [{"file": "one.yaml"}]}
+    (tmp_path / "gate.yaml").write_text(yaml.safe_dump(asked))
+    done = call("gate", str(tmp_path / "gate.yaml"), "--in-cluster", "--out", str(tmp_path / "runs"))
+    assert done.exit_code == 2
+    assert "pass --context and --image" in done.stderr
+    assert not (tmp_path / "runs").exists()

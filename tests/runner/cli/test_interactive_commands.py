@@ -1,0 +1,175 @@
+"""``up``, ``inject``, ``exec`` and ``down``, against a fake control socket."""
+
+import json
+import os
+import socket
+import subprocess
+import sys
+import threading
+from pathlib import Path
+
+import pytest
+
+from runner.cli.shared import control_client
+from runner.engine.control.server import ControlServer
+from tests.runner.cli.valid_scenario import ROOT
+
+
+@pytest.fixture
+def live(folder):
+    """A control socket that notes what it is asked, and runs commands here instead of in a node."""
+    run = folder / "runs" / "20261124-100000-pair"
+    run.mkdir(parents=True)
+    asked, children = [], {}
+
+    def put(event):
+        message = event["message"]
+        asked.append(message)
+        threading.Thread(target=answer, args=(message, event["reply"])).start()
+
+    def answer(message, reply):
+        if message["do"] == "exec" and message["node"] == "n9":
+            reply({"error": "there is no node 'n9'"})
+        elif message["do"] == "exec":
+            with (
+                open(message["stdin"], "rb") as given,
+                open(message["stdout"], "wb") as out,
+                open(message["stderr"], "wb") as err,
+            ):
+                child = subprocess.Popen(message["argv"], stdin=given, stdout=out, stderr=err)
+            children[child.pid] = child
+            reply({"pid": child.pid})
+        elif message["do"] == "wait":
+            reply({"code": children[message["pid"]].wait()})
+        elif message["do"] == "inject" and "n9" in message["step"]:
+            reply({"error": "there is no node 'n9'", "refused": True})
+        elif message["do"] == "inject":
+            reply({"trial": "injected-1", "targets": ["n1", "n2", "n3"], "ends_s": 9.0})
+        else:
+            reply({})
+
+    server = ControlServer(run, put)
+    yield asked
+    server.close()
+
+
+def test_exec_passes_everything_on(program, live):
+    code = "import sys; sys.stdout.write(sys.stdin.read().upper()); sys.stderr.write('oh'); sys.exit(7)"
+    done = program("exec", "n1", "--", sys.executable, "-c", code, input="hello")
+    assert (done.returncode, done.stdout, done.stderr) == (7, "HELLO", "oh")
+    assert live[0]["node"] == "n1"
+    assert not list(Path("runs").glob("*/exec-*")), "the pipes are gone"
+
+
+def test_exec_with_much_output_and_no_input(program, live):
+    code = "print('x' * 300000)"
+    done = program("exec", "n1", "--", sys.executable, "-c", code, stdin=subprocess.DEVNULL)
+    assert len(done.stdout) == 300001
+
+
+def test_exec_of_a_command_that_is_killed(program, live):
+    done = program("exec", "n1", "--", "sh", "-c", "kill -9 $$", stdin=subprocess.DEVNULL)
+    assert done.returncode == 137
+
+
+def test_exec_passes_options_to_the_command(program, live):
+    done = program("exec", "n1", "--", "echo", "--json", "-q", stdin=subprocess.DEVNULL)
+    assert done.stdout == "--json -q\n"
+
+
+def test_exec_in_a_node_that_is_not_there(program, live):
+    done = program("exec", "n9", "--", "true", stdin=subprocess.DEVNULL)
+    assert (done.returncode, done.stderr) == (4, "seatrial: there is no node 'n9'\n")
+    assert not list(Path("runs").glob("*/exec-*"))
+
+
+def test_inject(call, live):
+    done = call("inject", "partition=halves", "for=10s")
+    assert done.stdout == "injected injected-1: n1–n3\n"
+    assert live[0] == {"do": "inject", "step": "partition: halves\nfor: 10s", "seed": None}
+    assert json.loads(call("inject", "kill=n1", "for=1s", "--json").stdout)["trial"] == "injected-1"
+
+
+@pytest.mark.parametrize(
+    "words",
+    [
+        ["kill={of: n1}", "for=5s", "--seed", "7"],
+        ["--json", "{for: 10s, clock: {of: n2, offset: +30s}}", "--seed=7"],
+        ["--run", "20261124-100000-pair", "partition = halves"],
+        ["--run=runs/20261124-100000-pair", "when=height >= 5", "kill=n1"],
+    ],
+)
+def test_what_is_asked_at_once_is_what_the_command_line_asks(call, live, capsys, words):
+    assert control_client.try_fast_inject(["inject", *words]) == 0
+    assert call("inject", *words).stdout == capsys.readouterr().out
+    assert live[0] == live[1]
+
+
+@pytest.mark.parametrize(
+    "words",
+    [
+        *(["--help"], ["kill=n1", "-h"], ["kill=n1", "--", "for=1s"], ["kill=n1", "--seed"], []),
+        *(["kill=n1", "--seed", "x"], ["kill=n1", "kill=n2"], ["kill"], ["=n1"], ["kill=n1", "--run", ""]),
+    ],
+)
+def test_what_is_not_plain_is_left_to_the_command_line(live, words):
+    assert control_client.try_fast_inject(["inject", *words]) is None
+    assert live == []
+
+
+def test_nothing_heavy_is_loaded_to_inject(folder, live):
+    code = (
+        "import atexit, sys\n"
+        "heavy = {'typer', 'click', 'yaml', 'pydantic', 'pathlib'}\n"
+        "atexit.register(lambda: print(*heavy.intersection(sys.modules)))\n"
+        "from runner.cli.main import main\n"
+        "main(['inject', 'kill=n1', 'for=5s'])"
+    )
+    env = {**os.environ, "PYTHONPATH": str(ROOT)}
+    done = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, env=env, check=False)
+    assert done.stdout == "injected injected-1: n1–n3\n\n", done.stderr
+
+
+@pytest.mark.parametrize("words", [["partition"], ["a: [", "b"], ["=x"]])
+def test_what_is_no_step_is_bad_input(call, live, words):
+    done = call("inject", *words)
+    assert done.exit_code == 2
+    assert live == []
+
+
+def test_what_the_network_refuses_is_bad_input(program, live):
+    done = program("inject", "kill=n9")
+    assert (done.returncode, done.stderr) == (2, "seatrial: there is no node 'n9'\n")
+
+
+def test_down(call, live):
+    assert call("down").exit_code == 0
+    assert live == [{"do": "down"}]
+
+
+def test_a_socket_that_a_killed_runner_left_is_passed_over(call, live, folder):
+    left = folder / "runs" / "20261124-110000-killed"
+    left.mkdir()
+    with socket.socket(socket.AF_UNIX) as link:
+        link.bind(os.path.relpath(left / "control.sock"))
+    assert call("down").exit_code == 0
+    assert live == [{"do": "down"}]
+    (left / "journal.jsonl").write_text("")
+    (folder / "runs/20261124-100000-pair/journal.jsonl").write_text("")
+    listed = call("list", "runs").stdout
+    assert listed.count("(its network is up)") == 1
+
+
+def test_nothing_is_live(call):
+    for command in (["down"], ["inject", "kill=n1"], ["exec", "n1", "true"], ["down", "--run", "nowhere"]):
+        done = call(*command)
+        assert done.exit_code == 4
+        assert "no live network" in done.stderr
+
+
+def test_up_has_no_timeline_and_stays(call, engine):
+    done = call("up", "good.yaml", "--seed", 5)
+    assert done.exit_code == 0
+    scenario, options = engine.asked[0]
+    assert (scenario.timeline, scenario.expect, options.keep, options.seed) == ((), (), "always", 5)
+    assert "the trial is over" not in done.stderr

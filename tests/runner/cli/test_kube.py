@@ -1,0 +1,98 @@
+"""``seatrial kube`` and ``run --dry-run``; tests/cluster covers a real cluster."""
+
+import io
+import json
+import tarfile
+
+import yaml
+
+from runner.cli import kube
+from runner.networks.kubernetes import rbac
+from runner.networks.kubernetes.job import JobEnded
+from tests.runner.cli.valid_scenario import GOOD
+
+
+def test_rights_are_objects_for_the_namespaces_that_were_named(call):
+    done = call("kube", "plan-rights", "--namespace", "one", "--namespace", "two", "--agents", "chaos")
+    made = list(yaml.safe_load_all(done.stdout))
+    places = [(o["kind"], o["metadata"].get("namespace", o["metadata"]["name"])) for o in made]
+    roles = [where for kind, where in places if kind == "Role"]
+    assert (done.exit_code, roles) == (0, ["chaos", "one", "two"])
+    assert places[:2] == [("Namespace", "chaos"), ("ServiceAccount", "chaos")]
+    rules = [rule for o in made if o["kind"].endswith("Role") for rule in o["rules"]]
+    assert not any("*" in rule[key] for rule in rules for key in ("apiGroups", "resources", "verbs"))
+
+
+def test_a_namespace_that_has_the_network_and_the_agents_gets_one_role_with_all():
+    (role,) = (o for o in rbac.manifests(["net"], "net") if o["kind"] == "Role")
+    assert {"jobs", "leases"} <= {name for rule in role["rules"] for name in rule["resources"]}
+
+
+def test_rights_for_chaos_mesh_are_given_where_it_is_asked_for():
+    def resources(mechanism):
+        made = rbac.manifests(["net"], mechanism=mechanism)
+        return {name for o in made for rule in o.get("rules", ()) for name in rule["resources"]}
+
+    assert resources("chaos-mesh") - resources(None) == {"networkchaos"}
+
+
+def test_a_dry_run_says_who_would_be_hit_and_does_nothing(call, folder):
+    before = sorted(folder.iterdir())
+    done = call("run", "good.yaml", "--dry-run", "--seed", 3)
+    assert done.exit_code == 0
+    assert "faults and targets" in done.stdout
+    assert "only the node processes" in done.stdout
+    assert sorted(folder.iterdir()) == before
+
+
+def test_doctor_wants_a_driver_for_a_network(call):
+    assert call("doctor", "--network", "x.yaml").exit_code == 2
+
+
+def test_a_trial_that_never_starts_in_the_cluster_is_taken_away(monkeypatch, call):
+    deleted = []
+
+    class Stuck:
+        name, namespace = "run-1", "seatrial"
+
+        def wait(self):
+            raise JobEnded("seatrial/run-1 does not run: ImagePullBackOff of nowhere/none")
+
+        def delete(self):
+            deleted.append(self.name)
+
+    monkeypatch.setattr(kube, "_job", lambda *_: Stuck())
+    done = call("kube", "follow", "run-1", "--context", "x")
+    assert (done.exit_code, deleted) == (4, ["run-1"])
+
+
+def test_a_trial_from_the_cluster_leaves_evidence_too(monkeypatch, call, folder):
+    class Ended:
+        """Its run is a folder with one file."""
+
+        name, namespace = "run-1", "seatrial"
+
+        def wait(self):
+            pass
+
+        def lines(self, words):
+            return []
+
+        def ask(self, words):
+            return packed() if words[-1] == "take" else GOOD.encode()
+
+    def packed():
+        result = io.BytesIO()
+        with tarfile.open(fileobj=result, mode="w") as tar:
+            verdict = json.dumps({"run": "r", "verdict": "held", "exit_code": 0})
+            for name, text in (("code", "0"), ("said", ""), ("runs/r/verdict.json", verdict)):
+                member = tarfile.TarInfo(name)
+                member.size = len(text)
+                tar.addfile(member, io.BytesIO(text.encode()))
+        return result.getvalue()
+
+    monkeypatch.setattr(kube, "_job", lambda *_: Ended())
+    assert call("kube", "follow", "run-1", "--context", "x", "--json").exit_code == 0
+    assert not (folder / "runs/r/evidence.json").exists()
+    assert call("kube", "follow", "run-1", "--context", "x", "--json", "--evidence").exit_code == 0
+    assert (folder / "runs/r-2/evidence.json").exists()

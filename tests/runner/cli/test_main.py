@@ -1,0 +1,248 @@
+"""The command as a whole: help is light, mistakes are one line, nothing shows a traceback."""
+
+import json
+import os
+import subprocess
+import sys
+
+import pytest
+import typer.main
+
+from runner import __version__
+from runner.cli.app import app, app_with_commands
+from runner.cli.main import _expand_home
+from runner.cli.shared import console
+from runner.records import exit_codes
+from tests.runner.cli.valid_scenario import ROOT
+
+HEAVY = {"networkx", "pydantic", "yaml", "rich", "numpy", "kubernetes"}
+COMMANDS = (
+    *(
+        "run",
+        "check",
+        "plan",
+        "schema",
+        "init",
+        "list",
+        "explain",
+        "judge",
+        "replay",
+        "report",
+        "explore",
+        "verify",
+    ),
+    *(
+        "gate",
+        "watch",
+        "sweep",
+        "summary",
+        "up",
+        "inject",
+        "down",
+        "exec",
+        "heal",
+        "doctor",
+        "export",
+        "import",
+        "dashboard",
+    ),
+)
+
+
+def test_help_imports_nothing_heavy(program):
+    code = (
+        "import atexit, sys, json\n"
+        "atexit.register(lambda: print('MODULES', json.dumps(sorted(sys.modules))))\n"
+        "from runner.cli.main import main\n"
+        "main(['--help'])"
+    )
+    done = subprocess.run(
+        [sys.executable, "-c", code],
+        capture_output=True,
+        text=True,
+        cwd=ROOT,
+        env={**os.environ, "TERMINAL_WIDTH": "80"},
+        check=False,
+    )
+    assert done.returncode == 0
+    modules = json.loads(done.stdout.split("MODULES", 1)[1])
+    assert not HEAVY & {m.split(".")[0] for m in modules}
+
+
+def test_check_leaves_the_rest_unloaded():
+    code = (
+        "import atexit, sys\n"
+        "heavy = {'networkx', 'rich', 'numpy', 'rustworkx'}\n"
+        "atexit.register(lambda: print('HEAVY', *heavy.intersection(sys.modules)))\n"
+        "from runner.cli.main import main\n"
+        "main(['check', 'scenarios/devnet/first.yaml'])"
+    )
+    done = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, cwd=ROOT, check=False)
+    assert done.returncode == 0, done.stderr
+    assert done.stdout.split("HEAVY", 1)[1].split() == []
+
+
+def test_only_the_command_that_is_called_is_built():
+    for name in typer.main.get_command(app).commands:
+        assert list(typer.main.get_command(app_with_commands([name])).commands) == [name]
+    assert app_with_commands([]) is app_with_commands(["chekc"]) is app
+
+
+def test_every_command_has_help_with_an_example(call):
+    listed = call("--help").output
+    for command in COMMANDS:
+        assert f"\n  {command} " in listed
+        done = call(command, "--help")
+        assert done.exit_code == 0
+        assert "Examples:" in done.output
+        assert f"  seatrial {command}" in done.output
+        assert max(map(len, done.output.splitlines())) <= 100
+    assert {c.name or c.callback.__name__ for c in app.registered_commands} == set(COMMANDS)
+
+
+def test_summaries_of_commands_are_whole(call):
+    assert not [line for line in call("--help").output.splitlines()[1:] if line.endswith("...")]
+
+
+def test_version(program):
+    assert program("--version").stdout == f"seatrial {__version__}\n"
+
+
+@pytest.mark.parametrize(
+    "arguments", [["nothing"], ["run"], ["run", "good.yaml", "--jobs", "0"], ["check", "--what", "x"]]
+)
+def test_a_mistake_on_the_command_line_is_bad_input(program, arguments):
+    done = program(*arguments)
+    assert done.returncode == 2
+    assert "Error:" in done.stderr
+    assert "Traceback" not in done.stderr
+
+
+def test_a_file_in_the_home_folder_may_follow_an_equals_sign(program, folder, monkeypatch):
+    """Of which the shell takes no notice."""
+    monkeypatch.setenv("HOME", str(folder / "home"))
+    (folder / "home").mkdir()
+    assert program("plan", "good.yaml", "--svg=~/plan.svg").returncode == 0
+    assert (folder / "home" / "plan.svg").exists()
+    assert not (folder / "~").exists()
+
+
+def test_what_is_for_a_command_in_a_node_stays_as_it_is(monkeypatch):
+    monkeypatch.setenv("HOME", "/home/me")
+    words = ["exec", "--run=~/runs/1", "n1", "tar", "--file=~/x", "--", "ls", "--run=~/y"]
+    assert _expand_home(words) == ["exec", "--run=/home/me/runs/1", *words[2:]]
+
+
+def test_unexpected_exceptions_are_one_line(program):
+    code = (
+        "from runner.cli import main\n"
+        "import runner.scenario\n"
+        "def broken(*a, **k): raise RuntimeError('over\\x1b[2Jboard')\n"
+        "runner.scenario.load = broken\n"
+        "main.main(['check', 'good.yaml'])"
+    )
+    command = [sys.executable, "-c", code]
+    env = {**os.environ, "PYTHONPATH": str(ROOT)}
+    quiet = subprocess.run(command, capture_output=True, text=True, env=env, check=False)
+    assert quiet.returncode == 4
+    assert quiet.stderr == (
+        "seatrial: RuntimeError: over[2Jboard (internal error; set SEATRIAL_DEBUG=1 for a traceback)\n"
+    )
+    loud = subprocess.run(
+        command, capture_output=True, text=True, env={**env, "SEATRIAL_DEBUG": "1"}, check=False
+    )
+    assert loud.returncode == 4
+    assert "Traceback" in loud.stderr
+
+
+@pytest.mark.parametrize("arguments", [("explain",), ("schema",), ("--help",)])
+def test_a_reader_that_goes_away_is_no_error(program, folder, arguments):
+    reading, writing = os.pipe()
+    os.close(reading)
+    child = subprocess.run(
+        [sys.executable, "-m", "runner.cli.main", *arguments],
+        stdout=writing,
+        stderr=subprocess.PIPE,
+        text=True,
+        env={**os.environ, "PYTHONPATH": str(ROOT)},
+        check=False,
+    )
+    os.close(writing)
+    assert child.stderr == ""
+
+
+def command_line(*arguments):
+    return [sys.executable, "-m", "runner.cli.main", *arguments]
+
+
+def test_closed_standard_streams_are_no_error(program, folder):
+    env = {**os.environ, "PYTHONPATH": str(ROOT)}
+    closing = ["sh", "-c", 'exec "$@" <&- >&- 2>&-', "sh"]
+    assert subprocess.run([*closing, *command_line("explain")], env=env, check=False).returncode == 0
+    assert (
+        subprocess.run([*closing, *command_line("explain", "nosuch")], env=env, check=False).returncode == 2
+    )
+
+
+@pytest.mark.skipif(not os.path.exists("/dev/full"), reason="there is no /dev/full")
+def test_an_output_that_cannot_be_written_is_said_in_one_line(program, folder):
+    with open("/dev/full", "w") as full:
+        child = subprocess.run(
+            command_line("explain"),
+            stdout=full,
+            stderr=subprocess.PIPE,
+            text=True,
+            env={**os.environ, "PYTHONPATH": str(ROOT)},
+            check=False,
+        )
+    assert child.stderr == "seatrial: standard output cannot be written: No space left on device\n"
+    assert child.returncode == 4
+
+
+def test_order_of_exit_codes():
+    assert exit_codes.worst([0, 3, 1, 4, 5]) == 5
+    assert exit_codes.worst([0, 3, 1, 4]) == 4
+    assert exit_codes.worst([0, 3, 1]) == 1
+    assert exit_codes.worst([0, 3]) == 3
+    assert exit_codes.worst([0, 0]) == 0
+    assert exit_codes.worst([2, 2]) == 2
+    assert exit_codes.worst([2, 0]) == 4
+    assert exit_codes.worst([-9]) == 4
+
+
+@pytest.mark.parametrize(
+    ("environment", "wanted", "coloured"),
+    [({}, True, True), ({"NO_COLOR": "1"}, True, False), ({"TERM": "dumb"}, True, False), ({}, False, False)],
+)
+def test_colours(monkeypatch, environment, wanted, coloured):
+    monkeypatch.setenv("TERM", "xterm")
+    monkeypatch.delenv("NO_COLOR", raising=False)
+    for name, value in environment.items():
+        monkeypatch.setenv(name, value)
+
+    class Terminal:
+        def isatty(self):
+            return True
+
+    assert console.paint(Terminal(), wanted=wanted).on is coloured
+
+
+def test_no_colours_off_a_terminal(call):
+    assert "\x1b" not in call("explain").output
+
+
+def test_a_users_own_runner_is_not_in_the_way(tmp_path):
+    """Nor in that of the programs that the command starts."""
+    (tmp_path / "runner.py").write_text("raise SystemExit(1)\n")
+    (tmp_path / "faults").mkdir()
+    (tmp_path / "faults" / "__init__.py").write_text("raise SystemExit(1)\n")
+    env = {**os.environ, "PYTHONPATH": os.pathsep.join([str(tmp_path), str(ROOT)])}
+    command = str(ROOT / "runner" / "cli" / "seatrial.py")
+    child = (
+        f"import os, runpy, sys; runpy.run_path({command!r})['_take_ours']({str(ROOT)!r}); "
+        "os.execv(sys.executable, [sys.executable, *sys.argv[1:]])"
+    )
+    for words in ([command], ["-c", child, "-m", "runner.cli.main"]):
+        argv = [sys.executable, *words, "--version"]
+        done = subprocess.run(argv, cwd="/", env=env, capture_output=True, text=True, check=False)
+        assert (done.returncode, done.stdout[:9]) == (0, "seatrial "), done

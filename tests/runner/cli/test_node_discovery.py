@@ -1,0 +1,72 @@
+"""Which commands perform node discovery, and how they report its failures."""
+
+import json
+
+import pytest
+
+from faults.fault import NodeInfo
+from runner.networks import drivers
+from runner.networks.base import NetworkError
+from runner.records.run_directory import RunDirectory
+from runner.scenario import load
+from tests.runner.cli.valid_scenario import GOOD
+
+PODS = "driver: kubernetes\nnamespace: chain\nnodes: {group: miners, find: {labels: {app: miner}}}\n"
+
+
+@pytest.fixture
+def asked(folder, monkeypatch):
+    """A file of such a network, and how often somebody looked who is there."""
+    (folder / "pods.yaml").write_text(PODS)
+    times = []
+
+    def survey(network, *, folder):
+        times.append(network.driver)
+        return {"miners": [NodeInfo(f"miner-{i}", "miners", 0) for i in range(6)]}
+
+    monkeypatch.setattr(drivers, "survey", survey)
+    return times
+
+
+def test_check_asks_nobody(call, asked):
+    done = call("check", "good.yaml", "--network", "pods.yaml")
+    assert done.output == "good.yaml: ok (nodes discovered at run time, 1 fault, 1 expectation)\n"
+    assert not asked
+
+
+def test_plan_asks_first(call, asked):
+    done = call("plan", "good.yaml", "--network", "pods.yaml", "--seed", 3, "--json")
+    assert asked == ["kubernetes"]
+    assert json.loads(done.stdout)["nodes"] == [f"miner-{i}" for i in range(6)]
+
+
+def test_a_cluster_that_does_not_answer(call, asked, monkeypatch):
+    def silent(network, *, folder):
+        raise NetworkError("no cluster answers")
+
+    monkeypatch.setattr(drivers, "survey", silent)
+    done = call("run", "good.yaml", "--network", "pods.yaml")
+    assert (done.exit_code, done.stdout) == (4, "")
+    assert "no cluster answers" in done.stderr
+
+
+def test_a_name_that_is_not_there(call, asked, folder):
+    (folder / "wrong.yaml").write_text(GOOD.replace("partition: halves", "isolate: miner-9"))
+    assert call("check", "wrong.yaml", "--network", "pods.yaml").exit_code == 0
+    done = call("run", "wrong.yaml", "--network", "pods.yaml")
+    assert done.exit_code == 2
+    assert done.stderr.startswith("wrong.yaml:6:")
+    assert "no node, group or step 'miner-9'" in done.stderr
+
+
+def test_a_run_is_judged_by_who_was_there(call, asked, folder):
+    loaded = load(folder / "good.yaml", network=folder / "pods.yaml", survey=drivers.survey)
+    run = RunDirectory.create(folder / "runs", "pair")
+    run.write_scenario(loaded.scenario)
+    run.journal.write_text('{"t": 0.0, "event": "run", "schema": 0}\n')
+    asked.clear()
+    text = GOOD.replace("{driver: local, nodes: {count: 4, use: devnet}}", "pods.yaml")
+    (folder / "other.yaml").write_text(text.replace("that: connected", "that: {up: {of: miner-9}}"))
+    done = call("judge", run.path, "--scenario", "other.yaml")
+    assert (done.exit_code, asked) == (2, [])
+    assert "no node, group or step 'miner-9'; did you mean 'miner-" in done.stderr

@@ -1,0 +1,32 @@
+"""What ``seatrial watch`` refuses before it does anything."""
+
+import pytest
+from typer.testing import CliRunner
+
+from runner.cli.app import app
+from tests.runner.cli.valid_scenario import GOOD
+
+GATE = "seatrial: 1\ngate: launch\nscenarios: [{file: good.yaml}]\n"
+
+
+@pytest.mark.parametrize(
+    ("words", "said"),
+    [
+        (["good.yaml"], "starts its own network, but 'watch' needs an existing network"),
+        (["gate.yaml"], "starts its own network"),
+        (["gate.yaml", "good.yaml"], "gate.yaml is a gate file, which has its own scenarios"),
+        (["good.yaml", "--quiet-hours", "22-6"], "--quiet-hours: invalid hours '22-6'"),
+        (["good.yaml", "--time-zone", "Nowhere"], "--time-zone: unknown time zone 'Nowhere'"),
+        (
+            ["good.yaml", "--error-budget", "3"],
+            "--error-budget: invalid error budget '3': expected violated trials ('3 in 24h'",
+        ),
+    ],
+)
+def test_it_is_refused_with_the_remedy(words, said, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "good.yaml").write_text(GOOD)
+    (tmp_path / "gate.yaml").write_text(GATE)
+    done = CliRunner().invoke(app, ["watch", *words])
+    assert (done.exit_code, said in done.stderr) == (2, True), done.stderr
+    assert not (tmp_path / "runs").exists()

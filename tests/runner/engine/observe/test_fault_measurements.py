@@ -1,0 +1,273 @@
+"""Scheduling of link, resource, DNS and connection measurements around faults."""
+
+import time
+
+import pytest
+
+from faults.model import NetworkModel
+from runner.engine.observe.fault_measurements import Measurements
+from runner.judge.claims.dns import CONTROL
+from runner.judge.claims.measurement import SETTLE_S
+from runner.networks.agents.link import LinkError
+from runner.plan.changes import changes
+from runner.plan.model import PlannedChange
+from tests.builders.plans import plan, step
+
+
+class Clock:
+    def __init__(self):
+        self.at = 0.0
+
+    def now(self):
+        return self.at + 100.0
+
+    def timeline(self):
+        return self.at
+
+    def from_monotonic(self, at):
+        return at
+
+
+class Fleet:
+    """Answers whatever it is asked, and remembers it."""
+
+    def __init__(self):
+        self.hello = {"capabilities": {"links": "netem"}}
+        self.asked = []
+        self.fails = False
+        self.streams = []
+
+    def host_of(self, name):
+        return "here"
+
+    def request(self, do, **fields):
+        self.asked.append((do, fields))
+        if self.fails:
+            raise LinkError("the agent is tired")
+        answers = {
+            "measure": lambda: {"at": 1.0, "until": 2.0, "late_s": 0.001, "pairs": {"a b": {}}},
+            "usage": lambda: {n: {"at": 1.0, "cpu_s": 0.5} for n in fields["nodes"]},
+            "resolve": lambda: {h: {"answered": True, "why": "ok"} for h in fields["hosts"]},
+            "streams": lambda: {"at": 3.0, "streams": self.streams},
+            "processes": lambda: {"at": 3.0, "nodes": {n: [] for n in fields["nodes"]}},
+            "clock": lambda: {n: {"offset_ns": 0} for n in fields["nodes"]},
+        }
+        return answers[do]()
+
+
+class Run:
+    """A plan that is played through by hand."""
+
+    def __init__(self, *steps):
+        self.plan = plan(*steps)
+        self.names = tuple(n.name for n in self.plan.nodes)
+        self.clock, self.fleet, self.journal = Clock(), Fleet(), []
+        self.measurements = Measurements(
+            self.fleet, self.clock, self.names, 7, lambda event, **f: self.journal.append((event, f))
+        )
+        self.measurements.schedule_baselines(self.plan)
+        self.left = changes(self.plan)
+
+    def play(self, until):
+        """Let time go on in small steps; answers are taken as they come."""
+        while self.clock.at < until:
+            if self.left and self.left[0].at_s <= self.clock.at:
+                change = self.left.pop(0)
+                self.measurements.on_change(change, self.plan, self.left[0].at_s if self.left else None)
+            self.step()
+            self.clock.at = round(self.clock.at + 0.05, 2)
+
+    def step(self):
+        self.measurements.run_due()
+        end = time.monotonic() + 5
+        while self.measurements._background.busy and time.monotonic() < end:
+            self.measurements._background.deliver_results()
+            time.sleep(0.001)
+
+    def requests(self, do):
+        return [f for d, f in self.fleet.asked if d == do]
+
+    def events(self, name):
+        return [f for e, f in self.journal if e == name]
+
+
+def test_links_are_measured_before_at_begin_and_end_of_the_phase_and_after():
+    run = Run(step("bad", "link", {"from": "n1", "to": "n2", "loss": "30%"}, "10s", "8s"))
+    run.play(9.0)
+    (base,) = run.requests("measure")
+    assert (base["pairs"], base["count"], base["eye"]) == ([["n1", "n2"]], 400, True)
+    run.play(15.0)
+    assert len(run.requests("measure")) == 2
+    run.play(17.5)
+    assert len(run.requests("measure")) == 3
+    run.play(25.0)
+    checks = run.events("links_check")
+    assert [c["trial"] for c in checks] == [None, "bad", "bad", "bad"]
+    assert checks[1]["without"] == {"n1 n2": {}}
+    assert (checks[1]["by"], checks[1]["from"], checks[1]["to"]) == ("netem", 1.0, 2.0)
+    assert len(run.requests("measure")) == 4
+
+
+def test_a_phase_is_measured_again_only_if_the_links_are_others():
+    run = Run(
+        step("bad", "link", {"from": "n1", "to": "n2", "loss": "30%"}, "5s", "20s"),
+        step("off", "pause", "n4", "8s", "3s"),
+        step("more", "link", {"from": "n1", "to": "n2", "delay": "50ms"}, "15s", "5s"),
+    )
+    run.play(14.0)
+    assert [c["trial"] for c in run.events("links_check")] == [None, "bad"]
+    run.play(19.0)
+    # The two measurements run concurrently, so either may finish first.
+    assert sorted(c["trial"] for c in run.events("links_check")[2:]) == ["bad", "more", "more"]
+    without = {c["trial"]: c["without"]["n1 n2"] for c in run.events("links_check")[2:]}
+    assert without == {"bad": {"delay_s": 0.05}, "more": {"loss": 0.3}}
+
+
+def test_a_measurement_that_failed_is_journalled_and_made_in_the_next_phase():
+    run = Run(
+        step("bad", "link", {"from": "n1", "to": "n2", "loss": "30%"}, "5s", "20s"),
+        step("off", "pause", "n4", "8s", "3s"),
+    )
+    run.play(4.0)
+    run.fleet.fails = True
+    run.play(7.0)
+    assert run.events("missed") == [{"what": "measurement", "why": "the agent is tired"}]
+    run.fleet.fails = False
+    run.play(10.0)
+    assert [c["trial"] for c in run.events("links_check")] == [None, "bad"]
+
+
+def test_a_phase_that_is_too_short_is_said_to_be():
+    run = Run(step("bad", "link", {"from": "n1", "to": "n2", "rate": "1mbit"}, "10s", "1s"))
+    run.play(12.0)
+    assert [m["why"] for m in run.events("missed")] == [
+        "the phase is too short to measure the links affected by 'bad': 0.4 s"
+    ]
+
+
+def test_a_rate_that_is_gone_is_looked_for_with_a_train():
+    run = Run(step("bad", "link", {"from": "n1", "to": "n2", "rate": "1mbit"}, "10s", "8s"))
+    run.play(25.0)
+    assert [r["rate"] for r in run.requests("measure")] == [1e6] * 4
+
+
+def test_a_flapping_link_is_measured_each_time():
+    run = Run(step("bad", "link", {"from": "n1", "to": "n2", "loss": "30%"}, "5s", "20s", flap=("8s", "4s")))
+    run.play(30.0)
+    assert [c["trial"] for c in run.events("links_check")] == [None, *["bad"] * 6]
+
+
+def test_what_a_run_ends_with_is_measured_after_the_last_healing():
+    run = Run(step("bad", "link", {"from": "n1", "to": "n2", "loss": "30%"}, "5s", "rest"))
+    run.play(9.0)
+    run.measurements.end()
+    assert not run.measurements.busy
+    run.measurements.on_change(PlannedChange(9.0, "heal-3", NetworkModel(run.names)), run.plan, None)
+    assert run.measurements.busy
+    run.play(9.0 + SETTLE_S + 0.1)
+    assert not run.measurements.busy
+    last = run.requests("measure")[-1]
+    assert len(run.events("links_check")) == 3
+    assert last["over"] <= 2.5
+
+
+def test_use_is_looked_at_before_at_begin_and_end_of_the_phase_and_twice_after():
+    run = Run(step("slow", "starve", {"of": "n1", "cpu": "20%"}, "10s", "8s"))
+    seen = []
+    for until in (9.0, 11.0, 17.0, 18.0, 18.6, 25.0):
+        run.play(until)
+        seen.append(len(run.events("usage_check")))
+    assert seen == [1, 2, 2, 3, 4, 5]
+    assert all(r["nodes"] == ["n1"] for r in run.requests("usage"))
+    assert run.events("usage_check")[0]["nodes"] == {"n1": {"at": 1.0, "cpu_s": 0.5}}
+
+
+def test_the_speed_of_a_disk_is_measured_within_the_phase():
+    run = Run(step("slow", "starve", {"of": "n1", "disk": "1MiB/s"}, "10s", "8s"))
+    seen = []
+    for until in (9.0, 11.0, 16.0, 17.0, 18.0, 18.6, 25.0):
+        run.play(until)
+        seen.append([bool(r["speeds"]) for r in run.requests("usage")])
+    assert seen[-1] == [True, True, True, False, True, True]
+    assert [len(s) for s in seen] == [1, 2, 2, 3, 4, 5, 6]
+    assert run.requests("usage")[0]["speeds"] == {"n1": 1 << 20}
+
+
+def test_a_phase_that_is_too_short_for_the_speed_of_a_disk_is_journalled():
+    run = Run(step("slow", "starve", {"of": "n1", "disk": "1MiB/s"}, "10s", "1s"))
+    run.play(11.0)
+    assert [bool(r["speeds"]) for r in run.requests("usage")] == [True, False, False]
+    assert [m["why"] for m in run.events("missed")] == [
+        "the phase is too short to measure disk throughput for 'slow'"
+    ]
+
+
+def by_twos(fields):
+    """The nodes of each look, sorted: both are asked at once, and either may be first."""
+    return [sorted(f["node"] for f in fields[i : i + 2]) for i in range(0, len(fields), 2)]
+
+
+def test_names_are_tried_with_one_that_nobody_touches():
+    run = Run(step("names", "dns", {"of": ["n1", "n2"], "fail": "api.example"}, "10s", "8s"))
+    run.play(25.0)
+    asked = run.requests("resolve")
+    assert by_twos(asked) == [["n1", "n2"]] * 4
+    assert all(a["hosts"] == ["api.example", CONTROL] for a in asked)
+    assert by_twos(run.events("dns_check")) == [["n1", "n2"]] * 4
+    assert run.events("dns_check")[2]["asked"] == pytest.approx(110.4, abs=0.06)
+
+
+def test_connections_are_counted_shortly_before_and_after_a_reset():
+    run = Run(step("gone", "reset", {"between": ["n1", "n2"]}, "10s"))
+    run.fleet.streams = [
+        ["n1", "n2", "4000>5000", 7],
+        ["n2", "n1", "5000>4000", 9],
+        ["n1", "n2", "4001>5000", 1],
+    ]
+    run.play(9.7)
+    assert not run.requests("streams")
+    run.play(10.0)
+    (before,) = run.requests("streams")
+    assert before["of"]["blocks"] == [["n1"], ["n2"]]
+    run.fleet.streams = [["n2", "n1", "5000>4001", 1]]
+    run.play(11.0)
+    (check,) = run.events("reset_check")
+    assert (check["trial"], check["before"], check["left"]) == ("gone", 2, [("n1", "n2")])
+
+
+def test_a_fault_has_only_its_own_kind_measured():
+    run = Run(step("split", "partition", "halves", "5s", "5s"), step("down", "kill", "n1", "12s", "3s"))
+    run.play(20.0)
+    assert {do for do, _ in run.fleet.asked} == {"streams", "processes"}
+
+
+def test_connections_across_a_cut_are_looked_at_while_it_lasts_and_told_once():
+    run = Run(step("split", "cut", {"between": ["n1", "n2"]}, "5s", "5s"))
+    run.fleet.streams = [["n1", "n2", "4000>5000", 7]]
+    run.play(5.3)
+    assert not run.requests("streams")
+    run.play(9.7)
+    assert not run.events("streams")
+    run.play(20.0)
+    assert {(*f["of"]["blocks"][0], *f["of"]["cut"][0]) for f in run.requests("streams")} == {
+        ("n1", "n2", 0, 0)
+    }
+    (told,) = run.events("streams")
+    assert (told["trial"], told["moved"], told["idle"]) == ("split", [], 1)
+
+
+def test_clocks_are_read_in_the_phase_and_once_they_are_right_again():
+    run = Run(step("late", "clock", {"of": "n1", "offset": "-5s"}, "5s", "5s"))
+    seen = []
+    for until in (5.0, 6.0, 10.0, 11.0, 20.0):
+        run.play(until)
+        seen.append(len(run.events("clock_check")))
+    assert seen == [0, 1, 2, 3, 3]
+    assert all(f["nodes"] == ["n1"] for f in run.requests("clock"))
+
+
+def test_a_quick_look_that_fails_is_journalled():
+    run = Run(step("down", "kill", "n1", "5s", "3s"))
+    run.fleet.fails = True
+    run.play(7.0)
+    assert run.events("missed") == [{"what": "measurement", "why": "the agent is tired"}]

@@ -1,0 +1,57 @@
+"""The choice of block heights to query."""
+
+import random
+
+from runner.engine.observe.height_schedule import CommonHeights
+
+
+def test_nodes_that_stand_apart_are_asked_for_a_block_that_all_have():
+    told = {"a": {100}, "b": {103}, "c": {98}}
+    assert CommonHeights().choose({"a": 100, "b": 103, "c": 98}, told) == {"a": 98, "b": 98}
+
+
+def test_nobody_is_asked_for_what_he_has_told_or_does_not_have():
+    common = CommonHeights()
+    told = {"a": {5}, "b": {5, 7}}
+    assert common.choose({"a": 5, "b": 7}, told) == {}
+    assert CommonHeights().choose({}, {}) == {}
+
+
+def test_on_a_fast_chain_all_have_told_a_recent_block_in_common_whoever_lags():
+    rng = random.Random(4)
+    common = CommonHeights()
+    tips = {"a": 1000, "b": 1000, "c": 1000, "slow": 10}
+    told = {name: set() for name in tips}
+    latest = []
+    for turn in range(40):
+        for name in tips:
+            tips[name] += rng.randint(40, 60) if name != "slow" else 15
+            told[name].add(tips[name])
+        for name, height in common.choose(tips, told).items():
+            assert height <= tips[name]
+            told[name].add(height)
+        shared = told["a"] & told["b"] & told["c"]
+        latest.append(tips["a"] - max(shared, default=0))
+        if turn > 3:
+            assert told["a"] & told["slow"], "the slow one can be compared too"
+    assert max(latest[4:]) < 5 * 60
+
+
+def test_a_node_that_moved_on_is_asked_again_for_where_it_stood():
+    """A reorg may have replaced the former tip."""
+    common, told = CommonHeights(), {"a": {5, 6}}
+    assert common.choose({"a": 5}, told) == {}
+    assert common.choose({"a": 6}, told) == {"a": 5}
+    assert common.choose({"a": 6}, told) == {}, "once is enough"
+
+
+def test_a_node_that_moves_on_all_the_time_is_asked_for_both():
+    common, told, asked = CommonHeights(), {"a": set(), "b": set()}, []
+    for tip in range(10, 100, 10):
+        for name, behind in (("a", 0), ("b", 3)):
+            told[name].add(tip - behind)
+        found = common.choose({"a": tip, "b": tip - 3}, told)
+        asked.append("again" if found.get("a") in told["a"] else "in common")
+        told["a"] |= {found["a"]} if "a" in found else set()
+    assert {"again", "in common"} <= set(asked[1:])
+    assert asked[1:].count("again") >= 3

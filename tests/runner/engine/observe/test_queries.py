@@ -1,0 +1,75 @@
+"""The endpoints and intervals of node queries."""
+
+from pathlib import Path
+
+from runner.engine.observe.queries import build_queries, fetch_entry, sampling_interval_s
+from runner.scenario import load
+
+NETWORK = """seatrial: 1
+network:
+  driver: local
+  observe: {{http: /, ports: {{rpc: 8000}}, facts: {{height: h}}}}
+  nodes:
+    - {{group: a, names: a, count: 2, run: [x]{a}}}
+    - {{group: b, names: b, count: 2, run: [x]{b}}}
+    - {{group: c, use: devnet{c}}}
+"""
+
+
+def asked(a="", b="", c="", observe=True):
+    text = NETWORK.format(a=a, b=b, c=c)
+    if not observe:
+        text = "\n".join(line for line in text.splitlines() if "observe: {http: /," not in line) + "\n"
+    loaded = load(text)
+    assert not loaded.problems
+    return build_queries(loaded.scenario, ("a1", "b2", "c"))
+
+
+def test_a_group_may_have_questions_of_its_own():
+    first = "{rpc: eth_x, params: [1], ports: {r: 1}, facts: {head: [n, h]}}"
+    second = "{http: /p, every: 5s, ports: {r: 2}, facts: {peers: p}}"
+    found = asked(b=f", observe: [{first}, {second}]")
+    assert [q.key for q in found["b2"]] == ["b2", "b2/1"]
+    assert [q.observer.port for of in found.values() for q in of] == [8000, 1, 2, 8000]
+    assert sampling_interval_s(found) == 0.5
+    first, second = (fetch_entry(q, 0.5, Path(), "", str) for q in found["b2"])
+    assert first["post"]["method"] == "eth_x"
+    assert "every" not in first
+    assert second == {"key": "b2/1", "node": "b2", "port": 2, "path": "/p", "every": 5.0}
+
+
+def test_a_groups_port_of_that_name_is_asked():
+    assert asked(a=", ports: {rpc: 9000}")["a1"][0].observer.port == 9000
+
+
+def test_without_observe_only_the_built_in_network_is_asked():
+    found = asked(observe=False)
+    assert found["a1"] == ()
+    assert found["c"][0].observer.name == "devnet"
+
+
+def test_a_question_may_go_to_the_nodes_address():
+    own = ", observe: {http: '/$name', on: address, ports: {rpc: 1}, facts: {a: b}}"
+    (one,) = asked(a=own)["a1"]
+    made = fetch_entry(one, 0.5, Path(), "10.0.0.7", lambda text: text.replace("$name", "a1"))
+    assert (made["host"], made["path"]) == ("10.0.0.7", "/a1")
+
+
+def test_places_may_name_the_node_itself():
+    own = """, observe: {http: /, ports: {rpc: 1}, facts: {leads: "leader == '$name'"}}"""
+    text = NETWORK.format(a=own, b="", c="")
+    names = ("a1", "a2")
+    put_of = {name: (lambda text, name=name: text.replace("$name", name)) for name in names}
+    found = build_queries(load(text).scenario, names, put_of)
+    told = [found[name][0].observer.reading('{"leader": "a2"}').facts for name in names]
+    assert told == [{"leads": False}, {"leads": True}]
+
+
+def test_how_often_may_be_a_time_of_the_protocol():
+    text = "seatrial: 1\nnetwork: {driver: local, units: {epoch: 3s}, nodes: {run: [x]}, observe: ASK}\n"
+    for way in ("http: /, ports: {r: 1}, facts: {a: b}", "use: cometbft"):
+        loaded = load(text.replace("ASK", f"{{{way}, every: 2 epochs}}"))
+        assert not loaded.problems
+        assert {one.every_s for one in build_queries(loaded.scenario, ("n1",))["n1"] if one.is_polled} == {
+            6.0
+        }

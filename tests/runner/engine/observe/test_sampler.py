@@ -1,0 +1,374 @@
+"""Conversion of monitor samples to delta-encoded journal events."""
+
+import json
+
+import pytest
+
+from runner.engine.observe.queries import NodeQuery, build_queries
+from runner.engine.observe.sampler import Sampler
+from runner.observers.http_json import http, rpc
+from runner.observers.observer import catalogue
+from runner.scenario import load
+
+NAMES = ("n1", "n2", "n3")
+
+
+def status(height, finalized=((1, "a"),), clock=100.0):
+    h, x = finalized[-1]
+    return json.dumps(
+        {"height": height, "head": [height, "h"], "finalized": [h, x], "recent": finalized, "clock": clock}
+    )
+
+
+def sample(bodies, edges=(), reach=None, answers=None):
+    return {
+        "at": 50.0,
+        "answers": answers or dict.fromkeys(NAMES, True),
+        "bodies": bodies,
+        "stamps": dict.fromkeys(bodies, 50.0),
+        "sockets": {"edges": [list(e) for e in edges]},
+        "reach": reach,
+    }
+
+
+@pytest.fixture
+def sampler():
+    return Sampler(NAMES, {n: [NodeQuery(n, n, catalogue()["devnet"])] for n in NAMES})
+
+
+def take(sampler, event, t=1.0, beats=None):
+    return sampler.convert(event, t, lambda name, at: at + 49.0, beats)
+
+
+def test_only_what_changed_is_written_until_the_next_key_frame(sampler):
+    first = take(sampler, sample({n: status(5) for n in NAMES}), t=1.0)
+    assert first["key"]
+    assert first["nodes"]["n1"]["facts"]["height"] == 5
+    second = take(sampler, sample({"n1": status(6)}), t=1.5)
+    assert not second["key"]
+    assert second["nodes"] == {"n1": {"facts": {"height": 6, "head": [6, "h"]}}}
+    again = take(sampler, sample({}), t=62.0)
+    assert again["key"]
+    assert again["nodes"]["n2"]["facts"]["height"] == 5
+
+
+def test_the_clock_error_is_the_nodes_clock_against_the_true_one_at_the_answer(sampler):
+    out = take(sampler, sample({"n1": status(1, clock=100.5)}))
+    assert out["nodes"]["n1"]["facts"]["clock_error"] == 1.5
+
+
+def test_a_clock_error_that_varies_as_answers_do_is_told_once(sampler):
+    told = []
+    for clock in (100.5, 100.502, 100.498, 100.504, 100.506, 100.509, 100.512):
+        nodes = take(sampler, sample({"n1": status(1, clock=clock)}))["nodes"]
+        told.append(nodes.get("n1", {}).get("facts", {}).get("clock_error"))
+    assert told == [1.5, None, None, None, 1.506, None, 1.512]
+
+
+def test_a_node_that_says_the_same_by_a_later_clock_has_nothing_to_tell(sampler):
+    take(sampler, sample({n: status(3, ((1, "a"), (2, "b"))) for n in NAMES}))
+    later = sample({n: status(3, ((1, "a"), (2, "b")), clock=100.001) for n in NAMES})
+    assert take(sampler, later)["nodes"] == {}
+    other = sample({"n1": status(3, ((1, "a"), (2, "c")), clock=100.002)})
+    assert take(sampler, other)["nodes"] == {
+        "n1": {"facts": {"finalized": [2, "c"]}, "points": {"finalized": [[2, "c"]]}}
+    }
+    assert take(sampler, sample({}), t=62.0)["nodes"]["n2"]["facts"]["finalized"] == [2, "b"]
+
+
+def test_finalized_points_are_written_once_each_even_if_several_came_between_samples(sampler):
+    take(sampler, sample({"n1": status(3, ((1, "a"), (2, "b")))}))
+    out = take(sampler, sample({"n1": status(5, ((1, "a"), (2, "b"), (3, "c"), (4, "d")))}))
+    assert out["nodes"]["n1"]["points"] == {"finalized": [[3, "c"], [4, "d"]]}
+
+
+def test_a_node_that_does_not_answer_is_a_fact_with_its_reason(sampler):
+    take(sampler, sample({n: status(1) for n in NAMES}))
+    out = take(sampler, sample({}, answers={"n1": True, "n2": "timeout", "n3": True}))
+    assert out["nodes"]["n2"] == {"answers": False, "why": "timeout"}
+
+
+def test_a_node_that_hangs_is_unknown_until_its_question_times_out_and_silent_from_then_on(sampler):
+    asked = {"n1": True, "n3": True}
+    take(sampler, sample({n: status(1) for n in NAMES}))
+    out = [take(sampler, sample({}, answers=asked))["nodes"].get("n2") for _ in range(3)]
+    assert out[0]["observed"]["height"] == 1.0
+    assert out[1:] == [{"answers": None, "why": "has not responded yet"}, None]
+    take(sampler, sample({}, answers={**asked, "n2": "timeout"}))
+    out = [take(sampler, sample({}, answers=asked))["nodes"].get("n2") for _ in range(9)]
+    assert out == [None] * 9, "the next question is open: it has still not answered"
+    assert take(sampler, sample({"n2": status(2)}))["nodes"]["n2"]["answers"] is True
+
+
+def test_an_answer_without_sense_counts_as_none(sampler):
+    out = take(sampler, sample({"n1": "no json"}))
+    assert out["nodes"]["n1"]["answers"] is False
+
+
+def test_a_connection_whose_ends_were_just_probed_apart_is_no_edge_of_the_overlay(sampler):
+    reach = {"blocks": [["n1"], ["n2", "n3"]], "cut": [[0, 1]]}
+    out = take(sampler, sample({}, edges=[("n1", "n2", 10, 0), ("n2", "n3", 9000, 0)], reach=reach))
+    assert out["graph"] == {"overlay": [["n2", "n3"]], "sockets": [["n1", "n2"], ["n2", "n3"]]}
+
+
+def test_who_reaches_whom_is_dated_by_what_told_it(sampler):
+    """Heartbeats are current at every sample, so they do not get an earlier scan's timestamp."""
+    apart, whole = ({"blocks": [["n1"], ["n2", "n3"]], "cut": cut} for cut in ([[0, 1]], []))
+    at = sample({})["at"]
+    swept = take(sampler, {**sample({}, reach=apart), "swept": at - 0.4}, t=5.0)
+    assert (swept["reach"], swept["swept"]) == (apart, 4.6)
+    later = take(sampler, {**sample({}), "swept": at - 6}, t=11.0, beats=whole)
+    assert (later["reach"], later["swept"]) == (whole, 10.2)
+
+
+def test_without_a_probe_a_connection_that_acknowledged_lately_counts(sampler):
+    out = take(sampler, sample({}, edges=[("n1", "n2", 10, 0), ("n2", "n3", 9000, 0)]))
+    assert out["graph"]["overlay"] == [["n1", "n2"]]
+
+
+def test_what_a_node_said_counts_for_one_sample_that_it_misses_and_no_longer(sampler):
+    take(sampler, sample({n: status(5) for n in NAMES}), t=1.0)
+    others = {"n1": True, "n3": True}
+    assert take(sampler, sample({}, answers=others), t=1.5)["nodes"]["n2"].keys() == {"observed"}
+    late = take(sampler, sample({}, answers=others), t=2.0)["nodes"]
+    assert late == {"n2": {"answers": None, "why": "has not responded yet"}}
+    assert take(sampler, sample({}, answers=others), t=2.5)["nodes"] == {}
+    silent = take(sampler, sample({}, answers={**others, "n2": "timeout"}), t=3.0)["nodes"]
+    assert silent == {"n2": {"answers": False, "why": "timeout"}}
+    assert take(sampler, sample({}), t=3.5)["nodes"]["n2"]["answers"] is True
+
+
+def test_where_nothing_can_be_asked_a_running_process_is_the_answer():
+    sampler = Sampler(NAMES, {})
+    nothing = {**sample({}), "answers": {}}
+    runs = {"n1": True, "n2": False}
+    out = sampler.convert(nothing, 1.0, lambda name, at: at, None, runs)["nodes"]
+    assert out["n1"] == {"answers": True}
+    assert out["n2"] == {"answers": False, "why": "no process is running"}
+    assert "n3" not in out, "it was never started"
+
+
+def asked(*observers, every=0.5):
+    """One node with several queries."""
+    keys = ["n1", *(f"n1/{i}" for i in range(1, len(observers)))]
+    every_s = [0.5, *[every] * (len(observers) - 1)]
+    return Sampler(
+        ("n1",),
+        {"n1": [NodeQuery(k, "n1", o, e) for k, o, e in zip(keys, observers, every_s, strict=True)]},
+    )
+
+
+def said(answers, **bodies):
+    """Build a sample from each query's outcome and the changed bodies."""
+    keys = ["n1", "n1/1"]
+    told = {k: a for k, a in zip(keys, answers, strict=False) if a is not None}
+    return {
+        "at": 50.0,
+        "answers": told,
+        "bodies": {k.replace("_", "/"): json.dumps(v) for k, v in bodies.items()},
+    }
+
+
+STATUS = http("/status", 80, {"height": "height", "leader": "leader"})
+PEERS = http("/peers", 80, {"peers": "n", "leader": "leader"})
+
+
+@pytest.mark.parametrize("gone", [{"height": 5}, {"height": 5, "leader": None}])
+def test_what_an_answer_no_longer_says_is_unknown_at_once(gone):
+    sampler = asked(STATUS)
+    take(sampler, said([True], n1={"height": 5, "leader": "a"}))
+    out = take(sampler, said([True], n1=gone))
+    assert out["nodes"] == {"n1": {"facts": {"leader": None}}}
+    assert take(sampler, said([True]))["nodes"] == {}, "it is said once"
+    assert take(sampler, said([True], n1={"height": 5, "leader": "a"}))["nodes"]["n1"]["facts"] == {
+        "leader": "a"
+    }
+
+
+def test_an_error_with_status_200_or_500_ends_what_was_said_before():
+    error = {"error": {"code": -28, "message": "Loading block index"}}
+    for status in (True, "status 500"):
+        sampler = asked(rpc("getinfo", [], 80, {"height": "blocks"}))
+        take(sampler, said([True], n1={"result": {"blocks": 7}}))
+        out = take(sampler, said([status], n1=error))["nodes"]["n1"]
+        assert out["answers"] is True
+        assert out["facts"] == {"height": None}
+        assert "error -28: Loading block index" in out["why"]
+
+
+def test_the_first_question_tells_whether_a_node_answers_and_another_only_of_its_own_facts():
+    sampler = asked(STATUS, PEERS)
+    take(sampler, said([True, True], n1={"height": 5, "leader": "a"}, n1_1={"n": 3, "leader": "b"}))
+    out = take(sampler, said([True, "timeout"]))["nodes"]["n1"]
+    assert out == {"answers": True, "why": "query /peers failed: timeout", "facts": {"peers": None}}
+    out = take(sampler, said(["refused", True]))["nodes"]["n1"]
+    assert out == {"answers": False, "why": "refused"}
+
+
+def test_a_question_that_is_asked_seldom_counts_for_two_of_its_intervals():
+    sampler = asked(STATUS, PEERS, every=2.0)
+    take(sampler, said([True, True], n1={"height": 5}, n1_1={"n": 3}))
+    out = [take(sampler, said([True]))["nodes"] for _ in range(8)]
+    assert out[:7] == [{}] * 7
+    assert out[7]["n1"]["facts"] == {"peers": None}
+
+
+def test_an_age_counts_from_the_moment_that_the_node_names():
+    sampler = asked(http("/", 80, {"finality_age": "time", "clock_error": "now"}))
+    body = {"time": "2026-01-02T03:04:05Z", "now": 1767323065}
+    out = sampler.convert(said([True], n1=body), 1.0, lambda name, at: 1767323060.0, None)
+    assert out["nodes"]["n1"]["facts"] == {"finality_age": 15.0, "clock_error": 5.0}
+
+
+def about_heights():
+    """A node that reports its height and is queried for blocks."""
+    block = {"rpc": "getblock", "params": ["0x$height"], "facts": {"head": ["$height", "hash"]}}
+    ask = [{"http": "/", "facts": {"height": "height"}}, block]
+    network = {"driver": "local", "nodes": {"run": ["x"], "ports": {"rpc": 80}}, "observe": ask}
+    return Sampler(("n1",), build_queries(load({"seatrial": 1, "network": network}).scenario, ("n1",)))
+
+
+def block(height, digest, tip):
+    told = said([True, True], n1={"height": tip}, n1_1={"result": {"hash": digest}})
+    return {**told, "asked": {"n1/1": f"{height:x}"}}
+
+
+def test_a_block_that_was_asked_for_is_a_point_and_never_leads_back():
+    sampler = about_heights()
+    out = take(sampler, block(30, "a", 32))["nodes"]["n1"]
+    assert out["facts"]["head"] == [30, "a"]
+    assert out["points"] == {"head": [[30, "a"]]}
+    out = take(sampler, block(26, "b", 33))["nodes"]["n1"]
+    assert out == {"facts": {"height": 33}, "points": {"head": [[26, "b"]]}}
+    assert take(sampler, said([True], n1={"height": 33}))["nodes"] == {}, "it is asked when there is a height"
+
+
+def test_a_block_above_where_a_node_stands_now_is_of_a_chain_that_it_left():
+    sampler = about_heights()
+    take(sampler, block(30, "a", 32))
+    assert take(sampler, said([True], n1={"height": 5}))["nodes"]["n1"]["facts"] == {
+        "height": 5,
+        "head": None,
+    }
+
+
+def test_a_hash_that_changes_back_is_told_again():
+    sampler = about_heights()
+    told = [take(sampler, block(30, digest, 30))["nodes"]["n1"]["points"]["head"] for digest in "aba"]
+    assert told == [[[30, "a"]], [[30, "b"]], [[30, "a"]]]
+
+
+def test_facts_of_a_log_count_as_long_as_the_process_that_logged_them():
+    network = {"driver": "local", "nodes": {"run": ["x"]}, "observe": {"log": "h=(?P<height>[0-9]+)"}}
+    asked = build_queries(load({"seatrial": 1, "network": network}).scenario, ("n1",))
+    sampler = Sampler(("n1",), asked)
+
+    def look(at, runs, born=None):
+        sample = {"at": at, "answers": {}, "born": born or {}}
+        return sampler.convert(sample, at, lambda node, at: at, None, {"n1": runs})["nodes"].get("n1")
+
+    sampler.add_log_line("n1", "h=(?P<height>[0-9]+)", "h=5", 1.0, lambda node, at: at)
+    assert look(1.5, True) == {"answers": True, "facts": {"height": 5}}
+    assert look(2.0, True, {"n1": 1.8}) == {"facts": {"height": None}}, "it is another process"
+    sampler.add_log_line("n1", "h=(?P<height>[0-9]+)", "h=6", 2.1, lambda node, at: at)
+    assert look(2.5, False)["answers"] is False
+    assert look(3.0, True) == {"answers": True}
+
+
+def test_a_program_of_ours_that_is_late_says_nothing_of_the_node():
+    ask = {"command": ["redis-cli", "info"], "facts": {"role": "role"}}
+    network = {"driver": "local", "nodes": {"run": ["x"]}, "observe": ask}
+    asked = build_queries(load({"seatrial": 1, "network": network}).scenario, ("n1",))
+    sampler = Sampler(("n1",), asked)
+    take(sampler, said([True], n1={"role": "master"}))
+    assert take(sampler, said(["timeout"]))["nodes"]["n1"]["answers"] is None
+    assert take(sampler, said(["exit code 1: refused"]))["nodes"]["n1"]["answers"] is False
+
+
+def test_whom_a_fact_names_is_told_by_facts_of_two_questions():
+    asks = [
+        {"http": "/status", "facts": {"id": "id"}},
+        {"http": "/round", "facts": {"leader": "leader"}},
+        {"facts": {"leads": "leader == id"}},
+    ]
+    network = {"driver": "local", "nodes": {"run": ["x"], "ports": {"rpc": 80}}, "observe": asks}
+    sampler = Sampler(("n1",), build_queries(load({"seatrial": 1, "network": network}).scenario, ("n1",)))
+    out = take(sampler, said([True, True], n1={"id": "7f"}, n1_1={"leader": "7f"}))["nodes"]["n1"]
+    assert out["facts"] == {"id": "7f", "leader": "7f", "leads": True}
+    assert take(sampler, said([True, True], n1_1={"leader": "8a"}))["nodes"]["n1"]["facts"]["leads"] is False
+    out = take(sampler, said([True, True], n1={}, n1_1={}))["nodes"]["n1"]["facts"]
+    assert out == {"id": None, "leader": None, "leads": None}
+
+
+def test_connections_that_could_not_be_read_are_not_known(sampler):
+    unchanged = {**sample({}), "sockets": None}
+    assert take(sampler, sample({}, [("n1", "n2", 5, 5)]))["graph"]["overlay"] == [["n1", "n2"]]
+    assert take(sampler, {**unchanged, "unread_s": 0.6}, t=1.5)["graph"] is None
+    assert "graph" not in take(sampler, {**unchanged, "unread_s": 2.6}, t=3.5)
+    assert take(sampler, {**unchanged, "unread_s": 62.0}, t=63.0)["graph"] is None
+    assert take(sampler, unchanged, t=63.5)["graph"]["overlay"] == [["n1", "n2"]], "as they were, it says"
+
+
+def test_a_graph_is_written_where_connections_or_reachability_changed(sampler):
+    idle = [("n1", "n2", 9000, 5)]
+    all_reach = {"blocks": [list(NAMES)], "cut": []}
+    parted = {"blocks": [["n1"], ["n2", "n3"]], "cut": [[0, 1], [1, 0]]}
+    first = take(sampler, sample({}, idle), t=1.0, beats=all_reach)
+    assert first["graph"]["overlay"] == [["n1", "n2"]]
+    unchanged = {**sample({}), "sockets": None}
+    assert "graph" not in take(sampler, unchanged, t=1.5, beats=all_reach)
+    assert take(sampler, unchanged, t=2.0, beats=parted)["graph"]["overlay"] == []
+    assert take(sampler, unchanged, t=62.0, beats=parted)["graph"]["sockets"] == [["n1", "n2"]]
+
+
+def observing(*asks):
+    network = {"driver": "local", "nodes": {"run": ["x"], "ports": {"rpc": 80}}, "observe": list(asks)}
+    return Sampler(("n1",), build_queries(load({"seatrial": 1, "network": network}).scenario, ("n1",)))
+
+
+FAST = {"http": "/", "facts": {"ok": "ok"}}
+SLOW = {"http": "/root", "every": "15s", "facts": {"root": "root"}}
+
+
+def test_rarely_polled_facts_and_those_derived_from_them_carry_their_event_time():
+    sampler = observing(FAST, SLOW, {"facts": {"both": "ok && root == 'a'", "bad": "!ok"}})
+    first = take(sampler, said([True, True], n1={"ok": True}, n1_1={"root": "a"}))
+    assert first["nodes"]["n1"]["observed"] == {"root": 1.0, "both": 1.0}
+    assert take(sampler, said([True]), t=1.5)["nodes"] == {}
+    assert take(sampler, said([True, True]), t=16)["nodes"] == {"n1": {"observed": {"root": 16, "both": 16}}}
+
+
+def test_a_late_response_is_dated_by_its_request():
+    sampler = observing(FAST)
+    take(sampler, said([True], n1={"ok": True}))
+    assert take(sampler, {**said([True]), "sent": {"n1": 49.5}}, t=2)["nodes"]["n1"] == {
+        "observed": {"ok": 1.5}
+    }
+    assert take(sampler, said([True]), t=2.5)["nodes"]["n1"] == {"observed": {"ok": None}}
+
+
+def test_a_node_is_not_overdue_within_its_timeout():
+    sampler = observing({**FAST, "timeout": "3s"})
+    assert take(sampler, said([True], n1={"ok": True}))["nodes"]["n1"]["observed"] == {"ok": 1.0}
+    assert [take(sampler, said([]))["nodes"] for _ in range(6)] == [{}] * 6
+
+
+def test_cached_facts_do_not_survive_a_restart():
+    sampler = observing(FAST, SLOW)
+    take(sampler, {**said([True, True], n1={"ok": True}, n1_1={"root": "a"}), "born": {"n1": 49.0}})
+    entry = take(sampler, {**said([True]), "born": {"n1": 49.8}}, t=3)["nodes"]["n1"]
+    assert entry["facts"] == {"ok": True, "root": None}
+
+
+def test_the_fact_of_a_failed_query_is_not_null():
+    sampler = observing(FAST, SLOW, {"facts": {"clean": "root == null"}})
+    assert take(sampler, said([True, True], n1={"ok": 1}, n1_1={}))["nodes"]["n1"]["facts"]["clean"] is True
+    assert take(sampler, said([True, "timeout"]))["nodes"]["n1"]["facts"] == {"clean": None}
+
+
+@pytest.mark.parametrize("limit", ["too large", "status 429"])
+@pytest.mark.parametrize("ask", [FAST, {**FAST, "rpc": "status"}])
+def test_limits_of_seatrial_are_not_held_against_the_node(ask, limit):
+    entry = take(observing(ask), said([limit]))["nodes"]["n1"]
+    assert entry["answers"] is None
+    assert limit in entry["why"]

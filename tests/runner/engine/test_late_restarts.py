@@ -1,0 +1,40 @@
+"""A run is extended by the delay with which a supervisor restarts a node."""
+
+import pytest
+
+from tests.builders.simulated_engine import simulated_run
+
+KILL = {"name": "crash", "at": "5s", "for": "20s", "kill": "n1"}
+RECOVERS = {"after": "crash", "within": "5s", "hold": "3s", "that": "connected"}
+CLOSES_S = 34.0
+"""From the steady state on, a second after the last window."""
+
+
+@pytest.fixture
+def run(monkeypatch, tmp_path):
+    with simulated_run(monkeypatch, tmp_path, timeline=[KILL], expect=[RECOVERS]) as run:
+        yield run
+
+
+def awaited(run, at: float) -> None:
+    run.clock.at(at, lambda: run.hosts.tell("awaited", node="n1", why="heal"))
+
+
+def test_a_run_goes_on_for_as_long_as_a_node_came_late(run):
+    awaited(run, 25.0)
+    run.clock.at(65.0, lambda: run.hosts.tell("started", node="n1", pid=9, why="supervisor"))
+    assert run.end()[0] == "plan"
+    assert run.when("heal") == [pytest.approx(run.when("steady")[0] + CLOSES_S + 40, abs=0.1)]
+
+
+def test_a_node_that_never_comes_is_not_waited_for_without_end(run):
+    awaited(run, 25.0)
+    assert run.end()[0] == "plan"
+    assert run.when("heal") == [pytest.approx(run.when("steady")[0] + CLOSES_S + 360, abs=0.1)]
+
+
+def test_a_node_that_another_fault_keeps_away_is_not_waited_for(run):
+    awaited(run, 25.0)
+    run.clock.at(26.0, lambda: run.hosts.tell("down", node="n1", gone=[], leaked_s=0.0))
+    assert run.end()[0] == "plan"
+    assert run.when("heal") == [pytest.approx(run.when("steady")[0] + CLOSES_S, abs=0.1)]

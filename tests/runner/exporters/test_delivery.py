@@ -1,0 +1,138 @@
+"""A target that is slow, away or broken costs its own events, and nobody else a moment."""
+
+import threading
+
+from runner.exporters.delivery import Delivery, finish_all
+from runner.exporters.exporter import PermanentError, RetryableError
+
+
+class Target:
+    """Takes what ``on`` lets it take."""
+
+    def __init__(self, on=lambda events: None):
+        self.got, self.on, self.closed = [], on, False
+
+    def send(self, events):
+        self.on(events)
+        self.got += events
+
+    def close(self):
+        self.closed = True
+
+
+def numbered(count):
+    return [{"event": "progress", "n": n} for n in range(count)]
+
+
+def test_who_puts_events_in_never_waits_for_a_target_that_hangs():
+    hangs = threading.Event()
+    stuck, well = Target(lambda events: hangs.wait()), Target()
+    slow, quick = Delivery("stuck", lambda: stuck, room=10), Delivery("well", lambda: well)
+    for event in numbered(1000):  # would never end if anybody waited
+        slow.put(event)
+        quick.put(event)
+    assert finish_all([quick], 30) == []
+    assert finish_all([slow], 0.1) == ["1000 of 1000 events did not reach stuck: the export queue was full"]
+    hangs.set()
+    assert well.got == numbered(1000)
+    assert well.closed
+
+
+def test_what_finds_no_room_is_counted():
+    entered, go_on = threading.Event(), threading.Event()
+
+    def hold(events):
+        entered.set()
+        go_on.wait()
+
+    delivery = Delivery("slow", lambda: Target(hold), room=10)
+    delivery.put({"event": "progress"})
+    entered.wait()
+    for event in numbered(30):
+        delivery.put(event)
+    go_on.set()
+    assert finish_all([delivery], 30) == ["20 of 31 events did not reach slow: the export queue was full"]
+
+
+def test_a_target_that_was_away_gets_everything_once_in_order():
+    answers = [RetryableError("busy", after_s=0), ConnectionRefusedError(111, "Connection refused"), None]
+
+    def answer(events):
+        if answers and (error := answers.pop(0)):
+            raise error
+
+    target = Target(answer)
+    delivery = Delivery("back", lambda: target)
+    for event in numbered(5):
+        delivery.put(event)
+    assert finish_all([delivery], 30) == []
+    assert target.got == numbered(5)
+
+
+def test_a_target_that_cannot_be_opened_is_named_with_its_cause():
+    def opened():
+        raise PermissionError(13, "Permission denied")
+
+    delivery = Delivery("textfile:/x.prom", opened)
+    delivery.put({"event": "progress"})
+    assert finish_all([delivery], 5) == ["1 of 1 events did not reach textfile:/x.prom: Permission denied"]
+
+
+def test_what_is_refused_or_breaks_an_exporter_is_not_tried_again():
+    errors, pause = [PermanentError("no such field", count=1), KeyError("t")], threading.Event()
+
+    def answer(events):
+        if errors:
+            raise errors.pop(0)
+
+    target = Target(answer)
+    delivery = Delivery("picky", lambda: target)
+    delivery.put({"event": "progress"})
+    while len(errors) > 1:
+        pause.wait(0.01)
+    delivery.put({"event": "progress"})
+    while errors:
+        pause.wait(0.01)
+    delivery.put({"event": "progress", "n": 3})
+    assert finish_all([delivery], 30) == ["2 of 3 events did not reach picky: KeyError: 't'"]
+    assert target.got == [{"event": "progress", "n": 3}]
+
+
+def test_an_exporter_is_called_again_when_it_asks_though_nothing_came():
+    class Asks(Target):
+        calls = 0
+
+        def send(self, events):
+            self.calls += 1
+            super().send(events)
+            return 0.01
+
+    target, pause = Asks(), threading.Event()
+    delivery = Delivery("asks", lambda: target)
+    delivery.put({"event": "progress"})
+    while target.calls < 3:
+        pause.wait(0.01)
+    assert finish_all([delivery], 30) == []
+    assert target.got == [{"event": "progress"}]
+
+
+def test_what_an_exporter_kept_to_itself_is_tried_again_at_the_end_and_told():
+    class Keeps(Target):
+        def __init__(self, *answers):
+            super().__init__()
+            self.answers = list(answers)
+
+        def close(self):
+            if self.answers:
+                raise self.answers.pop(0)
+
+    def left(*answers, within_s=30):
+        delivery = Delivery("it", lambda: Keeps(*answers))
+        delivery.put({"event": "progress"})
+        return finish_all([delivery], within_s)
+
+    assert left(RetryableError("busy")) == []
+    assert left(PermanentError("no such channel", count=1)) == [
+        "1 of 1 events did not reach it: no such channel"
+    ]
+    assert left(*[RetryableError("busy")] * 1000, within_s=1) == ["it did not receive the final update: busy"]

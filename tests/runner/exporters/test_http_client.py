@@ -1,0 +1,71 @@
+"""Requests to servers of others: when they are asked again, and what is never told."""
+
+import threading
+from http.server import BaseHTTPRequestHandler, HTTPServer
+
+import pytest
+
+from runner.exporters.exporter import PermanentError, RetryableError
+from runner.exporters.http_client import authorization, secret, send_request
+
+
+@pytest.fixture
+def answering():
+    """A server that gives one answer: its status and headers."""
+    told = {}
+
+    class Handler(BaseHTTPRequestHandler):
+        def log_message(self, *_):
+            pass
+
+        def do_GET(self):
+            self.send_response_only(told["status"])
+            for name, value in told["headers"].items():
+                self.send_header(name, value)
+            self.end_headers()
+
+    with HTTPServer(("127.0.0.1", 0), Handler) as server:
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+
+        def answer(status, **headers):
+            told.update(status=status, headers={k.replace("_", "-"): v for k, v in headers.items()})
+            return f"http://127.0.0.1:{server.server_port}/a-secret"
+
+        yield answer
+        server.shutdown()
+
+
+@pytest.mark.parametrize(
+    ("headers", "after_s"),
+    [
+        ({"Retry_After": "7"}, 7.0),
+        (
+            {"Date": "Thu, 24 Dec 2026 10:00:00 GMT", "Retry_After": "Thu, 24 Dec 2026 10:01:30 GMT"},
+            90.0,
+        ),
+        ({"Date": "Thu, 24 Dec 2026 10:00:00 GMT", "Retry_After": "soon"}, None),
+        ({}, None),
+    ],
+)
+def test_a_busy_server_says_when_it_wants_to_be_asked_again(answering, headers, after_s):
+    with pytest.raises(RetryableError) as told:
+        send_request("GET", answering(429, **headers))
+    assert told.value.after_s == after_s
+
+
+def test_what_is_told_has_no_address(answering):
+    for status in (404, 302, 500):
+        with pytest.raises((RetryableError, PermanentError)) as told:
+            send_request("GET", answering(status, Location="/a-secret"))
+        assert str(told.value).startswith(str(status))
+        assert "secret" not in str(told.value)
+
+
+def test_a_secret_in_a_file_goes_first(monkeypatch, tmp_path):
+    (tmp_path / "login").write_text("me:word\n")
+    monkeypatch.setenv("SEATRIAL_TEST_LOGIN", "another")
+    assert secret("SEATRIAL_TEST_LOGIN") == "another"
+    monkeypatch.setenv("SEATRIAL_TEST_LOGIN_FILE", str(tmp_path / "login"))
+    assert secret("SEATRIAL_TEST_LOGIN") == "me:word"
+    schemes = {"SEATRIAL_TEST_KEY": "Bearer", "SEATRIAL_TEST_LOGIN": "Basic"}
+    assert authorization(schemes) == {"Authorization": "Basic bWU6d29yZA=="}

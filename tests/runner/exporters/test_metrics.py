@@ -1,0 +1,190 @@
+"""Metrics of a run: what is in force where, and what came of it."""
+
+import shutil
+import subprocess
+import threading
+
+import pytest
+
+from runner.exporters.metrics import Metrics
+from runner.exporters.prometheus import MetricsEndpoint, Textfile, exposition
+from tests.builders.prometheus import prometheus
+from tests.runner.exporters.event_builders import NODES, VERDICT, event, model, run, step
+
+
+def fed(*events):
+    metrics = Metrics()
+    for one in events:
+        metrics.feed(one)
+    return metrics
+
+
+def values(metrics, name):
+    return {
+        tuple(labels.values()): v for f in metrics.families() if f.name == name for labels, v in f.samples
+    }
+
+
+def test_a_fault_is_in_force_from_its_change_to_the_one_that_ends_it():
+    metrics = fed(run(), step())
+    assert values(metrics, "seatrial_fault_in_force") == {("split", "partition"): 0}
+    metrics.feed(model(2.0))
+    assert values(metrics, "seatrial_fault_in_force") == {("split", "partition"): 1}
+    assert values(metrics, "seatrial_fault_nodes") == {("split", "validators"): 4}
+    metrics.feed(model(4.0))
+    assert values(metrics, "seatrial_fault_in_force") == {("split", "partition"): 0}
+    assert values(metrics, "seatrial_fault_nodes") == {("split", "validators"): 0}
+    assert values(metrics, "seatrial_fault_begun_total") == {("split", "partition"): 1}
+
+
+def test_a_fault_that_is_left_out_is_never_in_force():
+    metrics = fed(run(), {**step(), "claims": ["undisturbed"]}, model(2.0))
+    assert values(metrics, "seatrial_fault_in_force") == {("split", "partition"): 0}
+    assert values(metrics, "seatrial_fault_begun_total") == {("split", "partition"): 0}
+
+
+def test_single_nodes_come_in_and_go_out():
+    spans = [[2.0, 4.0, ["v1"]], [3.0, 5.0, ["v2"]]]
+    metrics = fed(run(), step(end=5.0, spans=spans))
+    counted = []
+    for at in (2.0, 3.0, 4.0, 5.0):
+        metrics.feed(model(at))
+        counted.append(values(metrics, "seatrial_fault_nodes")["split", "validators"])
+    assert counted == [1, 2, 1, 0]
+
+
+def test_a_fault_that_could_not_be_healed_stays_in_force():
+    broken = fed(run(), step(end=None), model(2.0), event("heal", 5.0, why="plan"))
+    broken.feed(model(5.0, problems=["v1 is away"]))
+    broken.feed(event("healed", 6.0, left=["a rule on v1"]))
+    assert values(broken, "seatrial_fault_in_force") == {("split", "partition"): 1}
+    assert values(broken, "seatrial_left_behind") == {(): 1}
+    broken.feed(event("healed", 7.0, left=[]))
+    assert values(broken, "seatrial_fault_in_force") == {("split", "partition"): 0}
+
+
+def test_the_verdict_stays_while_the_next_run_goes_on():
+    metrics = fed(run(), step(), model(2.0), VERDICT, run("two"))
+    assert values(metrics, "seatrial_fault_in_force") == {}
+    assert values(metrics, "seatrial_verdict")["halves", "violated"] == 1
+    assert values(metrics, "seatrial_expectation_answers") == {
+        ("after split", "held"): 2, ("after split", "violated"): 1, ("after split", "unknown"): 0
+    }  # fmt: skip
+    assert values(metrics, "seatrial_recovery_seconds") == {("after split",): 2.5}
+    assert values(metrics, "seatrial_fault_evidence") == {("split", "yes"): 2, ("split", "unknown"): 1}
+    assert values(metrics, "seatrial_load_latency_seconds")["pay", "before", "99"] == 0.5
+
+
+def test_loads_are_counted():
+    told = {"sent": 10, "acked": "0-4,7", "ms": [], "refused": {"full": "5"}, "unknown": {"late": "6"}}
+    later = {"sent": 12, "acked": "8-9"}
+    metrics = fed(run(), *(event("load", 1, load="pay", nodes={"v1": n}) for n in (told, later)))
+    assert values(metrics, "seatrial_load_sent_total") == {("pay",): 12}
+    assert values(metrics, "seatrial_load_answers_total") == {
+        ("pay", "acknowledged"): 8, ("pay", "refused"): 1, ("pay", "unknown"): 1
+    }  # fmt: skip
+
+
+def test_their_number_does_not_grow_with_nodes_or_repetitions():
+    many = [{"name": f"v{i}", "group": "validators"} for i in range(1000)]
+    names = [n["name"] for n in many]
+    small = fed(run(), step(), model(2.0))
+    repeated = [step(f"split.{i}", 2.0 * i, 2.0 * i + 1, targets=names) for i in range(1, 200)]
+    large = fed(run(nodes=many), *repeated, *(model(2.0 * i) for i in range(1, 200)))
+    assert [len(f.samples) for f in large.families()] == [len(f.samples) for f in small.families()]
+    assert values(large, "seatrial_fault_begun_total") == {("split", "partition"): 199}
+
+
+def of(run, *events):
+    return [{**one, "of": run} for one in events]
+
+
+def exit_at(wall, code=0):
+    return {"event": "exit", "wall": wall, "code": code}
+
+
+def test_trials_side_by_side_are_told_apart_and_forgotten_in_time():
+    metrics = fed(*of("a", run("a"), step(), model(2.0)), *of("b", run("b"), step()))
+    assert values(metrics, "seatrial_fault_in_force") == {
+        ("a", "split", "partition"): 1, ("b", "split", "partition"): 0
+    }  # fmt: skip
+    for one in of("a", event("end", 5.0), VERDICT, exit_at("2026-11-24T10:00:10+00:00", 1)):
+        metrics.feed(one)
+    assert values(metrics, "seatrial_verdict")["a", "halves", "violated"] == 1
+    for minute in range(1, 60):  # weeks of a gate would be as many lines
+        name, wall = f"c{minute}", f"2026-11-24T10:{minute:02}:00+00:00"
+        for one in of(name, {**run(name), "wall": wall}, event("end", 5.0), VERDICT, exit_at(wall)):
+            metrics.feed(one)
+    shown = {labels[0] for labels in values(metrics, "seatrial_run_info")}
+    assert shown == {"b", *(f"c{minute}" for minute in range(55, 60))}
+    assert values(metrics, "seatrial_verdicts_total")["halves", "violated"] == 60
+
+
+def test_of_a_trial_whose_runner_was_lost_nobody_says_what_is_in_force():
+    metrics = fed(run(), step(), model(2.0))
+    assert values(metrics, "seatrial_fault_in_force") == {("split", "partition"): 1}
+    metrics.feed(exit_at("2026-11-24T10:00:10+00:00", -9))
+    assert values(metrics, "seatrial_fault_in_force") == {}
+
+
+def test_between_trials_the_next_one_is_told_and_why_not_now():
+    until = "2026-11-24T11:00:00+00:00"
+    metrics = fed(run(), event("end", 5.0), event("waiting", 6.0, why="quiet hours", until=until))
+    assert values(metrics, "seatrial_waiting") == {("quiet hours",): 1}
+    assert values(metrics, "seatrial_next_trial_timestamp_seconds") == {(): 1795518000.0}
+    metrics.feed(run("two"))
+    assert (
+        values(metrics, "seatrial_waiting") == values(metrics, "seatrial_next_trial_timestamp_seconds") == {}
+    )
+
+
+def test_the_answer_of_a_gate():
+    metrics = fed(event("gate", 1.0, gate="launch", answer="do not launch", reasons=[]))
+    assert values(metrics, "seatrial_gate_answer") == {
+        ("launch", "launch"): 0, ("launch", "do not launch"): 1, ("launch", "cannot tell"): 0
+    }  # fmt: skip
+
+
+def hostile():
+    trial = run(scenario='a "b" \\ c\nd é'), step(), model(2.0), VERDICT
+    waits = event("waiting", 6.0, why="pause", until="2026-11-24T11:00:00+00:00")
+    return fed(*trial, *of("b", *trial), *of("c", *trial), waits)
+
+
+def test_labels_are_escaped():
+    assert r'scenario="a \"b\" \\ c\nd é"' in exposition(hostile().families())
+
+
+def test_promtool_finds_no_fault():
+    if not shutil.which("promtool"):
+        pytest.skip("promtool is missing (Debian: prometheus)")
+    text = exposition(hostile().families())
+    done = subprocess.run(["promtool", "check", "metrics"], input=text, capture_output=True, text=True)
+    assert (done.returncode, done.stdout + done.stderr) == (0, "")
+
+
+def test_a_file_that_could_not_be_written_counts_nothing_twice(tmp_path):
+    file = Textfile(tmp_path / "later" / "seatrial.prom")
+    events = [run(), event("load", 1, load="pay", nodes={"v1": {"sent": 3, "acked": "0-2"}})]
+    with pytest.raises(OSError):
+        file.send(events)
+    (tmp_path / "later").mkdir()
+    file.send(events)
+    assert 'outcome="acknowledged"} 3.0' in (tmp_path / "later" / "seatrial.prom").read_text()
+    assert [p.name for p in (tmp_path / "later").iterdir()] == ["seatrial.prom"]
+
+
+@pytest.mark.long
+def test_prometheus_reads_the_page(tmp_path):
+    page = MetricsEndpoint("127.0.0.1", 0)
+    page.send([run(scenario='a "b" \\ c\nd é', nodes=NODES), step(), model(2.0)])
+    pause = threading.Event()
+    with prometheus(tmp_path, page.port) as ask:
+        while not (
+            found := ask("seatrial_fault_in_force * on(instance) group_left(scenario) seatrial_run_info")
+        ):
+            pause.wait(0.2)
+    page.close()
+    assert found[0]["metric"]["scenario"] == 'a "b" \\ c\nd é'
+    assert found[0]["metric"]["fault"] == "split"
+    assert found[0]["value"][1] == "1"

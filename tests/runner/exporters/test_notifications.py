@@ -1,0 +1,345 @@
+"""What people are told of trials, and how webhooks for chat and paging have it.
+
+Slack, Mattermost, Rocket.Chat and PagerDuty cannot be had here: the server below answers as their
+documentation says.
+"""
+
+import json
+import threading
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from types import SimpleNamespace
+
+import pytest
+
+from runner.exporters.chat import BURST_SIZE, RateLimiter, message
+from runner.exporters.delivery import Delivery, finish_all
+from runner.exporters.exporter import RetryableError
+from runner.exporters.notifications import Notices
+from runner.exporters.targets import BadTarget, exporter_of
+from tests.runner.exporters.event_builders import VERDICT, event, model, run, step
+
+UNWELL = {"why": "unwell network", "until": "2026-11-24T11:00:00+00:00", "detail": "n1 does not run"}
+TRIAL = [run(), step(), model(2.0), model(4.0), event("healed", 5.0, left=[]), event("end", 5.0), VERDICT]
+LINES = [
+    "one: begins on 4 nodes",
+    "one: split (partition) is active on v1, v2, v3, v4",
+    "one: split (partition) ended on v1, v2, v3, v4",
+    "one: violated: v1 stayed behind",
+]
+
+
+def noticed(*events):
+    found = Notices()
+    return [notice for one in events for notice in found.of(one)]
+
+
+def test_a_trial_is_told_in_four_lines():
+    notices = noticed(*TRIAL)
+    assert [n.event for n in notices] == ["run-began", "fault-began", "fault-ended", "verdict"]
+    assert [n.text for n in notices] == LINES
+
+
+def test_an_unwell_network_is_told_once_until_it_was_well_again():
+    unwell, pause = event("waiting", 1.0, **UNWELL), event("waiting", 2.0, **UNWELL | {"why": "pause"})
+    notices = noticed(pause, unwell, unwell, pause, unwell)
+    assert [n.text for n in notices] == [
+        "trials are paused until the network is healthy: n1 does not run"
+    ] * 2
+
+
+def test_a_fault_that_flaps_or_rolls_begins_once_and_ends_once():
+    flap = step("flap", 2.0, 5.0, spans=[[2.0, 3.0, None], [4.0, 5.0, None]])
+    roll = step("roll", 2.0, 5.0, spans=[[2.0, 3.0, ["v1"]], [4.0, 5.0, ["v2"]]])
+    notices = noticed(run(), flap, roll, *(model(t) for t in (2.0, 3.0, 4.0, 5.0)))
+    assert [n.text for n in notices[1:]] == [
+        "one: flap (partition) is active on v1, v2, v3, v4",
+        "one: roll (partition) is active on v1",
+        "one: flap (partition) ended on v1, v2, v3, v4",
+        "one: roll (partition) ended on v1, v2",
+    ]
+
+
+def test_a_flapping_fault_that_was_broken_off_is_over():
+    flap = step("flap", 2.0, 9.0, spans=[[2.0, 3.0, None], [8.0, 9.0, None]])
+    broken_off = [event("heal", 4.0, why="interrupt"), event("healed", 4.0, left=[])]
+    notices = noticed(run(), flap, model(2.0), model(3.0), *broken_off)
+    assert [n.event for n in notices] == ["run-began", "fault-began", "fault-ended"]
+
+
+def test_what_takes_no_time_is_told_once():
+    notices = noticed(run(), step("again", 2.0, 2.0, targets=["v2"]), model(1.0), model(2.0), model(3.0))
+    assert [n.text for n in notices[1:]] == ["one: again (partition) was applied to v2"]
+
+
+def test_what_is_left_behind_is_told_until_it_is_undone():
+    left = event("healed", 5.0, left=["a rule on v1"])
+    notices = noticed(run(), left, left, event("healed", 6.0, left=[]))
+    assert [n.event for n in notices] == ["run-began", "left-behind", "undone"]
+    assert "a rule on v1" in notices[1].text
+
+
+def test_trials_side_by_side_are_told_apart_and_a_lost_one_is_told():
+    two = [{**run("two"), "of": "b"}, {**step(), "of": "b"}, {**model(2.0), "of": "b"}]
+    one = [{**e, "of": "a"} for e in TRIAL]
+    over = {"event": "exit", "wall": "2026-11-24T10:00:09+00:00", "code": 0}
+    notices = noticed(two[0], *one, two[1], two[2], {**over, "of": "a"}, {**over, "of": "b", "code": -9})
+    assert [n.text for n in notices if n.run == "one"] == LINES
+    assert [n.event for n in notices if n.run == "two"] == ["run-began", "fault-began", "run-lost"]
+
+
+def test_commands_of_many_trials_tell_their_answer():
+    wall = {"wall": "2026-11-24T10:00:09+00:00"}
+    gate = {
+        "event": "gate",
+        **wall,
+        "gate": "release",
+        "answer": "do not launch",
+        "reasons": ["halves was violated"],
+    }
+    stopped = {"event": "stopped", **wall, "why": "the error budget is spent"}
+    waiting = {"event": "waiting", **wall, "why": "pause", "until": wall["wall"]}
+    assert [n.text for n in noticed(waiting, gate, stopped)] == [
+        "release: do not launch: halves was violated",
+        "no further trials: the error budget is spent",
+    ]
+
+
+def test_a_verdict_is_told_though_the_begin_was_lost():
+    assert [n.text for n in noticed(VERDICT)] == LINES[-1:]
+
+
+class Server(ThreadingHTTPServer):
+    """Keeps what is posted; ``answers`` are given first: a status, a text, headers."""
+
+    daemon_threads = True
+
+    def __init__(self):
+        super().__init__(("127.0.0.1", 0), Handler)
+        self.posted, self.headers, self.answers = [], [], []
+        threading.Thread(target=self.serve_forever, daemon=True).start()
+
+    @property
+    def url(self):
+        return f"http://127.0.0.1:{self.server_address[1]}"
+
+
+class Handler(BaseHTTPRequestHandler):
+    def log_message(self, *_):
+        pass
+
+    def do_POST(self):
+        body = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
+        status, text, headers = self.server.answers.pop(0) if self.server.answers else (200, "ok", {})
+        if status == 200:
+            self.server.posted.append(body)
+            self.server.headers.append(self.headers)
+        self.send_response(status)
+        for name, value in {"Content-Length": len(text), **headers}.items():
+            self.send_header(name, str(value))
+        self.end_headers()
+        self.wfile.write(text.encode())
+
+
+@pytest.fixture
+def server(monkeypatch):
+    with Server() as found:
+        for kind in ("WEBHOOK", "SLACK", "MATTERMOST", "ROCKETCHAT"):
+            monkeypatch.setenv(f"SEATRIAL_{kind}_URL", f"{found.url}/hooks/not-for-others")
+        monkeypatch.setenv("SEATRIAL_PAGERDUTY_KEY", "k" * 32)
+        yield found
+        found.shutdown()
+
+
+def sent(target, events=TRIAL):
+    delivery = Delivery(target, exporter_of(target))
+    for one in events:
+        delivery.put(one)
+    return finish_all([delivery], 30)
+
+
+def test_a_webhook_gets_each_notice_as_json(server, monkeypatch):
+    monkeypatch.setenv("SEATRIAL_WEBHOOK_TOKEN", "abc")
+    assert sent("webhook") == []
+    assert [body["text"] for body in server.posted] == LINES
+    assert len({body.pop("id") for body in server.posted}) == 4
+    assert server.posted[1] == {
+        "event": "fault-began", "time": "2026-11-24T10:00:02.020+00:00", "run": "one", "scenario": "halves",
+        "seed": 7, "text": LINES[1], "fault": "split", "trial": "split", "kind": "partition",
+        "nodes": ["v1", "v2", "v3", "v4"],
+    }  # fmt: skip
+    assert server.posted[3]["verdict"] == "violated"
+    assert server.posted[3]["reasons"] == ["v1 stayed behind"]
+    assert server.headers[0]["Authorization"] == "Bearer abc"
+
+
+def test_a_busy_server_is_asked_again_when_it_says_and_gets_each_once(server, monkeypatch):
+    now = [100.0]
+    monkeypatch.setattr("runner.exporters.webhooks.time", SimpleNamespace(monotonic=lambda: now[0]))
+    server.answers = [(503, "", {}), (429, "", {"Retry-After": 60}), (500, "", {})]
+    exporter = exporter_of("webhook")()
+
+    def still_there():
+        with pytest.raises(RetryableError) as told:
+            exporter.send(TRIAL)
+        return len(server.answers), told.value.after_s
+
+    assert still_there() == (2, None)
+    assert still_there() == (1, 60)
+    now[0] += 15
+    assert still_there() == (1, 45)  # it was not asked
+    now[0] += 45
+    assert still_there() == (0, None)
+    exporter.send(TRIAL)
+    assert [body["text"] for body in server.posted] == LINES
+
+
+HOSTILE = "<!channel> @all *b* _i_ `c` ```\n``` <http://x|click> &amp; #town [a](http://b)"
+
+
+def told_in_chat(server, kind):
+    assert sent(kind, [run(), {**VERDICT, "reasons": [HOSTILE]}]) == []
+    (body,) = server.posted
+    return body
+
+
+def test_slack_gets_text_without_markup(server):
+    body = told_in_chat(server, "slack")
+    assert body["mrkdwn"] is False
+    assert body["text"].splitlines()[0] == LINES[0]
+    assert "&lt;!channel&gt; @all *b* _i_ `c` ``` ``` &lt;http://x|click&gt; &amp;amp; #town" in body["text"]
+    assert not set(body["text"]) & set("<>")
+
+
+@pytest.mark.parametrize("kind", ["mattermost", "rocketchat"])
+def test_mattermost_and_rocketchat_get_a_block_of_code_that_nothing_ends(server, kind):
+    first, *lines, last = told_in_chat(server, kind)["text"].split("\n")
+    assert (first, last) == ("```text", "```")
+    inside = "\n".join(lines)
+    assert inside.replace("\u200b", "").endswith(" ".join(HOSTILE.split()))
+    for mark in ("<!channel", "@all", "```", "<http", "#town"):
+        assert mark not in inside
+
+
+def test_many_events_at_once_are_one_message_with_the_verdict(server):
+    many = [step(f"kill.{i}", 2.0 + i, 2.5 + i) for i in range(1, 100)]
+    changes = [model(2.0 + i / 2) for i in range(2, 201)]
+    assert sent("slack", [run(), *many, VERDICT, *changes]) == []
+    texts = [body["text"] for body in server.posted]
+    assert len(texts) <= BURST_SIZE
+    assert sum(LINES[-1] in text for text in texts) == 1
+    assert max(len(text.splitlines()) for text in texts) < 15
+
+
+def test_a_message_stays_short_and_has_what_matters_most():
+    many = [
+        one
+        for i in range(100)
+        for one in (run(f"run {i}"), {**VERDICT, "run": f"run {i}", "verdict": "held"})
+    ]
+    long = {**VERDICT, "reasons": ["x" * 5000]}
+    lines = message(noticed(long, *many)).splitlines()
+    assert lines[0] == "(189 more)"
+    assert lines[1].startswith("one: violated: xxx")
+    assert lines[-1] == "run 99: held: v1 stayed behind"
+    assert len("\n".join(lines)) < 4000
+    assert len(message(noticed(long))) == 3600
+
+
+def test_after_some_messages_there_is_one_a_minute():
+    now = [100.0]
+    pace = RateLimiter(lambda: now[0])
+    assert [pace.rest_s() for _ in range(BURST_SIZE)] == [0] * BURST_SIZE
+    assert pace.rest_s() == pytest.approx(60)
+    now[0] += 45
+    assert pace.rest_s() == pytest.approx(15)
+    now[0] += 15.1
+    assert pace.rest_s() == 0
+    assert pace.rest_s() > 0
+
+
+def test_what_happens_meanwhile_is_in_the_next_message_or_the_last(server):
+    exporter = exporter_of("slack")()
+    for i in range(BURST_SIZE):
+        assert exporter.send([run(f"run {i}")]) is None
+    assert exporter.send([run("later")]) > 0
+    assert exporter.send([run("later still")]) > 0
+    assert len(server.posted) == BURST_SIZE
+    server.answers = [(503, "", {})]
+    with pytest.raises(RetryableError):
+        exporter.close()
+    exporter.close()
+    assert server.posted[-1]["text"] == "later: begins on 4 nodes\nlater still: begins on 4 nodes"
+
+
+def test_only_what_needs_a_person_pages(server):
+    held = {**VERDICT, "verdict": "held"}
+    unclear = {**VERDICT, "verdict": "inconclusive"}
+    target = f"pagerduty:{server.url}"
+    assert sent(target, [*TRIAL[:-1], held, run("two"), unclear]) == []
+    assert server.posted == []
+    left = event("healed", 5.0, left=["a rule on v1"])
+    assert (
+        sent(
+            target,
+            [run(), left, event("healed", 6.0, left=[]), VERDICT, run("two"), {**VERDICT, "run": "two"}],
+        )
+        == []
+    )
+    assert [(b["event_action"], b["dedup_key"]) for b in server.posted] == [
+        ("trigger", "seatrial left behind one"),
+        ("resolve", "seatrial left behind one"),
+        ("trigger", "seatrial violated halves"),
+        ("trigger", "seatrial violated halves"),
+    ]
+    page = server.posted[2]
+    assert page["routing_key"] == "k" * 32
+    assert page["payload"]["summary"] == LINES[-1]
+    assert page["payload"]["severity"] == "error"
+    assert page["payload"]["custom_details"]["reasons"] == ["v1 stayed behind"]
+
+
+def test_a_refusal_is_told_in_the_servers_words_and_without_secrets(server):
+    told = {
+        "status": "invalid event",
+        "message": "Event object is invalid",
+        "errors": ["'payload.source' is missing"],
+    }
+    server.answers = [(400, json.dumps(told), {})]
+    assert sent(f"pagerduty:{server.url}") == [
+        f"1 of 7 events did not reach pagerduty:{server.url}: "
+        "400 Bad Request: Event object is invalid: 'payload.source' is missing"
+    ]
+    server.answers = [(404, "no_service", {})]
+    assert sent("slack", [run()]) == ["1 of 1 events did not reach slack: 404 Not Found: no_service"]
+    server.answers = [(404, '{"message": "Cannot POST /hooks/not-for-others"}', {})]
+    assert sent("slack", [run()]) == [
+        "1 of 1 events did not reach slack: 404 Not Found: Cannot POST /hooks/***"
+    ]
+
+
+def test_addresses_come_from_the_environment_or_a_file(server, monkeypatch, tmp_path):
+    (tmp_path / "hook").write_text(f"{server.url}/team\n")
+    monkeypatch.setenv("TEAM_FILE", str(tmp_path / "hook"))
+    assert sent("slack:TEAM", [run()]) == []
+    assert len(server.posted) == 1
+
+
+@pytest.mark.parametrize(
+    ("target", "remedy"),
+    [
+        ("slack", "set SEATRIAL_SLACK_URL in the environment"),
+        ("slack:https://hooks.example/secret", "set it in SEATRIAL_SLACK_URL"),
+        ("mattermost:NOT_THERE", "set NOT_THERE"),
+        ("webhook:BAD", "BAD does not contain a valid URL: expected https"),
+        ("rocketchat:LOST", "the file that LOST_FILE names cannot be read: No such file"),
+        ("pagerduty", "set SEATRIAL_PAGERDUTY_KEY"),
+        ("pagerduty:eu", "pagerduty:https://events.eu.pagerduty.com"),
+    ],
+)
+def test_what_is_missing_is_said_before_anything_starts(target, remedy, monkeypatch):
+    monkeypatch.setenv("BAD", "hooks.example/secret")
+    monkeypatch.setenv("LOST_FILE", "/not/there")
+    with pytest.raises(BadTarget) as told:
+        exporter_of(target)
+    assert remedy in str(told.value)
+    assert "secret" not in str(told.value).replace("is a secret", "")

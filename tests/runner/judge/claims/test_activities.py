@@ -1,0 +1,103 @@
+"""Activities of Chaos Toolkit: one that ended without an error is proved, all others leave the run
+inconclusive.
+"""
+
+import pytest
+
+from runner.judge.judge import judge
+from runner.judge.live import LiveJudge
+from tests.builders.journals import Journal, World, expect, names, scenario
+
+
+def drained(*, until=30.0, edges=None, **told) -> Journal:
+    """An activity that begins at 10 s; ``told`` is how it ended."""
+    journal = Journal(World(names(4), edges=edges), until=until)
+    over = told.pop("t", 12.5)
+    journal.step("drain", "activity", 10.0, over if told else 10.0, targets=[], claims=("activity",))
+    journal.extra[-1]["spans"] = [[10.0, 10.0, None]]
+    journal.model(10.0, {})
+    if told:
+        common = {"trial": "drain", "name": "drain", "of": "step", "from": 10.1, "output": None, "why": ""}
+        journal.add("activity", over, **{**common, **told})
+    return journal
+
+
+def fault(journal: Journal, *expectations):
+    verdict = judge(scenario(*expectations, steps=("drain",)), journal.events())
+    return verdict.faults[0], verdict
+
+
+def test_one_that_succeeded_is_proved_and_gone():
+    found, verdict = fault(drained(status="succeeded", output={"cordoned": 1}))
+    assert (found.effective, found.healed, verdict.verdict, verdict.exit_code) == (True, True, "held", 0)
+    assert found.evidence[0].seen == 'succeeded after 2.4 s: {"cordoned": 1}'
+    assert found.intervals[0].healed_s == 7.5
+
+
+@pytest.mark.parametrize(
+    ("told", "words"),
+    [
+        ({"status": "failed", "why": "KeyError: 'x'"}, "the activity failed after 2.4 s: KeyError: 'x'"),
+        ({"status": "timeout"}, "the activity timed out after 2.4 s"),
+        ({"status": "timeout", "why": "it was not over after 2 s"}, "it was not over after 2 s"),
+        ({"status": "unfinished"}, "the activity was still running when the run ended"),
+        ({}, "the activity's result was not reported"),
+    ],
+    ids=["failed", "timeout", "deadline", "unfinished", "silence"],
+)
+def test_all_others_make_the_run_inconclusive(told, words):
+    found, verdict = fault(drained(**told), expect("always", "up"))
+    assert (found.effective, verdict.verdict, verdict.exit_code) == (None, "inconclusive", 3)
+    assert verdict.reasons == (f"activity 'drain': {words}",)
+
+
+def apart(t):
+    return [("n1", "n2"), ("n3", "n4")] if t > 10 else [("n1", "n2"), ("n2", "n3"), ("n3", "n4")]
+
+
+def test_what_is_violated_after_one_that_failed_does_not_count():
+    after = expect("after", "connected", of="drain", within="3s", hold="2s")
+    assert fault(drained(edges=apart, status="succeeded"), after)[1].verdict == "violated"
+    _, verdict = fault(drained(edges=apart, status="failed"), after)
+    assert verdict.verdict == "inconclusive"
+    assert "'drain' was not verified" in verdict.expectations[0].reason
+
+
+def test_after_counts_from_when_it_was_over():
+    def apart_until_15(t):
+        return apart(t) if t < 15 else [("n1", "n2"), ("n2", "n3"), ("n3", "n4")]
+
+    after = expect("after", "connected", of="drain", within="1s", hold="2s")
+    assert fault(drained(edges=apart_until_15, status="succeeded", t=14.8), after)[1].verdict == "held"
+    assert fault(drained(edges=apart_until_15, status="succeeded", t=12.0), after)[1].verdict == "violated"
+
+
+def test_its_own_event_says_when_it_was_over():
+    """The step may not have been written again: the run ended at once."""
+    journal = drained(edges=lambda t: apart(t) if t < 15 else [("n1", "n2"), ("n2", "n3"), ("n3", "n4")])
+    told = {"trial": "drain", "name": "drain", "of": "step", "from": 10.1, "status": "succeeded"}
+    after = expect("after", "connected", of="drain", within="1s", hold="2s")
+    assert fault(journal.add("activity", 14.8, **told), after)[1].verdict == "held"
+
+
+def test_after_one_whose_end_is_not_known_there_is_no_window():
+    _, verdict = fault(drained(), expect("after", "connected", of="drain", within="1s", hold="2s"))
+    assert verdict.expectations[0].verdict == "unknown"
+    assert "before 'drain' had ended" in verdict.expectations[0].reason
+
+
+def test_a_rollback_is_no_trial():
+    journal = drained(status="succeeded")
+    journal.add("activity", 30.05, **{"trial": "drain", "of": "rollback", "status": "failed", "from": 30.0})
+    assert fault(journal)[1].verdict == "held"
+
+
+def test_while_it_goes_on_nothing_after_it_is_awaited():
+    after = expect("after", "connected", of="drain", within="5s", hold="2s")
+    watch = LiveJudge(scenario(after, steps=("drain",)))
+    seen = {}
+    for event in drained(status="succeeded", t=15.0).events():
+        watch.feed(event)
+        seen[round(event["t"], 1)] = [p.state for p in watch.pending(event["t"])]
+    assert seen[14.5] == []
+    assert seen[16.0] == ["open"]

@@ -1,0 +1,340 @@
+"""Evidence of link conditions from what packets suffered: for, against, too little, and gone again."""
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from runner.judge.claims.binomial import confidence_interval
+from runner.judge.judge import judge
+from tests.builders.journals import Journal, World, names, scenario
+
+N = names(4)
+SIDES = [["n1", "n2"], ["n3", "n4"]]
+PAIR = "n1 n3"
+
+
+def plain(until=30.0):
+    return Journal(World(list(N)), until=until)
+
+
+def fault(journal, name="bad"):
+    verdict = judge(scenario(), journal.events())
+    return next(f for f in verdict.faults if f.name == name), verdict
+
+
+def links(**parts):
+    return {"links": {"blocks": SIDES, "shaped": [[0, 1, parts]]}}
+
+
+def figures(sent=400, received=400, median=0.0002, p90=0.0003, **rest):
+    delay = {"min": median, "median": median, "p90": p90, "max": p90}
+    data = {"sent": sent, "received": received, "duplicated": 0, "reordered": 0, "corrupted": 0}
+    return {**data, "delay_s": delay, "rate_bit_s": None, "offered_bit_s": None, "doubt": None, **rest}
+
+
+def check(journal, since, until, trial="bad", without=None, by="netem", late_s=0.0, **pairs):
+    named = {k.replace("_", " "): v for k, v in pairs.items()}
+    more = {} if without is None else {"without": dict.fromkeys(named, without)}
+    fields = {"pairs": named, "from": since, "to": until, "over": until - since, "by": by, "late_s": late_s}
+    return journal.add("links_check", until, trial=trial, **fields, **more)
+
+
+def shaped(during, after=None, before=None, *, start=10.0, end=20.0, journal=None, late_s=0.0, **parts):
+    """A link fault from n1, n2 to n3, n4 that was measured before, during and after."""
+    journal = journal or plain()
+    journal.step("bad", "link", start, end, claims=("shaped",), sides={"from": SIDES[0], "to": SIDES[1]})
+    journal.model(start, links(**parts)).model(end, {})
+    check(journal, 6.0, 8.0, trial=None, n1_n3=before or figures())
+    if during is not None:
+        check(journal, 12.0, 14.0, late_s=late_s, n1_n3=during)
+    if after is not None:
+        check(journal, 21.0, 23.0, n1_n3=after)
+    return journal
+
+
+def test_loss_is_proved_by_an_interval_that_holds_it_and_not_none():
+    found, verdict = fault(shaped(figures(received=281), figures(), loss=0.3))
+    assert (found.effective, found.healed, verdict.exit_code) == (True, True, 0)
+    piece = found.evidence[0]
+    assert (piece.what, piece.expected, piece.agrees) == ("loss n1→n3", "30%", True)
+    assert "29.8% of 400 packets" in piece.seen
+    assert piece.seen.endswith("by netem")
+    assert found.intervals[0].effective_s == pytest.approx(5.01)  # the kernel change, proved since
+
+
+def test_loss_that_is_not_there_disproves_it():
+    found, verdict = fault(shaped(figures(), figures(), loss=0.3))
+    assert (found.effective, verdict.exit_code) == (False, 3)
+    assert found.reason.startswith("loss n1→n3: 0% of 400 packets")
+
+
+def test_far_too_much_loss_disproves_it_too():
+    assert fault(shaped(figures(received=200), figures(), loss=0.3))[0].effective is False
+
+
+def test_too_few_packets_tell_nothing_of_a_small_loss():
+    found, _ = fault(shaped(figures(), figures(), loss=0.01))
+    assert found.effective is None
+    assert found.reason == "loss: 400 packets are too few to distinguish loss of 1% from 0%"
+    few, _ = fault(shaped(figures(sent=12, received=8), figures(), loss=0.3))
+    assert few.reason == "loss: 12 packets are too few for a measurement"
+
+
+def test_pairs_of_the_same_condition_are_counted_together():
+    journal = shaped(None, loss=0.01)
+    check(
+        journal,
+        12.0,
+        14.0,
+        n1_n3=figures(received=397),
+        n1_n4=figures(received=396),
+        n2_n3=figures(received=395),
+    )
+    assert fault(journal)[0].effective is True
+
+
+def test_one_pair_that_escapes_is_named():
+    journal = shaped(None, loss=0.3)
+    check(journal, 12.0, 14.0, n1_n3=figures(received=281), n2_n4=figures())
+    found, _ = fault(journal)
+    assert found.effective is False
+    assert found.reason.startswith("loss n2→n4: 0% of 400")
+
+
+def test_a_loss_that_stays_is_not_healed():
+    found, verdict = fault(shaped(figures(received=281), figures(received=281), loss=0.3))
+    assert (found.effective, found.healed, verdict.exit_code) == (True, False, 5)
+
+
+def test_a_few_packets_lost_after_the_end_are_forgiven():
+    assert fault(shaped(figures(received=281), figures(received=399), loss=0.3))[0].healed is True
+
+
+def test_a_network_that_loses_packets_by_itself_is_compared_with_itself():
+    lossy = figures(received=340)
+    assert fault(shaped(figures(received=238), lossy, before=lossy, loss=0.3))[0].effective is True
+    assert fault(shaped(figures(received=238), lossy, before=lossy, loss=0.3))[0].healed is True
+
+
+def test_what_was_not_measured_is_not_known():
+    found, verdict = fault(shaped(None, loss=0.3))
+    assert (found.effective, found.reason) == (None, "the affected links were not measured")
+    assert verdict.exit_code == 3
+    left, _ = fault(shaped(figures(received=281), loss=0.3))
+    assert (left.effective, left.healed) == (True, None)
+    assert left.reason == "the affected links were not measured after the heal"
+
+
+def test_our_own_overflow_is_no_loss():
+    doubtful = figures(
+        received=100, doubt="our own buffer at n3 overflowed: 300 packets were thrown away there"
+    )
+    found, _ = fault(shaped(doubtful, figures(), loss=0.3))
+    assert found.effective is None
+    assert "overflowed" in found.reason
+
+
+def test_delay_is_the_change_of_the_median():
+    found, _ = fault(shaped(figures(median=0.1004, p90=0.101), figures(), delay_s=0.1))
+    assert (found.effective, found.healed) == (True, True)
+    assert found.evidence[0].expected == "100 ms"
+    assert "100.2 ms more than without" in found.evidence[0].seen
+    slow_before = figures(median=0.05, p90=0.06)
+    journal = shaped(figures(median=0.15, p90=0.16), slow_before, before=slow_before, delay_s=0.1)
+    assert fault(journal)[0].effective is True
+    assert (
+        fault(shaped(figures(median=0.1, p90=0.11), slow_before, before=slow_before, delay_s=0.1))[
+            0
+        ].effective
+        is False
+    )
+
+
+@pytest.mark.parametrize("median", [0.0002, 0.05, 0.2])
+def test_another_delay_than_asked_disproves_it(median):
+    assert fault(shaped(figures(median=median, p90=median), figures(), delay_s=0.1))[0].effective is False
+
+
+def test_a_busy_machine_is_given_more_tolerance_and_tells_less():
+    off = figures(median=0.118, p90=0.12)
+    assert fault(shaped(off, figures(), delay_s=0.1))[0].effective is False
+    assert fault(shaped(off, figures(), late_s=0.02, delay_s=0.1))[0].effective is True
+
+
+def test_a_delay_below_the_tolerance_is_told_by_what_is_nearer():
+    assert fault(shaped(figures(median=0.0012, p90=0.0013), figures(), delay_s=0.001))[0].effective is True
+    found, _ = fault(shaped(figures(), figures(), delay_s=0.001))
+    assert found.effective is None
+    assert "cannot be distinguished" in found.reason
+
+
+def test_without_a_measurement_beside_the_fault_a_delay_cannot_be_told():
+    journal = (
+        plain()
+        .step("bad", "link", 10.0, 20.0, claims=("shaped",))
+        .model(10.0, links(delay_s=0.1))
+        .model(20.0, {})
+    )
+    check(journal, 12.0, 14.0, n1_n3=figures(median=0.1, p90=0.1))
+    found, _ = fault(journal)
+    assert (found.effective, "to compare with" in found.reason) == (None, True)
+    check(journal, 21.0, 23.0, n1_n3=figures())
+    assert fault(journal)[0].effective is True
+
+
+def test_a_delay_that_stays_is_not_healed():
+    slow = figures(median=0.1, p90=0.1)
+    found, verdict = fault(shaped(slow, slow, delay_s=0.1))
+    assert (found.effective, found.healed, verdict.exit_code) == (True, False, 5)
+
+
+def test_jitter_is_the_spread():
+    good = figures(median=0.1, p90=0.116)  # evenly over 80 to 120 ms
+    found, _ = fault(shaped(good, figures(), delay_s=0.1, jitter_s=0.02))
+    assert found.effective is True
+    whats = [e.what for e in found.evidence]
+    assert whats[:2] == ["delay n1→n3", "jitter n1→n3"]
+    assert whats[2:] == ["delay n1→n3 after the heal", "jitter n1→n3 after the heal"]
+    steady = figures(median=0.1, p90=0.1002)
+    assert fault(shaped(steady, figures(), delay_s=0.1, jitter_s=0.02))[0].effective is False
+
+
+def test_duplicates_corruption_and_reordering_by_their_counts():
+    asked = {"duplicate": 0.1, "corrupt": 0.05, "reorder": 0.25, "delay_s": 0.05}
+    good = figures(median=0.05, p90=0.05, duplicated=38, corrupted=21, reordered=96)
+    found, _ = fault(shaped(good, figures(), **asked))
+    assert (found.effective, found.healed) == (True, True)
+    for part in ("duplicated", "corrupted", "reordered"):
+        assert fault(shaped({**good, part: 0}, figures(), **asked))[0].effective is False
+
+
+def test_reordering_cannot_be_seen_where_nobody_can_be_overtaken():
+    thin = figures(sent=40, received=40, median=0.05, p90=0.05)
+    found, _ = fault(shaped(thin, figures(), delay_s=0.05, reorder=0.25))
+    assert found.effective is None
+    assert "to be reordered" in found.reason
+
+
+def test_a_rate_is_what_passes_of_a_faster_train():
+    free = figures(rate_bit_s=1_500_000, offered_bit_s=1_500_000)
+    narrow = figures(rate_bit_s=960_000, offered_bit_s=1_500_000)
+    found, _ = fault(shaped(narrow, free, before=free, rate_bit_s=1e6))
+    assert (found.effective, found.healed) == (True, True)
+    assert found.evidence[0].expected == "1mbit"
+    assert "960kbit throughput" in found.evidence[0].seen
+    assert fault(shaped(free, free, before=free, rate_bit_s=1e6))[0].effective is False
+    stays = fault(shaped(narrow, narrow, before=free, rate_bit_s=1e6))[0]
+    assert (stays.effective, stays.healed) == (True, False)
+
+
+@pytest.mark.parametrize(
+    ("during", "words"),
+    [
+        (figures(), "was not measured"),
+        (figures(rate_bit_s=500_000, offered_bit_s=1_500_000), "own traffic"),
+        (figures(rate_bit_s=990_000, offered_bit_s=1_000_000), "could send only"),
+    ],
+)
+def test_a_rate_that_cannot_be_told(during, words):
+    found, _ = fault(shaped(during, None, rate_bit_s=1e6))
+    assert found.effective is None
+    assert words in found.reason
+
+
+def test_a_network_that_was_narrower_before_proves_no_rate():
+    narrow = figures(rate_bit_s=960_000, offered_bit_s=1_500_000)
+    assert "the limit has no effect" in fault(shaped(narrow, None, before=narrow, rate_bit_s=1e6))[0].reason
+
+
+def test_the_whole_condition_of_the_model_counts():
+    """The network's own loss of 10 % and the fault's of 30 % make 37 %."""
+    journal = plain().step("bad", "link", 10.0, 20.0, claims=("shaped",))
+    journal.model(1.0, links(loss=0.1)).model(10.0, links(loss=0.37)).model(20.0, links(loss=0.1))
+    check(journal, 6.0, 8.0, trial=None, n1_n3=figures(received=360))
+    check(journal, 12.0, 14.0, without={"loss": 0.1}, n1_n3=figures(received=252))
+    check(journal, 21.0, 23.0, n1_n3=figures(received=361))
+    found, _ = fault(journal)
+    assert (found.effective, found.healed) == (True, True)
+    assert found.evidence[0].expected == "37%"
+
+
+def test_parts_that_another_fault_asks_for_are_not_judged():
+    """The other fault's delay is not there: that is its matter, not this one's."""
+    journal = plain().step("bad", "link", 10.0, 20.0, claims=("shaped",))
+    journal.model(9.0, links(delay_s=0.1)).model(10.0, links(delay_s=0.1, loss=0.3)).model(20.0, {})
+    check(journal, 12.0, 14.0, without={"delay_s": 0.1}, n1_n3=figures(received=281))
+    assert fault(journal)[0].effective is True
+
+
+def test_a_pair_that_is_cut_or_changed_meanwhile_tells_nothing():
+    journal = shaped(None, loss=0.3)
+    cut = {**links(loss=0.3), "cuts": {"blocks": SIDES, "cut": [[0, 1]]}}
+    journal.model(11.0, cut).model(15.0, links(loss=0.3))
+    check(journal, 12.0, 14.0, n1_n3=figures(received=0))
+    found, _ = fault(journal)
+    assert (found.effective, found.reason) == (
+        None,
+        "the affected links are partitioned and cannot be measured",
+    )
+    changed = shaped(None, loss=0.3)
+    changed.model(13.0, links(loss=0.5))
+    check(changed, 12.0, 14.0, n1_n3=figures(received=240))
+    assert fault(changed)[0].reason == "the affected links were not measured"
+
+
+def test_a_measurement_outside_the_fault_proves_nothing():
+    journal = shaped(None, loss=0.3)
+    check(journal, 9.5, 12.0, n1_n3=figures(received=281))
+    check(journal, 19.0, 21.0, n1_n3=figures(received=281))
+    assert fault(journal)[0].effective is None
+
+
+def test_another_trials_measurement_is_not_ours():
+    journal = shaped(None, loss=0.3)
+    check(journal, 12.0, 14.0, trial="other", n1_n3=figures(received=281))
+    assert fault(journal)[0].effective is None
+
+
+def test_rules_that_disappeared_disprove_it():
+    journal = shaped(figures(received=281), figures(), loss=0.3)
+    journal.add("lapsed", 16.0, **{"what": "links", "from": 15.0, "to": 16.0, "detail": "no qdisc at n1"})
+    found, _ = fault(journal)
+    assert found.effective is False
+    assert found.reason == "links in the kernel: missing from 10.00 s to 11.00 s (no qdisc at n1)"
+
+
+def test_a_node_that_escaped_for_longer_than_it_takes_to_follow_disproves_it():
+    journal = shaped(figures(received=281), figures(), loss=0.3)
+    journal.add("place", 15.0, node="n3", addresses=[], pids=[5], netns=1, why="replaced", leaked_s=0.4)
+    found, _ = fault(journal)
+    assert (found.effective, found.intervals[0].leaked_s) == (True, pytest.approx(0.4))
+    assert any(e.what == "fault reapplied to n3" and e.agrees for e in found.evidence)
+    journal.add("place", 17.0, node="n3", addresses=[], pids=[6], netns=2, why="replaced", leaked_s=1.5)
+    found, _ = fault(journal)
+    assert (found.effective, found.intervals[0].leaked_s) == (False, pytest.approx(1.5))
+    assert found.reason == "fault reapplied to n3: escaped 'bad' from 10.50 s to 12.00 s"
+
+
+def test_a_strangers_move_is_nothing_to_the_fault():
+    journal = shaped(figures(received=281), figures(), loss=0.3)
+    journal.step("other", "kill", 25.0, 26.0, targets=["n2"], claims=())
+    journal.add("place", 9.0, node="n3", why="replaced", leaked_s=5.0)
+    assert all("reapplied" not in e.what for e in fault(journal)[0].evidence)
+
+
+@given(st.integers(0, 300), st.integers(1, 300))
+def test_an_interval_holds_what_was_counted(count, of):
+    count = min(count, of)
+    low, high = confidence_interval(count, of)
+    assert 0 <= low <= count / of <= high <= 1
+    assert confidence_interval(count, of, 0.9)[1] <= high
+
+
+def test_intervals_are_those_of_the_tables():
+    assert confidence_interval(0, 400) == (0.0, pytest.approx(0.013158, abs=1e-6))
+    assert confidence_interval(120, 400) == (
+        pytest.approx(0.242432, abs=1e-6),
+        pytest.approx(0.362434, abs=1e-6),
+    )
+    assert confidence_interval(1, 6400)[1] == pytest.approx(0.00116037, abs=1e-8)
+    assert confidence_interval(0, 0) == (0.0, 1.0)

@@ -1,0 +1,151 @@
+"""What is measured of bad links: which pairs, how many packets, in what time; and patience with them."""
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from faults.model import LinkCondition, NetworkModel
+from runner.judge.claims.link_sampling import (
+    FALSE_ALARM,
+    MAX_PAIRS,
+    MAX_TOTAL_PPS,
+    MIN_PACKETS,
+    PACKETS,
+    chosen_pairs,
+    link_tolerances,
+    requests,
+)
+
+NAMES = tuple(f"n{i}" for i in range(1, 21))
+LEFT, RIGHT = NAMES[:10], NAMES[10:]
+SLOW = LinkCondition(delay_s=0.1)
+CONDITIONS = st.builds(
+    LinkCondition,
+    delay_s=st.sampled_from([0.0, 0.05, 2.0]),
+    loss=st.sampled_from([0.0, 0.1]),
+    rate_bit_s=st.sampled_from([None, 64e3, 1e6, 100e6]),
+)
+
+
+def everywhere(a, b):
+    return True
+
+
+def one_host(name):
+    return "here"
+
+
+def halves(condition=SLOW):
+    return NetworkModel(NAMES).with_link(LEFT, RIGHT, condition)
+
+
+def test_each_two_blocks_have_two_measured_pairs():
+    own = halves().with_link(RIGHT, LEFT, LinkCondition(loss=0.1))
+    pairs = chosen_pairs(own, own, 1, everywhere)
+    assert sum(a in LEFT and b in RIGHT for a, b in pairs) == 2
+    assert sum(a in RIGHT and b in LEFT for a, b in pairs) == 2
+    assert len(pairs) == 4
+
+
+def test_only_links_that_the_fault_changes_are_measured():
+    total = halves().with_link(RIGHT, LEFT, LinkCondition(loss=0.1))
+    assert all(a in LEFT and b in RIGHT for a, b in chosen_pairs(halves(), total, 1, everywhere))
+
+
+def test_the_same_seed_measures_the_same_pairs():
+    assert chosen_pairs(halves(), halves(), 3, everywhere) == chosen_pairs(halves(), halves(), 3, everywhere)
+    assert chosen_pairs(halves(), halves(), 3, everywhere) != chosen_pairs(halves(), halves(), 4, everywhere)
+
+
+def test_nodes_of_two_hosts_cannot_be_measured():
+    pairs = chosen_pairs(halves(), halves(), 1, lambda a, b: a in NAMES[5:15] and b in NAMES[5:15])
+    assert pairs
+    assert all(set(p) <= set(NAMES[5:15]) for p in pairs)
+    assert chosen_pairs(halves(), halves(), 1, lambda a, b: False) == []
+
+
+def test_many_blocks_are_sampled():
+    own = NetworkModel(NAMES)
+    for i, name in enumerate(NAMES):
+        own = own.with_link([name], NAMES, LinkCondition(delay_s=0.01 * (i + 1)))
+    pairs = chosen_pairs(own, own, 1, everywhere)
+    assert MAX_PAIRS / 2 < len(pairs) <= MAX_PAIRS
+    assert len({a for a, _ in pairs}) > 5
+
+
+@given(
+    st.dictionaries(
+        st.tuples(st.sampled_from(LEFT), st.sampled_from(RIGHT)), CONDITIONS, min_size=1, max_size=16
+    ),
+    st.floats(0, 60),
+)
+def test_what_is_asked_for_fits_into_the_phase(conditions, room):
+    asked = requests(conditions, room, one_host)
+    measured = [p for r in asked for p in r.pairs]
+    assert len(set(measured)) == len(measured)
+    assert set(measured) <= set(conditions)
+    for one in asked:
+        late = max(conditions[p].delay_s for p in one.pairs)
+        assert one.over_s + late <= room
+        assert MIN_PACKETS <= one.count <= PACKETS
+        assert one.count * len(one.pairs) / one.over_s <= MAX_TOTAL_PPS + 1
+        assert one.wait_s > late
+        assert {conditions[p].rate_bit_s for p in one.pairs} == {one.rate}
+        assert one.within_s > one.over_s + one.wait_s
+
+
+def test_a_long_phase_measures_everything_with_400_packets():
+    conditions = {("n1", "n11"): SLOW, ("n2", "n12"): LinkCondition(rate_bit_s=1e6)}
+    asked = requests(conditions, float("inf"), one_host)
+    assert [(r.pairs, r.count, r.rate) for r in asked] == [
+        ((("n1", "n11"),), 400, None),
+        ((("n2", "n12"),), 400, 1e6),
+    ]
+
+
+def test_a_short_phase_has_fewer_packets_or_none():
+    conditions = {("n1", "n11"): LinkCondition(loss=0.3)}
+    (one,) = requests(conditions, 0.5, one_host)
+    assert one.count == 100
+    assert requests(conditions, 0.1, one_host) == []
+    assert requests({("n1", "n11"): LinkCondition(rate_bit_s=1e6)}, 0.5, one_host) == []
+
+
+def test_each_host_is_asked_for_its_own():
+    conditions = {("n1", "n2"): SLOW, ("n3", "n4"): SLOW}
+    asked = requests(conditions, 5.0, lambda n: "a" if n in ("n1", "n2") else "b")
+    assert [r.pairs for r in asked] == [(("n1", "n2"),), (("n3", "n4"),)]
+
+
+def allowed(found, a, b):
+    block = {n: i for i, members in enumerate(found["blocks"]) for n in members}
+    return next(((s, r) for i, j, s, r in found["pairs"] if (i, j) == (block[a], block[b])), (0.0, 1))
+
+
+def test_good_links_need_no_patience():
+    assert link_tolerances([NetworkModel(NAMES), NetworkModel(NAMES).with_cut(LEFT, RIGHT)], NAMES) is None
+
+
+def test_patience_is_for_the_worst_of_all_phases_and_by_direction():
+    lossy = NetworkModel(NAMES).with_link(["n1"], RIGHT, LinkCondition(loss=0.3, delay_s=0.02, jitter_s=0.01))
+    found = link_tolerances([NetworkModel(NAMES), halves(), lossy], NAMES)
+    assert allowed(found, "n1", "n11") == (0.1, 12)
+    assert allowed(found, "n2", "n11") == (0.1, 1)
+    assert allowed(found, "n11", "n1") == (0.0, 1)
+    assert sorted(n for b in found["blocks"] for n in b) == sorted(NAMES)
+
+
+@pytest.mark.parametrize(("loss", "corrupt"), [(0.02, 0.0), (0.3, 0.0), (0.0, 0.2), (0.5, 0.5), (0.9, 0.0)])
+def test_so_many_in_a_row_are_hardly_ever_lost_by_chance(loss, corrupt):
+    found = link_tolerances([halves(LinkCondition(loss=loss, corrupt=corrupt))], NAMES)
+    _, row = allowed(found, "n1", "n11")
+    lost = 1 - (1 - loss) * (1 - corrupt)
+    assert lost**row <= FALSE_ALARM < lost ** (row - 1)
+
+
+def test_links_that_are_narrow_or_lose_everything_are_not_waited_for_without_end():
+    narrow = link_tolerances([halves(LinkCondition(rate_bit_s=64e3))], NAMES)
+    slack, row = allowed(narrow, "n1", "n11")
+    assert (slack > 0.2, row > 5) == (True, True)
+    _, most = allowed(link_tolerances([halves(LinkCondition(loss=1.0))], NAMES), "n1", "n11")
+    assert most == 200

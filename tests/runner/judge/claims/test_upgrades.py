@@ -1,0 +1,244 @@
+"""Proof of upgrades and churn: versions as started and as reported, nodes that leave for good and join."""
+
+import pytest
+
+from runner.judge.fault_verification import prove
+from runner.judge.judge import judge
+from runner.judge.state.history import History
+from runner.judge.state.index import JournalIndex
+from runner.judge.window_bounds import frames_of
+from runner.records.journal import Reader, Writer
+from tests.builders.journals import Journal, World, chain, expect, names, scenario
+
+N = names(4)
+V2 = {"versions": {"n1": "v2"}}
+
+
+def says(*changes):
+    """A network in which n1 reports versions: (from when, which)."""
+
+    def facts(t, node):
+        told = [v for since, v in changes if t >= since]
+        return {**chain(t), "version": told[-1]} if node == "n1" and told else chain(t)
+
+    return World(list(N), facts)
+
+
+def upgraded(end=20.0, world=None, until=30.0, stays=False, commanded=V2):
+    made = Journal(world or World(list(N)), until=until)
+    spans = [[10.0, None if stays else end, ["n1"]]]
+    made.step("up", "upgrade", 10.0, end, targets=["n1"], claims=("version",), spans=spans)
+    for node in N:
+        made.add("started", 0.5, node=node, pid=3, why="first", version="v1")
+    made.model(10.0, commanded)
+    return made if stays else made.model(end, {})
+
+
+def started(made, t, version, node="n1"):
+    return made.add("started", t, node=node, pid=9, why="upgrade", version=version)
+
+
+def fault(made, name="up"):
+    verdict = judge(scenario(), made.events())
+    return next(f for f in verdict.faults if f.name == name), verdict
+
+
+def test_a_start_as_the_version_proves_it_and_one_as_the_former_that_it_is_gone():
+    found, verdict = fault(started(started(upgraded(), 10.3, "v2"), 20.4, "v1"))
+    assert (found.effective, found.healed, verdict.exit_code) == (True, True, 0)
+    assert [(e.what, e.expected, e.seen) for e in found.evidence] == [("programs", "v2", "n1: started as v2")]
+    interval = found.intervals[0]
+    assert interval.effective_s == pytest.approx(5.3)
+    assert interval.healed_s == pytest.approx(15.4)
+    assert interval.leaked_s == pytest.approx(0.3)
+
+
+def test_without_a_start_as_the_version_nothing_is_proved():
+    found, verdict = fault(started(upgraded(), 20.4, "v1"))
+    assert found.effective is None
+    assert found.reason == "the agent did not report that n1 was started as v2"
+    assert verdict.exit_code == 3
+    assert fault(started(upgraded(), 10.3, "v3"))[0].effective is None
+
+
+def test_another_version_meanwhile_disproves_it():
+    found, _ = fault(started(started(started(upgraded(), 10.3, "v2"), 14.0, "v1"), 20.4, "v1"))
+    assert found.effective is False
+    assert "n1 was started as v1 at 9.00 s while 'up' was active" in found.reason
+
+
+def test_who_does_not_go_back_is_not_healed():
+    found, verdict = fault(started(upgraded(), 10.3, "v2"))
+    assert (found.effective, found.healed, verdict.exit_code) == (True, False, 5)
+    assert "did not report the rollback" in found.reason
+    found, _ = fault(started(upgraded(end=29.5), 10.3, "v2"))
+    assert found.healed is None
+
+
+def test_what_the_node_says_agrees():
+    world = says((0.0, "v1"), (10.8, "v2"), (20.8, "v1"))
+    found, _ = fault(started(started(upgraded(world=world), 10.3, "v2"), 20.4, "v1"))
+    assert found.effective is True
+    assert found.evidence[-1].seen == "n1: v2"
+
+
+def test_a_node_that_still_says_the_former_version_disproves_it():
+    found, verdict = fault(started(started(upgraded(world=says((0.0, "v1"))), 10.3, "v2"), 20.4, "v1"))
+    assert found.effective is False
+    assert found.reason == "version that n1 reports: n1 still reports version v1"
+    assert verdict.exit_code == 3
+
+
+def test_a_journal_on_disk_tells_that_too(tmp_path):
+    made = started(started(upgraded(world=says((0.0, "v1"))), 10.3, "v2"), 20.4, "v1")
+    with Writer(tmp_path / "j") as journal:
+        for event in made.events():
+            journal.write(event)
+    found = judge(scenario(), Reader(tmp_path / "j"))
+    assert "n1 still reports version v1" in found.faults[0].reason
+    assert found == judge(scenario(), made.events())
+
+
+def test_a_node_that_calls_its_versions_otherwise_must_at_least_say_another_than_before():
+    def trial(now):
+        world = says((0.0, "0.38.2"), (10.8, now), (20.8, "0.38.2"))
+        return fault(started(started(upgraded(world=world), 10.3, "v2"), 20.4, "v1"))[0]
+
+    assert trial("1.0.0").effective is True
+    assert trial("0.38.2").effective is False
+
+
+def test_a_node_that_is_of_the_version_already_needs_no_start():
+    made = started(upgraded(commanded=V2), 5.0, "v2")
+    found, _ = fault(started(made, 20.2, "v1"))
+    assert found.effective is True
+    assert found.intervals[0].leaked_s == 0
+
+
+def test_a_node_that_another_fault_has_down_all_the_time_is_left_out():
+    state = {"versions": {"n1": "v2", "n2": "v2"}}
+    down = {"status": {"n2": {"is": "down", "signal": "kill", "wipe": False}}}
+    made = Journal(World(list(N)), until=30)
+    made.step("up", "upgrade", 10.0, 20.0, targets=["n1", "n2"], claims=("version",))
+    for node in N:
+        made.add("started", 0.5, node=node, pid=3, why="first", version="v1")
+    made.model(8.0, down).model(10.0, {**state, **down}).model(20.0, down).model(22.0, {})
+    started(made, 10.3, "v2")
+    started(made, 20.3, "v1")
+    found, _ = fault(made.add("started", 22.1, node="n2", pid=9, why="heal", version="v1"))
+    assert (found.effective, found.healed) == (True, True)
+
+
+def test_an_upgrade_that_stays_is_over_when_its_nodes_are_started():
+    after = expect("after", {"agree": "head"}, of="up", within="5s", hold="2s")
+    made = started(upgraded(end=10.0, stays=True), 11.5, "v2")
+    made.model(29.98, {})
+    verdict = judge(scenario(after, steps=("up",)), made.events())
+    assert verdict.faults[0].effective is True
+    assert verdict.faults[0].permanent
+    assert verdict.faults[0].healed is None, "the run is over, and nobody waits for it to go back"
+    [one] = verdict.expectations
+    assert (one.verdict, verdict.exit_code) == ("held", 0)
+    late = judge(scenario(after, steps=("up",)), upgraded(end=10.0, stays=True).events())
+    assert late.exit_code == 3
+
+
+DOWN = {"is": "down", "signal": "kill", "wipe": True}
+
+
+def churned(*, joined=True, until=30.0):
+    """n1 leaves at 10 s and somebody takes its place at 14 s, n2 leaves for good at 16 s; it ends at 20 s."""
+    made = Journal(World(list(N)), until=until)
+    spans = [[10.0, 14.0, ["n1"]], [14.0, 14.0, ["n1"]], [16.0, None, ["n2"]]]
+    claims = ("down", "started")
+    made.step("churn", "churn", 10.0, 20.0, targets=["n1", "n2"], claims=claims, spans=spans)
+    for node in N:
+        made.add("started", 0.5, node=node, pid=3, why="first")
+    made.model(10.0, {"status": {"n1": DOWN}}).model(14.0, {})
+    made.model(16.0, {"status": {"n2": DOWN}}).model(20.0, {"status": {"n2": DOWN}})
+    made.add("exited", 10.01, node="n1", pid=3, code=-9, expected=True)
+    made.add("down", 10.02, node="n1", gone=[3], leaked_s=0.02)
+    made.add("exited", 16.01, node="n2", pid=3, code=-9, expected=True)
+    made.add("down", 16.02, node="n2", gone=[3], leaked_s=0.02)
+    if joined:
+        made.add("started", 14.1, node="n1", pid=9, why="heal")
+    return made.model(until, {}).add("started", until + 0.05, node="n2", pid=9, why="heal")
+
+
+def test_leaving_and_joining_are_proved_each_for_itself():
+    found, verdict = fault(churned(), "churn")
+    assert (found.effective, verdict.exit_code) == (True, 0)
+    assert sorted(e.seen for e in found.evidence) == ["n1 started", "n1: gone", "n2: gone"]
+    assert found.permanent
+    assert found.ended_by == "plan"
+
+
+def test_who_does_not_join_is_missed():
+    found, verdict = fault(churned(joined=False), "churn")
+    assert found.effective is None
+    assert found.reason == "the agent did not report that n1 was started"
+    assert verdict.exit_code in (3, 5)
+
+
+def test_who_has_left_for_good_is_nobodys_concern_when_the_step_has_ended():
+    after = expect("after", {"agree": "head"}, of="churn", within="5s", hold="2s", name="after churn")
+    during = expect("during", {"agree": "head"}, of="churn", name="during churn")
+    verdict = judge(scenario(after, during, steps=("churn",)), churned().events())
+    assert {e.name: e.verdict for e in verdict.expectations} == {
+        "after churn": "held",
+        "during churn": "held",
+    }
+    assert "n2" not in next(e for e in verdict.expectations if e.name == "after churn").nodes
+
+
+def test_during_churn_is_from_its_begin_to_its_end():
+    account = JournalIndex()
+    for event in churned().events():
+        account.feed(event)
+    account.settle()
+    [frame] = frames_of(expect("during", "connected", of="churn"), account, prove(account), {})
+    [(opens, closes)] = frame.spans
+    assert 10 < opens < 10.5
+    assert 19.5 < closes < 20
+
+
+def test_a_sample_from_before_a_node_was_started_does_not_speak_of_it():
+    """The report of the start may come first."""
+    history = History()
+    history.feed({"t": 0.0, "event": "run", "nodes": [{"name": "n1"}, {"name": "n4"}]})
+    history.feed({"t": 0.5, "event": "started", "node": "n1", "why": "first"})
+    history.feed({"t": 10.01, "event": "started", "node": "n4", "why": "first"})
+
+    def status(t):
+        nodes = {n: {"answers": True} for n in ("n1", "n4")}
+        shot = history.feed({"t": t, "event": "sample", "n": 1, "nodes": nodes})[-1]
+        return {n: view.status for n, view in shot.nodes.items()}
+
+    assert status(10.0) == {"n1": "running", "n4": "down"}
+    assert status(10.5) == {"n1": "running", "n4": "running"}
+
+
+RESTART = {"state": {}, "events": [{"do": "restart", "nodes": ["n1"], "signal": "term"}]}
+
+
+def anew(change, silent, ended=10.4, asked="up"):
+    """What becomes of it where n1 is ended at 10.2 to start anew, and does not answer at these times."""
+    world = World(list(N), lambda t, n: "reset" if n == "n1" and t in silent else chain(t))
+    made = Journal(world, until=30.0).add("model", 10.21, asked=10.2, at=10.2, done=10.2, key="c", **change)
+    made.add("started", 0.5, node="n1", pid=3, why="first")
+    made.add("exited", ended, node="n1", pid=3, code=-15, expected=True)
+    made.add("started", ended + 0.2, node="n1", pid=9, why="anew")
+    (found,) = judge(scenario(expect("always", asked)), made.events()).expectations
+    return found.verdict
+
+
+@pytest.mark.parametrize("change", [{"state": V2}, RESTART])
+def test_a_node_that_we_start_anew_is_not_blamed_for_it(change):
+    assert anew(change, [8.5, 9.0, 9.5, 10.0, 10.5]) == "held", (
+        "the question was under way when the node was ended"
+    )
+    assert anew(change, [11.0, 11.5, 12.0, 12.5], ended=12.4) == "held", "it answered before it took its time"
+    assert anew(change, [8.0, 8.5, 9.0, 9.5]) == "violated"
+    assert anew(change, [13.0, 13.5, 14.0, 14.5]) == "violated", "it had been back"
+    assert anew({"state": {}}, [8.5, 9.0, 9.5, 10.0]) == "violated"
+    assert anew(change, [], asked={"up": {"of": "n1"}}, ended=10.21) == "held", "it was never seen away"

@@ -1,0 +1,123 @@
+"""How often blocks come is learnt before it is judged whether they do; and since when something counts."""
+
+import pytest
+
+from runner.judge.judge import judge
+from runner.judge.live import LiveJudge
+from runner.predicates.block_interval import IntervalEstimator
+from tests.builders.journals import Journal, World, chain, expect, names, scenario
+
+N = names(4)
+SIDES = [["n1", "n2"], ["n3", "n4"]]
+
+
+def blocks(*times):
+    """A chain with a block at each of these instants."""
+    return lambda t, n: chain(sum(at <= t for at in times) + 2)
+
+
+def split(facts, *, until=40, end=30, learnt=None):
+    journal = Journal(World(list(N), facts), until=until).split(10, end, SIDES)
+    journal.learnt = learnt or {"hold_s": 3.0}
+    return journal
+
+
+def said(journal, *expectations):
+    verdict = judge(scenario(*expectations), journal.events())
+    return {e.name: e.verdict for e in verdict.expectations}
+
+
+DURING = expect("during", {"progress": "height"}, of="split", within="5s")
+AFTER = expect("after", {"progress": "height"}, of="split", within="25s", hold="3s")
+PROGRESS = expect("before", {"progress": "height"}, of="faults")
+
+
+def test_a_chain_with_a_block_every_eleven_seconds_is_healthy():
+    slow = blocks(2, 13, 24, 35, 46, 57)
+    assert said(split(slow, until=60), DURING, AFTER) == {"during split": "held", "after split": "held"}
+
+
+def test_where_nothing_tells_how_often_blocks_come_a_chain_that_rests_is_unknown():
+    assert said(split(blocks(2)), DURING) == {"during split": "unknown"}
+    stands = expect("during", {"stalled": "height"}, of="split")
+    assert said(split(blocks(2)), stands) == {"during split": "unknown"}
+    assert said(split(blocks(2, 13, 31), end=20), stands) == {"during split": "violated"}
+
+
+def test_a_chain_that_halts_with_the_fault_makes_no_progress_in_it():
+    """Though the last block before it is not long ago."""
+    quick = [1, 2, 3, 4, 5, 6, 7, 8, 9]
+    for end, answer in ((30, "violated"), (16, "violated"), (13, "unknown")):
+        short = expect("during", {"progress": "height"}, of="split", within="2s")
+        assert said(split(blocks(*quick), end=end), short) == {"during split": answer}, end
+
+
+def test_a_chain_that_rests_for_less_than_its_interval_is_not_said_to_stand_still():
+    slow = blocks(1, 5, 9, 13, 17, 21, 25, 29, 33)
+    brief = expect("during", {"stalled": "height"}, of="split")
+    assert said(split(slow, end=12.5), brief) == {"during split": "unknown"}
+
+
+def test_the_steady_state_waits_until_it_is_known_how_often_blocks_come():
+    def reached(*expectations, facts):
+        watch = LiveJudge(scenario(*expectations))
+        for event in Journal(World(list(N), facts), until=70, zero=None).events():
+            watch.feed(event)
+            if watch.steady(event["t"]).reached:
+                return event["t"], watch.learnt()
+        return None
+
+    slow = blocks(2, 13, 24, 35, 46, 57)
+    assert reached(DURING, facts=slow)[0] == 35.0
+    assert reached(expect("during", "connected", of="split"), facts=slow)[0] == 1.0
+    at, learnt = reached(PROGRESS, facts=slow)
+    assert learnt == {"hold_s": pytest.approx(33), "interval_s": pytest.approx(11)}
+    assert 33 <= at <= 47
+    assert reached(PROGRESS, facts=lambda t, n: chain(t))[0] <= 6, "quick chains wait for nothing"
+    assert reached(DURING, facts=blocks(2))[0] == pytest.approx(61, abs=1), "nor does anybody for ever"
+
+
+def test_a_jump_teaches_no_interval():
+    pace = IntervalEstimator()
+    for t, height in ((0, 8), (10, 9), (130, 30), (142, 31), (154, 32)):
+        pace.record(t, height)
+    assert pace.interval() == (12, 12)
+    fast = IntervalEstimator()
+    for look in range(10):
+        fast.record(look / 2, look * 5)
+    assert fast.interval() == (0.5, 0.1)
+
+
+@pytest.mark.parametrize("within", ["1s", "8s", "17s"])
+def test_patience_takes_nothing_away_from_what_came_about(within):
+    line = expect("during", {"log": "lost"}, name="line", of="split", within=within)
+    gain = expect(
+        "during", {"progress": {"fact": "height", "gain": 2}}, name="gain", of="split", within=within
+    )
+    journal = split(blocks(2, 7, 12, 15)).add("log", 11.0, node="n1", pattern="lost", text="lost")
+    assert said(journal, line, gain) == {"line": "held", "gain": "held"}
+    early = split(blocks(2, 7, 8, 9)).add("log", 9.0, node="n1", pattern="lost", text="lost")
+    assert said(early, line, gain) == {"line": "violated", "gain": "violated"}
+
+
+def test_patience_forgives_what_must_not_come_about():
+    journal = split(lambda t, n: chain(t)).add("log", 11.0, node="n1", pattern="lost", text="x")
+    for within, answer in (("0s", "violated"), ("5s", "held")):
+        never = expect("during", {"not": {"log": "lost"}}, of="split", within=within)
+        assert said(journal, never) == {"during split": answer}
+
+
+def test_a_look_that_bears_the_date_of_an_older_one_is_a_later_one():
+    """As runners once wrote of networks that are not swept with every sample."""
+    many = names(20)
+    sides = [many[:10], many[10:]]
+    cut = {"blocks": sides, "cut": [[0, 1], [1, 0]]}
+    whole = {"blocks": [many], "cut": []}
+    journal = Journal(World(many), until=30).split(10, 20, sides)
+    journal.add("sweep", 15.3, at=15.0, reach=cut)
+    events = journal.events()
+    for event in events:
+        if event["event"] == "sample" and event["t"] == 20.5:
+            event |= {"reach": whole, "swept": 15.0}
+    (fault,) = judge(scenario(), events).faults
+    assert (fault.effective, fault.reason) == (True, "")

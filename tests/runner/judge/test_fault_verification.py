@@ -1,0 +1,521 @@
+"""Proof that a fault took effect and is gone: every kind of evidence, for and against and missing."""
+
+import pytest
+
+from runner.judge.judge import judge
+from runner.reports.run_summary import summary
+from tests.builders.journals import Journal, World, names, scenario
+
+N = names(4)
+SIDES = [["n1", "n2"], ["n3", "n4"]]
+CUT = {"cuts": {"blocks": SIDES, "cut": [[0, 1], [1, 0]]}}
+PAIRS = [("n1", "n3"), ("n3", "n1")]
+
+
+def plain(until=30.0, **rest):
+    return Journal(World(list(N)), until=until, **rest)
+
+
+def fault(journal, name="split"):
+    verdict = judge(scenario(), journal.events())
+    return next(f for f in verdict.faults if f.name == name), verdict
+
+
+def commanded(journal, start=10.0, end=20.0):
+    """A partition of which only the command is known."""
+    journal.step("split", "partition", start, end, sides={"a": SIDES[0], "b": SIDES[1]})
+    return journal.model(start, CUT).model(end, {})
+
+
+def test_heartbeats_prove_and_date_a_cut():
+    found, verdict = fault(commanded(plain()).beats(PAIRS, (10.04, False), (20.06, True)))
+    assert (found.effective, found.healed, verdict.exit_code) == (True, True, 0)
+    interval = found.intervals[0]
+    assert (interval.started_s, interval.effective_s, interval.ended_s) == (5.0, pytest.approx(5.04), 15.0)
+    assert interval.healed_s == pytest.approx(15.06)
+    assert interval.leaked_s == pytest.approx(0.04)
+
+
+def test_packets_that_pass_while_cut_disprove_it_from_when_to_when():
+    journal = commanded(plain()).beats(
+        PAIRS[:1], (10.04, False), (12.31, True), (14.02, False), (20.05, True)
+    )
+    found, verdict = fault(journal)
+    assert found.effective is False
+    assert "packets passed n1→n3 from 7.31 s to 9.02 s while 'split' should have been active" in found.reason
+    assert (verdict.verdict, verdict.exit_code) == ("inconclusive", 3)
+    assert "fault 'split' was not effective" in verdict.reasons[0]
+
+
+def test_a_cut_that_never_took_effect_is_disproved():
+    found, _ = fault(commanded(plain()).beats(PAIRS))
+    assert found.effective is False
+    assert "packets passed" in found.reason
+
+
+def test_what_went_wrong_at_the_beginning_is_told_and_is_no_evidence():
+    def judged(*beats):
+        journal = commanded(plain()).beats(PAIRS, *beats)
+        events = [
+            {**e, "problems": ["nobody did it"]} if e.get("asked") == 10.0 else e for e in journal.events()
+        ]
+        return next(f for f in judge(scenario(), events).faults if f.name == "split")
+
+    assert judged().reason.startswith("nobody did it; ")
+    seen = judged((10.04, False), (20.06, True))
+    assert (seen.effective, seen.reason) == (True, "")
+
+
+def test_a_little_time_around_commanded_changes_is_no_disproof():
+    found, _ = fault(commanded(plain()).beats(PAIRS, (10.12, False), (19.9, True)))
+    assert found.effective is True
+
+
+@pytest.mark.parametrize(
+    ("since", "until", "effective"),
+    [(13.0, 18.0, None), (13.0, 13.9, True), (21.0, 26.0, True), (9.0, 10.5, True)],
+)
+def test_what_nobody_watched_is_not_proved(since, until, effective):
+    journal = commanded(plain()).beats(PAIRS, (10.04, False), (20.06, True))
+    journal.add("blind", until, **{"from": since, "to": until})
+    found, _ = fault(journal)
+    assert found.effective is effective
+    if effective is None:
+        assert "no heartbeat was sent from 8.00 s to 13.00 s" in found.reason
+
+
+def test_without_any_measurement_there_is_no_evidence():
+    found, verdict = fault(commanded(plain()))
+    assert (found.effective, found.healed) == (None, None)
+    assert verdict.exit_code == 3
+    assert (
+        "no evidence that 'split' took effect: no heartbeat, reachability scan or connection"
+        in verdict.reasons[0]
+    )
+
+
+def test_pairs_that_were_unreachable_before_are_left_out_and_listed():
+    journal = commanded(plain()).beats(PAIRS, (10.04, False), (20.06, True))
+    journal.add("beat", 1.0, pair=["n2", "n4"], through=False, since=1.0)
+    found, _ = fault(journal)
+    assert found.effective is True
+    assert any("unreachable before the fault: n2→n4" in e.seen for e in found.evidence)
+    alone = commanded(plain()).add("beat", 1.0, pair=["n2", "n4"], through=False, since=1.0)
+    assert fault(alone)[0].effective is None
+
+
+def test_a_direction_that_nobody_watched_is_not_proved():
+    found, verdict = fault(commanded(plain()).beats(PAIRS[:1], (10.04, False), (20.06, True)))
+    assert found.effective is None
+    assert found.reason == "no heartbeat or reachability scan confirmed that n3, n4 could not reach n1, n2"
+    assert verdict.exit_code == 3
+
+
+def test_a_sweep_inside_the_phase_disproves_and_one_at_its_edge_does_not():
+    whole = {"blocks": [list(N)], "cut": []}
+    inside = (
+        commanded(plain())
+        .beats(PAIRS, (10.04, False), (20.06, True))
+        .add("sweep", 15.0, at=15.0, reach=whole)
+    )
+    found, _ = fault(inside)
+    assert found.effective is False
+    assert "at 10.00 s packets passed n1→n3" in found.reason
+    edge = (
+        commanded(plain())
+        .beats(PAIRS, (10.04, False), (20.06, True))
+        .add("sweep", 19.8, at=19.8, reach=whole)
+    )
+    assert fault(edge)[0].effective is True
+
+
+def test_a_sweep_alone_is_evidence():
+    journal = commanded(plain()).add("sweep", 15.0, at=15.0, reach=CUT["cuts"])
+    found, _ = fault(journal)
+    assert found.effective is True
+    assert found.healed is None
+
+
+def test_bytes_that_move_across_the_cut_disprove_it():
+    journal = commanded(plain()).beats(PAIRS, (10.04, False), (20.06, True))
+    journal.add(
+        "streams", 19.9, **{"trial": "split", "moved": [["n2", "n4"]], "idle": 3, "from": 11.0, "to": 19.8}
+    )
+    found, _ = fault(journal)
+    assert found.effective is False
+    assert "data was transferred on n2–n4 from 6.00 s to 14.80 s" in found.reason
+
+
+def test_what_heartbeats_tell_of_a_large_network_is_no_sweep():
+    """It is some tenths of a second old, which must not count as packets that passed before the heal."""
+    more = [f"n{i}" for i in range(1, 21)]
+    journal = Journal(World(more), until=30.0)
+    halves = {"blocks": [more[:10], more[10:]], "cut": [[0, 1], [1, 0]]}
+    journal.step("split", "partition", 10.0, 20.0, sides={"a": more[:10], "b": more[10:]})
+    journal.model(10.0, {"cuts": halves}).model(20.0, {})
+    journal.beats([("n1", "n11"), ("n11", "n1")], (10.04, False), (20.06, True))
+    journal.add("sample", 20.1, n=90, key=False, nodes={}, reach={"blocks": [more], "cut": []}, swept=19.3)
+    found, _ = fault(journal)
+    assert found.effective is True
+
+
+def test_heartbeats_prove_nothing_of_nodes_that_may_talk_where_no_cut_reaches():
+    journal = commanded(plain()).beats(PAIRS, (10.04, False), (20.06, True))
+    beyond = [["n2", "n4", "are connected by a Unix socket"]]
+    journal.add("streams", 19.9, trial="split", moved=[], idle=0, beyond=beyond, **{"from": 11.0, "to": 19.8})
+    found, _ = fault(journal)
+    assert found.effective is None
+    assert "n2 and n4 are connected by a Unix socket" in found.reason
+
+
+def test_what_lapsed_behind_our_back_is_reported_from_to():
+    journal = commanded(plain()).beats(PAIRS, (10.04, False), (20.06, True))
+    journal.add(
+        "lapsed", 14.0, what="cuts", node=None, detail="the table is gone", **{"from": 13.0, "to": 14.0}
+    )
+    found, _ = fault(journal)
+    assert found.effective is False
+    assert "missing from 8.00 s to 9.00 s (the table is gone)" in found.reason
+
+
+def test_a_lapse_after_the_fault_says_nothing_of_it():
+    journal = commanded(plain()).beats(PAIRS, (10.04, False), (20.06, True))
+    journal.add("lapsed", 25.0, what="cuts", node=None, **{"from": 24.0, "to": 25.0})
+    assert fault(journal)[0].effective is True
+
+
+def test_pairs_that_stay_silent_are_not_healed():
+    found, verdict = fault(commanded(plain()).beats(PAIRS, (10.04, False)))
+    assert (found.effective, found.healed) == (True, False)
+    assert "n1→n3, n3→n1 still blocked" in found.reason
+    assert verdict.exit_code == 5
+
+
+def test_an_end_too_close_to_the_end_of_the_run_is_not_known_to_be_gone():
+    found, verdict = fault(commanded(plain(until=20.5)).beats(PAIRS, (10.04, False)))
+    assert (found.effective, found.healed) == (True, None)
+    assert "too soon to verify it" in found.reason
+    assert verdict.exit_code == 3
+
+
+def test_a_permanent_fault_needs_no_healing():
+    journal = plain().step("split", "partition", 10, None, sides={"a": SIDES[0], "b": SIDES[1]})
+    journal.model(10.0, CUT).beats(PAIRS, (10.04, False))
+    found, verdict = fault(journal)
+    assert (found.effective, found.permanent, found.ended_by) == (True, True, "run_end")
+    assert found.healed is None
+    assert verdict.exit_code == 0
+
+
+def test_each_flap_is_an_interval_of_its_own():
+    journal = plain()
+    spans = [[10, 12, None], [14, 16, None], [18, 20, None]]
+    journal.step("flapping", "cut", 10, 20, targets=["n1"], sides={"to": ["n3"]}, spans=spans)
+    changes = []
+    for start, end, _ in spans:
+        journal.model(start, CUT).model(end, {})
+        changes += [(start + 0.04, False), (end + 0.05, True)]
+    found, _ = fault(journal.beats(PAIRS, *changes), "flapping")
+    assert found.effective is True
+    assert [round(i.effective_s, 2) for i in found.intervals] == [5.04, 9.04, 13.04]
+    broken = [c for c in changes if not 13 < c[0] < 17]
+    journal = plain().step("flapping", "cut", 10, 20, targets=["n1"], sides={"to": ["n3"]}, spans=spans)
+    for start, end, _ in spans:
+        journal.model(start, CUT).model(end, {})
+    found, _ = fault(journal.beats(PAIRS, *broken), "flapping")
+    assert found.effective is False
+    assert "from 9.00 s to 11.00 s" in found.reason
+
+
+def test_the_end_of_one_of_two_overlapping_cuts_leaves_the_other():
+    journal = commanded(plain(until=40)).step(
+        "second", "partition", 15, 30, sides={"a": SIDES[0], "b": SIDES[1]}
+    )
+    journal.extra = [e for e in journal.extra if not (e["event"] == "model" and e["asked"] == 20.0)]
+    journal.model(15.0, CUT).model(20.0, CUT).model(30.0, {}).beats(PAIRS, (10.04, False), (30.05, True))
+    verdict = judge(scenario(), journal.events())
+    assert [f.effective for f in verdict.faults] == [True, True]
+
+
+def test_kill_is_proved_by_processes_gone_and_started_again():
+    found, verdict = fault(plain().kill(10, 20, ["n1", "n2"]), "crash")
+    assert (found.effective, found.healed, verdict.exit_code) == (True, True, 0)
+    assert found.intervals[0].effective_s == pytest.approx(5.03)
+    assert found.intervals[0].healed_s == pytest.approx(15.1)
+
+
+def test_kill_without_its_report_has_no_evidence():
+    journal = plain().kill(10, 20, ["n1", "n2"])
+    journal.extra = [e for e in journal.extra if (e["event"], e.get("node")) != ("down", "n2")]
+    found, _ = fault(journal, "crash")
+    assert found.effective is None
+    assert "the agent did not report that n2 was down" in found.reason
+
+
+def test_a_supervisor_that_starts_a_killed_node_disproves_it():
+    found, _ = fault(
+        plain().kill(10, 20, ["n1"]).add("started", 13.0, node="n1", pid=9, why="supervisor"), "crash"
+    )
+    assert found.effective is False
+    assert "n1 was started again (supervisor) at 8.00 s while 'crash' should have been active" in found.reason
+
+
+def test_a_node_that_is_not_started_again_is_not_healed():
+    journal = plain().kill(10, 20, ["n1"])
+    journal.extra = [e for e in journal.extra if e["event"] != "started"]
+    found, verdict = fault(journal, "crash")
+    assert found.healed is False
+    assert verdict.exit_code == 5
+
+
+def test_pause_is_proved_by_stopped_and_resumed():
+    def journal():
+        made = plain().step("nap", "pause", 10, 20, targets=["n1"], claims=("paused",))
+        made.model(10.0, {"status": {"n1": {"is": "paused"}}}).model(20.0, {})
+        return made.add("paused", 10.02, node="n1", pids=[4], leaked_s=0.02)
+
+    found, _ = fault(journal().add("resumed", 20.02, node="n1", pids=[4]), "nap")
+    assert (found.effective, found.healed) == (True, True)
+    found, _ = fault(journal().add("resumed", 14.0, node="n1", pids=[4]), "nap")
+    assert found.effective is False
+
+
+def clocked(offset_ns, *, restored=True, checks=(), condition=None):
+    journal = plain().step("ahead", "clock", 10, 20, targets=["n1"], claims=("clock",))
+    state = condition or {"offset_s": 30.0, "drifts": [], "strobes": [], "frozen_since": None}
+    journal.model(10.0, {"clocks": {"n1": state}}).model(20.0, {})
+    if offset_ns is not None:
+        journal.add(
+            "clock", 10.02, node="n1", pids=[4], offset_ns=[[4, offset_ns]], expected_ns=30e9, problems=[]
+        )
+    for t, check in checks:
+        journal.add("clock_check", t, nodes={"n1": [check]})
+    return journal.add(
+        "clock", 20.02, node="n1", pids=[4], offset_ns=[[4, 0]], expected_ns=0, restored=restored
+    )
+
+
+def test_clocks_are_proved_by_what_processes_see():
+    found, verdict = fault(clocked(30_000_001_000), "ahead")
+    assert (found.effective, found.healed, verdict.exit_code) == (True, True, 0)
+    found, _ = fault(clocked(29_000_000_000), "ahead")
+    assert found.effective is False
+    assert "n1's process 4 has a clock offset of +29.000 s" in found.reason
+    found, _ = fault(clocked(None), "ahead")
+    assert found.effective is None
+    found, verdict = fault(clocked(30_000_000_000, restored=False), "ahead")
+    assert (found.healed, verdict.exit_code) == (False, 5)
+
+
+def test_a_clock_error_that_came_late_is_proved():
+    """On a busy machine a change is made some tenths of a second after it was asked for."""
+    journal = clocked(None)
+    begin = next(e for e in journal.extra if e["event"] == "model" and e["state"])
+    begin |= {"at": begin["asked"] + 0.17, "done": begin["asked"] + 0.8}
+    journal.add("clock", 10.82, node="n1", pids=[4], offset_ns=[[4, 30e9]], expected_ns=30e9, problems=[])
+    found, verdict = fault(journal, "ahead")
+    assert (found.effective, verdict.exit_code) == (True, 0)
+
+
+def test_a_clock_error_that_never_shows_is_not_proved():
+    """Everybody saw what was asked, which is what they see without any fault."""
+    none = {"offset_s": 0.0, "drifts": [], "strobes": [], "frozen_since": None}
+    check = {"pid": 4, "offset_ns": 0, "error_ns": 1000, "covered": True, "why": None}
+    for still in (none, {**none, "strobes": [[10.0, 20.0, 10.0]]}, {**none, "drifts": [[10.0, 0.0]]}):
+        found, verdict = fault(clocked(0, condition=still, checks=[(15.0, check)]), "ahead")
+        assert (found.effective, verdict.verdict) == (None, "inconclusive")
+        assert "never changed a clock" in found.reason
+    jumps = {**none, "strobes": [[10.0, 20.0, 9.0]]}
+    found, _ = fault(clocked(0, condition=jumps, checks=[(15.0, check)]), "ahead")
+    assert found.effective
+
+
+def test_a_process_that_does_not_see_the_clock_error_disproves_it():
+    check = {"pid": 9, "offset_ns": 0, "error_ns": 50, "covered": False, "why": "it makes raw system calls"}
+    found, _ = fault(clocked(30_000_000_000, checks=[(15.0, check)]), "ahead")
+    assert found.effective is False
+    assert "n1's process 9 is not affected by the clock skew: it makes raw system calls" in found.reason
+
+
+def test_drift_and_freeze_are_compared_with_their_line():
+    drift = {"offset_s": 0.0, "drifts": [[10.0, 1000.0]], "strobes": [], "frozen_since": None}
+    check = {"pid": 4, "offset_ns": 5_000_000, "error_ns": 50, "covered": True}
+    found, _ = fault(clocked(0, condition=drift, checks=[(15.0, check)]), "ahead")
+    assert found.effective is True
+    found, _ = fault(
+        clocked(0, condition=drift, checks=[(15.0, {**check, "offset_ns": 50_000_000})]), "ahead"
+    )
+    assert found.effective is False
+    frozen = {"offset_s": 0.0, "drifts": [], "strobes": [], "frozen_since": 10.0}
+    found, _ = fault(
+        clocked(-20_000_000, condition=frozen, checks=[(15.0, {**check, "offset_ns": -5e9})]), "ahead"
+    )
+    assert found.effective is True
+
+
+def test_restart_and_start_are_proved_by_processes():
+    journal = plain().step("rude", "restart", 10, 10, targets=["n1"], claims=("restarted",))
+    journal.add("exited", 10.01, node="n1", pid=4, code=-9, expected=True)
+    assert fault(journal, "rude")[0].effective is None
+    journal.add("started", 10.3, node="n1", pid=5, why="restart")
+    found, verdict = fault(journal, "rude")
+    assert (found.effective, found.healed, verdict.exit_code) == (True, True, 0)
+    joined = plain().step("join", "start", 10, 10, targets=["n4"], claims=("started",))
+    joined.add("started", 10.2, node="n4", pid=5, why="first")
+    assert fault(joined, "join")[0].effective is True
+
+
+def test_a_fault_that_claims_nothing_has_no_evidence():
+    found, verdict = fault(plain().step("odd", "odd", 10, 20, claims=()), "odd")
+    assert found.effective is None
+    assert verdict.exit_code == 3
+
+
+def test_a_lease_that_ran_out_ended_the_fault():
+    journal = commanded(plain(until=30)).beats(PAIRS, (10.04, False), (15.06, True))
+    journal.add("lease", 15.0)
+    found, _ = fault(journal)
+    assert found.ended_by == "lease"
+
+
+def test_the_end_of_a_cut_under_another_shows_when_that_one_ends():
+    def journal(*back):
+        made = commanded(plain(until=40)).step(
+            "second", "partition", 15, 30, sides={"a": SIDES[0], "b": SIDES[1]}
+        )
+        made.extra = [e for e in made.extra if not (e["event"] == "model" and e["asked"] == 20.0)]
+        made.model(15.0, CUT).model(20.0, CUT).model(30.0, {})
+        return made.beats(PAIRS, (10.04, False), *back)
+
+    found, verdict = fault(journal((30.05, True)))
+    assert (found.effective, found.healed, verdict.exit_code) == (True, True, 0)
+    found, verdict = fault(journal())
+    assert (found.healed, verdict.exit_code) == (False, 5)
+
+
+def napping(**after):
+    """A pause that ends while the node is killed; ``after`` is the event that follows the end of the kill."""
+    made = plain().step("nap", "pause", 8, 12, targets=["n1"], claims=("paused",)).kill(10, 20, ["n1"])
+    made.model(8.0, {"status": {"n1": {"is": "paused"}}})
+    made.add("paused", 8.02, node="n1", pids=[4], leaked_s=0.02)
+    down = {"status": {"n1": {"is": "down", "signal": "kill", "wipe": False}}}
+    return made.model(12.0, down)
+
+
+def test_the_end_of_a_pause_under_a_kill_shows_when_the_node_runs_again():
+    found, verdict = fault(napping(), "nap")
+    assert (found.effective, found.healed, verdict.exit_code) == (True, True, 0)
+    assert found.intervals[0].healed_s == pytest.approx(15.1)
+    journal = napping()
+    journal.extra = [e for e in journal.extra if e["event"] != "started"]
+    assert fault(journal, "nap")[0].healed is False
+
+
+def test_who_had_ended_by_itself_was_not_killed():
+    def journal(expected):
+        made = plain().kill(10, 20, ["n1"])
+        made.extra = [
+            e | ({"gone": []} if e["event"] == "down" else {}) for e in made.extra if e["event"] != "exited"
+        ]
+        return made.add("exited", 8.0, node="n1", pid=7, code=1, expected=expected)
+
+    found, verdict = fault(journal(False), "crash")
+    assert (found.effective, verdict.exit_code) == (None, 3)
+    assert found.reason == "n1 had no process that could be terminated"
+    assert fault(journal(True), "crash")[0].effective is True
+
+
+def test_a_fault_without_an_end_is_in_force_until_everything_is_healed():
+    journal = plain().kill(10, 30, ["n1"])
+    journal.extra = [
+        e | ({"end": None, "spans": [[10, None, None]], "permanent": True} if e["event"] == "step" else {})
+        for e in journal.extra
+        if e["event"] != "started"
+    ]
+    # The last healing starts the node again, some time before the run is over.
+    journal.add("started", 30.02, node="n1", pid=8, why="heal")
+    events = [e | ({"t": 31.0} if e["event"] in ("healed", "end") else {}) for e in journal.events()]
+    verdict = judge(scenario(), events)
+    assert [(f.name, f.effective) for f in verdict.faults] == [("crash", True)]
+    assert verdict.exit_code == 0
+
+
+def test_a_clock_that_nobody_could_read_is_not_proved():
+    def journal(*checks):
+        made = clocked(None, checks=checks).kill(8, 15, ["n1"])
+        made.extra = [e for e in made.extra if not (e["event"] == "model" and e["asked"] in (10.0, 15.0))]
+        clock = {"clocks": {"n1": {"offset_s": 30.0, "drifts": [], "strobes": [], "frozen_since": None}}}
+        down = {"status": {"n1": {"is": "down", "signal": "kill", "wipe": False}}}
+        return made.model(10.0, {**clock, **down}).model(15.0, clock)
+
+    # The node was down when the clock fault began, and is started into it.
+    found, verdict = fault(journal(), "ahead")
+    assert (found.effective, verdict.exit_code) == (None, 3)
+    assert found.reason == "the clock of n1 was not measured"
+    seen = {"pid": 8, "offset_ns": 30_000_000_000, "error_ns": 50, "covered": True}
+    assert fault(journal((17.0, seen)), "ahead")[0].effective is True
+    assert fault(journal((17.0, {**seen, "offset_ns": 0})), "ahead")[0].effective is False
+
+
+def looked(journal, looks):
+    journal.world.looks = looks
+    return journal
+
+
+def test_a_process_that_is_seen_to_run_disproves_what_was_reported():
+    journal = looked(plain().kill(10, 20, ["n1"]), lambda t, n: "running" if t > 14 else "none")
+    found, verdict = fault(journal, "crash")
+    assert (found.effective, verdict.exit_code) == (False, 3)
+    assert "n1 ran at 9.50 s" in found.reason
+
+
+def test_what_nobody_looked_at_is_not_proved():
+    journal = plain().kill(10, 20, ["n1"])
+    journal.world.missed = lambda t: 9.9 < t < 20.1
+    found, _ = fault(journal, "crash")
+    assert found.effective is None
+    assert "the processes of n1 were not sampled" in found.reason
+
+
+def test_a_stopped_process_is_not_gone_and_a_gone_one_does_not_run():
+    journal = looked(plain().kill(10, 20, ["n1"]), lambda t, n: "stopped" if 10 < t < 20 else "running")
+    assert fault(journal, "crash")[0].effective is False
+
+
+def test_a_measurement_that_was_long_on_its_way_tells_nothing_of_the_time_after():
+    late = {"pid": 4, "offset_ns": int(30e9), "error_ns": 100, "covered": True}
+    for asked, healed in ((15.0, True), (24.9, False)):
+        journal = clocked(30e9)
+        journal.add("clock_check", 25.0, nodes={"n1": [late]}, asked=asked)
+        found, _ = fault(journal, "ahead")
+        assert found.healed is healed, (asked, found.reason)
+
+
+def test_a_fault_that_lasts_to_the_end_of_the_run_is_not_said_to_be_gone_and_to_stay():
+    journal = Journal(World(list(N)), until=30).split(10, None, [["n1", "n2"], ["n3", "n4"]])
+    verdict = judge(scenario(), journal.events())
+    assert (verdict.exit_code, verdict.faults[0].healed) == (0, None)
+    assert "'split' verified until the end of the run (heal not checked)" in verdict.reasons[0]
+    assert "healed" not in verdict.reasons[0]
+    text = summary(verdict.to_json(), directory="run")
+    assert "  not checked" in text
+    assert "stays" not in text
+
+
+@pytest.mark.parametrize(
+    ("gone", "kind", "effective"),
+    [
+        (True, "kill", True),
+        (False, "kill", False),
+        (None, "kill", None),
+        (None, "churn", True),
+        (False, "churn", False),
+    ],
+)
+def test_a_disk_that_was_to_be_wiped_is_looked_at(gone, kind, effective):
+    journal = Journal(World(list(N)), until=30).kill(10, 14, ["n1"], wipe=True)
+    journal.extra[0]["kind"] = kind
+    journal.add("wiped", 13.9, node="n1", gone=gone, why="~/.chain still has 3 files" if not gone else "")
+    found, verdict = fault(journal, "crash")
+    assert (found.effective, verdict.exit_code) == (effective, 0 if effective else 3)
+    assert effective or "~/.chain still has 3 files" in found.reason

@@ -1,0 +1,72 @@
+"""A node with a check of being ready is up once that has passed again, not when a process of it is there."""
+
+from runner.judge.judge import judge
+from runner.judge.live import LiveJudge
+from runner.predicates.predicate import Answer
+from tests.builders.journals import Journal, World, chain, expect, found, names, scenario, that
+
+N = names(4)
+
+
+class Checked(Journal):
+    """A network whose nodes have a check; ``passed``: when it did after the kill."""
+
+    def events(self):
+        made = super().events()
+        made[0] |= {"nodes": [{**n, "ready": True} for n in made[0]["nodes"]]}
+        return made
+
+
+def killed(ready_after, *, until=40):
+    journal = Checked(World(list(N), lambda t, n: chain(t)), until=until).kill(10, 12, ["n1"])
+    for n in N:
+        journal.add("ready", 0.9, node=n, up=True, why="")
+    return journal.add("ready", 12.1 + ready_after, node="n1", up=True, why="") if ready_after else journal
+
+
+def up(journal, within):
+    verdict = judge(scenario(expect("after", "up", of="crash", within=within, hold="1s")), journal.events())
+    return verdict.expectations[0]
+
+
+def test_a_process_that_is_there_is_not_up_before_its_check_passes():
+    assert up(killed(6), "3s").verdict == "violated"
+    assert "n1 is not ready" in up(killed(6), "3s").reason
+    late = up(killed(6), "10s")
+    assert (late.verdict, late.recovery_s > 5.5) == ("held", True)
+    assert up(killed(None), "10s").verdict == "violated"
+
+
+def test_nothing_goes_on_before_the_node_is_ready():
+    """What a roll waits for (``next: up``)."""
+    watch = LiveJudge(scenario())
+    answers = {}
+    for event in killed(6).events():
+        watch.feed(event)
+        if event["event"] == "sample":
+            answers[event["t"]] = watch.evaluate(that({"up": {"of": ["n1"]}}), since=7.0).answer
+    assert {a for t, a in answers.items() if 12.5 < t < 18} == {Answer.VIOLATED}
+    assert answers[18.5] is Answer.HELD
+
+
+def test_a_check_that_passes_no_longer_counts_too():
+    journal = killed(1).add("ready", 20.0, node="n2", up=False, why="port 8000 is closed")
+    finding = found(journal, "up")
+    assert (finding.answer, finding.reason) == (Answer.VIOLATED, "n2 is not ready (port 8000 is closed)")
+
+
+def test_without_a_check_a_node_is_up_when_it_answers():
+    journal = Journal(World(list(N), lambda t, n: chain(t)), until=40).kill(10, 12, ["n1"])
+    assert up(journal, "3s").verdict == "held"
+
+
+def test_an_answer_of_before_its_end_does_not_bring_a_node_back():
+    """A sample is written a little later than it was taken: after the end that came in between."""
+    world = World(list(N), lambda t, n: "refused" if n == "n1" and 20 < t < 22 else chain(t))
+    journal = Journal(world, until=40).step("again", "restart", 18, 26, targets=["n1"], claims=("restarted",))
+    journal.add("started", 22.1, node="n1", pid=8, why="supervisor")
+    events = journal.events()
+    ended = {"t": 20.02, "event": "exited", "node": "n1", "pid": 7, "code": None, "expected": True}
+    events.insert(next(i for i, e in enumerate(events) if e["event"] == "sample" and e["t"] == 20.0), ended)
+    (awaited,) = judge(scenario(expect("always", "up")), events).expectations
+    assert (awaited.verdict, awaited.reason) == ("held", "up")

@@ -1,0 +1,69 @@
+"""What windows keep of their samples: less than all of it, and the answers are the same."""
+
+import random
+from itertools import groupby
+
+import pytest
+
+from runner.judge.judge import judge
+from runner.judge.node_results import NodeResults
+from runner.predicates.predicate import Answer
+from tests.builders.journals import Journal, World, chain, expect, names, scenario
+
+N = names(4)
+
+
+@pytest.mark.parametrize("seed", range(60))
+def test_node_marks_keep_both_ends_of_each_period(seed):
+    rng = random.Random(seed)
+    t, answer, all_of_them, marks = 0.0, Answer.HELD, [], NodeResults()
+    for _ in range(rng.randrange(1, 40)):
+        t += rng.uniform(0.4, 0.6)
+        answer = rng.choice(list(Answer)) if rng.random() < 0.3 else answer
+        all_of_them.append((t, answer))
+        marks.feed(t, answer, "")
+    runs = [list(run) for _, run in groupby(all_of_them, lambda mark: mark[1])]
+    assert marks.periods() == [(run[0][0], run[-1][0], run[0][1]) for run in runs]
+
+
+@pytest.mark.parametrize(
+    ("asked", "later", "said"),
+    [
+        ({"never_back": "height"}, lambda t: chain(t - 3), "at 3.0 s: n2 height fell from 7 to 5 at 3.0 s"),
+        (
+            {"no_conflict": "finalized"},
+            lambda t: chain(t, "x"),
+            "at 3.0 s: conflict in finalized at height 6",
+        ),
+        ("no_crash", chain, "at 3.0 s: n2 exited unexpectedly at 2.9 s"),
+    ],
+)
+def test_what_the_end_answers_for_is_dated_where_it_was_violated_first(asked, later, said):
+    world = World(list(N), lambda t, node: later(t) if t >= 8.0 and node == "n2" else chain(t))
+    journal = Journal(world, until=20)
+    if asked == "no_crash":
+        journal.add("exited", 7.9, node="n2", pid=3, code=-11, expected=False)
+    (found,) = judge(scenario(expect("always", asked)), journal.events()).expectations
+    assert (found.verdict, found.reason[: len(said)]) == ("violated", said)
+
+
+class Growing:
+    """A journal that a run is still writing: there is more of it whenever it is read again."""
+
+    def __init__(self, events, more):
+        self.events, self.more, self.reads = events, more, 0
+
+    def __iter__(self):
+        self.reads += 1
+        yield from self.events
+        if self.reads > 1:
+            yield from self.more
+
+
+def test_a_journal_that_grows_is_judged_as_far_as_it_went_at_first():
+    events = [e for e in Journal(World(list(N)), until=20).events() if e["event"] != "end"]
+    asked = scenario(expect("always", "no_crash"))
+    crash = {"t": events[-1]["t"] - 1, "event": "exited", "node": "n2", "code": -11, "expected": False}
+    growing = Growing(events, [crash])
+    assert judge(asked, growing).to_json() == judge(asked, events).to_json()
+    assert growing.reads == 2

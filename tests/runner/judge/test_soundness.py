@@ -1,0 +1,364 @@
+"""The rules of docs/soundness.md, each on a journal with a known correct verdict."""
+
+import inspect
+
+import pytest
+
+from faults.fields import parse_duration
+from runner.judge.judge import judge
+from runner.judge.live import LiveJudge
+from runner.predicates.block_interval import IntervalEstimator
+from runner.predicates.evidence import Coverage, Evidence, Observed
+from runner.predicates.predicate import Predicate, catalogue
+from runner.records.verdict import Verdict
+from runner.reports.run_summary import summary
+from runner.scenario.model import Expectation, Is, Named
+from tests.builders.journals import Journal, World, chain, expect, names, scenario
+
+N = names(4)
+PROGRESS = {"progress": "height"}
+
+
+def split(facts, until=40):
+    """Return a journal with a partition from 10 s to 20 s."""
+    return Journal(World(list(N), facts), until=until).split(10, 20, [N[:2], N[2:]])
+
+
+def result(journal, expectation):
+    events = journal if isinstance(journal, list) else journal.events()
+    (found,) = judge(scenario(expectation), events).expectations
+    assert bool(found.remedy) == (found.verdict == "unknown")
+    assert found.coverage or found.verdict != "held"
+    return found
+
+
+def after(*that, within="12s", **rest):
+    return expect("after", *that, of="split", within=within, **rest)
+
+
+def leaders(phase, share, **rest):
+    return Expectation("leaders", phase, Is(bound="leader", share=share), **rest)
+
+
+def silent(start, end, why="status 503"):
+    return split(lambda t, n: why if n == "n3" and start <= t < end else chain(t))
+
+
+def test_no_predicate_can_name_a_result():
+    for predicate in catalogue().values():
+        assert not {"Answer", "Finding"} & vars(inspect.getmodule(predicate)).keys(), predicate.name
+
+
+@pytest.mark.parametrize(
+    ("evidence", "verdict"),
+    [
+        (Evidence(summary="fine"), "unknown"),
+        ([], "unknown"),
+        (Evidence(coverage=(Coverage("keys", 0, 0),)), "unknown"),
+        (Evidence(coverage=(Coverage("keys", 3, 4),)), "unknown"),
+        (Evidence(coverage=(Coverage("keys", 4, 4),)), "held"),
+        (Evidence(counterexample="lost"), "violated"),
+        (Evidence(nodes={"n1": (Observed.MATCH, "")}), "held"),
+        (Evidence(nodes={"n3": (Observed.MATCH, "")}), "unknown"),
+    ],
+)
+def test_a_careless_predicate_cannot_pass(evidence, verdict):
+    class Careless(Predicate):
+        fact: str = "height"
+
+        def examine(self, view):
+            return evidence
+
+    assert result(silent(10, 20), Expectation("x", "always", Named(Careless()))).verdict == verdict
+
+
+@pytest.mark.parametrize("that", ["synced", {"no_conflict": "finalized"}, {"never_back": "finalized"}])
+def test_silence_is_a_gap_that_the_resolution_or_missing_excuses(that):
+    assert result(silent(12, 13.5), expect("always", that)).verdict == "held"
+    assert result(silent(12, 18), expect("always", that)).verdict == "unknown"
+    assert result(silent(12, 18), expect("always", that, missing=0.1)).verdict == "unknown"
+    assert result(silent(12, 18), expect("always", that, missing=0.25)).verdict == "held"
+    assert result(silent(9, 21), expect("during", that, of="split", missing=1.0)).verdict == "unknown"
+
+
+@pytest.mark.parametrize(("why", "verdict"), [("timeout", "violated"), ("too large", "unknown")])
+def test_silence_violates_up_and_deadlines_unless_seatrial_caused_it(why, verdict):
+    assert result(silent(12, 18, why), expect("always", "up")).verdict == verdict
+    assert result(silent(20, 34, why), after("synced", hold="1s")).verdict == verdict
+
+
+def test_a_silent_node_is_counted_both_ways():
+    journal = split(lambda t, n: "status 503" if n == "n1" and t > 10 else {"leader": n == "n2"})
+    shares = {"exactly 1": "unknown", "at most 1": "unknown", "at most 2": "held", "at most 0": "violated"}
+    assert {share: result(journal, leaders("always", share)).verdict for share in shares} == shares
+
+
+@pytest.mark.parametrize(("own", "verdict"), [("", "violated"), (None, "unknown"), ("n3", "held")])
+def test_a_follower_cannot_vouch_for_a_leader(own, verdict):
+    journal = split(lambda t, n: {"leader": "n3" if n == "n1" or t < 10 else own})
+    assert result(journal, leaders("always", "exactly 1")).verdict == verdict
+
+
+@pytest.mark.parametrize("window", [lambda *that: expect("always", *that), after])
+def test_a_member_that_examined_nothing_does_not_vanish_from_a_list(window):
+    empty = {"agree": {"fact": "head", "where": "height < 0"}}
+    assert result(split(lambda t, n: chain(t)), window("synced", empty)).verdict == "unknown"
+
+
+def test_where_selects_the_nodes_of_a_cumulative_check():
+    def facts(t, n):
+        return chain(t - 8 if n == "n3" and t > 15 else t) | {"role": "validator" if n == "n3" else "full"}
+
+    for role, verdict in (("validator", "violated"), ("full", "held")):
+        that = {"never_back": {"fact": "finalized", "where": f"role == {role}"}}
+        assert result(split(facts), expect("always", "no_crash", that)).verdict == verdict
+
+
+@pytest.mark.parametrize(
+    ("polls", "verdict"),
+    [
+        ({9: True}, "unknown"),
+        ({9: True, 31: False}, "violated"),
+        ({9: False, 28: True}, "held"),
+        ({1: True, 21: False}, "unknown"),
+    ],
+)
+def test_only_polls_inside_the_window_count(polls, verdict):
+    events = split(lambda t, n: {"ok": polls.get(max([0, *(at for at in polls if at <= t)]))}).events()
+    for event in events:
+        if event["event"] == "sample" and event["t"] in polls:
+            for entry in event["nodes"].values():
+                entry["observed"] = {"ok": event["t"] - 0.1}
+    assert result(events, after("ok")).verdict == verdict
+
+
+def test_a_recovery_must_last_unless_another_fault_begins():
+    def lost(start, end):
+        return split(lambda t, n: {"ok": not start <= t < end})
+
+    assert "but lost from 8.0 s" in result(lost(28, 99), after("ok")).reason
+    assert result(lost(28, 32), after("ok")).verdict == "held"
+    assert result(lost(34.5, 99), after("ok")).verdict == "held"
+    assert result(lost(28, 99).kill(27, 38, ["n1"]), after("ok")).verdict == "held"
+    assert result(silent(28, 99, "too large"), after("synced")).verdict == "unknown"
+
+
+def test_one_jump_is_no_recovery():
+    journal = split(lambda t, n: chain(t if t < 10 else 10 if t < 21 else 21))
+    assert result(journal, after({"agree": "head"}, PROGRESS, within="2s", hold="1s")).verdict == "violated"
+
+
+def test_the_hold_and_the_run_are_extended_for_a_slow_chain():
+    wanted = after({"progress": {"fact": "height", "interval": "6s"}}, within="5s", hold="1s")
+    journal = split(lambda t, n: chain(t // 6))
+    assert result(journal, wanted).recovery_s == pytest.approx(4, abs=0.1)
+    watch, awaited = LiveJudge(scenario(wanted)), []
+    for event in journal.events():
+        watch.feed(event)
+        awaited += [event["t"]] if watch.awaits_progress else []
+    assert (awaited[0], awaited[-1]) == (24, 35.5)
+
+
+@pytest.mark.parametrize(
+    ("speed", "rate", "verdict"),
+    [(0, "10%", "violated"), (0, "1%", "violated"), (0.5, "90%", "violated"), (0.5, "40%", "held")],
+)
+def test_a_rate_is_compared_with_the_speed_before_the_fault(speed, rate, verdict):
+    journal = split(lambda t, n: chain(min(t, 10) + speed * max(0, t - 10)))
+    that = {"progress": {"fact": "height", "rate": rate}}
+    assert result(journal, expect("during", that, of="split")).verdict == verdict
+    assert result(journal, after(that)).verdict == verdict
+
+
+@pytest.mark.parametrize(
+    ("times", "interval_s"),
+    [
+        ([149, 150.5], None),
+        ([1, 1.5, 2, 2.5], None),
+        ([149, 150.5, 162.5, 174.5], 12),
+        ([0, 0.5, 1, 10, 10.5, 11, 20, 20.5], 9),
+    ],
+)
+def test_a_burst_is_not_the_block_interval(times, interval_s):
+    pace = IntervalEstimator(top=0)
+    for height, t in enumerate(times, 1):
+        pace.record(t, height)
+    assert (pace.interval() and pace.interval().rise_s) == interval_s
+
+
+def test_an_interval_that_the_steady_state_missed_is_taken_from_the_whole_run():
+    journal = split(lambda t, n: chain(sum(at <= t for at in (3, 4, 16, 28, 40, 52))), until=55)
+    assert result(journal, expect("always", PROGRESS)).verdict == "held"
+
+
+@pytest.mark.parametrize("rate", [{}, {"rate": "10%"}])
+def test_a_block_before_the_window_opens_is_no_progress_in_it(rate):
+    wanted = expect("during", {"progress": {"fact": "height", **rate}}, of="split", within="2s")
+    assert result(split(lambda t, n: chain(min(t, 12))), wanted).verdict == "violated"
+
+
+@pytest.mark.parametrize(("blocks", "verdict"), [((15,), "unknown"), ((13, 14, 15), "held")])
+def test_a_missed_proposer_at_the_end_of_a_fault_is_no_violation(blocks, verdict):
+    journal = split(lambda t, n: chain(min(t, 10) + sum(at <= t for at in blocks)))
+    assert result(journal, expect("during", PROGRESS, of="split", within="2s")).verdict == verdict
+
+
+def test_height_follows_from_head():
+    assert result(split(lambda t, n: {"head": chain(t)["head"]}), after(PROGRESS)).verdict == "held"
+
+
+def test_degree_recovers_on_the_reach_graph():
+    journal = split(lambda t, n: chain(t))
+    journal.world.reach = lambda t: {
+        "blocks": [N[:2], N[2:]],
+        "cut": [[0, 1], [1, 0]] if 10 <= t < 20 else [],
+    }
+    that = {"degree_recovers": {"graph": "reach"}}
+    assert result(journal, after(that)).verdict == "held"
+    assert result(journal, expect("always", that)).verdict == "violated"
+
+
+@pytest.mark.parametrize(
+    ("start", "end", "verdict"), [(10, 14, "held"), (10, 17, "violated"), (38, 99, "unknown")]
+)
+def test_tolerate_limits_each_failure(start, end, verdict):
+    journal = split(lambda t, n: {"leader": n == "n1" and not (start <= t < end or 25 <= t < 29)})
+    assert result(journal, leaders("always", "exactly 1", tolerate=parse_duration("5s"))).verdict == verdict
+
+
+@pytest.mark.parametrize(("first", "second"), [(2, 3), ("a", "b"), (True, False), ([1, "a"], [1, "b"])])
+def test_unchanged_sees_a_change_that_is_undone(first, second):
+    wanted = expect("always", {"unchanged": "term"})
+    assert result(split(lambda t, n: {"term": first}), wanted).verdict == "held"
+    assert result(split(lambda t, n: {"term": second if t == 12 else first}), wanted).verdict == "violated"
+
+
+def test_a_fact_that_never_rises_is_always_stalled():
+    assert result(split(lambda t, n: {"term": 2}), expect("always", {"stalled": "term"})).verdict == "held"
+
+
+def test_a_fault_at_zero_leaves_the_steady_state_alone():
+    journal = Journal(World(list(N), lambda t, n: {"leader": True}), until=20).kill(5, 8, ["n1"])
+    assert result(journal, leaders("before", "exactly 4", of="faults")).verdict == "held"
+
+
+def test_a_wiped_node_may_report_its_old_point_again():
+    world = World(list(N), lambda t, n: "refused" if n == "n1" and 10 <= t < 13 else {"finalized": [1, "a"]})
+    journal = Journal(world, until=20).kill(10, 12, ["n1"], wipe=True)
+    assert result(journal, expect("always", {"no_conflict": "finalized"})).verdict == "held"
+
+
+@pytest.mark.parametrize(
+    ("read", "verdict"),
+    [
+        ({"points": [[4, "b0004"]], "why": ""}, "held"),
+        ({"points": [[4, "other"]], "why": ""}, "violated"),
+        ({"points": [], "why": "timeout"}, "unknown"),
+    ],
+)
+def test_the_final_audit_counts(read, verdict):
+    journal = split(lambda t, n: chain(t)).add(
+        "audit", 40, fact="finalized", nodes={"n2": read | {"asked": 1}}
+    )
+    assert result(journal, expect("always", {"no_conflict": "finalized"})).verdict == verdict
+
+
+def test_recovery_figures_name_the_nodes_that_did_not_recover():
+    verdict = judge(scenario(after("ok")), split(lambda t, n: {"ok": n != "n3"}).events())
+    assert (verdict.recovery["faulted"]["max_s"], verdict.recovery["faulted"]["not_recovered"]) == (
+        None,
+        ["n3"],
+    )
+    assert "recovery: faulted n3 not recovered" in summary(verdict.to_json(), directory="run")
+
+
+def test_recovery_figures_agree_with_a_collective_condition():
+    journal = split(lambda t, n: {"leader": n == "n2" or (n == "n1" and t < 30)})
+    wanted = leaders("after", "exactly 1", of="split", within=parse_duration("12s"))
+    verdict = judge(scenario(wanted), journal.events())
+    assert verdict.recovery["faulted"]["max_s"] == verdict.expectations[0].recovery_s == pytest.approx(9.99)
+
+
+def test_coverage_and_remedies_are_printed_and_stored():
+    wanted = scenario(expect("always", "connected"), expect("always", "synced", name="synced"))
+    stored = judge(wanted, silent(12, 18).events()).to_json()
+    assert Verdict.from_json(stored).to_json() == stored
+    text = summary(stored, directory="run")
+    assert "4 of 4 nodes; 71 of 71 samples" in text
+    assert "to fix: check the node's log" in text
+
+
+def test_a_forbidden_line_before_the_steady_state_is_noted():
+    journal = split(lambda t, n: chain(t)).add("log", 2.0, node="n1", pattern="panic", text="panic")
+    found = result(journal, expect("always", {"not": {"log": "panic"}}))
+    assert found.verdict == "held"
+    assert "n1 logged 'panic' before the steady state" in found.caveats[-1]
+
+
+def test_one_early_block_does_not_satisfy_not_stalled_for_ever():
+    wanted = expect("always", {"not": {"stalled": "height"}})
+    assert result(split(lambda t, n: chain(min(t, 16))), wanted).verdict == "violated"
+    assert result(split(lambda t, n: chain(t)), wanted).verdict == "held"
+
+
+def test_an_empty_selection_does_not_hide_the_loss_of_the_leader():
+    journal = split(lambda t, n: {"leader": n == "n1" and t < 26})
+    assert result(journal, after({"up": {"where": "leader", "share": "exactly 1"}})).verdict == "violated"
+    assert result(journal, after({"up": {"where": "leader"}})).verdict == "unknown"
+    assert "29 of 71 samples" in result(journal, expect("always", {"up": {"where": "leader"}})).caveats[0]
+
+
+def test_unchanged_compares_with_the_report_before_the_window():
+    def facts(t, n):
+        return "refused" if n == "n1" and 10 <= t < 21 else {"id": "b" if n == "n1" and t > 10 else "a"}
+
+    killed = Journal(World(list(N), facts), until=40).kill(10, 20, ["n1"], name="split")
+    assert result(killed, after({"unchanged": "id"})).verdict == "violated"
+    assert result(split(facts), after({"unchanged": "id"})).verdict == "unknown"
+
+
+@pytest.mark.parametrize(("jump", "speed", "verdict"), [(40, 2, "violated"), (0, 5, "held")])
+def test_a_rate_after_a_fault_excludes_the_stall_and_the_catch_up(jump, speed, verdict):
+    journal = split(lambda t, n: {"height": 5 * min(t, 10) + (jump + speed * (t - 22) if t > 22 else 0)})
+    wanted = after({"progress": {"fact": "height", "rate": "90%"}}, within="6s")
+    assert result(journal, wanted).verdict == verdict
+
+
+def slow_responder(facts, delay_s=1.5):
+    """Return events in which n1's responses arrive late, with the state at the time of the request."""
+    events = split(lambda t, n: facts(t - t % delay_s - delay_s if n == "n1" and t > 3 else t, n)).events()
+    for event in events:
+        if event["event"] == "sample" and event["t"] % delay_s == 0:
+            event["nodes"]["n1"]["observed"] = dict.fromkeys(facts(9, "n1"), event["t"] - delay_s)
+    return events
+
+
+@pytest.mark.parametrize("that", ["lag <= 1", {"agree": "head"}, {"agree": {"fact": "height", "lag": 1}}])
+def test_a_slow_response_is_compared_with_the_heights_of_its_own_time(that):
+    assert result(slow_responder(lambda t, n: chain(t)), expect("always", that)).verdict == "held"
+    behind = slow_responder(lambda t, n: chain(min(t, 15) if n == "n1" else t))
+    assert result(behind, expect("always", that)).verdict == "violated"
+
+
+def test_a_slow_response_is_no_split_brain():
+    handover = slow_responder(lambda t, n: {"leader": n == ("n1" if t < 15 else "n2")})
+    both = slow_responder(lambda t, n: {"leader": n == "n1" or (n == "n2" and t >= 15)})
+    assert result(handover, leaders("always", "at most 1")).verdict == "held"
+    assert result(both, leaders("always", "at most 1")).verdict == "violated"
+
+
+def test_a_slow_response_does_not_miss_a_deadline():
+    events = slow_responder(lambda t, n: {"ok": t >= 22})
+    assert result(events, after("ok", within="3s")).verdict == "unknown"
+    assert result(events, after("ok", within="1s")).verdict == "violated"
+
+
+def test_an_awaited_event_is_not_missed_before_the_run_is_over():
+    wanted = expect("always", {"progress": {"fact": "height", "gain": 5}})
+    assert result(Journal(World(list(N)), until=7, ends=False), wanted).verdict == "unknown"
+    assert result(Journal(World(list(N)), until=7), wanted).verdict == "violated"
+
+
+def test_a_temporary_relapse_is_noted():
+    found = result(split(lambda t, n: {"ok": not 26 <= t < 30}), after("ok"))
+    assert found.caveats == ("the condition failed again in 8 samples, first 6.0 s after the end of split",)

@@ -1,0 +1,125 @@
+"""What clients saw, in figures."""
+
+import json
+from dataclasses import replace
+
+import pytest
+
+from runner.judge.judge import judge
+from runner.records.journal import JournalError
+from runner.records.verdict import Verdict
+from tests.builders.journals import Journal, World, expect, names, scenario
+from tests.builders.workload_events import Load
+
+N = names(4)
+SIDES = [["n1", "n2"], ["n3", "n4"]]
+
+
+def figures(**more):
+    journal = Journal(World(list(N)), until=40.0).split(15, 25, SIDES)
+    if more.pop("killed", False):
+        journal.kill(27.0, 35.0, ["n4"])
+    Load(list(N), until=38.0, **more).write(journal)
+    verdict = judge(scenario(expect("always", "no_crash")), journal.events())
+    assert Verdict.from_json(json.loads(verdict.to_text())).to_text() == verdict.to_text()
+    return verdict.workload["payments"]
+
+
+def answer(node, due):
+    if 15 <= due < 18:
+        return "unknown", "timeout"
+    if 30 <= due < 31:
+        return "refused", "status 400"
+    if node == "n4" and 27 <= due < 35:
+        return "refused", "refused"
+    return "ok", 40.0 if 18 <= due < 25 else 4.0
+
+
+def test_the_three_answers_are_counted_with_their_reasons():
+    found = figures(answer=answer)
+    assert (found.sent, found.acknowledged, found.refused, found.unknown) == (
+        1650,
+        1650 - 150 - 137,
+        137,
+        150,
+    )
+    assert found.whys == {"timeout": 150, "refused": 87, "status 400": 50}
+
+
+def test_the_longest_times_without_an_answer():
+    found = figures(answer=answer)
+    assert (found.outage.from_s, found.outage.to_s) == pytest.approx((10.0, 13.0), abs=0.11)
+    assert found.node_outage.node == "n4"
+    assert (found.node_outage.from_s, found.node_outage.to_s) == pytest.approx((22.0, 30.0), abs=0.11)
+
+
+def test_who_waits_sees_an_outage_though_all_is_acknowledged_in_the_end():
+    found = figures(answer=lambda node, due: ("ok", 1000 * (25.2 - due) if 15 <= due < 25 else 4.0))
+    assert found.acknowledged == found.sent
+    assert (found.outage.from_s, found.outage.to_s) == pytest.approx((10.0, 20.0), abs=0.11)
+    assert found.node_outage is None
+
+
+def test_rare_requests_make_no_outage():
+    assert figures(rate=1.0).outage is None
+    assert figures().outage is None
+
+
+def test_latencies_before_during_and_after_faults():
+    found = figures(answer=answer)
+    assert {phase: round(seen.p50_ms) for phase, seen in found.latency.items()} == {
+        "before": 4,
+        "during": 39,
+        "after": 4,
+    }
+    assert found.latency["during"].p99_ms == pytest.approx(40, rel=0.04)
+
+
+def test_what_is_lost_is_named():
+    found = figures(stored=lambda reader, node, number, due: reader != "n3" or number % 100 > 0)
+    assert found.lost == 20
+    assert [one.key for one in found.astray][:2] == ["st3fa9c1s0000n000000000", "st3fa9c1s0001n000000000"]
+    assert found.astray[0].at == ("n3",)
+    assert found.doubled is None, "nobody could tell"
+
+
+@pytest.mark.parametrize(
+    ("more", "lost"), [({"read": {"n4": "refused"}}, None), ({"seeks": False}, None), ({}, 0)]
+)
+def test_what_nobody_could_tell_is_no_number(more, lost):
+    assert figures(**more).lost == lost
+
+
+def test_a_journal_without_a_load_gives_the_same_verdict_as_before():
+    journal = Journal(World(list(N)), until=40.0).split(15, 25, SIDES)
+    assert "workload" not in judge(scenario(expect("always", "no_crash")), journal.events()).to_json()
+
+
+@pytest.mark.parametrize(
+    ("event", "field", "value", "said"),
+    [
+        ("load", "sent", 10**15, "before its scheduled time"),
+        ("load", "acked", f"0-{10**15}", "before its scheduled time"),
+        ("load", "ms", [1e15] * 12, "later than the event that reports it"),
+        ("load", "refused", {"no": f"0-{10**15}"}, "before its scheduled time"),
+        ("load", "ms", [], "damaged"),
+        ("found", "of", {"0": f"0-{10**15}"}, "before its scheduled time"),
+        ("found", "of", {"77": "0-1"}, "damaged"),
+    ],
+)
+def test_damaged_numbers_are_named_and_fill_no_memory(event, field, value, said):
+    journal = Load(list(N), until=38.0).write(Journal(World(list(N)), until=40.0))
+    damaged = next(e for e in journal.extra if e["event"] == event)
+    (damaged["nodes"]["n1"] if event == "load" else damaged)[field] = value
+    with pytest.raises(JournalError, match=said):
+        judge(scenario(expect("always", "nothing_lost")), journal.events())
+
+
+def test_workload_results_are_written_and_read_under_both_key_names():
+    load = figures(answer=answer, stored=lambda reader, node, number, due: number > 0)
+    data = Verdict("0", "run", {}, 1, "held", 0, workload={"payments": replace(load, doubled=2)}).to_json()
+    expected, written = Verdict.from_json(data), data["workload"]["payments"]
+    for key, older in {"failure_reasons": "whys", "duplicated": "doubled", "anomalies": "astray"}.items():
+        assert written[key]
+        assert written.pop(older) == written[key]
+    assert Verdict.from_json(data) == expected

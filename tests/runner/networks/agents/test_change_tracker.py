@@ -1,0 +1,41 @@
+"""When a change has begun on several hosts."""
+
+from runner.networks.agents.change_tracker import ChangeTracker
+
+HOSTS = {"east", "west"}
+
+
+def told(at, *, generation=1, problems=()):
+    return {
+        "event": "began",
+        "generation": generation,
+        "key": "t5",
+        "asked": 5.0,
+        "at": at,
+        "done": at + 0.1,
+        "raw": at,
+        "problems": problems,
+    }
+
+
+def test_a_change_has_begun_when_the_last_host_says_so_and_is_told_once():
+    begun = ChangeTracker()
+    begun.record_sent(1, HOSTS)
+    begun.record_began("east", told(5.2, problems=["it was slow"]))
+    assert begun.pop_confirmed(HOSTS, set()) == []
+    begun.record_began("west", told(5.1))
+    (event,) = begun.pop_confirmed(HOSTS, set())
+    assert (event["at"], event["done"]) == (5.1, 5.2 + 0.1)
+    assert event["problems"] == ["east: it was slow"]
+    assert event["hosts"].keys() == HOSTS
+    assert begun.pop_confirmed(HOSTS, set()) == []
+
+
+def test_a_host_that_is_away_or_was_never_asked_is_not_waited_for():
+    begun = ChangeTracker()
+    begun.record_sent(1, HOSTS)
+    begun.record_sent(2, ["east"])
+    begun.record_began("east", told(5.0))
+    begun.record_began("east", told(6.0, generation=2))
+    assert [e["at"] for e in begun.pop_confirmed(HOSTS, set())] == [6.0]
+    assert [e["at"] for e in begun.pop_confirmed(HOSTS, {"west"})] == [5.0]

@@ -1,0 +1,99 @@
+"""Clocks of hosts against ours: offsets, their errors, and every instant of the protocol moved."""
+
+import pytest
+from hypothesis import given
+from hypothesis import strategies as st
+
+from runner.networks.agents.clock_offsets import (
+    DRIFT,
+    ClockOffset,
+    convert_reply,
+    convert_timestamps,
+    moved_state,
+)
+
+HELLO = {"now": 0.0, "wall_ns": 5_000_000_000}
+
+
+@given(
+    ahead=st.floats(-1e6, 1e6),
+    ppm=st.floats(-50, 50),
+    trips=st.lists(st.tuples(st.floats(1e-5, 0.3), st.floats(0, 1)), min_size=1, max_size=8),
+    later=st.floats(0, 60),
+)
+def test_the_stated_error_bounds_the_true_one(ahead, ppm, trips, later):
+    def theirs(t):
+        return t + ahead + t * ppm * 1e-6
+
+    offset, t = ClockOffset(), 100.0
+    for trip, share in trips:
+        offset.exchange(t, t + trip, {"now": theirs(t + trip * share), "wall_ns": 0})
+        t += trip + 1
+    now = t + later
+    assert abs(offset.to_runner(theirs(now)) - now) <= offset.error_s(now) + 1e-6
+    assert offset.to_host(offset.to_runner(7.0)) == pytest.approx(7.0, abs=1e-6)
+
+
+def test_the_shortest_round_trip_counts_until_it_is_too_old():
+    offset = ClockOffset()
+    offset.exchange(0.0, 0.001, {**HELLO, "now": 50.0005})
+    offset.exchange(10.0, 10.4, {**HELLO, "now": 61.0})
+    assert offset.offset_s == pytest.approx(50.0), "a long trip that says less than is known"
+    late = 0.2 / DRIFT
+    offset.exchange(late, late + 0.1, {**HELLO, "now": late + 50.3})
+    assert offset.offset_s == pytest.approx(50.25)
+
+
+def test_nothing_is_known_before_the_first_exchange():
+    assert ClockOffset().error_s(0.0) == float("inf")
+
+
+def test_the_hosts_wall_clock_is_its_own():
+    offset = ClockOffset()
+    offset.exchange(10.0, 10.0, {"now": 100.0, "wall_ns": 1_000_000_000_000})
+    assert offset.wall(12.5) == pytest.approx(1002.5)
+
+
+def test_every_instant_of_a_sample_is_moved():
+    sample = {
+        "at": 5.0,
+        "took_s": 0.1,
+        "answers": {"at": True, "to": "refused"},
+        "stamps": {"n1": 4.9},
+        "sockets": {"at": 4.8, "edges": [["a", "b", 3, 9]]},
+        "reach": {"at": 4.7, "blocks": []},
+    }
+    assert convert_timestamps(sample, lambda t: t + 100) == {
+        **sample,
+        "at": 105.0,
+        "stamps": {"n1": 104.9},
+        "sockets": {"at": 104.8, "edges": [["a", "b", 3, 9]]},
+        "reach": {"at": 104.7, "blocks": []},
+    }
+
+
+def test_instants_that_are_not_known_stay_so():
+    assert convert_timestamps({"from": 1.0, "to": None}, lambda t: t + 1) == {"from": 2.0, "to": None}
+
+
+def test_answers_by_name_have_an_instant_each():
+    back = convert_reply(
+        "fetch", {"n1": {"status": 200, "at": 1.0}, "n2": {"status": 0, "at": 2.0}}, lambda t: -t
+    )
+    assert back == {"n1": {"status": 200, "at": -1.0}, "n2": {"status": 0, "at": -2.0}}
+    assert convert_reply("members", {"at": [{"pid": 3}]}, lambda t: -t) == {"at": [{"pid": 3}]}
+
+
+def test_a_states_clocks_are_moved_and_nothing_else():
+    clock = {"offset_s": 3.0, "drifts": [[10.0, 50.0]], "strobes": [[20.0, 1.0, 2.0]], "frozen_since": 30.0}
+    state = {"clocks": {"n1": clock, "n2": {**clock, "frozen_since": None}}, "status": {"n1": {"is": "down"}}}
+    out = moved_state(state, lambda t: t + 1)
+    assert out["clocks"]["n1"] == {
+        "offset_s": 3.0,
+        "drifts": [[11.0, 50.0]],
+        "strobes": [[21.0, 1.0, 2.0]],
+        "frozen_since": 31.0,
+    }
+    assert out["clocks"]["n2"]["frozen_since"] is None
+    assert out["status"] == state["status"]
+    assert state["clocks"]["n1"] == clock, "what was given stays as it was"

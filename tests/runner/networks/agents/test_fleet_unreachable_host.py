@@ -1,0 +1,94 @@
+"""Several hosts of which one cannot be reached: the others are asked and heard all the same."""
+
+import time
+
+import pytest
+
+from runner.networks.agents.fleet import Fleet
+from runner.networks.agents.link import LinkError
+
+
+class Host:
+    """An agent that answers at once, unless the way to it is cut."""
+
+    def __init__(self, name):
+        self.name, self.cut, self.tell, self.heard = name, False, None, []
+        self.hello = {"pid": 1, "now": time.monotonic(), "wall_ns": 0}
+
+    def request(self, do, **fields):
+        if self.cut:
+            raise LinkError("the pipe is cut", "away")
+        self.heard.append(do)
+        self.asked = fields
+        return {**self.hello, "now": time.monotonic()} if do == "hello" else {"left": [], "by": [self.name]}
+
+    def close(self):
+        pass
+
+    def lose(self, **how):
+        self.cut = True
+        self.tell({"event": "link", "host": self.name, "lost": 1.0, "back": None, **how})
+
+    def began(self, key):
+        now = time.monotonic()
+        said = {"asked": now, "at": now, "done": now, "problems": []}
+        self.tell({"event": "began", "generation": 1, "key": key, **said})
+
+
+@pytest.fixture
+def told():
+    return []
+
+
+@pytest.fixture
+def hosts():
+    return Host("east"), Host("west")
+
+
+@pytest.fixture
+def fleet(hosts, told):
+    made = Fleet(told.append)
+    for host in hosts:
+        made.join(host.name, lambda take, host=host: setattr(host, "tell", take) or host)
+    made.place({"n1": "east", "n2": "west"})
+    yield made
+    made.close()
+
+
+def test_the_others_are_asked_but_not_for_what_needs_all(fleet, hosts):
+    hosts[1].lose()
+    assert fleet.request("renew", lease=9)["by"] == ["east"]
+    assert fleet.reachable
+    assert fleet.awaited == fleet.unhealed == {"west"}
+    with pytest.raises(LinkError) as error:
+        fleet.request("sweep")
+    assert error.value.kind == "away"
+
+
+def test_a_height_goes_to_the_host_that_asks_the_question(fleet, hosts):
+    fetch = [{"key": "n1 hash", "node": "n1", "port": 1}, {"key": "n2 hash", "node": "n2", "port": 1}]
+    fleet.request("observe", fetch=[*fetch, {"node": "n2", "port": 2}], every=1)
+    fleet.request("heights", of={"n1 hash": 7, "n2 hash": 8, "n2": 9})
+    assert [h.asked["of"] for h in hosts] == [{"n1 hash": 7}, {"n2 hash": 8, "n2": 9}]
+    fleet.request("heights", of={"n2 hash": 9})
+    assert [h.asked["of"] for h in hosts] == [{"n1 hash": 7}, {"n2 hash": 9}]
+
+
+def test_a_change_has_begun_once_all_have_said_so_that_can(fleet, hosts, told):
+    fleet.request("reconcile", generation=1, changes=[])
+    hosts[0].began("cut")
+    assert not [e for e in told if e["event"] == "began"]
+    hosts[1].lose()
+    assert [e["key"] for e in told if e["event"] == "began"] == ["cut"]
+
+
+def test_the_agents_are_gone_with_the_last_host(fleet, hosts, told):
+    for host in hosts:
+        host.lose()
+        host.tell({"event": "gone", "why": "its lease is over", "healed": True})
+    assert [(e["event"], e["host"]) for e in told if e["event"] in ("gone", "given_up")] == [
+        ("given_up", "east"),
+        ("gone", "west"),
+    ]
+    assert not fleet.reachable
+    assert not fleet.unhealed

@@ -1,0 +1,63 @@
+"""Heartbeats between hosts: what was never sent was not lost."""
+
+from runner.networks.agents.heartbeats import Heartbeats
+
+
+def beat(through, since, at=None):
+    return {"event": "beat", "pair": ["a", "c"], "through": through, "since": since, "at": at or since or 0.0}
+
+
+def told(events):
+    return [(e["through"], e["since"]) for e in events]
+
+
+def test_a_silence_counts_once_the_sender_has_shown_that_it_sent():
+    heartbeats = Heartbeats()
+    assert told(heartbeats.beat("east", beat(True, 1.0))) == [(True, 1.0)]
+    assert heartbeats.sending("east", 0.5, 2.0) == []
+    assert heartbeats.beat("east", beat(False, 2.1)) == []
+    assert heartbeats.sending("west", 0.5, 9.0) == [], "another host"
+    assert told(heartbeats.sending("east", 0.5, 2.3)) == [(False, 2.1)]
+    assert told(heartbeats.beat("east", beat(True, 4.0))) == [(True, 4.0)]
+
+
+def test_a_sender_that_stood_still_has_lost_nothing():
+    heartbeats = Heartbeats()
+    heartbeats.beat("east", beat(True, 1.0))
+    heartbeats.sending("east", 0.5, 2.0)
+    assert heartbeats.beat("east", beat(False, 2.1)) == []
+    assert heartbeats.sending("east", 3.0, 3.0) == [], "its heartbeats may be under way"
+    assert heartbeats.beat("east", beat(True, 3.0003)) == []
+    assert heartbeats.sending("east", 3.0, 9.0) == []
+
+
+def test_a_cut_that_begins_while_the_sender_stands_still_is_dated_by_its_next_heartbeat():
+    heartbeats = Heartbeats()
+    heartbeats.beat("east", beat(True, 1.0))
+    heartbeats.beat("east", beat(False, 2.1))
+    assert heartbeats.sending("east", 3.0, 3.2) == []
+    assert told(heartbeats.sending("east", 3.0, 3.6)) == [(False, 3.0)]
+
+
+def test_of_a_pair_that_was_never_heard_the_receiver_tells_the_time():
+    heartbeats = Heartbeats()
+    heartbeats.sending("east", 0.5, 1.0)
+    heartbeats.beat("east", beat(False, None, at=2.25))
+    assert told(heartbeats.sending("east", 0.5, 2.1)) == [(False, 2.0)]
+
+
+def test_short_silences_are_told_in_their_order():
+    heartbeats = Heartbeats()
+    heartbeats.beat("east", beat(True, 1.0))
+    heartbeats.beat("east", beat(False, 2.0))
+    assert heartbeats.beat("east", beat(True, 2.2)) == []
+    assert told(heartbeats.sending("east", 0.5, 2.3)) == [(False, 2.0), (True, 2.2)]
+
+
+def test_each_way_to_a_port_is_a_pair_of_its_own():
+    heartbeats = Heartbeats()
+    heartbeats.sending("east", 0.5, 9.0)
+    for way in ("tcp to", "udp to"):
+        event = {**beat(False, 2.0), "event": "port_beat", "port": "p2p", "way": way}
+        assert told(heartbeats.beat("east", event)) == [(False, 2.0)]
+    assert told(heartbeats.beat("east", beat(False, 2.0))) == [(False, 2.0)]

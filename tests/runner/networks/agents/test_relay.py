@@ -1,0 +1,142 @@
+"""A link that outlives its pipe: against agents that live in this process."""
+
+import json
+import os
+import queue
+import threading
+
+import pytest
+
+from runner.networks.agents.link import LinkError
+from runner.networks.agents.relay import Pipe, Relay
+
+
+class Daemon:
+    """Answers every request, tells the same numbered events whoever greets, and can be cut off."""
+
+    def __init__(self):
+        self.who = {"boot": "b", "pid": 1, "started": 5}
+        self.heard, self.ends = [], []
+        self.again = [{"event": "began", "key": "a", "seq": 1}, {"event": "began", "key": "b", "seq": 2}]
+        self.refuses = None
+
+    def connect(self):
+        theirs, ours_out = os.pipe()
+        ours, out = os.pipe()
+        self.ends.append(out)
+        threading.Thread(target=self._serve, args=(theirs, out), daemon=True).start()
+        return Pipe(ours, ours_out)
+
+    def _serve(self, read, out):
+        greeted = False
+        with os.fdopen(read) as lines:
+            for line in lines:
+                request = json.loads(line)
+                self.heard.append(request)
+                if request["do"] == "ack":
+                    continue
+                answer = {"id": request["id"], "ok": {**self.who, "generation": 4}}
+                if self.refuses:
+                    answer = {"id": request["id"], "error": self.refuses, "kind": "held"}
+                said = [answer, *([] if greeted else self.again)]
+                greeted = True
+                os.write(out, b"".join(json.dumps(m).encode() + b"\n" for m in said))
+        if out in self.ends:
+            self.ends.remove(out)
+            os.close(out)
+
+    def cut(self):
+        os.close(self.ends.pop())
+
+
+@pytest.fixture
+def daemon():
+    return Daemon()
+
+
+@pytest.fixture
+def told():
+    return queue.Queue()
+
+
+@pytest.fixture
+def relay(daemon, told):
+    greeting = {"run": "r", "owner": "o"}
+    made = Relay("east", daemon.connect, told.put, greeting=greeting, lease_s=20.0)
+    yield made
+    made.close()
+
+
+def events(told, count):
+    return [told.get(timeout=10) for _ in range(count)]
+
+
+def test_it_says_who_it_is_and_what_it_has_seen(relay, daemon, told):
+    assert [e["key"] for e in events(told, 2)] == ["a", "b"]
+    assert daemon.heard[0]["do"] == "hello"
+    assert (daemon.heard[0]["run"], daemon.heard[0]["owner"], daemon.heard[0]["seen"]) == ("r", "o", 0)
+
+
+def test_after_a_cut_everything_comes_once(relay, daemon, told):
+    events(told, 2)
+    daemon.again.append({"event": "began", "key": "c", "seq": 3})
+    daemon.cut()
+    lost, again, back = events(told, 3)
+    assert (lost["event"], lost["host"], lost["back"]) == ("link", "east", None)
+    assert again["key"] == "c", "what was seen before came again"
+    assert back["back"] >= back["lost"] == lost["lost"]
+    assert back["generation"] == 4
+    assert [r["seen"] for r in daemon.heard if "seen" in r] == [0, 2]
+    assert relay.request("members")["pid"] == 1
+
+
+def test_what_was_seen_is_acknowledged_with_the_renewal(relay, daemon, told):
+    events(told, 2)
+    relay.request("renew", lease=3)
+    assert {"do": "ack", "seq": 2} in daemon.heard
+
+
+@pytest.mark.parametrize(
+    ("other", "why"),
+    [
+        ({"pid": 2}, "a new agent was started"),
+        ({"started": 6}, "a new agent was started"),
+        ({"boot": "c"}, "east rebooted"),
+    ],
+)
+def test_another_agent_in_its_place_is_no_way_to_go_on(relay, daemon, told, other, why):
+    events(told, 2)
+    daemon.who |= other
+    daemon.cut()
+    told.get(timeout=10)
+    gone = told.get(timeout=10)
+    assert gone["event"] == "gone"
+    assert why in gone["why"]
+    with pytest.raises(LinkError) as error:
+        relay.request("members")
+    assert error.value.kind == "lost"
+
+
+def test_a_host_that_another_run_holds_is_told_at_once(daemon, told):
+    daemon.refuses = "held by run x"
+    with pytest.raises(LinkError, match="held by run x") as error:
+        Relay("east", daemon.connect, told.put, greeting={"run": "r"}, lease_s=20.0)
+    assert error.value.kind == "held"
+
+
+def test_a_request_while_it_is_cut_fails_at_once(daemon, told):
+    ways = [daemon.connect]
+
+    def connect():
+        if not ways:
+            raise ConnectionRefusedError(111, "no way")
+        return ways.pop()()
+
+    relay = Relay("east", connect, told.put, greeting={"run": "r"}, lease_s=20.0)
+    events(told, 2)
+    daemon.cut()
+    told.get(timeout=10)
+    with pytest.raises(LinkError) as error:
+        relay.request("renew", lease=20)
+    assert error.value.kind == "away"
+    relay.close()

@@ -1,0 +1,204 @@
+"""What of a request concerns one host, and several hosts' answers put into one."""
+
+from hypothesis import given
+from hypothesis import strategies as st
+
+from runner.networks.agents.routing import (
+    SampleMerger,
+    merge,
+    merge_graphs,
+    merge_reach,
+    own_addresses,
+    request_for_host,
+)
+
+HOSTS = {"a": "east", "b": "east", "c": "west", "d": "west"}
+NAMES = list(HOSTS)
+
+
+def of(do, host, **fields):
+    return request_for_host(do, fields, host, HOSTS.__getitem__)
+
+
+def test_each_host_is_asked_for_its_own_nodes():
+    assert of("members", "east", nodes=["a", "c"]) == {"nodes": ["a"]}
+    assert of("members", "west", nodes=["a"]) is None
+    assert of("members", "west") == {}
+    assert of("attach", "west", nodes=[{"name": "a"}, {"name": "c"}]) == {"nodes": [{"name": "c"}]}
+    moved = {"a": None, "c": {"pod": "x"}}
+    assert of("refind", "west", nodes=moved) == {"nodes": {"c": {"pod": "x"}}}
+    assert of("exec", "east", node="a", argv=["x"]) == {"node": "a", "argv": ["x"]}
+    assert of("exec", "west", node="a", argv=["x"]) is None
+    assert of("fetch", "east", gets=[{"node": "a"}, {"node": "c"}]) == {"gets": [{"node": "a"}]}
+    assert of("observe", "west", fetch=[{"node": "a"}], every=1) == {"fetch": [], "every": 1}
+    assert of("tail", "west", files={"a": "x", "c": "y"}) == {"files": {"c": "y"}}
+
+
+def test_an_address_that_several_hosts_have_tells_no_node_apart():
+    bridge = "172.17.0.1"
+    given = {"a": ["10.0.0.1", bridge], "b": ["10.0.0.1", bridge], "c": ["10.0.0.2", bridge], "d": [bridge]}
+    own = own_addresses(given, HOSTS.__getitem__)
+    assert own == {"a": ["10.0.0.1"], "b": ["10.0.0.1"], "c": ["10.0.0.2"], "d": [bridge]}
+
+
+def test_a_load_is_sent_and_sought_by_the_hosts_of_its_nodes():
+    streams, walks = [{"node": "a"}, {"node": "c"}], [{"node": "d"}]
+    east = of("load", "east", load="it", streams=streams, walks=walks)
+    assert east == {"load": "it", "streams": [{"node": "a"}], "walks": []}
+    assert of("load", "west", load="it", streams=streams[:1], walks=[]) == {
+        "load": "it",
+        "streams": [],
+        "walks": [],
+    }, "it may look for what others sent"
+    assert of("seek", "west", load="it", of={"0": "0-9"}, streams=streams) == {
+        "load": "it",
+        "of": {"0": "0-9"},
+        "streams": [{"node": "c"}],
+    }
+    assert of("seek", "west", load="it", streams=streams[:1]) is None, "else it would wait for its walks"
+    assert of("seek", "west", load="it", of={}) == {"load": "it", "of": {}}
+    for do in ("unload", "drop"):
+        assert of(do, "west", load="it") == {"load": "it"}
+    sent = {"east": {"sent": {"a": 7}}, "west": {"sent": {"c": 8}}}
+    assert merge("unload", sent, NAMES, HOSTS.get) == {"sent": {"a": 7, "c": 8}}
+    sought = {"east": {"nodes": {"a": True}}, "west": {"nodes": {"c": "refused"}}}
+    assert merge("seek", sought, NAMES, HOSTS.get) == {"nodes": {"a": True, "c": "refused"}}
+
+
+def test_a_pair_is_watched_from_both_ends_and_measured_where_it_arrives():
+    pairs = [["a", "b"], ["b", "c"], ["d", "a"]]
+    assert of("watch", "east", pairs=pairs)["pairs"] == pairs
+    assert of("watch", "west", pairs=pairs)["pairs"] == pairs[1:]
+    assert of("measure", "east", pairs=pairs)["pairs"] == [["a", "b"], ["d", "a"]]
+    assert of("measure", "west", pairs=[["a", "b"]]) is None
+    ports = [["a", "b", "p2p"], ["b", "c", 7000]]
+    assert of("watch", "west", pairs=[], ports=ports)["ports"] == ports[1:]
+    assert of("watch", "east", pairs=[], ports=ports)["ports"] == ports
+
+
+def test_a_state_speaks_of_all_links_and_of_ones_own_nodes():
+    state = {
+        "cuts": {"blocks": [["a", "b"], ["c", "d"]], "cut": [[0, 1]]},
+        "links": {"blocks": [["a"], ["c"]], "shaped": []},
+        "status": {"a": {"is": "down"}, "c": {"is": "paused"}},
+        "clocks": {"d": {"offset_s": 1}},
+        "versions": {"a": "v2"},
+    }
+    events = [
+        {"do": "restart", "nodes": ["a", "c"]},
+        {"do": "start", "nodes": ["a"]},
+        {"do": "reset", "pairs": {}},
+    ]
+    change = {"at": 1.0, "key": "k", "state": state, "events": events}
+    (west,) = of("reconcile", "west", generation=3, changes=[change])["changes"]
+    assert west["state"] == {
+        "cuts": state["cuts"],
+        "links": state["links"],
+        "status": {"c": {"is": "paused"}},
+        "clocks": {"d": {"offset_s": 1}},
+    }
+    assert west["events"] == [{"do": "restart", "nodes": ["c"]}, {"do": "reset", "pairs": {}}]
+    assert (west["at"], west["key"]) == (1.0, "k")
+
+
+def test_answers_become_one():
+    replies = {
+        "east": {"at": 2.0, "pids": {"a": 1}, "left": ["x"]},
+        "west": {"at": 1.0, "pids": {"c": 2}, "left": []},
+    }
+    assert merge("start", replies, NAMES, HOSTS.get) == {"at": 1.0, "pids": {"a": 1, "c": 2}, "left": ["x"]}
+    leases = {"east": {"until": 9.0}, "west": {"until": 7.0}}
+    assert merge("renew", leases, NAMES, HOSTS.get) == {"until": 7.0}, "the first that runs out"
+    alone = {"east": {"anything": object()}}
+    assert merge("clock", alone, NAMES, HOSTS.get) is alone["east"]
+
+
+def test_a_connection_between_hosts_is_one_that_both_tell():
+    """By their ports; of several the liveliest counts, and of one the end that has waited longer."""
+    far = [["a", "c", "1>2", 7, 3], ["a", "c", "3>4", 1, 1], ["b", "d", "5>6", 1, 1], ["a", "d", "7>8", 1, 1]]
+    east = {"at": 1.0, "edges": [["a", "b", 5, 10]], "half": [], "far": far}
+    west = {
+        "at": 2.0,
+        "edges": [],
+        "half": [["c", "d"]],
+        "far": [["c", "a", "2>1", 4, 2], ["c", "a", "4>3", 9, 4], ["d", "a", "9>9", 1, 1]],
+        "listening": {"c": [7000]},
+    }
+    one = merge_graphs([east, west], NAMES)
+    assert one["edges"] == [["a", "b", 5, 10], ["a", "c", 7, 10]]
+    assert one["half"] == [["c", "d"], ["b", "d"], ["a", "d"]]
+    assert one["listening"] == {"c": [7000]}
+    assert one["at"] == 1.0
+
+
+def pairs_of(reach):
+    blocks, cut = reach["blocks"], reach["cut"]
+    return {(a, b) for i, j in cut for a in blocks[i] for b in blocks[j] if a != b}
+
+
+PAIRS = [(a, b) for a in NAMES for b in NAMES if a != b]
+
+
+@given(st.sets(st.sampled_from(PAIRS)), st.sets(st.sampled_from(PAIRS)))
+def test_what_arrived_is_known_where_it_should_have(seen_east, seen_west):
+    def view(cut):
+        return {"blocks": [[n] for n in NAMES], "cut": [[NAMES.index(a), NAMES.index(b)] for a, b in cut]}
+
+    one = merge_reach({"east": view(seen_east), "west": view(seen_west)}, NAMES, HOSTS.__getitem__)
+    truth = {p for p in seen_east if HOSTS[p[1]] == "east"} | {p for p in seen_west if HOSTS[p[1]] == "west"}
+    assert pairs_of(one) == truth
+    assert sorted(n for block in one["blocks"] for n in block) == NAMES
+
+
+def sample(at, answers, **more):
+    return {"event": "sample", "at": at, "answers": answers, "bodies": {}, **more}
+
+
+def test_samples_of_a_round_are_one():
+    samples = SampleMerger(["east", "west"], NAMES)
+    assert samples.take("east", sample(1.0, {"a": True}, reach=None)) == []
+    (one,) = samples.take("west", sample(1.2, {"c": False}))
+    assert one["answers"] == {"a": True, "c": False}
+    assert one["at"] == 1.2
+    assert one["reach"] is None
+    assert one["swept"] < 1.0, "what heartbeats say is older"
+
+
+def test_a_host_that_says_nothing_keeps_nobody_waiting():
+    samples = SampleMerger(["east", "west"], NAMES)
+    samples.take("east", sample(1.0, {"a": True}))
+    (one,) = samples.take("east", sample(2.0, {"a": True}))
+    assert one["answers"] == {"a": True}
+    (two,) = samples.take("west", sample(2.1, {"c": True}))
+    assert two["answers"] == {"a": True, "c": True}
+
+
+def test_what_a_host_kept_while_it_was_out_of_reach_is_not_told_as_if_it_were_new():
+    samples = SampleMerger(["east", "west"], NAMES)
+    for at in (1.0, 2.0, 3.0, 9.0):
+        samples.take("east", sample(at, {"a": True}))
+    assert samples.take("west", sample(2.0, {"c": True}, processes={"c": "run"})) == []
+    assert samples.take("west", sample(2.5, {"c": True})) == []
+    (one,) = samples.take("west", sample(9.1, {"c": False}))
+    assert (one["at"], one["answers"], one["processes"]) == (9.1, {"a": True, "c": False}, {"c": "run"})
+
+
+def test_graphs_are_whole_though_only_one_host_changed():
+    samples = SampleMerger(["east", "west"], NAMES)
+    graph = {"at": 1.0, "edges": [["a", "b", 1, 1]], "half": [], "listening": {}}
+    other = {"at": 1.0, "edges": [["c", "d", 1, 1]], "half": [], "listening": {}}
+    samples.take("east", sample(1.0, {}, sockets=graph))
+    (one,) = samples.take("west", sample(1.0, {}, sockets=other))
+    assert [e[:2] for e in one["sockets"]["edges"]] == [["a", "b"], ["c", "d"]]
+    samples.take("east", sample(2.0, {}, sockets=None))
+    (two,) = samples.take("west", sample(2.0, {}, sockets={**other, "edges": []}))
+    assert [e[:2] for e in two["sockets"]["edges"]] == [["a", "b"]]
+    samples.take("east", sample(3.0, {}, sockets=None, unread_s=1.5))
+    (three,) = samples.take("west", sample(3.0, {}, sockets=None))
+    assert (two.get("unread_s"), three["unread_s"]) == (None, 1.5), "as old as its oldest part"
+
+
+def test_one_hosts_samples_pass_as_they_are():
+    samples = SampleMerger(["here"], NAMES)
+    told = sample(1.0, {"a": True}, sockets={"edges": []}, stamps={"a": 0.9})
+    assert samples.take("here", told) == [told]

@@ -1,0 +1,192 @@
+"""What a dead run still holds is told with its name, to the next run and by ``heal``; without an engine or a
+cluster.
+"""
+
+from __future__ import annotations
+
+import json
+from types import SimpleNamespace
+
+import pytest
+
+from runner.networks.agents import state_directories
+from runner.networks.base import Held, NetworkError
+from runner.networks.description import Group, Network
+from runner.networks.docker import discovery as containers
+from runner.networks.docker.engine import Container
+from runner.networks.kubernetes import discovery, healing
+from runner.networks.kubernetes.agent_pods import state_of
+from runner.networks.kubernetes.api_client import JOBS, LEASES, NAMESPACES, PODS, ApiError, Cluster
+from runner.networks.kubernetes.driver import KubernetesDriver
+from runner.networks.kubernetes.pods import read
+
+DEAD = {
+    "run": "20260101-000000-crash.abcdef",
+    "owner": "root (pid 7 on east)",
+    "since": "2026-01-01T00:00:00Z",
+}
+NAMED = "run 20260101-000000-crash.abcdef of root (pid 7 on east) since 2026-01-01T00:00:00Z"
+
+
+def test_the_next_run_tells_whose_faults_it_found_and_how_many():
+    cut = {"what": "table", "of": DEAD}
+    rows = [{**cut, "n": n} for n in range(9)] + [{"n": 10, "what": "stopped", "node": "a"}]
+    assert list(state_directories.summarize_undone(rows)) == [
+        f"healed leftovers of {NAMED}, which is dead: packet filter rules (9 times)",
+        "healed leftovers of an earlier run: a stopped process of a",
+    ]
+    many = [{"n": n, "what": "stopped", "node": f"n{n}"} for n in range(20)]
+    assert next(state_directories.summarize_undone(many)).endswith("a stopped process of n7 and 12 more")
+
+
+def test_a_container_that_a_dead_run_keeps_down_is_not_the_networks_fault(tmp_path, monkeypatch):
+    monkeypatch.setenv("SEATRIAL_STATE", str(tmp_path))
+    folder = tmp_path / "0123456789abcdef"
+    folder.mkdir()
+    record = {"n": 1, "what": "down", "node": "boot", "find": ["container", "abc"], "of": DEAD}
+    (folder / "undo.jsonl").write_text(json.dumps(record) + "\n")
+    ended = Container("abc", "boot", {}, "exited", code=137)
+    network = Network("docker", (Group("g", (), find={"name": "boot"}),))
+    engine = SimpleNamespace(containers=lambda labels: [ended])
+    with pytest.raises(Held) as error:
+        containers.discover(engine, network)
+    assert f"boot is kept down by {NAMED}" in str(error.value)
+    assert "'seatrial heal' to restart the container" in str(error.value)
+
+
+def pod(name: str, *, ended_with: int = 0, why: str = "Error", emptydir: bool = False) -> dict:
+    """A pod of a StatefulSet; put off by the cluster where it had ended."""
+    owner = {"kind": "StatefulSet", "name": "n", "controller": True}
+    about = {
+        "name": name,
+        "uid": name,
+        "creationTimestamp": "2026-01-01T00:00:00Z",
+        "ownerReferences": [owner],
+    }
+    state = {"waiting": {"reason": "CrashLoopBackOff"}} if ended_with else {"running": {}}
+    last = {"terminated": {"exitCode": ended_with, "reason": why}} if ended_with else {}
+    container = {"name": "c", "containerID": f"containerd://{name}", "state": state, "lastState": last}
+    return {
+        "metadata": about,
+        "spec": {"nodeName": "h1", "volumes": [{"emptyDir": {}}] if emptydir else []},
+        "status": {"phase": "Running", "containerStatuses": [container]},
+    }
+
+
+class Kept:
+    """A cluster that only keeps objects, and what was deleted of them; its clock stands at midnight."""
+
+    context = "test"
+    about, renew = Cluster.about, Cluster.renew
+
+    def __init__(self, *pods: dict, renewed: str | None = None) -> None:
+        self.pods, self.agents, self.deleted = list(pods), [], []
+        held = {"holderIdentity": "run one of me", "leaseDurationSeconds": 45, "renewTime": renewed}
+        self.lease = {"metadata": {"resourceVersion": "7"}, "spec": held} if renewed else None
+
+    def _send(self, *_, **__):
+        return SimpleNamespace(data=b"{}", headers={"Date": "Thu, 01 Jan 2026 00:00:00 GMT"})
+
+    def get(self, kind, name, namespace):
+        if kind is NAMESPACES:
+            return {"metadata": {"annotations": {discovery.ALLOW: "true"}}}
+        if self.lease is None:
+            raise ApiError("available: none", 404)
+        return self.lease
+
+    def list(self, kind, namespace, labels=""):
+        return (self.agents if labels else self.pods), "1"
+
+    def delete(self, kind, name, namespace, **_):
+        self.deleted.append((kind, name))
+
+
+NETWORK = Network("kubernetes", (Group("g", (), find={"statefulset": "n"}),), place={"namespace": "net"})
+
+
+def test_pods_that_do_not_run_while_a_run_holds_them_are_its_doing():
+    with pytest.raises(Held, match=r"locked by run one; .*'seatrial heal --network FILE'.* by me at 2025"):
+        discovery.discover(Kept(pod("n-0", ended_with=137), renewed="2025-12-31T23:59:50.000000Z"), NETWORK)
+
+
+@pytest.mark.parametrize("ended", [{"ended_with": 1}, {"ended_with": 137, "why": "OOMKilled"}])
+def test_pods_that_fail_by_themselves_are_refused_though_a_run_was_there(ended):
+    with pytest.raises(NetworkError, match=r"not running: n-0 \(CrashLoopBackOff\)") as error:
+        discovery.discover(Kept(pod("n-0", **ended), renewed="2025-12-31T23:00:00.000000Z"), NETWORK)
+    assert not isinstance(error.value, Held)
+
+
+def test_pods_that_were_killed_too_often_are_nodes_and_waited_for(monkeypatch):
+    found = discovery.discover(Kept(pod("n-0", ended_with=137), pod("n-1")), NETWORK)
+    assert set(found.pods) == {"n-0", "n-1"}
+    driver = KubernetesDriver(NETWORK, folder=".")
+    driver._pods = dict(found.pods)
+    driver.link = SimpleNamespace(undone=[])
+    looks, said = [], []
+
+    def meanwhile():
+        looks.append(1)
+        if len(looks) == 3:
+            driver._pods["n-0"] = read(pod("n-0"))
+
+    monkeypatch.setattr("runner.networks.existing_base.wait_ready", lambda *_: None)
+    driver.start(said.append, meanwhile)
+    assert len(looks) == 3
+    assert said[0].startswith("waiting for n-0: in CrashLoopBackOff after being killed")
+
+
+def agent(host: str, namespace: str) -> dict:
+    spec = {"nodeName": host, "containers": [{"command": ["python3", "-c", "…", state_of(namespace), "30"]}]}
+    about = {"name": f"agent-{host}-pod", "ownerReferences": [{"name": f"agent-{host}"}]}
+    return {"metadata": about, "spec": spec, "status": {"phase": "Running"}}
+
+
+@pytest.fixture
+def cluster(monkeypatch):
+    """Two hosts with agents, one of them for another namespace; what they answer is ``said``."""
+    made = Kept(
+        pod("n-0", ended_with=137), pod("n-1", ended_with=137, emptydir=True), pod("n-2", ended_with=1),
+        renewed="2025-12-31T23:59:50.000000Z",
+    )  # fmt: skip
+    made.lease["spec"]["leaseDurationSeconds"] = 1
+    made.agents = [agent("h1", "net"), agent("h2", "other")]
+    made.said = {"undone": [{"n": 1, "what": "table", "of": DEAD}], "left": [], "holder": None}
+    monkeypatch.setattr(healing, "Cluster", lambda context: made)
+    monkeypatch.setattr("runner.networks.kubernetes.namespace_lock.LATE_S", 0.0)
+    monkeypatch.setattr("runner.networks.kubernetes.namespace_lock.POLL_S", 0.01)
+    monkeypatch.setattr(
+        "runner.networks.kubernetes.agent_pods.AgentPods._exec", lambda *_: json.dumps(made.said).encode()
+    )
+    return made
+
+
+def test_heal_undoes_what_a_dead_run_holds_in_a_cluster_and_says_what(cluster):
+    told = dict(healing.heal(NETWORK))
+    assert told["h1"] == state_directories.HealResult(("packet filter rules",), former=(NAMED,))
+    assert list(told) == ["h1", "namespace net"]
+    assert told["namespace net"].undone == (
+        "the namespace lock of run one of me",
+        "n-0 was kept down: deleted the pod, so that its StatefulSet replaces it",
+        "n-1 was kept down: the cluster will restart it within five minutes",
+    )
+    assert cluster.deleted == [(JOBS, "agent-h1"), (LEASES, "seatrial"), (PODS, "n-0")]
+
+
+def test_heal_leaves_a_run_alone_that_renews_its_hold_though_it_has_no_agents_yet(cluster, monkeypatch):
+    cluster.agents.clear()
+    renewals = iter(range(9))
+    monkeypatch.setattr(
+        cluster,
+        "get",
+        lambda *_: {**cluster.lease, "spec": {**cluster.lease["spec"], "renewTime": next(renewals)}},
+    )
+    (told,) = dict(healing.heal(NETWORK)).values()
+    assert told.holder["run"] == "one"
+    assert cluster.deleted == []
+
+
+def test_heal_leaves_a_run_alone_whose_client_is_connected(cluster):
+    cluster.said["holder"] = {**DEAD, "pid": 9, "client": True}
+    told = dict(healing.heal(NETWORK))
+    assert told["h1"].holder["run"] == DEAD["run"]
+    assert (list(told), cluster.deleted) == (["h1"], [])

@@ -1,0 +1,105 @@
+"""Which containers are which nodes, and what is refused, with an engine that only tells."""
+
+from __future__ import annotations
+
+import pytest
+
+from runner.networks.base import Missing
+from runner.networks.description import Group, Network
+from runner.networks.docker import discovery
+from runner.networks.docker.engine import ONE_OFF, PROJECT, SERVICE, Container
+
+
+def container(name: str, service: str = "", **fields) -> Container:
+    labels = {PROJECT: "chain", SERVICE: service, "tier": service, "zone": "eu"} if service else {}
+    fields = {"labels": labels, "state": "running", "pid": 7} | fields
+    return Container(id=name * 3, name=name, **fields)
+
+
+class Telling:
+    """An engine with these containers."""
+
+    def __init__(self, *there: Container) -> None:
+        self.there = there
+
+    def containers(self, labels):
+        wanted = dict(label.split("=") for label in labels)
+        return [c for c in self.there if wanted.items() <= c.labels.items()]
+
+
+MINERS = [container(f"chain-miner-{i}", "miner") for i in (10, 2, 1)]
+BOOT = container("chain-boot-1", "boot")
+OTHER = container("lonely")
+
+
+def look(*groups: Group, there=(*MINERS, BOOT, OTHER), **place: str):
+    network = Network("docker", groups, place=place)
+    found = discovery.node_infos(network, discovery.discover(Telling(*there), network))
+    return [node.name for nodes in found.values() for node in nodes]
+
+
+def group(name: str = "miners", **fields) -> Group:
+    return Group(name, (), **{"find": {"service": "miner"}} | fields)
+
+
+def test_nodes_have_their_containers_names_without_the_projects():
+    assert look(group(), project="chain") == ["miner-1", "miner-2", "miner-10"]
+    older = container("chain_miner_1", "miner")
+    assert look(group(), there=[older], project="chain") == ["miner_1"]
+
+
+@pytest.mark.parametrize(
+    ("find", "names"),
+    [
+        ({"labels": {"tier": "boot"}}, ["chain-boot-1"]),
+        ({"name": "lonely"}, ["lonely"]),
+        ({"name": "chain-m*"}, ["chain-miner-1", "chain-miner-2", "chain-miner-10"]),
+    ],
+)
+def test_without_a_project_they_have_their_own(find, names):
+    assert look(group(find=find)) == names
+
+
+def test_an_errand_is_no_node():
+    errand = container("chain-miner-run-1", "miner", labels={**MINERS[0].labels, ONE_OFF: "True"})
+    assert look(group(), there=[*MINERS, errand], project="chain") == ["miner-1", "miner-2", "miner-10"]
+
+
+def test_one_that_is_removed_when_it_ends_does_not_come_back():
+    network = Network("docker", (group(zone_from={"label": "zone"}),), place={"project": "chain"})
+    there = Telling(MINERS[0], container("chain-miner-3", "miner", passing=True))
+    three, ten = discovery.node_infos(network, discovery.discover(there, network))["miners"]
+    assert (three.comes_back, ten.comes_back, ten.zone) == (False, True, "eu")
+
+
+@pytest.mark.parametrize(
+    ("there", "said"),
+    [
+        ([BOOT], r"no container matches service 'miner' in project 'chain'; available: boot"),
+        ([], "available: none"),
+        (
+            [container("chain-miner-1", "miner", state="exited", code=3)],
+            r"exited \(code 3\).*'docker start chain-m",
+        ),
+        ([container("chain-miner-1", "miner", state="paused")], "docker unpause"),
+        ([container("chain-miner-1", "miner", shares="host")], "the host: declare its listening ports"),
+        (
+            [MINERS[0], container("chain-miner-1", "miner", shares=f"container:{MINERS[0].id}")],
+            "leave one of them out",
+        ),
+    ],
+)
+def test_what_cannot_be_a_node_is_named_with_the_remedy(there, said):
+    with pytest.raises(Missing, match=said) as error:
+        look(group(), there=there, project="chain")
+    assert error.value.group == "miners"
+
+
+def test_a_container_is_one_node():
+    with pytest.raises(Missing, match="chain-miner-10 also matches the group 'miners'"):
+        look(group(), group("all", find={"labels": {"zone": "eu"}}), project="chain")
+
+
+def test_with_ports_the_machines_own_network_will_do():
+    there = [container("chain-miner-1", "miner", shares="host")]
+    assert look(group(ports={"p2p": 7000}), there=there, project="chain") == ["miner-1"]

@@ -1,0 +1,36 @@
+"""What speaks against pods as nodes. Whom groups find is tried on a real cluster."""
+
+from __future__ import annotations
+
+from runner.networks.description import Group, Network
+from runner.networks.kubernetes.discovery import problems
+from runner.networks.kubernetes.pods import Pod, read
+
+
+def pod(name: str, *, host: str = "h1", shared: bool = False) -> Pod:
+    about = {"name": name, "uid": name, "creationTimestamp": "2026-01-01T00:00:00Z"}
+    spec = {"nodeName": host, "hostNetwork": shared}
+    return read({"metadata": about, "spec": spec, "status": {"phase": "Running"}})
+
+
+def said(*pods: Pod, **fields) -> str:
+    network = Network("kubernetes", (Group("g", (), **fields),))
+    return "; ".join(problems(network, {"g": {p.name: p for p in pods}}))
+
+
+def test_pods_of_their_own_are_fine():
+    assert said(pod("a"), pod("b")) == ""
+
+
+def test_pods_in_the_network_of_their_host_need_ports_and_a_host_each():
+    assert "a uses hostNetwork" in said(pod("a", shared=True))
+    assert said(pod("a", shared=True), ports={"p2p": 7000}) == ""
+    assert said(pod("a", shared=True), pod("b", host="h2", shared=True), ports={"p2p": 7000}) == ""
+    two = said(pod("a", shared=True), pod("b", shared=True), ports={"p2p": 7000})
+    assert "a and b cannot be distinguished" in two
+
+
+def test_a_pod_is_one_node():
+    network = Network("kubernetes", (Group("g", ()), Group("h", ())))
+    (problem,) = problems(network, {"g": {"a": pod("a")}, "h": {"a": pod("a")}})
+    assert "a is in the groups 'g' and 'h'" in problem

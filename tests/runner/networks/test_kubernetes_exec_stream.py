@@ -1,0 +1,44 @@
+"""The way of a command's bytes through the API server, with a socket in its place."""
+
+import os
+import socket
+import threading
+import time
+
+from runner.networks.kubernetes.exec_stream import CHUNK, MAX_BUFFERED_BYTES, STDOUT, ExecStream
+
+
+class Counted(ExecStream):
+    """Counts how often it looks for something to do."""
+
+    turns = 0
+
+    def _poll_once(self) -> bool:
+        self.turns += 1
+        return super()._poll_once()
+
+
+def as_server(data: bytes) -> bytes:
+    """A message of the server: not masked."""
+    return b"\x82\x7f" + (len(data) + 1).to_bytes(8, "big") + bytes([STDOUT]) + data
+
+
+def test_what_is_read_late_is_whole_and_waiting_for_it_costs_nothing():
+    ours, theirs = socket.socketpair()
+    stream = Counted(ours)
+    os.close(stream.write_fd)
+    sent = os.urandom(CHUNK) * (MAX_BUFFERED_BYTES // CHUNK + 8)
+    server = threading.Thread(target=lambda: (theirs.sendall(as_server(sent)), theirs.close()))
+    server.start()
+    before = -1
+    while before != stream.turns:  # nobody reads: it comes to rest
+        before = stream.turns
+        time.sleep(0.1)
+        assert stream.turns < 10_000, "it never rests"
+    got = b""
+    while block := os.read(stream.read_fd, 1 << 20):
+        got += block
+    server.join()
+    assert got == sent
+    os.close(stream.read_fd)
+    stream.end()

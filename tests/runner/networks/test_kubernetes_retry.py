@@ -1,0 +1,95 @@
+"""An API server that is busy or fails, as a server on this machine that does so."""
+
+from __future__ import annotations
+
+import json
+import threading
+from collections.abc import Callable, Iterator
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+
+import pytest
+
+from runner.networks.kubernetes import retry
+from runner.networks.kubernetes.api_client import JOBS, PODS, ApiError, Cluster
+
+KUBECONFIG = """
+clusters: [{name: x, cluster: {server: "http://127.0.0.1:%d"}}]
+contexts: [{name: x, context: {cluster: x}}]
+"""
+GOOD = {"metadata": {"name": "made"}, "items": []}
+Server = Callable[..., tuple[Cluster, list[str]]]
+
+
+@pytest.fixture
+def serving(tmp_path, monkeypatch) -> Iterator[Server]:
+    """Starts a server that gives these answers (status, Retry-After) one after another, and all is well then;
+    the cluster, and what it was asked.
+    """
+    servers = []
+
+    def start(*answers: tuple[int, str | None]) -> tuple[Cluster, list[str]]:
+        left, asked = list(answers), []
+
+        class Handler(BaseHTTPRequestHandler):
+            def answer(self) -> None:
+                self.rfile.read(int(self.headers.get("Content-Length") or 0))
+                asked.append(self.command)
+                status, after = left.pop(0) if left else (200, None)
+                said = json.dumps(GOOD if status == 200 else {"message": "not now"}).encode()
+                self.send_response(status)
+                if after is not None:
+                    self.send_header("Retry-After", after)
+                self.send_header("Content-Length", str(len(said)))
+                self.end_headers()
+                self.wfile.write(said)
+
+            do_GET = do_POST = answer
+
+            def log_message(self, *_: object) -> None:
+                pass
+
+        server = ThreadingHTTPServer(("127.0.0.1", 0), Handler)
+        servers.append(server)
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        (tmp_path / "config").write_text(KUBECONFIG % server.server_port)
+        monkeypatch.setenv("KUBECONFIG", str(tmp_path / "config"))
+        return Cluster("x"), asked
+
+    yield start
+    for server in servers:
+        server.shutdown()
+        server.server_close()
+
+
+def test_a_busy_server_is_asked_again_when_it_says_so(serving: Server) -> None:
+    cluster, asked = serving((429, "0"), (429, "1"))
+    assert cluster.create(JOBS, {}, "net")["metadata"]["name"] == "made"
+    assert asked == ["POST"] * 3
+
+
+def test_what_reads_is_asked_again_where_the_server_fails_and_what_writes_is_not(serving: Server) -> None:
+    cluster, asked = serving((503, None), (500, "0"))
+    assert cluster.list(PODS, "net") == ([], "")
+    assert asked == ["GET"] * 3
+    cluster, asked = serving((500, "0"))
+    with pytest.raises(ApiError, match=r"not now$"):
+        cluster.create(JOBS, {}, "net")
+    assert asked == ["POST"]
+
+
+def test_it_is_waited_up_to_a_limit_that_is_said(serving: Server, monkeypatch) -> None:
+    cluster, asked = serving((429, "31"))
+    with pytest.raises(ApiError, match="not now; gave up, because retries are limited to 30 s"):
+        cluster.list(PODS, "net")
+    monkeypatch.setattr(retry, "MAX_RETRY_S", 1.0)
+    cluster, asked = serving(*[(503, None)] * 50)
+    with pytest.raises(ApiError, match="limited to 1 s"):
+        cluster.list(PODS, "net")
+    assert 1 <= len(asked) < 5
+
+
+def test_a_command_in_a_pod_waits_for_a_busy_server_too(serving: Server) -> None:
+    cluster, asked = serving((429, "0"), (404, None))
+    with pytest.raises(ApiError, match="not now") as refused:
+        cluster.execute("net", "pod", ["true"])
+    assert (refused.value.status, asked) == (404, ["GET"] * 2)

@@ -1,0 +1,196 @@
+"""Pods that take others' places, and what stands in a cluster for a run, without a cluster."""
+
+from __future__ import annotations
+
+from copy import deepcopy
+from pathlib import Path
+from threading import Event
+from types import SimpleNamespace
+
+import pytest
+
+from runner.networks.base import NetworkError
+from runner.networks.kubernetes.agent_pods import AgentPods
+from runner.networks.kubernetes.api_client import ApiError, Cluster, Unreachable
+from runner.networks.kubernetes.chaos_mesh import ChaosMesh
+from runner.networks.kubernetes.namespace_lock import NamespaceLock
+from runner.networks.kubernetes.pods import nodes_of, read
+from runner.networks.kubernetes.watcher import PodWatcher
+
+
+def item(name: str, version: int, **meta: str) -> dict:
+    owner = {"kind": "ReplicaSet", "name": "web-abc", "controller": True}
+    about = {
+        "name": name,
+        "uid": name,
+        "creationTimestamp": "2026-01-01T00:00:00Z",
+        "ownerReferences": [owner],
+    }
+    about |= {"labels": {"pod-template-hash": "abc"}, "resourceVersion": str(version), **meta}
+    return {"metadata": about, "spec": {"nodeName": "h1"}, "status": {"phase": "Running"}}
+
+
+def test_in_a_rollout_the_new_pod_runs_before_the_old_one_goes():
+    gone = {"deletionTimestamp": "2026-01-01T00:01:00Z"}
+    told, over = [], Event()
+
+    class Rollout:
+        def watch(self, *_):
+            if over.is_set():
+                return
+            yield {"type": "ADDED", "object": item("new", 2)}
+            yield {"type": "MODIFIED", "object": item("old", 3, **gone)}
+            yield {"type": "DELETED", "object": item("old", 4, **gone)}
+            over.set()
+
+    found = SimpleNamespace(pods=nodes_of([read(item("old", 1))]), version="1")
+    follower = PodWatcher(Rollout(), "net", found, lambda node, pod: told.append((node, pod and pod.name)))
+    assert over.wait(10)
+    follower.end()
+    assert (told, follower.pod_of("web-1").name) == ([("web-1", "new")], "new")
+
+
+class Leases:
+    """One Lease, as an API server keeps it; the answer to the next update may get lost."""
+
+    def __init__(self) -> None:
+        self.there: dict | None = None
+        self.version = 0
+        self.loses, self.lost, self.renewed = False, Event(), Event()
+
+    about = Cluster.about
+
+    def _send(self, *_, **__):
+        return SimpleNamespace(data=b"{}", headers={"Date": "Thu, 01 Jan 2026 00:00:00 GMT"})
+
+    def _put(self, body: dict) -> dict:
+        self.version += 1
+        self.there = deepcopy(body)
+        self.there["metadata"]["resourceVersion"] = str(self.version)
+        return deepcopy(self.there)
+
+    def create(self, kind, body, namespace):
+        if self.there is not None:
+            raise ApiError("there is one", 409)
+        return self._put(body)
+
+    def get(self, *_):
+        if self.there is None:
+            raise ApiError("available: none", 404)
+        return deepcopy(self.there)
+
+    def update(self, kind, body, namespace):
+        if (
+            self.there is None
+            or body["metadata"]["resourceVersion"] != self.there["metadata"]["resourceVersion"]
+        ):
+            raise ApiError("it is another by now", 409)
+        made = self._put(body)
+        if self.loses:
+            self.loses = False
+            self.lost.set()
+            raise Unreachable("no answer")
+        if self.lost.is_set():
+            self.renewed.set()
+        return made
+
+    def delete(self, kind, name, namespace, preconditions):
+        if self.there and preconditions["resourceVersion"] != self.there["metadata"]["resourceVersion"]:
+            raise ApiError("it is another by now", 409)
+        self.there = None
+
+
+def test_a_namespace_stays_held_though_the_answer_to_a_renewal_is_lost():
+    cluster = Leases()
+    hold = NamespaceLock(cluster, "net", run="one", owner="me", lease_s=1)
+    cluster.loses = True
+    assert cluster.renewed.wait(10)
+    hold.release()
+    assert cluster.there is None
+
+
+def test_a_namespace_is_given_back_though_the_last_renewal_was_not_answered():
+    cluster = Leases()
+    hold = NamespaceLock(cluster, "net", run="one", owner="me", lease_s=1)
+    cluster._put(cluster.there)
+    hold.release()
+    assert cluster.there is None
+
+
+def test_what_another_run_holds_by_now_is_left_to_it():
+    cluster = Leases()
+    hold = NamespaceLock(cluster, "net", run="one", owner="me", lease_s=60)
+    cluster._put({"metadata": {"name": "seatrial"}, "spec": {"holderIdentity": "another"}})
+    hold.release()
+    assert cluster.there["spec"]["holderIdentity"] == "another"
+
+
+def test_an_agent_that_is_made_while_all_are_removed_is_removed_too(tmp_path: Path):
+    jobs: set[str] = set()
+
+    class Slow:
+        def create(self, kind, body, namespace):
+            jobs.add("agent-1")
+            agents.remove()  # the run ends before the answer is there
+            return {"metadata": {"name": "agent-1"}}
+
+        def delete(self, kind, name, namespace, **_):
+            jobs.discard(name)
+
+    agents = AgentPods(Slow(), {}, run="one", state="/run/x", complaints=tmp_path / "log")
+    with pytest.raises(NetworkError, match="the run ended"):
+        agents.start(["h1"])
+    assert not jobs
+
+
+def test_an_agent_that_did_not_come_up_is_awaited_again(tmp_path: Path):
+    made = []
+
+    class Full:
+        def create(self, kind, body, namespace):
+            made.append("agent-1")
+            return {"metadata": {"name": "agent-1"}}
+
+        def list(self, *_):
+            raise Unreachable("no answer")
+
+    agents = AgentPods(Full(), {}, run="one", state="/run/x", complaints=tmp_path / "log")
+    for _ in range(2):
+        with pytest.raises(Unreachable):
+            agents.start(["h1"])
+    assert made == ["agent-1"]
+
+
+def test_resources_of_chaos_mesh_have_labels_whatever_the_scenario_is_called():
+    made, asked, begun = [], [], Event()
+
+    class Strict:
+        def create(self, kind, body, namespace):
+            made.append(body["metadata"]["labels"]["seatrial.dev/run"])
+            return {"metadata": {"name": "one"}}
+
+        def list(self, kind, namespace, labels):
+            asked.append(labels.partition("=")[2])
+            return [], ""
+
+        def delete(self, *_):
+            pass
+
+    mesh = ChaosMesh(Strict(), "net", run=f"20260101-000000-{'x' * 80}.abcdef", lasts_s=1.0, pod_of=str)
+    mesh.on_begun = lambda event: begun.set()
+    cuts = {"blocks": [["a"], ["b"]], "cut": [[0, 1]]}
+    mesh.take([{"key": "k", "at": 0.0, "state": {"cuts": cuts}}, {"key": "l", "at": 0.0, "state": {}}])
+    assert begun.wait(10)
+    mesh.end()
+    assert made
+    assert max(map(len, made + asked)) <= 63
+    assert made[0] == asked[-1]
+
+
+def test_an_object_that_nobody_holds_is_taken():
+    cluster = Leases()
+    cluster._put({"metadata": {"name": "seatrial"}})
+    hold = NamespaceLock(cluster, "net", run="one", owner="me", lease_s=60)
+    assert cluster.there["spec"]["holderIdentity"] == "run one of me"
+    hold.release()
+    assert cluster.there is None

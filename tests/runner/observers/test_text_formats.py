@@ -1,0 +1,75 @@
+"""What is no JSON: Prometheus text, what programs print, log lines."""
+
+import pytest
+
+from runner.observers.commands import command, parse_output
+from runner.observers.logs import log
+from runner.observers.observer import InvalidResponse
+from runner.observers.prometheus import InvalidSelector, parse_selector, prometheus
+
+METRICS = """# HELP height The height.
+# TYPE height gauge
+height 1.2e+03
+bytes_total{dir="in",peer="a, \\"b\\" }"} 5
+bytes_total{dir="out",peer="c"} 7 1767323045000
+bytes_total{dir="out",peer="d"} 8 # {trace_id="x"} 1
+build_info{version="1.10",go="1.2"} 1
+load NaN
+odd line
+"""
+
+
+def measured(**facts):
+    return prometheus("/metrics", 80, facts).reading(METRICS)
+
+
+def test_a_series_is_told_by_its_labels():
+    facts = measured(
+        height="height",
+        got='bytes_total{dir="in"}',
+        sent='bytes_total{peer="d", dir="out"}',
+        version="build_info.version",
+        odd='bytes_total{peer="a, \\"b\\" }"}',
+    ).facts
+    assert facts == {"height": 1200, "got": 5, "sent": 8, "version": "1.10", "odd": 5}
+    assert isinstance(facts["height"], int)
+
+
+def test_several_series_are_no_number():
+    reading = measured(sent='bytes_total{dir="out"}', height="height")
+    assert reading.facts == {"height": 1200}
+    assert "2 series match 'bytes_total{dir=\"out\"}': add labels" in reading.why
+
+
+def test_what_is_not_measured_is_not_said():
+    assert measured(load="load").facts == {}
+    assert measured(leader="has_leader").why == "the metrics endpoint has no series has_leader"
+
+
+def test_only_the_series_that_are_asked_for_leave_the_host():
+    observer = prometheus("/m", 1, {"a": 'x{b="c"}', "b": "y.z", "c": "x"})
+    assert observer.request == {"keep": ["x", "y"]}
+
+
+@pytest.mark.parametrize("text", ["a b", 'x{a="b"', "x{a=b}", "", "5x", "a.b.c"])
+def test_a_text_that_names_no_series_is_refused(text):
+    with pytest.raises(InvalidSelector):
+        parse_selector(text)
+
+
+def test_a_program_prints_json_or_lines_with_names():
+    info = "# Replication\r\nrole:master\r\nconnected_slaves:2\r\nmaster_replid:00ab\r\nlag = 0.5\n"
+    facts = {"role": "role", "replicas": "connected_slaves", "lag": "lag"}
+    read = command("redis-cli", facts, {}).reading
+    assert read(info).facts == {"role": "master", "replicas": 2, "lag": 0.5}
+    assert read('{"role": "x"}').facts == {"role": "x"}
+    assert command("c", {"height": "."}, {}).reading("12\n").facts == {"height": 12}
+    assert command("c", {"said": "."}, {}).reading("PONG\n").facts == {"said": "PONG"}
+    with pytest.raises(InvalidResponse, match="printed nothing"):
+        parse_output(" \n")
+
+
+def test_named_groups_of_a_log_line_are_facts():
+    read = log(r"height=(?P<height>\d+)(?: hash=(?P<hash>\w+))?").reading
+    assert read("committed height=41 hash=ab").facts == {"height": 41, "hash": "ab"}
+    assert read("committed height=42").facts == {"height": 42}

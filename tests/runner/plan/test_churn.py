@@ -1,0 +1,274 @@
+"""Planning of churn and upgrades."""
+
+from dataclasses import replace
+
+import pytest
+
+from faults.model import Status
+from runner.networks.description import Group, Version
+from runner.plan import descriptions
+from runner.plan.changes import changes, model_at
+from runner.plan.membership import departed_nodes
+from runner.plan.model import Plan, PlanError, PlannedTrial
+from runner.plan.planner import activate_batch, finish, make
+from runner.plan.windows import trial_windows
+from runner.scenario.model import All, Limits, Roll
+from tests.builders.plans import CONNECTED, FREE, expect, nodes, scenario, step, times
+from tests.builders.plans import plan as planned
+
+
+def upgrades(*steps, count=6, versions=("v2", "v3"), **rest) -> Plan:
+    """A plan on nodes that have these versions."""
+    names = tuple(f"n{i + 1}" for i in range(count))
+    group = Group("miners", names, version="v1", versions={v: Version(run=(v,)) for v in versions})
+    one = scenario(*steps, **rest)
+    return make(replace(one, network=replace(one.network, groups=(group,))), nodes(count), 7)
+
+
+def of(plan: Plan, name: str) -> PlannedTrial:
+    return next(t for t in plan.trials if t.name == name)
+
+
+def down(plan: Plan, at: float) -> set[str]:
+    model = model_at(plan, at)
+    return {n for n in model.nodes if model.status_of(n).status is Status.DOWN}
+
+
+def spans(trial: PlannedTrial) -> list[tuple[float, float | None, list[str] | None]]:
+    return [(s.start_s, s.end_s, None if s.units is None else sorted(map(str, s.units))) for s in trial.spans]
+
+
+CHURN = step("churn", "churn", "6/m", "10s", "60s")
+
+
+def test_churn_is_laid_out_over_its_time_and_drawn_by_the_seed():
+    plan = planned(CHURN, count=12)
+    trial = of(plan, "churn")
+    assert times(plan) == {"churn": (10.0, 70.0)}
+    away = [s for s in trial.spans if s.end_s != s.start_s]
+    joins = [s for s in trial.spans if s.end_s == s.start_s]
+    assert (len(away), len(joins)) == (6, 6)
+    assert all(10 < s.start_s < (s.end_s or 0) < 70 for s in away)
+    assert sorted(s.end_s for s in away) == sorted(s.start_s for s in joins)
+    for span in away:
+        assert span.units is not None
+        assert down(plan, span.start_s) >= span.units
+        assert not down(plan, span.end_s) & span.units
+    assert planned(CHURN, count=12) == plan
+    assert of(planned(CHURN, count=12, seed=8), "churn").chosen != trial.chosen
+
+
+def test_who_joins_is_started_and_its_disk_is_empty():
+    plan = planned(step("churn", "churn", {"of": "n1", "leave": 1, "join": 1}, "10s", "5s"))
+    told = {c.at_s: c for c in changes(plan)}
+    assert told[10.0].model.describe()["status"] == {"n1": {"is": "down", "signal": "kill", "wipe": True}}
+    assert told[10.0].events == ()
+    assert told[15.0].model.describe() == {}
+    assert told[15.0].events == ({"do": "start", "nodes": ["n1"]},)
+
+
+def test_nodes_that_wait_join_and_are_there_from_then_on():
+    plan = planned(step("join", "churn", {"of": "joiners", "join": 1}, "10s", "5s"), waits=["j1", "j2"])
+    [joined] = of(plan, "join").chosen.targets
+    assert joined not in model_at(plan, 9.9).nodes
+    assert joined in model_at(plan, 10.0).nodes
+    assert len(model_at(plan, 20.0).nodes) == 10
+    assert plan.warnings == ()
+
+
+def test_who_leaves_for_good_stays_away_when_the_step_has_ended():
+    plan = planned(step("out", "churn", {"leave": 2}, "10s", "5s"))
+    trial = of(plan, "out")
+    assert (trial.end_s, trial.permanent) == (15.0, False)
+    assert down(plan, 1000.0) == set(trial.chosen.targets)
+    assert departed_nodes(plan.trials, 12.0) == set(trial.chosen.targets)
+    assert departed_nodes(plan.trials, 10.0) == frozenset()
+
+
+def test_who_has_left_is_hit_no_more_unless_named():
+    out = step("out", "churn", {"of": ["n1", "n2"], "leave": 2}, "10s", "5s")
+    plan = planned(out, step("k", "kill", {"of": ["miners"], "pick": 2}, "20s", "5s"), limits=FREE)
+    assert not set(of(plan, "k").chosen.targets) & {"n1", "n2"}
+    named = planned(out, step("k", "pause", ["n1", "n3"], "20s", "5s"))
+    assert of(named, "k").chosen.targets == ("n1", "n3")
+    gone = step("out", "churn", {"of": "joiners", "leave": 2}, "10s", "5s")
+    start = step("s", "start", "joiners", "1s")
+    with pytest.raises(PlanError, match="all matching nodes have left the network"):
+        planned(start, gone, step("k", "pause", "joiners", "20s", "5s"), waits=["j1", "j2"])
+
+
+def test_a_later_step_lets_others_join_in_the_places_that_are_free():
+    plan = planned(
+        step("out", "churn", {"leave": 2}, "10s", "5s"), step("in", "churn", {"join": 1}, "20s", "5s")
+    )
+    first, second = of(plan, "out").chosen.targets
+    [taken] = of(plan, "in").chosen.targets
+    other = second if taken == first else first
+    assert down(plan, 19.9) == {first, second}
+    assert down(plan, 20.0) == {other}
+    assert spans(of(plan, "out")) == [(10.0, 20.0, [taken]), (10.0, None, [other])]
+    assert spans(of(plan, "in")) == [(20.0, 20.0, [taken])]
+    assert plan.warnings == ()
+
+
+def test_waves_hit_others_each_time():
+    plan = planned(
+        step("waves", "churn", {"leave": 2}, "10s", "5s", repeat=(3, "20s", False)),
+        count=20,
+    )
+    hit = [t.chosen.targets for t in plan.trials]
+    assert len({n for targets in hit for n in targets}) == 6
+    assert len(down(plan, 100.0)) == 6
+
+
+def test_leaving_until_no_majority_is_left_needs_leave():
+    leave = step("out", "churn", {"leave": 5}, "10s", "5s", line=3)
+    with pytest.raises(PlanError, match="this step leaves 4 of 9 nodes running, which is not a majority"):
+        planned(leave)
+    assert planned(leave, limits=FREE).trials
+
+
+def test_churn_that_is_ended_early_ends_what_was_to_come():
+    plan = planned(CHURN, count=12)
+    trial = of(plan, "churn")
+    middle = sorted(s.start_s for s in trial.spans)[5] + 0.01
+    ended = of(finish(plan, "churn", middle), "churn")
+    assert ended.end_s == round(middle, 6)
+    assert all(s.start_s <= middle for s in ended.spans)
+    assert {s.start_s for s in ended.spans} == {s.start_s for s in trial.spans if s.start_s <= middle}
+    assert all(s.end_s is None or s.end_s <= middle for s in ended.spans)
+    wave = planned(step("w", "churn", {"leave": 2, "join": 2}, "10s", "20s"))
+    assert [(a, b) for a, b, _ in spans(of(finish(wave, "w", 15.0), "w"))] == [(10.0, 15.0), (15.0, 15.0)]
+
+
+@pytest.mark.parametrize(
+    "modifier", [{"roll": "5s"}, {"onset": "1s"}, {"heal": "1s"}, {"flap": ("4s", "2s")}]
+)
+def test_churn_takes_no_other_times(modifier):
+    with pytest.raises(PlanError, match="its own schedule"):
+        planned(step("churn", "churn", "6/m", "10s", "60s", **modifier), count=12)
+
+
+def test_churn_is_told_in_full():
+    plan = planned(step("churn", "churn", {"of": ["n1", "n2"], "leave": 1, "join": 1}, "10s", "5s"))
+    trial = of(plan, "churn")
+    [who] = trial.chosen.targets
+    assert descriptions.describe_fault(trial.fault) == "churn leave: 1, join: 1, of [n1, n2]"
+    assert descriptions.describe_targets(trial, plan)[1:] == [
+        f"absent: {who} from 10s to 15s",
+        f"join: {who} at 15s",
+    ]
+    for_good = planned(step("churn", "churn", {"leave": 1}, "10s", "5s"))
+    assert descriptions.describe_targets(for_good.trials[0], for_good)[1:] == [
+        f"absent: {for_good.trials[0].chosen.targets[0]} from 10s onwards"
+    ]
+
+
+def test_a_replay_repeats_the_moments():
+    plan = planned(CHURN, count=12)
+    again = planned(CHURN, count=12, seed=99, choices={"churn": of(plan, "churn").chosen})
+    assert again.trials == plan.trials
+
+
+# -- upgrades
+
+
+def test_an_upgrade_with_a_time_goes_back():
+    plan = upgrades(step("up", "upgrade", {"of": "n1", "to": "v2"}, "10s", "20s"))
+    assert times(plan) == {"up": (10.0, 30.0)}
+    assert model_at(plan, 29.9).describe().get("versions", {}) == {"n1": "v2"}
+    assert model_at(plan, 30.0).describe().get("versions", {}) == {}
+
+
+def test_an_upgrade_without_one_stays_and_is_over_at_once():
+    plan = upgrades(step("up", "upgrade", {"of": ["n1", "n2"], "to": "v2"}, "10s"))
+    assert times(plan) == {"up": (10.0, 10.0)}
+    assert model_at(plan, 1000.0).describe().get("versions", {}) == {"n1": "v2", "n2": "v2"}
+    assert plan.warnings == ()
+    assert descriptions.describe_duration(plan.trials[0]) == "at 10s"
+    assert descriptions.describe_modifiers(plan.scenario.timeline[0]) == ["not reverted"]
+
+
+def test_an_upgrade_to_what_the_nodes_are_anyway_is_doubted():
+    plan = upgrades(step("up", "upgrade", {"of": ["n1", "n2"], "to": "v1"}, "10s"))
+    assert plan.warnings == ("up: the fault has no effect: its targets already run that version",)
+
+
+def test_an_upgrade_hits_nodes_when_they_are_restarted_for_it():
+    up = {"of": ["n1", "n2", "n3", "n4"], "to": "v2"}
+    with pytest.raises(PlanError, match="at 10s this step affects 4 of 6 nodes"):
+        upgrades(step("up", "upgrade", up, "10s"), limits=Limits(hit="40%"))
+    assert upgrades(step("up", "upgrade", up, "10s", "20s", roll="2s"), limits=Limits(hit="20%")).trials
+
+
+def test_a_rolling_upgrade_is_over_when_the_last_has_begun():
+    roll = step("up", "upgrade", {"of": ["n1", "n2", "n3"], "to": "v2"}, "10s", roll="5s")
+    during = expect("during", "up", CONNECTED)
+    plan = upgrades(roll, expectations=[during])
+    assert times(plan) == {"up": (10.0, 20.0)}
+    assert [model_at(plan, t).describe().get("versions", {}) for t in (10.0, 15.0, 30.0)] == [
+        {"n1": "v2"},
+        {"n1": "v2", "n2": "v2"},
+        {"n1": "v2", "n2": "v2", "n3": "v2"},
+    ]
+    [window] = trial_windows(plan, during)
+    assert (window.opens_s, window.closes_s) == (10.0, 20.0)
+    spread = step("up", "upgrade", {"of": ["n1", "n2", "n3"], "to": "v2"}, "10s", onset=("4s", "listed"))
+    assert times(upgrades(spread)) == {"up": (10.0, 14.0)}
+
+
+def test_a_roll_that_waits_goes_on_batch_by_batch():
+    roll = Roll(next=All(()), within=None, batch=2)
+    plan = upgrades(step("up", "upgrade", {"of": ["n1", "n2", "n3"], "to": "v2"}, "10s", roll=roll))
+    assert of(plan, "up").pending == (("n3",),)
+    on = activate_batch(plan, "up", 17.0)
+    assert times(on) == {"up": (10.0, 17.0)}
+    assert spans(of(on, "up")) == [(10.0, None, ["n1", "n2"]), (17.0, None, ["n3"])]
+
+
+def test_a_later_upgrade_leads_on_from_one_that_stays():
+    first = step("up", "upgrade", {"of": ["n1", "n2"], "to": "v2"}, "10s")
+    plan = upgrades(first, step("on", "upgrade", {"of": "n1", "to": "v3"}, "20s"))
+    assert model_at(plan, 19.9).describe().get("versions", {}) == {"n1": "v2", "n2": "v2"}
+    assert model_at(plan, 50.0).describe().get("versions", {}) == {"n1": "v3", "n2": "v2"}
+    assert spans(of(plan, "up")) == [(10.0, 20.0, ["n1"]), (10.0, None, ["n2"])]
+
+
+def test_where_a_later_one_goes_back_it_goes_back_to_what_stays():
+    first = step("up", "upgrade", {"of": "n1", "to": "v2"}, "10s")
+    plan = upgrades(first, step("try", "upgrade", {"of": "n1", "to": "v3"}, "20s", "5s"))
+    assert [model_at(plan, t).describe().get("versions", {}) for t in (19.0, 20.0, 25.0, 99.0)] == [
+        {"n1": "v2"},
+        {"n1": "v3"},
+        {"n1": "v2"},
+        {"n1": "v2"},
+    ]
+    assert spans(of(plan, "up")) == [(10.0, 20.0, ["n1"]), (25.0, None, ["n1"])]
+
+
+@pytest.mark.parametrize(
+    ("at", "lasting", "refused"),
+    [("10s", None, True), ("15s", "5s", True), ("5s", "10s", True), ("40s", "5s", False)],
+)
+def test_two_upgrades_of_a_node_at_once_are_refused(at, lasting, refused):
+    one = step("one", "upgrade", {"of": "n1", "to": "v2"}, "10s", "20s")
+    two = step("two", "upgrade", {"of": "n1", "to": "v3"}, at, lasting, line=8)
+    if not refused:
+        assert upgrades(one, two).trials
+        return
+    with pytest.raises(PlanError) as error:
+        upgrades(one, two)
+    assert [(p.step, p.line, p.text) for p in error.value.problems] == [
+        ("two", 8, "two upgrades at once of n1: this step overlaps 'one'")
+    ]
+
+
+def test_a_version_that_a_node_has_not_is_refused():
+    up = step("up", "upgrade", {"of": ["n1", "n2"], "to": "v9"}, "10s", line=4)
+    with pytest.raises(PlanError) as error:
+        upgrades(up)
+    assert [(p.line, p.text) for p in error.value.problems] == [
+        (4, "n1 and 1 more have no version 'v9' (the group defines: v1, v2, v3)")
+    ]
+    with pytest.raises(PlanError, match="the group defines: none"):
+        planned(up)

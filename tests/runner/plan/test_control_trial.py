@@ -1,0 +1,46 @@
+"""A control trial keeps the schedule and targets, and injects nothing."""
+
+import pytest
+
+import faults.fault
+from faults.model import NetworkModel
+from runner.networks.drivers import nodes_of
+from runner.plan.changes import changes
+from runner.plan.control_trial import without_faults
+from runner.plan.planner import make
+from runner.scenario import load
+
+SCENARIO = """seatrial: 1
+network: {driver: local, nodes: {count: 9, use: devnet}}
+limits: {lose_quorum: true}
+timeline:
+  - {at: 1s, for: 5s, partition: halves, name: split}
+  - {at: 2s, for: 5s, clock: {of: split.a, pick: 1, offset: -2s..+2s}, name: smeared}
+  - {at: end of split, for: 5s, flap: 1s, isolate: {pick: 1}, name: flaps}
+  - {at: 20s, for: 9s, churn: {leave: 100%/m, join: 100%/m}, name: come}
+  - {at: 30s, restart: {of: split.b}, roll: 1s, name: rolled}
+  - {at: 50s, for: 5s, kill: {pick: 2}, name: crash}
+expect:
+  - {during: split, that: components == 2}
+  - {after: crash, within: 5s, that: [connected, {agree: {fact: head, of: split.a}}]}
+"""
+
+
+def test_who_and_when_stay_and_nothing_happens():
+    scenario = load(SCENARIO).scenario
+    nodes = nodes_of(scenario.network)
+    full, quiet = make(scenario, nodes, 7), make(without_faults(scenario), nodes, 7)
+    assert [(t.name, t.chosen, t.spans) for t in quiet.trials] == [
+        (t.name, t.chosen, t.spans) for t in full.trials
+    ]
+    healthy = NetworkModel(tuple(n.name for n in nodes))
+    assert any(c.model != healthy for c in changes(full))
+    assert all(c.model == healthy and not c.events for c in changes(quiet))
+    assert [e.name for e in quiet.scenario.expect] == ["after crash"]
+    assert quiet.warnings == ()
+
+
+@pytest.mark.parametrize("kind", [k for k, f in faults.fault.catalogue().items() if not f.beside])
+def test_no_fault_is_registered_by_it(kind):
+    """No-op faults are not registered, so scenarios cannot use them."""
+    assert faults.fault.catalogue()[kind].__module__ == f"faults.{kind}"

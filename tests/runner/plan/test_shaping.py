@@ -1,0 +1,268 @@
+"""Planning of traffic shaping, resource limits, DNS failures and connection resets."""
+
+from dataclasses import replace
+
+import pytest
+
+from faults.fields import Targets
+from faults.model import LinkCondition
+from runner.networks.description import Links
+from runner.plan.changes import changes, model_at, phases
+from runner.plan.membership import healthy_model
+from runner.plan.model import PlanError
+from runner.plan.planner import make
+from runner.plan.render.formats import as_json, svg, text
+from runner.plan.shaping import count_degraded_links
+from tests.builders.plans import nodes, plan, scenario, step
+
+EU_US = Links(
+    between=(Targets(zone=("eu",)), Targets(zone=("us",))),
+    delay="40ms",
+    jitter="4ms",
+    loss="0.1%",
+)
+
+
+def linked(*steps, links=(EU_US,), zones=None, count=4, **rest):
+    """A plan on a network whose links are not perfect."""
+    whole = scenario(*steps, **rest)
+    infos = nodes(count)
+    if zones:
+        infos = [replace(n, zone=zones[i % len(zones)]) for i, n in enumerate(infos)]
+    return make(replace(whole, network=replace(whole.network, links=tuple(links))), infos, 7)
+
+
+def refused(*steps, **rest):
+    with pytest.raises(PlanError) as error:
+        linked(*steps, **rest)
+    return [p.text for p in error.value.problems]
+
+
+def test_the_normal_links_are_there_when_nothing_else_is():
+    made = linked(step("slow", "link", {"of": "n1", "delay": "100ms"}, "10s", "20s"))
+    normal = healthy_model(made, 0)
+    assert normal.link("n1", "n2") == EU_US.condition()
+    assert normal.link("n1", "n3") == LinkCondition()
+    assert model_at(made, 5).describe() == model_at(made, 30).describe() == normal.describe() != {}
+    during = model_at(made, 10)
+    assert during.link("n1", "n2").delay_s == 0.14
+    assert during.link("n1", "n3").delay_s == 0.1
+    assert during.link("n4", "n3") == EU_US.condition()
+    assert changes(made)[-1].model.describe() == normal.describe()
+
+
+def test_items_of_links_add_up():
+    more = Links(between=(Targets(of=("n1",)), Targets(of=("n2",))), delay="10ms")
+    assert healthy_model(linked(links=[EU_US, more]), 0).link("n2", "n1").delay_s == 0.05
+
+
+def test_nodes_that_start_later_have_normal_links_then():
+    start = step("join", "start", "j1", "10s")
+    late = Links(between=(Targets(), Targets()), delay="20ms")
+    whole = scenario(start, waits=["j1"])
+    made = make(replace(whole, network=replace(whole.network, links=(late,))), nodes(3, waits=["j1"]), 1)
+    assert "j1" not in model_at(made, 9).nodes
+    assert model_at(made, 11).link("j1", "n1").delay_s == 0.02
+
+
+def test_region_sets_follow_the_zones():
+    made = linked(links=[Links(use="europe")], zones=["eu-west-1", "eu-north-1"])
+    assert healthy_model(made, 0).link("n1", "n2").delay_s == 0.0205
+    assert healthy_model(made, 0).link("n1", "n3") == LinkCondition()
+    [said] = refused(links=[Links(use="europe")])
+    assert said.startswith("links: zone 'eu' (n1, n3) is not a region of 'europe', which has eu-west-1, eu-")
+    [said] = refused(links=[Links(use="world")], zones=[""])
+    assert "n1, n2, n3 and 1 more: no zone" in said
+
+
+def test_links_of_nobody_are_refused():
+    nobody = Links(between=(Targets(zone=("mars",)), Targets()), loss="10%")
+    assert refused(links=[nobody]) == ["links: {zone: mars}: no node matches"]
+
+
+def test_shaping_leaves_the_parts_of_the_network_alone():
+    made = linked(
+        step("bad", "link", {"loss": "50%", "delay": "1s"}, "10s", "20s"),
+        step("poor", "starve", {"cpu": "5%", "memory": "64MiB", "disk": "full"}, "10s", "20s"),
+        step("names", "dns", {"fail": "a.example"}, "10s", "20s"),
+    )
+    assert [len(p.components) for p in phases(made)] == [1, 1, 1]
+    assert all(p.quorate for p in phases(made))
+
+
+def test_a_reset_is_an_event():
+    made = plan(step("r", "reset", {"between": ["n1", ["n2", "n3"]]}, "10s"))
+    [change] = [c for c in changes(made) if c.events]
+    assert (change.at_s, change.model.describe()) == (10, {})
+    blocks = [["n1"], ["n2", "n3"]]
+    assert change.events == ({"do": "reset", "pairs": {"blocks": blocks, "pairs": [[0, 1]]}},)
+    rolled = plan(step("r", "reset", {"between": [["n1", "n2"], "nodes"]}, "10s", roll="5s"))
+    assert [c.at_s for c in changes(rolled) if c.events] == [10, 15]
+
+
+def test_links_that_are_cut_cannot_be_slow():
+    split = step("split", "partition", {"sides": [["n1", "n2"], "rest"]}, "10s", "20s")
+    between = {"between": [["n1", "n2"], ["n3", "n4"]], "delay": "50ms"}
+    within = step("slow", "link", between, "12s", "10s")
+    told = "slow: the fault has no effect: other faults cut its links for its whole duration"
+    assert told in plan(split, within, count=4).warnings
+    assert told in linked(split, within).warnings
+    for other in (
+        step("slow", "link", between, "12s", "30s"),
+        step("slow", "link", {**between, "between": [["n1"], ["n2", "n3"]]}, "12s", "10s"),
+    ):
+        assert not plan(split, other, count=4).warnings
+
+
+def test_a_rate_that_another_has_already_bounded_changes_nothing():
+    narrow = step("narrow", "link", {"rate": "1mbit"}, "10s", "20s")
+    wide = step("wide", "link", {"of": "n1", "rate": "10mbit"}, "10s", "20s")
+    [told] = plan(narrow, wide).warnings
+    assert told == "wide: the fault has no effect: overlapping faults already have the same effect"
+
+
+def test_long_delays_are_told_with_what_they_mean_for_evidence():
+    def late(*steps, **rest):
+        return [w for w in linked(*steps, **rest).warnings if "are delayed by" in w]
+
+    slow = step("slow", "link", {"delay": "200ms", "jitter": "10ms"}, "10s", "20s")
+    [told] = late(slow)
+    assert told.startswith(
+        "slow: packets, including Seatrial's heartbeats, are delayed by up to 0.254s one way"
+    )
+    assert not late(slow, links=())
+    more = step("more", "link", {"of": "n1", "delay": "100ms"}, "15s", "5s")
+    assert late(slow, more, links=())[0].startswith(
+        "slow, more: packets, including Seatrial's heartbeats, are delayed by up to 0.31s one way"
+    )
+    moon = Links(between=(Targets(), Targets()), delay="1300ms")
+    assert late(links=[moon])[0].startswith(
+        "links: packets, including Seatrial's heartbeats, are delayed by up to 1.3s one way"
+    )
+
+
+def test_what_is_too_rare_or_too_little_is_told():
+    def told(kind, written):
+        return plan(step("x", kind, written, "10s", "20s")).warnings
+
+    [rare] = told("link", {"loss": "0.5%", "duplicate": "5%"})
+    assert rare.startswith("x: a loss rate of 0.5% is very low")
+    assert not told("link", {"loss": "2%"})
+    [small] = told("starve", {"memory": "8MiB..12MiB"})
+    assert small.startswith("x: 8.")
+    assert small.endswith("less than most programs need to start: expect an OOM kill")
+    assert not told("starve", {"memory": "64MiB", "cpu": "1%"})
+
+
+def test_times_too_short_to_be_measured_are_told():
+    for kind, written in (
+        ("link", {"loss": "5%"}),
+        ("starve", {"cpu": "5%"}),
+        ("dns", {"fail": "a.example"}),
+    ):
+        [told] = plan(step("x", kind, written, "10s", "900ms")).warnings
+        assert "too short to verify that it took effect (minimum: 1s)" in told
+        assert not plan(step("x", kind, written, "10s", "1s")).warnings
+
+
+def test_bad_links_are_counted_against_the_normal_ones():
+    made = linked(
+        step("slow", "link", {"of": "n1", "delay": "100ms"}, "10s", "20s"),
+        step("jam", "link", {"from": "n2", "to": "n4", "rate": "1mbit"}, "20s", "20s"),
+    )
+    assert [count_degraded_links(p, made) for p in phases(made)] == [0, 6, 7, 1, 0]
+
+
+EVERYTHING = [
+    step(
+        "bad",
+        "link",
+        {
+            "between": [{"zone": "eu"}, "n2"],
+            "delay": "50ms",
+            "jitter": "5ms",
+            "loss": "2%",
+            "rate": "10mbit",
+            "duplicate": "3%",
+            "reorder": "25%",
+            "corrupt": "2.5%",
+        },
+        "10s",
+        "20s",
+        onset="4s",
+    ),
+    step("far", "link", {"of": "n3", "delay": "75ms"}, "35s", "10s"),
+    step("poor", "starve", {"of": "n1", "cpu": "20%", "memory": "512MiB", "disk": "1MiB/s"}, "50s", "10s"),
+    step("full", "starve", {"pick": 1, "disk": "full", "cpu": "10%..30%"}, "65s", "10s"),
+    step("names", "dns", {"of": ["n1", "n2"], "fail": ["a.example", "b.example"]}, "80s", "10s"),
+    step("drop", "reset", {"from": "n1", "to": "nodes"}, "95s"),
+]
+
+
+def test_every_amount_is_printed_in_full():
+    said = " ".join(text(linked(*EVERYTHING), 100).split())
+    for words in (
+        "between {zone: eu} and {zone: us}: delay 40ms, jitter 4ms, loss 0.1% one way (8 links)",
+        "bad: link between: [{zone: eu}, n2], delay: 50ms, jitter: 5ms, loss: 2%, rate: 10mbit, "
+        "duplicate: 3%, reorder: 25%, corrupt: 2.5% from 10s",
+        "far: link delay: 75ms, of n3",
+        "cpu 20%",
+        "memory 512MiB",
+        "disk 1MiB/s",
+        "full: starve disk: full, {pick: 1}",
+        "dns fail: [a.example, b.example], of [n1, n2]",
+        "reset from: n1, to: nodes",
+        "1 starved",
+        "2 with DNS failures",
+        "6 degraded links",
+    ):
+        assert words in said
+
+
+def test_the_amounts_of_open_steps_are_printed_too():
+    waits = {"when": object(), "within": "5s"}
+    poor = step("poor", "starve", {"cpu": "10%..30%", "memory": "1GiB"}, None, "5s", **waits)
+    wrong = step("wrong", "clock", {"offset": "-2s..+3s", "drift": "+500ppm"}, None, "5s", **waits)
+    said = text(plan(poor, wrong))
+    for line in ("cpu 10%..30%", "memory 1GiB", "offset -2s..+3s", "drift +500ppm"):
+        assert f"      {line}\n" in said
+
+
+def test_plans_with_everything_as_text(snapshot):
+    assert text(linked(*EVERYTHING), 100) == snapshot
+
+
+def test_a_region_set_is_printed_in_full():
+    made = linked(links=[Links(use="europe")], zones=["eu-west-1", "eu-north-1", "eu-south-1"])
+    said = " ".join(text(made).split())
+    assert (
+        "regions of 'europe', one way: eu-west-1 – eu-north-1 20.5ms, eu-west-1 – eu-south-1 17ms, "
+        "eu-north-1 – eu-south-1 16ms" in said
+    )
+    one = linked(links=[Links(use="europe")], zones=["eu-west-1"])
+    assert "all nodes in eu-west-1" in text(one)
+
+
+def test_machines_and_pictures_take_them():
+    made = linked(*EVERYTHING)
+    told = as_json(made)
+    assert told["phases"][0]["state"] == healthy_model(made, 0).describe()
+    assert [t["kind"] for t in told["trials"]] == ["link", "link", "starve", "starve", "dns", "reset"]
+    assert svg(made).count("<rect") > 10
+
+
+def test_links_that_came_in_one_after_another_are_folded_together():
+    made = plan(
+        step("x", "link", {"between": ["nodes", "nodes"], "loss": "5%"}, "10s", "20s", onset="10s"), count=12
+    )
+    assert len(model_at(made, 25).rules) <= 12
+    assert model_at(made, 25).describe()["links"]["shaped"] == [[0, 0, {"loss": 0.05}]]
+    half = model_at(made, 15)
+    links = [(a, b) for a in half.nodes for b in half.nodes if a != b and half.link(a, b)]
+    assert 0 < len(links) < 132
+    assert all(half.link(b, a).loss == 0.05 for a, b in links)
+
+
+def test_bad_links_within_a_block_are_counted_without_those_to_oneself():
+    made = plan(step("x", "link", {"loss": "5%"}, "10s", "20s"), count=4)
+    assert [count_degraded_links(p, made) for p in phases(made)] == [0, 12, 0]

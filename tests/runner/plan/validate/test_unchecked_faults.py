@@ -1,0 +1,39 @@
+"""Warnings about faults and scenarios without expectations."""
+
+import pytest
+
+from runner.plan.validate.unchecked_faults import all_warnings
+from tests.builders.plans import CONNECTED, expect, plan, step
+
+SPLIT = step("split", "partition", "halves", "10s", "5s")
+CRASH = step("crash", "kill", "n1", "40s", "5s")
+
+
+def test_a_scenario_that_expects_nothing_is_told_once():
+    (told,) = all_warnings(plan(SPLIT, CRASH))
+    assert told.startswith("the scenario has no expectations")
+
+
+@pytest.mark.parametrize(
+    ("asked", "mute"),
+    [
+        (expect("always", "", CONNECTED), []),
+        (expect("after", "faults", CONNECTED, "5s"), []),
+        (expect("after", "crash", CONNECTED, "5s"), []),
+        (expect("before", "faults", CONNECTED), ["split", "crash"]),
+        (expect("before", "crash", CONNECTED), ["crash"]),
+        (expect("during", "split", CONNECTED, "1s"), ["crash"]),
+        (expect("after", "split", CONNECTED, "5s"), ["crash"]),
+        (expect("after", "split", CONNECTED, "25s"), []),
+    ],
+    ids=lambda value: getattr(value, "name", None),
+)
+def test_a_fault_that_no_expectation_follows_is_told(asked, mute):
+    told = [w for w in all_warnings(plan(SPLIT, CRASH, expectations=[asked])) if "no expectation" in w]
+    assert [w.partition(":")[0] for w in told] == mute
+
+
+def test_what_runs_beside_the_network_needs_no_expectation():
+    beside = step("note", "activity", {"provider": {"type": "process", "path": "true"}}, "60s")
+    asked = expect("after", "split", CONNECTED, "5s")
+    assert not [w for w in all_warnings(plan(SPLIT, beside, expectations=[asked])) if "no expectation" in w]

@@ -1,0 +1,58 @@
+"""Warnings about expectations on facts that no observer collects."""
+
+import pytest
+
+from runner.networks.base import describe_nodes
+from runner.plan.planner import make
+from runner.scenario import load
+
+TEXT = """seatrial: 1
+network:
+  driver: local
+  nodes:
+    - {{group: a, names: a, count: 2, run: [x]}}
+    - {{group: b, names: b, count: 2, run: [x], observe: {{http: /, ports: {{r: 1}}, facts: {{height: h}}}}}}
+  observe: {{http: /, ports: {{r: 1}}, facts: {{height: h, hash: x, head: [h, x], leader: {place}}}}}
+expect:
+  - {{always: {that}}}
+"""
+
+
+def warned(that, place="l"):
+    loaded = load(TEXT.format(that=that, place=place))
+    assert not loaded.problems
+    return list(make(loaded.scenario, describe_nodes(loaded.scenario.network), 1).warnings)
+
+
+@pytest.mark.parametrize(
+    ("that", "why"),
+    [
+        ("{no_conflict: height}", "no node is queried for the height and hash of 'height'"),
+        ("prefix_intact", "no node is queried for the height and hash of 'finalized'"),
+        ("[connected, {not: fresh_final}]", "no node is queried for 'finalized'"),
+        ("finality_age < 5s", "no node is queried for 'finality_age'"),
+        ("{agree: leader}", "the nodes of b are not queried for 'leader'"),
+        ("{agree: {fact: height, per: hash}}", "the nodes of b are not queried for 'hash'"),
+    ],
+)
+def test_what_has_no_answer_is_said_before(that, why):
+    (one,) = warned(that)
+    assert "cannot be evaluated" in one
+    assert why in one
+
+
+@pytest.mark.parametrize(
+    "that",
+    [
+        "[{no_conflict: head}, {agree: height}, lag < 3, restarts == 0, connected]",
+        "{agree: {fact: leader, of: a}}",
+        "{is: leader == 5, share: any}",
+    ],
+)
+def test_what_may_be_answered_is_not_doubted(that):
+    assert warned(that) == []
+
+
+def test_a_place_where_nothing_can_stand_is_doubted():
+    (one,) = warned("{progress: height}", place="'peers['")
+    assert "'peers[' is neither a dotted JSON path nor valid JMESPath" in one

@@ -1,0 +1,48 @@
+"""What nodes that say the same are noted to have said together is what it is one by one."""
+
+import random
+
+import pytest
+
+from runner.predicates.block_ledger import Ledger
+
+NODES = [f"n{i}" for i in range(1, 7)]
+
+
+def looks(seed):
+    """What groups of nodes say, look by look: chains grow, sometimes fork, go back, skip heights or stand."""
+    rng = random.Random(seed)
+    forks = rng.choice([0.0, 0.0, 0.02, 0.2])
+    sides, heights = dict.fromkeys(NODES, "a"), dict.fromkeys(NODES, 0)
+    for t in range(40):
+        told = {}
+        for node in NODES:
+            if rng.random() < forks:
+                sides[node] = rng.choice("ab")
+                heights[node] = max(0, heights[node] - rng.randrange(3))
+            before = heights[node]
+            heights[node] += rng.choice([0, 1, 1, 1, 1, 2, 5])
+            start = rng.choice([before + 1, heights[node]])
+            points = [(h, f"{sides[node] if h > 8 else 'a'}{h}") for h in range(start, heights[node] + 1)]
+            tip = (heights[node], f"{sides[node] if heights[node] > 8 else 'a'}{heights[node]}")
+            points = points or [tip]
+            told.setdefault((tuple(points), tip if rng.random() < 0.95 else None), []).append(node)
+        yield from ((float(t), nodes, list(points), tip) for (points, tip), nodes in told.items())
+
+
+def known(ledger):
+    """All that it knows, without what is worked out when it is asked for."""
+    ledger.flush()
+    return {name: value for name, value in vars(ledger).items() if name[0] != "_"}, ledger.shared_heights(
+        set(ledger.latest)
+    )
+
+
+@pytest.mark.parametrize("seed", range(60))
+def test_all_at_once_is_one_by_one(seed):
+    together, single = Ledger(), Ledger()
+    for t, nodes, points, tip in looks(seed):
+        replaced = list(together.record_all(t, nodes, points, tip))
+        each = [(n, found) for n in nodes if (found := single.record(t, n, points, tip)) is not None]
+        assert replaced == each, f"seed {seed} at {t}"
+        assert known(together) == known(single), f"seed {seed} at {t}"

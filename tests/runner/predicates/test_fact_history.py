@@ -1,0 +1,38 @@
+"""The past that predicates ask for: one that was not kept is unknown, and never an empty one that holds."""
+
+import pytest
+
+from runner.predicates.fact_history import FactHistory, HistoryNotRetained
+
+SAID = [("n1", {"height": 7, "mood": "good", "final": [3, "aa"]}, {})]
+
+
+@pytest.fixture
+def memory():
+    made = FactHistory(frozenset({"height"}))
+    made.record(1.0, SAID)
+    made.record(2.0, [("n1", {"height": None, "mood": None, "final": None}, {})])
+    return made
+
+
+def test_what_was_asked_about_is_there(memory):
+    assert memory.number("height", "n1", 1.0) == 7
+    assert memory.falls.get("height", ()) == ()
+
+
+@pytest.mark.parametrize(
+    "ask",
+    [
+        lambda memory: memory.series("final"),
+        lambda memory: memory.ledgers.get("final"),
+        lambda memory: memory.falls.get("final", ()),
+        lambda memory: memory.texts.get("mood"),
+        lambda memory: memory.paces.get("final"),
+    ],
+)
+def test_the_past_of_anything_else_is_no_empty_one(memory, ask):
+    with pytest.raises(HistoryNotRetained):
+        ask(memory)
+    everything = FactHistory()
+    everything.record(1.0, SAID)
+    ask(everything)

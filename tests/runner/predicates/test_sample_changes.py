@@ -1,0 +1,40 @@
+"""What one look showed: nodes that say the same are taken together, in the order of the network."""
+
+from runner.predicates.sample_changes import SampleChanges
+
+A, B = [5, "aa"], [5, "bb"]
+SAID = [
+    ("n1", {"height": 5, "head": A, "version": "v1", "peers": 3}, {}),
+    ("n2", {"height": 5, "head": B, "version": "v2", "peers": 4}, {"head": [[4, "b"], B]}),
+    ("n3", {"height": 5, "head": A, "version": "v1", "peers": 5}, {"head": [A]}),
+    ("n4", {"head": None, "peers": 5}, {}),
+]
+
+
+def test_who_says_a_number_stands_in_the_order_of_the_network():
+    assert SampleChanges(SAID, frozenset(["height"])).numbers() == {("height", 5): ["n1", "n2", "n3"]}
+
+
+def test_texts_and_points_come_with_their_nodes():
+    look = SampleChanges(SAID, frozenset(["head", "version"]))
+    assert list(look.texts()) == [("version", "n1", "v1"), ("version", "n2", "v2"), ("version", "n3", "v1")]
+    found = [(alike.tip, alike.points(), alike.nodes) for alike in look.points()]
+    assert found == [
+        ((5, "aa"), [(5, "aa")], ["n1", "n3"]),
+        ((5, "bb"), [(4, "b"), (5, "bb")], ["n2"]),
+    ]
+
+
+def test_what_is_said_no_longer_is_not_what_was_never_said():
+    assert SampleChanges(SAID, None).gone == [("head", "n4")]
+    assert SampleChanges(SAID, frozenset(["head", "finalized"])).gone == [("head", "n4")]
+
+
+def test_all_facts_count_where_nobody_says_which():
+    assert [said[1] for said in SampleChanges(SAID, None).numbers()] == [5, 3, 4, 5]
+
+
+def test_any_value_can_be_said():
+    assert [a.nodes for a in SampleChanges([("n1", {"head": A, "x": object()}, {})], None).points()] == [
+        ["n1"]
+    ]

@@ -1,0 +1,385 @@
+"""What was sent while the network was broken: lost, doubled, in time, served."""
+
+import pytest
+
+from runner.judge.judge import judge
+from tests.builders.journals import Journal, World, expect, names, scenario
+from tests.builders.journals import chain as facts_of_chain
+from tests.builders.workload_events import Load
+
+N = names(4)
+SIDES = [["n1", "n2"], ["n3", "n4"]]
+
+
+def run(load, *expectations, until=40.0, journal=None, **more):
+    """The verdict's expectations by their names, on a run with a split from 15 s to 25 s."""
+    journal = journal or Journal(World(list(N)), until=until, **more).split(15, 25, SIDES)
+    if load is not None:
+        load.write(journal)
+    verdict = judge(scenario(*expectations), journal.events())
+    return {e.name: e for e in verdict.expectations}
+
+
+def always(load, *texts, **more):
+    [found] = run(load, expect("always", *texts), **more).values()
+    return found.verdict, found.reason
+
+
+def sent(**more):
+    return Load(list(N), until=38.0, **more)
+
+
+def test_all_that_was_acknowledged_is_there():
+    assert always(sent(), "nothing_lost") == (
+        "held",
+        "payments: all 1650 acknowledged writes are at n1, n2, n3, n4",
+    )
+
+
+def test_a_lost_one_is_named_in_every_window():
+    load = sent(stored=lambda reader, node, number, due: reader != "n3" or (node, number) != ("n2", 100))
+    by = run(
+        load,
+        expect("always", "nothing_lost"),
+        expect("during", "nothing_lost", of="split"),
+        expect("after", {"nothing_lost": "payments"}, of="split", within="5s"),
+    )
+    assert {(e.verdict, e.reason) for e in by.values()} == {
+        (
+            "violated",
+            "payments: st3fa9c1s0001n000000100, acknowledged by n2 at 8.0 s, is missing at n3; "
+            "lost: 1 of 1650 acknowledged",
+        )
+    }
+    assert by["always"].bound_distance.value == 1
+
+
+@pytest.mark.parametrize("what", ["refused", "unknown"])
+def test_what_was_not_acknowledged_is_neither_lost_nor_doubled(what):
+    load = sent(
+        answer=lambda node, due: (what, "why") if 15 < due < 25 else ("ok", 3.0),
+        stored=lambda reader, node, number, due: not 15 < due < 25,
+    )
+    assert always(load, "nothing_lost")[0] == "held"
+
+
+def holds_at(*readers):
+    return lambda reader, node, number, due: reader in readers
+
+
+@pytest.mark.parametrize(
+    ("load", "why"),
+    [
+        (None, "nothing was sent"),
+        (sent(seeks=False), "the final read-back did not run"),
+        (sent(answer=lambda node, due: ("refused", "status 400")), "nothing was acknowledged"),
+        (sent(stored=holds_at()), "never found an acknowledged write at any node"),
+        (sent(read={"n4": "refused"}), "the final read-back from n4 is incomplete: refused"),
+        (
+            sent(read={"n4": False}),
+            "the final read-back from n4 is incomplete: not all writes could be read",
+        ),
+        (sent(readers=[]), "never found an acknowledged write at any node"),
+        (Load(list(N), until=18.0), "nothing was sent to n1 from 13.0 s on"),
+    ],
+)
+def test_what_nobody_can_tell_is_unknown(load, why):
+    answer, reason = always(load, "nothing_lost")
+    assert (answer, why in reason) == ("unknown", True), reason
+
+
+def test_another_load_says_nothing():
+    assert always(sent(), {"nothing_lost": "others"}) == ("unknown", "nothing of others was sent")
+
+
+def test_the_worst_of_several_loads_counts():
+    journal = Journal(World(list(N)), until=40.0).split(15, 25, SIDES)
+    sent(name="calm").write(journal)
+    sent(name="writes", seeks=False).write(journal)
+    assert "writes: the final read-back did not run" in always(None, "nothing_lost", journal=journal)[1]
+    assert always(None, {"nothing_lost": "calm"}, journal=journal)[0] == "held"
+
+
+def test_what_is_lost_elsewhere_is_lost_though_a_reader_is_silent():
+    load = sent(read={"n4": "refused"}, stored=holds_at("n1", "n2"))
+    answer, reason = always(load, "nothing_lost")
+    assert answer == "violated"
+    assert "is missing at n3;" in reason
+
+
+def test_a_reader_that_is_down_at_the_end_need_not_have_it():
+    journal = Journal(World(list(N)), until=45.0).split(15, 25, SIDES).kill(30.0, 60.0, ["n4"])
+    load = Load(list(N), until=43.0, stored=holds_at("n1", "n2", "n3"))
+    assert always(load, "nothing_lost", journal=journal)[1].endswith("are at n1, n2, n3")
+
+
+def test_answers_that_were_never_told_may_have_been_yes():
+    journal = sent().write(Journal(World(list(N)), until=40.0).split(15, 25, SIDES))
+    load = next(e for e in journal.extra if e["event"] == "load" and e["t"] > 20)
+    load["nodes"]["n2"].update(acked="", ms=[])
+    answer, reason = always(None, "nothing_lost", journal=journal)
+    assert (answer, "the responses of n2 to 12 requests were not recorded" in reason) == ("unknown", True), (
+        reason
+    )
+
+
+def chain(**more):
+    """A chain with a block a second that has everything after two."""
+    more.setdefault("stored", lambda reader, node, number, due: due + 2.0)
+    return sent(walks=True, looks_s=8.0, **more)
+
+
+def test_a_chain_that_went_on_has_it_all():
+    assert always(chain(), "nothing_lost", "nothing_twice")[0] == "held"
+
+
+def test_one_that_a_chain_passed_by_is_lost():
+    gone = ("n2", 100)
+    load = chain(stored=lambda reader, node, number, due: None if (node, number) == gone else due + 2.0)
+    answer, reason = always(load, "nothing_lost")
+    assert (answer, "n000000100, acknowledged by n2 at 8.0 s, is missing at n1, n2" in reason) == (
+        "violated",
+        True,
+    )
+
+
+def test_what_is_read_anew_on_another_host_did_not_get_into_the_chain_late():
+    gone = ("n2", 300)
+    load = chain(stored=lambda reader, node, number, due: None if (node, number) == gone else due + 2.0)
+    journal = load.write(Journal(World(list(N)), until=40.0).split(15, 25, SIDES))
+    for t in (34.0, 35.0, 36.0):
+        for reader in N:
+            journal.add("found", t, load=load.name, node=reader, of=dict.fromkeys("0123", "0-199"))
+    assert always(None, "nothing_lost", journal=journal)[0] == "violated"
+
+
+def test_what_a_chain_that_stands_still_lacks_may_still_come():
+    load = chain(
+        stored=lambda reader, node, number, due: due + 2.0 if due < 30 else None,
+        height=lambda t: min(int(t), 32),
+    )
+    answer, reason = always(load, "nothing_lost")
+    assert (answer, "may still be included at n1, n2, n3, n4: the chain did not advance" in reason) == (
+        "unknown",
+        True,
+    )
+    assert "may still be included" in always(load, "nothing_twice")[1]
+
+
+def test_blocks_that_were_read_before_a_disk_was_wiped_tell_nothing():
+    journal = Journal(World(list(N)), until=40.0).split(15, 25, SIDES).kill(27.0, 30.0, ["n4"], wipe=True)
+    journal.world.facts = lambda t, node: {} if node == "n4" and t > 27 else facts_of_chain(t)
+    answer, reason = always(chain(), "nothing_lost", journal=journal)
+    assert (answer, "the disk of n4 was wiped at 22.0 s" in reason) == ("unknown", True), reason
+
+
+def test_a_node_that_has_the_chain_again_has_what_was_read():
+    journal = Journal(World(list(N)), until=40.0).split(15, 25, SIDES).kill(27.0, 30.0, ["n4"], wipe=True)
+    assert always(chain(), "nothing_lost", journal=journal)[0] == "held"
+
+
+def test_a_final_chain_that_changed_is_another_than_was_read():
+    world = World(list(N), lambda t, n: {"finalized": [int(t) if t < 30 or n != "n2" else 12, "x"]})
+    journal = Journal(world, until=40.0).split(15, 25, SIDES)
+    answer, reason = always(chain(), "nothing_lost", journal=journal)
+    assert (answer, "the final chain of n2 changed at 25.0 s" in reason) == ("unknown", True), reason
+
+
+def test_one_that_is_there_twice_is_named():
+    def stored(reader, node, number, due):
+        return 2 if (reader, node, number) == ("n3", "n2", 100) else 1
+
+    answer, reason = always(sent(stored=stored), "nothing_twice")
+    assert answer == "violated"
+    assert "n000000100, acknowledged by n2 at 8.0 s, is stored twice at n3; duplicated: 1" in reason
+
+
+def test_asking_for_one_after_the_other_cannot_tell_whether_it_is_there_twice():
+    assert "cannot detect duplicates" in always(sent(), "nothing_twice")[1]
+
+
+def test_serves_compares_with_the_time_before_the_first_fault():
+    def answer(node, due):
+        if 15 <= due < 25 and node in SIDES[1]:
+            return "unknown", "timeout"
+        return "ok", 20.0 if 15 <= due < 25 else 4.0
+
+    by = run(
+        sent(answer=answer),
+        expect("during", {"serves": {"of": "split.a"}}, of="split", name="big"),
+        expect("during", {"serves": {"of": "split.a", "latency": "15ms"}}, of="split", name="quick"),
+        expect("during", {"serves": {"of": "split.b"}}, of="split", name="small"),
+        expect("during", {"serves": {"share": "40%", "latency": "1000%"}}, of="split", name="all"),
+        expect("after", "serves", of="split", within="5s"),
+    )
+    assert by["big"].verdict == "violated"
+    assert "p50 latency 19 ms (before the faults: 100%, 3.9 ms); 14 ms allowed" in by["big"].reason
+    assert by["small"].reason.startswith("at 11.0 s: payments: 0% of 16 requests were acknowledged")
+    assert {n: e.verdict for n, e in by.items()} == {
+        "big": "violated",
+        "quick": "violated",
+        "small": "violated",
+        "all": "held",
+        "after split": "held",
+    }
+
+
+def slow(node, due):
+    return "ok", 400.0 if 15 <= due < 25 else 4.0
+
+
+def during(load, **more):
+    [found] = run(load, expect("during", {"serves": {"of": "split.a"}}, of="split"), **more).values()
+    return found.verdict, found.reason
+
+
+def test_nothing_is_held_against_a_network_while_our_own_sender_was_late():
+    assert during(sent(answer=slow))[0] == "violated"
+    for late_s in (0.3, 1.0):
+        answer, reason = during(sent(answer=slow, late_s=lambda t, by=late_s: by if 16 < t < 26 else 0.0))
+        assert (answer, f"the load generator was up to {late_s:.2f} s late" in reason) == ("unknown", True), (
+            reason
+        )
+
+
+@pytest.mark.parametrize(("busy", "answer"), [(0.5, "violated"), (0.95, "unknown")])
+def test_a_busy_machine_is_no_slow_network(busy, answer):
+    found, reason = during(sent(answer=slow, busy=lambda t: busy))
+    assert (found, "CPU pressure 95%" in reason) == (answer, busy > 0.9)
+
+
+def test_whoever_refuses_does_so_on_a_busy_machine_too():
+    load = sent(answer=lambda n, due: ("refused", "no") if 15 < due < 25 else ("ok", 4.0), busy=lambda t: 1.0)
+    assert during(load)[0] == "violated"
+
+
+def test_how_slow_our_own_sender_was_before_is_not_what_the_network_may_be():
+    def answer(node, due):
+        return "ok", 400.0 if due < 12 or 15 <= due < 25 else 4.0
+
+    assert during(sent(answer=answer))[0] == "held"
+    assert during(sent(answer=answer, late_s=lambda t: 0.4 if t <= 12 else 0.0))[0] == "violated"
+    reason = during(sent(answer=answer, late_s=lambda t: 0.4 if t <= 16 else 0.0))[1]
+    assert "the baseline is unreliable" in reason
+
+
+def test_how_slow_a_busy_machine_was_before_is_not_what_the_network_may_be():
+    def answer(node, due):
+        return "ok", 400.0 if due < 12 or 15 <= due < 25 else 4.0
+
+    assert during(sent(answer=answer))[0] == "held"
+    assert during(sent(answer=answer, busy=lambda t: 0.7 if t <= 12 else 0.0))[0] == "violated"
+    found, reason = during(sent(answer=answer, busy=lambda t: 0.7 if t <= 16 else 0.0))
+    assert (found, "short of CPU before the faults" in reason) == ("unknown", True)
+
+
+def test_a_network_that_is_fast_enough_for_any_time_before_is_served_on_a_busy_machine():
+    def slow_before(node, due):
+        return "ok", 90.0 if due < 15 else 8.0
+
+    assert during(sent(answer=slow_before, busy=lambda t: 1.0))[0] == "held"
+
+
+@pytest.mark.parametrize(("what", "answer"), [("refused", "held"), ("unknown", "unknown")])
+def test_who_had_no_answer_before_on_a_busy_machine_may_have_one_else(what, answer):
+    def half(node, due):
+        return (what, "why") if round(due * 50) // 4 % 2 else ("ok", 4.0)
+
+    assert during(sent(answer=half))[0] == "held"
+    assert during(sent(answer=half, busy=lambda t: 1.0))[0] == answer
+
+
+def test_without_a_time_before_the_faults_nothing_can_be_compared():
+    journal = Journal(World(list(N)), until=40.0).split(5.1, 15, SIDES)
+    assert "requests were due before the first fault, 10 are needed" in during(sent(), journal=journal)[1]
+    load = sent(answer=lambda node, due: ("ok", 4.0) if due > 15 else ("refused", "status 400"))
+    assert "nothing was acknowledged by n1, n2 before the first fault" in during(load)[1]
+
+
+def test_a_node_that_was_down_is_asked_for_what_came_since_it_is_back():
+    journal = Journal(World(list(N)), until=40.0).split(15, 25, SIDES).kill(27.0, 30.0, ["n4"])
+    load = sent(
+        answer=lambda node, due: ("refused", "no") if node == "n4" and 27 <= due < 30.4 else ("ok", 4.0)
+    )
+    assert always(load, {"serves": {"share": "100%"}}, journal=journal)[0] == "held"
+
+
+def test_a_node_that_nothing_is_sent_to_serves_nobody():
+    load = Load(["n1", "n2"], until=38.0)
+    assert always(load, {"serves": {"of": "n3"}})[1].endswith("payments: no requests are sent to n3")
+
+
+def test_too_few_requests_tell_nothing():
+    answer, reason = during(sent(rate=1.0))
+    assert (answer, "only 4 requests were due yet" in reason) == ("unknown", True), reason
+
+
+@pytest.mark.parametrize(
+    ("latency", "share", "answer"),
+    [("5s", "99%", "held"), ("1s", "99%", "violated"), ("3s", "99%", "unknown"), ("1s", "40%", "held")],
+)
+def test_included_counts_what_was_in_the_chain_in_time(latency, share, answer):
+    # Half of them take 3.4 s; what is in the chain is seen up to 2 s later.
+    load = chain(stored=lambda reader, node, number, due: due + (3.4 if number % 2 else 0.01))
+    assert always(load, {"included": {"latency": latency, "share": share}})[0] == answer
+
+
+def test_included_is_unknown_where_answers_were_not_heard_or_nothing_was_sent():
+    journal = chain().write(Journal(World(list(N)), until=40.0).split(15, 25, SIDES))
+    for load in journal.extra:
+        if load["event"] == "load" and 18 < load["t"] < 22:
+            load["nodes"]["n2"].update(acked="", ms=[])
+    answer, reason = always(None, {"included": {"latency": "5s"}}, journal=journal)
+    assert (answer, "the responses to 37 more were not recorded" in reason) == ("unknown", True), reason
+    assert always(None, {"included": {"latency": "5s", "share": "90%"}}, journal=journal)[0] == "held"
+    short = chain()
+    short.until = 17.0
+    answer, reason = always(short, {"included": {"latency": "5s"}})
+    assert (answer, "nothing was sent to n1 from 11.9 s on" in reason) == ("unknown", True), reason
+
+
+def reading(*stale_from):
+    """A journal in which twelve readings are told each second, and at some instants a stale one."""
+    journal = Journal(World(list(N)), until=40.0).split(15, 25, SIDES)
+    sent().write(journal)
+    for t in range(6, 38):
+        missing = {"2": "17"} if t in stale_from else {}
+        journal.add("read", float(t), load="payments", node="n1", there={"1": "0-11"}, missing=missing)
+    return journal
+
+
+def test_reads_that_end_long_before_the_run_hold_nothing():
+    journal = reading()
+    assert always(None, "no_stale_read", journal=journal)[0] == "held"
+    journal.extra = [e for e in journal.extra if e["event"] != "read" or e["t"] < 20]
+    answer, reason = always(None, "no_stale_read", journal=journal)
+    assert (answer, "nothing was read back since 14.0 s" in reason) == ("unknown", True), reason
+
+
+def test_a_stale_read_is_named_in_the_window_in_which_it_came():
+    found = run(
+        None,
+        expect("always", "no_stale_read"),
+        expect("during", "no_stale_read", of="split"),
+        expect("after", "no_stale_read", of="split", within="5s"),
+        journal=reading(20),
+    )
+    assert {name: e.verdict for name, e in found.items()} == {
+        "always": "violated",
+        "during split": "violated",
+        "after split": "held",
+    }
+    assert "n1 did not have st3fa9c1s0002n000000017" in found["always"].reason
+    assert "1 of 385 reads were stale" in found["always"].reason
+
+
+def test_what_was_never_read_back_is_unknown():
+    assert always(sent(), "no_stale_read")[0] == "unknown"
+    [found] = run(None, expect("always", "no_stale_read"), journal=reading()).values()
+    assert found.verdict == "held"
+
+
+def test_what_never_came_into_the_chain_was_not_in_time():
+    load = chain(stored=lambda reader, node, number, due: None if node == "n2" else due + 0.5)
+    answer, reason = always(load, {"included": {"latency": "3s"}})
+    assert (answer, "% of 1" in reason and "99% wanted" in reason) == ("violated", True), reason

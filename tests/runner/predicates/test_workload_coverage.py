@@ -1,0 +1,154 @@
+"""Controls, the final audit and coverage of workload predicates."""
+
+import pytest
+
+from runner.judge.judge import judge
+from tests.builders.journals import Journal, World, expect, names, scenario
+from tests.builders.workload_events import Load, runs
+
+N = names(4)
+AUDITED = {"audits": True, "values": ["find", "read"], "read_at": N, "fanout": 3}
+
+
+def recorded(*, finds_written=True, rejects_unsent=True, reads=lambda writer, reader, due: True, **more):
+    """Return a run in which n4 is cut off from 15 s to 25 s; ``reads`` selects the reads that succeed."""
+    load = Load(list(N), **{"until": 39.5, "header": AUDITED, **more})
+    journal = load.write(Journal(World(list(N)), until=40.0).split(15, 25, [N[:3], N[3:]]))
+    results = {"finds_written": finds_written, "rejects_unsent": rejects_unsent}
+    sent = range(int((load.until - load.at) / load.every))
+    for reader in N:
+        for lookup in ("find", "read"):
+            journal.add("load_control", 6.0, load=load.name, request=lookup, node=reader, **results)
+        there = {
+            str(stream): runs(n for n in sent if reads(writer, reader, load.due(stream, n)))
+            for stream, writer in enumerate(N)
+            if writer != reader
+        }
+        journal.add("read", 40.1, load=load.name, node=reader, there=there, missing={})
+    return journal
+
+
+def always(journal, that):
+    [found] = judge(scenario(expect("always", that)), journal.events()).expectations
+    return found
+
+
+def coverage(found):
+    return {c.unit: (c.examined, c.required) for c in found.coverage}
+
+
+def test_a_pass_states_its_coverage():
+    writes, reads = (always(recorded(), that) for that in ("nothing_lost", "no_stale_read"))
+    assert [(found.verdict, list(found.caveats)) for found in (writes, reads)] == [("held", [])] * 2
+    assert coverage(writes) == {
+        "writes read back": (1725, 1725),
+        "nodes": (4, 4),
+        "writes during split": (500, None),
+    }
+    assert coverage(reads)["writer-reader pairs"] == (12, 12)
+    assert coverage(reads)["reads during split"][0] == pytest.approx(1500, rel=0.02)
+
+
+@pytest.mark.parametrize(
+    ("header", "caveat"), [({}, "no workload controls"), ({**AUDITED, "values": []}, "only the presence")]
+)
+def test_weaker_evidence_is_a_caveat(header, caveat):
+    found = always(recorded(header=header), "nothing_lost")
+    assert (found.verdict, caveat in found.caveats[0]) == ("held", True)
+
+
+@pytest.mark.parametrize(("finds_written", "verdict"), [(True, "violated"), (False, "unknown")])
+def test_total_loss_is_believed_if_the_lookup_has_worked(finds_written, verdict):
+    journal = recorded(finds_written=finds_written, stored=lambda *_: 0)
+    assert always(journal, "nothing_lost").verdict == verdict
+
+
+@pytest.mark.parametrize("that", ["nothing_lost", "no_stale_read"])
+@pytest.mark.parametrize("rejects_unsent", [False, None])
+def test_a_lookup_that_may_find_anything_proves_nothing(that, rejects_unsent):
+    found = always(recorded(rejects_unsent=rejects_unsent), that)
+    assert (found.verdict, "never sent" in found.reason, bool(found.remedy)) == ("unknown", True, True)
+
+
+@pytest.mark.parametrize("that", ["nothing_lost", "no_stale_read", "serves"])
+def test_a_fault_without_requests_is_a_gap(that):
+    def crashed(node, due):
+        return ("refused", "the program has ended: exit code 1") if 14 < due < 26 else ("ok", 4.0)
+
+    found = always(recorded(answer=crashed), that)
+    assert (found.verdict, "fix the workload's client" in found.remedy) == ("unknown", True)
+
+
+def test_a_rate_that_skips_a_fault_is_a_gap():
+    found = always(recorded(rate=1 / 21), "nothing_lost")
+    assert (found.verdict, found.reason) == ("unknown", "payments: no request was sent during split")
+
+
+@pytest.mark.parametrize(
+    ("fails", "verdict"),
+    [
+        (lambda writer, reader, due: reader == "n4" and 15 < due < 30, "held"),
+        (lambda writer, reader, due: reader == "n2" and 15 < due < 16.5, "held"),
+        (lambda writer, reader, due: reader == "n2" and 15 < due < 20, "unknown"),
+        (lambda writer, reader, due: reader == "n4" and due > 15, "unknown"),
+        (lambda writer, reader, due: (writer, reader) == ("n1", "n3"), "unknown"),
+    ],
+    ids=["no quorum", "below the resolution", "with a quorum", "never back", "one pair"],
+)
+def test_failed_reads_are_a_gap_unless_they_are_excused(fails, verdict):
+    assert always(recorded(reads=lambda *read: not fails(*read)), "no_stale_read").verdict == verdict
+
+
+def test_a_wrong_value_counts_even_if_the_read_back_is_incomplete():
+    journal = recorded(read={"n2": "timeout"}, stored=lambda reader, *_: reader != "n2")
+    journal.add("found", 40.5, load="payments", node="n2", missing={"0": "7"}, wrong={"0": "7"})
+    found = always(journal, "nothing_lost")
+    assert (found.verdict, "has another value at n2; lost: 1 of" in found.reason) == ("violated", True)
+
+
+@pytest.mark.parametrize(
+    ("first", "unconfirmed", "verdict"), [(0, {}, "held"), (1, {}, "violated"), (1, {"0": "0"}, "unknown")]
+)
+def test_the_final_audit_replaces_the_blocks_that_were_read_before(first, unconfirmed, verdict):
+    journal = recorded(walks=True, looks_s=8.0, stored=lambda reader, node, number, due: due + 2.0)
+    keys = {**dict.fromkeys("123", "0-430"), "0": f"{first}-431"}
+    for node in N:
+        audit = {"audit": True, "height": 47, "of": keys, "unconfirmed": unconfirmed}
+        journal.add("found", 47.2, load="payments", node=node, **audit)
+    assert always(journal, "nothing_lost").verdict == verdict
+
+
+def test_the_start_of_a_client_is_not_part_of_the_baseline():
+    journal = recorded(answer=lambda node, due: ("ok", 400.0 if due < 12 or 15 <= due < 25 else 4.0))
+    journal.add("load_control", 12.5, load="payments", request="send")
+    [found] = judge(scenario(expect("during", "serves", of="split")), journal.events()).expectations
+    assert found.verdict == "violated"
+
+
+def after_split(journal):
+    [found] = judge(
+        scenario(expect("after", "serves", of="split", within="5s")), journal.events()
+    ).expectations
+    return found.verdict
+
+
+def test_requests_in_flight_at_the_first_fault_do_not_lower_the_baseline():
+    def answer(node, due):
+        fails = 13 < due < 25 or (due >= 25 and round(due * 50) % 5 == 0)
+        return ("refused", "no") if fails else ("ok", 2000.0)
+
+    assert after_split(recorded(answer=answer)) == "violated"
+
+
+def test_a_busy_host_does_not_explain_the_latency_of_waiting_for_a_block():
+    journal = recorded(answer=lambda node, due: ("ok", 2010.0 - due % 1 * 2000), busy=lambda t: 1.0)
+    assert after_split(journal) == "held"
+
+
+@pytest.mark.parametrize(("that", "verdict"), [("serves", "unknown"), ({"serves": "payments"}, "held")])
+def test_a_workload_whose_nodes_are_all_stopped_is_not_left_out(that, verdict):
+    journal = Journal(World(list(N)), until=40.0).kill(15, 25, ["n4"])
+    Load(list(N[:3]), until=39.5).write(journal)
+    Load(["n4"], until=39.5, name="votes").write(journal)
+    [found] = judge(scenario(expect("during", that, of="crash")), journal.events()).expectations
+    assert (found.verdict, "votes" in found.reason) == (verdict, verdict == "unknown")

@@ -1,0 +1,92 @@
+"""The recovery plot shows every trial."""
+
+import re
+from itertools import product
+from xml.etree import ElementTree
+
+import pytest
+
+from runner.reports.parameter_values import factor
+from runner.reports.plot import plot
+from runner.reports.plot_axes import Scale, y_axis
+from tests.runner.reports.summary_builders import group
+
+NEVER, RING = "l3 5.4h-6z", 'r="1.9"'
+
+
+def drawn(*groups):
+    """Return the SVG document and its text."""
+    svg = plot({"groups": groups})
+    words = [e.text for e in ElementTree.fromstring(svg).iter("{http://www.w3.org/2000/svg}text")]
+    return svg, [w for w in words if w]
+
+
+def test_each_trial_is_there_and_who_never_recovered_too():
+    svg, words = drawn(group({"lasting": "10s"}), group({"lasting": "30s"}, (4.0, None, None)))
+    assert (svg.count(RING), svg.count(NEVER)) == (4, 2)
+    assert "> 15" in words
+    assert {"recovery after split (s)", "lasting (s)", "10", "30", "trials that held (%)"} <= set(words)
+    note = " ".join(words[-4:])
+    assert "3 trials for each value" in note
+    assert "Sampling interval: 0.5 s" in note
+
+
+def test_different_limits_are_not_called_one():
+    words = drawn(group({"a": "1"}, (None, 2.0)), group({"a": "2"}, (None, 9.0), within=30.0))[1]
+    assert "never" in words
+
+
+def test_a_second_parameter_makes_series_and_a_third_panels():
+    cells = product(("10s", "20s", "40s"), ("10%", "30%"), ("halves", "ring"))
+    svg, words = drawn(*(group({"lasting": a, "small": b, "where": c}) for a, b, c in cells))
+    assert words[:2] == ["small = 10%", "small = 30%"]
+    assert [w for w in words if w.startswith("where")] == ["where = halves", "where = ring"]
+    assert svg.count(RING) == 12 * 3
+    assert svg.count("stroke-dasharray") > 1, "grey paper tells series apart"
+
+
+def test_scenarios_stand_side_by_side():
+    words = drawn(group(), group(scenario="crash", each=(1.0,)))[1]
+    assert {"split: after split", "crash: after split"} <= set(words)
+
+
+def test_without_recoveries_the_share_that_held_is_drawn():
+    words = drawn(group({"few": "1"}, recoveries={}), group({"few": "2"}, recoveries={}))[1]
+    assert "trials that held (%)" in words
+    assert "There are no trials to show." in drawn()[1]
+
+
+def test_words_of_others_are_only_words():
+    svg, words = drawn(group({"<script>": "1"}), group({"<script>": "</text><script>x"}))
+    assert "<script" not in svg
+    assert "<script>" in words
+
+
+def test_nothing_is_loaded():
+    assert re.findall(r"https?://[^\"]+", drawn(group())[0]) == ["http://www.w3.org/2000/svg"]
+
+
+@pytest.mark.parametrize(
+    ("texts", "numbers", "column"),
+    [
+        (["2m", "10s", "500ms"], [0.5, 10, 120], "x_s"),
+        (["30%", "5%"], [5, 30], "x_percent"),
+        (["1GiB", "512MiB"], [512, 1024], "x_mib"),
+        (["2 layers", "1 layer"], [1, 2], "x_layer"),
+        (["10", "9"], [9, 10], "x"),
+        (["10s", "5%"], [], "x"),
+        (["halves", "2"], [], "x"),
+    ],
+)
+def test_values_as_numbers(texts, numbers, column):
+    found = factor("x", texts)
+    assert [found.numbers[t] for t in found.texts if found.is_number] == numbers
+    assert found.column == column
+
+
+def test_ticks():
+    assert y_axis([1.0, 9.0], 100, 0).ticks() == [0, 2, 4, 6, 8]
+    assert y_axis([0.3], 100, 0).ticks() == pytest.approx([0, 0.1, 0.2, 0.3])
+    assert y_axis([0.0, 0.0], 100, 0).ticks()[0] == 0
+    assert y_axis([0.5, 400.0], 100, 0).ticks() == [1, 10, 100]
+    assert Scale(1, 100, 0, 50, is_log=True).at(10) == pytest.approx(25)

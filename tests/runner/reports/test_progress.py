@@ -1,0 +1,236 @@
+"""The text and timing of progress lines."""
+
+import pytest
+
+from runner.reports.expectation_status import ExpectationStatus
+from runner.reports.formatting import Paint
+from runner.reports.progress import ProgressReporter
+from tests.builders.journals import Journal, World, expect, names, scenario
+from tests.builders.workload_events import Load
+from tests.runner.reports.example_run import ZERO, event
+
+
+def told(events):
+    narrator = ProgressReporter()
+    return [line.show(Paint()) for e in events for line in narrator.feed(e)]
+
+
+def test_whole_run(run, snapshot):
+    assert "\n".join(told(run)) == snapshot
+
+
+def test_in_force_only_when_every_watched_pair_is_silent(run):
+    silent = [e for e in run if e["event"] == "beat" and not e["through"]]
+    lines = told([e for e in run if e is not silent[-1]])
+    assert not any("split active" in line for line in lines)
+    assert any("split active (verified: 4 of 4 monitored pairs cut)" in line for line in told(run))
+
+
+def test_a_cut_that_is_not_complete_is_said(run):
+    for e in run:
+        if e["event"] == "sweep":
+            e["reach"] = {"blocks": [["n1", "n2", "n3"], ["n4", "n5"], ["n6"]], "cut": [[0, 1], [1, 0]]}
+    assert any("12 of 18 pairs that should be cut are cut" in line for line in told(run))
+
+
+def test_healed_is_not_said_while_another_fault_goes_on(run):
+    """A node that two faults hold down is not expected to start when one of them ends."""
+    from tests.runner.reports.example_run import model, step
+
+    down = {"status": {"n2": {"is": "down", "signal": "kill", "wipe": False}}}
+    events = [*run[:12], step(ZERO, "longer", "kill", ["n2"], 26.0, 40.0, ["down"])]
+    events += [model(26.0, down, "x"), model(28.0, down, "y"), model(32.0, down, "z")]
+    events.append(event(ZERO + 32.5, "started", node="n2", pid=9, why="heal"))
+    assert not any("crash healed" in line for line in told(events))
+
+
+def test_setup_is_heard_of_now_and_then_only():
+    names = [f"n{i}" for i in range(200)]
+    events = [event(0.0, "run", scenario={"name": "big"}, seed=1, nodes=[{"name": n} for n in names])]
+    events += [event(0.1 * i, "started", node=n, pid=i, why="first") for i, n in enumerate(names)]
+    lines = told(events)
+    assert 3 <= len(lines) <= 7
+    assert lines[-1].endswith("all 200 nodes started; waiting for the steady state")
+
+
+def test_who_is_isolated_is_said_beside_those_who_are_not():
+    from tests.runner.reports.example_run import NAMES, model, step
+
+    alone = step(ZERO, "alone", "isolate", ["n2"], 5.0, 9.0, ["cut"], sides={"rest": ["n1", *NAMES[2:]]})
+    start = event(0.0, "run", scenario={"name": "x"}, seed=1, nodes=[{"name": n} for n in NAMES])
+    lines = told([start, event(ZERO, "steady", zero=ZERO), alone, model(5.0, {}, "x")])
+    assert any(line.endswith("alone: isolate n2: rest = n1 n3–n6") for line in lines)
+
+
+def test_a_cut_of_some_ports_says_which():
+    from tests.runner.reports.example_run import NAMES, model, step
+
+    sides = {"from": ["n1"], "to": ["n2"]}
+    quiet = step(ZERO, "quiet", "cut", ["n1", "n2"], 5.0, 9.0, ["port_cut"], sides=sides)
+    start = event(0.0, "run", scenario={"name": "x"}, seed=1, nodes=[{"name": n} for n in NAMES])
+    blocks = [["n1"], ["n2"], ["n3"], ["n4"]]
+    state = {"port_cuts": {"blocks": blocks, "cut": [[0, 1, ["p2p", 26657]], [2, 3, ["status"]]]}}
+    lines = told([start, event(ZERO, "steady", zero=ZERO), quiet, model(5.0, state, "x")])
+    assert any(line.endswith("quiet: cut: from = n1, to = n2; blocked ports: p2p, 26657") for line in lines)
+
+
+def test_an_activity_is_told_when_it_begins_and_when_it_is_over():
+    from tests.runner.reports.example_run import model, step
+
+    start = event(0.0, "run", scenario={"name": "x"}, seed=1, nodes=[{"name": "n1"}])
+    begun = step(ZERO, "drain", "activity", [], 5.0, 5.0, ["activity"])
+    over = step(ZERO + 8, "drain", "activity", [], 5.0, 8.0, ["activity"])
+    told_of = {"trial": "drain", "name": "d", "of": "step", "from": ZERO + 5, "output": None, "why": "no"}
+    lines = told(
+        [
+            start,
+            event(ZERO, "steady", zero=ZERO),
+            begun,
+            model(5.0, {}, "x"),
+            event(ZERO + 8, "activity", status="failed", **told_of),
+            over,
+            model(8.0, {}, "y"),
+            event(ZERO + 9, "activity", status="succeeded", **{**told_of, "trial": None, "of": "rollback"}),
+        ]
+    )
+    assert [line.strip() for line in lines[2:]] == [
+        "+5.00 s  drain: an activity begins",
+        "+8.00 s  drain: the activity failed after 3.0 s: no",
+        "+9.00 s  rollback 'd': succeeded after 4.0 s",
+    ]
+
+
+def test_a_probe_is_told_where_its_answer_changes():
+    answers = [(True, 200), (True, 200), (False, 503), (False, 503), (None, 0), (True, 200)]
+    probes = [
+        event(float(t), "probe", key="a-1", name="api", met=met, output={"status": n}, why="x", **{"from": t})
+        for t, (met, n) in enumerate(answers)
+    ]
+    assert [line.split("  ", 1)[1].strip() for line in map(str.strip, told(probes))] == [
+        "api is not within its tolerance: status 503",
+        "probe api could not be run: x",
+        "api is within its tolerance again: status 200",
+    ]
+
+
+def test_waiting_says_why_nobody_answers():
+    start = event(0.0, "run", scenario={"name": "x"}, seed=1, nodes=[{"name": "n1"}])
+    silent = {"n1": {"answers": False, "why": "refused"}}
+    samples = [event(float(t), "sample", n=t, key=True, nodes=silent) for t in range(1, 9)]
+    started = event(0.1, "started", node="n1", pid=1, why="first")
+    assert any("0 of 1 node responding (n1: refused)" in line for line in told([start, started, *samples]))
+
+
+def test_waiting_says_what_is_missing_where_all_answer():
+    start = event(0.0, "run", scenario={"name": "x"}, seed=1, nodes=[{"name": "n1"}])
+    row = {"name": "before", "settled": False, "reason": "api could not be asked: Connection refused"}
+    events = [start, event(0.1, "started", node="n1", pid=1, why="first")]
+    for t in range(1, 20):
+        events.append(event(float(t), "sample", n=t, key=True, nodes={"n1": {"answers": True}}))
+        answer = "unknown" if t < 11 else "held"
+        events.append(event(float(t), "standing", expectations=[{**row, "answer": answer}]))
+    assert [line.split("steady state: ")[1] for line in told(events)[2:]] == [
+        "api could not be asked: Connection refused",
+        "api could not be asked: Connection refused",
+        "its conditions are met and must keep holding",
+    ]
+
+
+@pytest.mark.parametrize(
+    ("given", "said"),
+    [
+        (
+            event(9, "exited", node="n3", pid=1, code=-11, expected=False),
+            "n3 exited unexpectedly, killed by signal 11",
+        ),
+        (event(9, "exited", node="n3", pid=1, code=3, expected=False), "n3 exited unexpectedly, with code 3"),
+        (
+            event(9, "lapsed", what="cuts", node=None, **{"from": 8.0, "to": None}, detail="rules gone"),
+            "fault interrupted: cuts",
+        ),
+        (event(9, "trigger", step="late", when="x", met=False), "late: its condition was not met in time"),
+        (event(9, "heal", why="interrupt"), "healing everything (interrupt)"),
+        (event(9, "healed", left=["qdisc on eth0"]), "NOT HEALED: qdisc on eth0"),
+        (
+            event(9, "end", why="error", detail="the agent ended", kept=False),
+            "ended early (error): the agent ended",
+        ),
+        (event(9, "missed", why="eye gone"), "a sample was missed: eye gone"),
+        (event(9, "kept", verdict="violated", reasons=["because"]), "verdict: violated"),
+        (event(9, "log", node="n1", pattern="panic", text="panic: \x1b[31mx"), "n1: panic: [31mx"),
+        (
+            event(
+                9,
+                "standing",
+                expectations=[
+                    {
+                        "name": "after-split",
+                        "answer": "held",
+                        "settled": True,
+                        "reason": "",
+                        "recovery_s": 2.4,
+                    }
+                ],
+            ),
+            "after-split held: recovered after 2.4 s",
+        ),
+    ],
+)
+def test_notable_events(given, said):
+    assert said in "\n".join(told([given]))
+
+
+def test_what_is_expected_is_not_told():
+    quiet = [
+        event(1, "exited", node="n1", pid=1, code=-9, expected=True),
+        event(2, "heal", why="plan"),
+        event(3, "healed", left=[]),
+        event(4, "something-of-a-later-version", detail=1),
+    ]
+    assert told(quiet) == []
+
+
+def test_what_was_drawn_is_told_with_its_unit(run):
+    from tests.runner.reports.example_run import model, step
+
+    poor = step(ZERO, "poor", "starve", ["n2", "n5"], 26.0, 40.0, ["starved"])
+    drawn = {"cpu": {"n2": 0.1, "n5": 0.25}, "memory": {"n2": 2**29, "n5": 2**29}, "disk": {"n2": 2**20}}
+    wrong = step(ZERO, "wrong", "clock", ["n1"], 26.0, 40.0, ["clock"])
+    events = [e for e in run if e["event"] in ("run", "steady")]
+    events += [{**poor, "draws": drawn}, {**wrong, "draws": {"offset": {"n1": 30.0}, "drift": {"n1": -5}}}]
+    events.append(model(26.0, {"limits": {"n2": {"cpu": 0.1}}}, "v"))
+    said = "\n".join(told(events))
+    assert "poor: starve n2 n5, cpu 10% to 25%, memory 512MiB, disk 1MiB/s" in said
+    assert "wrong: clock n1, offset +30 s, drift -5ppm" in said
+
+
+def test_who_leaves_and_who_joins_is_told_one_by_one(run):
+    from tests.runner.reports.example_run import model, step
+
+    churn = step(ZERO, "churn", "churn", ["n2", "n5"], 26.0, 40.0, ["down", "started"])
+    down = {"status": {"n2": {"is": "down", "signal": "kill", "wipe": True}}}
+    events = [
+        *[e for e in run if e["event"] in ("run", "steady")],
+        {**churn, "draws": {"leave": {"n2": 2.0}}},
+        model(26.0, {}, "v"),
+        model(28.0, down, "w"),
+    ]
+    events.append(event(ZERO + 28.1, "down", node="n2", gone=[7], leaked_s=0.1))
+    events.append(event(ZERO + 32.1, "started", node="n2", pid=9, why="heal"))
+    events.append(event(ZERO + 33.1, "started", node="n5", pid=9, why="first"))
+    events.append(event(ZERO + 34.1, "started", node="n1", pid=9, why="upgrade", version="v2"))
+    lines = [line.split("s  ")[-1].strip() for line in told(events)][-5:]
+    assert lines[0] == "churn: churn n2 n5"
+    assert lines[1:] == ["n2 left", "n2 joined", "n5 joined", "n1 was started as v2"]
+
+
+def test_what_is_known_at_the_end_is_not_called_unknown_before():
+    journal = Journal(World(names(4)), until=40.0).split(15, 25, [["n1", "n2"], ["n3", "n4"]])
+    Load(names(4), until=38.0).write(journal)
+    asked = (
+        expect("after", what, of="split", within="3s", name=what) for what in ("nothing_lost", "isolated")
+    )
+    standing = ExpectationStatus(scenario(*asked))
+    rows = [row for event in journal.events() for row in (standing.feed(event) or {}).get("expectations", ())]
+    assert {row["name"] for row in rows if row["settled"]} == {"nothing_lost (split)", "isolated (split)"}
+    assert {row["name"] for row in rows if row["told"]} == {"isolated (split)"}

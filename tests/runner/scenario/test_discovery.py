@@ -1,0 +1,192 @@
+"""Networks of containers and pods: nobody knows who there is until the driver has looked."""
+
+from __future__ import annotations
+
+import pytest
+
+from faults.fault import NodeInfo
+from runner.networks.base import Missing, NetworkError
+from runner.networks.discovery import discovered_node, natural_sort_key
+from runner.networks.drivers import nodes_of
+from runner.plan.planner import PlanError, make
+from runner.scenario import load
+
+TEXT = """\
+seatrial: 1
+name: zones
+network:
+  driver: kubernetes
+  context: test
+  namespace: chain
+  agent: {image: tools:1}
+  nodes:
+    - {group: miners, find: {labels: {app: miner, rev: 1.10}}, zone: {label: zone}, stake: {annotation: a/b}}
+    - {group: boot, find: {statefulset: boot}}
+timeline:
+  - {at: 5s, for: 5s, kill: {of: miners, zone: eu}, name: crash}
+  - {at: 20s, for: 5s, isolate: boot-0}
+"""
+QUIET = TEXT[: TEXT.index("timeline:")]
+MINERS = (
+    NodeInfo("miner-0", "miners", 0, zone="eu", host="a", stake=3, labels={"app": "miner", "price": "$5"}),
+    NodeInfo("miner-1", "miners", 0, zone="us", host="b", stake=2),
+)
+BOOT = (NodeInfo("boot-0", "boot", 0), NodeInfo("boot-1", "boot", 0, comes_back=False))
+
+
+def looked(text=TEXT, miners=MINERS, boot=BOOT):
+    asked = []
+
+    def survey(network, *, folder):
+        asked.append((network, folder))
+        return {"miners": miners, "boot": boot}
+
+    return load(text, file="x.yaml", survey=survey), asked
+
+
+def said(loaded):
+    return [str(p) for p in loaded.problems]
+
+
+def test_a_file_is_checked_without_looking():
+    network = load(TEXT, file="x.yaml").scenario.network
+    assert not network.surveyed
+    assert network.place == {"context": "test", "namespace": "chain", "agent": {"image": "tools:1"}}
+    miners, boot = network.groups
+    assert miners.find == {"labels": {"app": "miner", "rev": "1.10"}}
+    assert (miners.zone_from, miners.stake_from) == ({"label": "zone"}, {"annotation": "a/b"})
+    assert (boot.name, boot.members) == ("boot", ())
+
+
+def test_who_was_found_is_part_of_the_scenario():
+    loaded, asked = looked()
+    assert said(loaded) == []
+    assert [network.surveyed for network, _ in asked] == [False]
+    assert loaded.scenario.network.surveyed
+    nodes = nodes_of(loaded.scenario.network)
+    assert [(n.index, n.name, n.zone, n.host, n.stake, n.comes_back) for n in nodes] == [
+        (1, "miner-0", "eu", "a", 3, True),
+        (2, "miner-1", "us", "b", 2, True),
+        (3, "boot-0", "", "", 1, True),
+        (4, "boot-1", "", "", 1, False),
+    ]
+    assert nodes[0].labels == {"app": "miner", "price": "$5"}
+
+
+def test_what_a_run_writes_down_is_read_without_looking_again():
+    first = looked()[0].scenario
+    again = load(first.resolved)
+    assert said(again) == []
+    assert again.scenario.network == first.network
+
+
+def test_names_are_checked_once_they_are_known():
+    text = TEXT.replace("isolate: boot-0", "isolate: boot-7")
+    assert load(text, file="x.yaml").problems == []
+    assert said(looked(text)[0]) == [
+        "x.yaml:13:33: there is no node, group or step 'boot-7'; did you mean 'boot-1'?"
+    ]
+
+
+def test_choices_are_checked_once_nodes_are_known():
+    text = TEXT.replace("zone: eu}", "zone: mars}")
+    (problem,) = said(looked(text)[0])
+    assert problem.startswith("x.yaml:12:")
+
+
+def test_nobody_is_found():
+    assert said(looked(boot=())[0]) == [
+        "x.yaml:10:27: no nodes were discovered: no running pod matches 'find'"
+    ]
+
+
+def test_a_node_of_two_groups():
+    (problem,) = said(looked(QUIET, boot=MINERS[:1])[0])
+    assert (
+        problem == "x.yaml:10:21: 'miner-0' is matched by two groups: "
+        "narrow 'find' so that each node belongs to one group"
+    )
+
+
+def test_a_node_that_is_called_like_a_group():
+    (problem,) = said(looked(QUIET, boot=(NodeInfo("miners", "boot", 0),))[0])
+    assert "discovered node 'miners' has the same name as a group" in problem
+
+
+@pytest.mark.parametrize(
+    ("marks", "words"),
+    [
+        ({"labels": {}, "annotations": {"a/b": "3"}}, "x.yaml:9:70: v1 has no label 'zone'"),
+        ({"labels": {"zone": "eu"}}, "x.yaml:9:92: v1 has no annotation 'a/b' to read its stake from"),
+        ({"labels": {"zone": "eu"}, "annotations": {"a/b": "much"}}, "is 'much', which is not a valid stake"),
+        ({"labels": {"zone": "eu"}, "annotations": {"a/b": "0"}}, "is '0', which is not a valid stake"),
+    ],
+)
+def test_nodes_that_do_not_say_what_is_asked(marks, words):
+    def survey(network, *, folder):
+        return {"miners": (discovered_node(network.groups[0], "v1", **marks),), "boot": BOOT}
+
+    loaded = load(TEXT, file="x.yaml", survey=survey)
+    assert loaded.scenario is None
+    assert words in said(loaded)[0]
+
+
+def test_nodes_say_their_zone_and_stake():
+    (group, _) = load(TEXT, file="x.yaml").scenario.network.groups
+    labels = {"zone": "eu", "com.docker.compose.config-hash": "0123"}
+    node = discovered_node(group, "v1", labels=labels, annotations={"a/b": "2.5"}, host="h")
+    assert (node.zone, node.stake, node.host, node.group) == ("eu", 2.5, "h", "miners")
+    assert node.labels == {"zone": "eu"}
+
+
+def test_what_cannot_be_asked_is_no_problem_of_the_file():
+    def survey(network, *, folder):
+        raise NetworkError("no cluster answers")
+
+    with pytest.raises(NetworkError):
+        load(TEXT, file="x.yaml", survey=survey)
+
+
+def test_a_problem_without_a_place_is_the_networks():
+    def survey(network, *, folder):
+        raise Missing("no such namespace")
+
+    assert said(load(TEXT, file="x.yaml", survey=survey)) == ["x.yaml:4:3: no such namespace"]
+
+
+def test_networks_that_say_who_there_is_are_not_asked():
+    local = TEXT[: TEXT.index("network:")] + "network: {driver: local, nodes: {count: 3, use: devnet}}\n"
+    assert looked(local)[1] == []
+
+
+def test_one_group_needs_no_brackets():
+    text = TEXT[: TEXT.index("  nodes:")] + "  nodes: {find: {pod: v*}}\n"
+    loaded = load(text, file="x.yaml", survey=lambda network, folder: {"nodes": MINERS})
+    assert [n.name for n in nodes_of(loaded.scenario.network)] == ["miner-0", "miner-1"]
+
+
+def test_nodes_that_nobody_starts_again_are_not_kept_down():
+    text = TEXT.replace("{of: miners, zone: eu}", "boot")
+    scenario = looked(text)[0].scenario
+    with pytest.raises(PlanError, match="boot-1 cannot be restarted"):
+        make(scenario, nodes_of(scenario.network), 1)
+
+
+@pytest.mark.parametrize("fault", ["kill: {of: boot-0, wipe: true}", "restart: {of: boot-0, wipe: true}"])
+def test_disks_of_pods_are_not_wiped(fault):
+    lasts = "for: 5s, " if "kill" in fault else ""
+    scenario = looked(f"{QUIET}timeline:\n  - {{at: 5s, {lasts}{fault}}}\n")[0].scenario
+    (warning,) = make(scenario, nodes_of(scenario.network), 1).warnings
+    assert "boot-0 cannot be wiped because the data directory is unknown" in warning
+    assert "set 'wipe: false'" in warning
+
+
+def test_numbers_in_names_are_sorted_by_their_size():
+    names = ["v10", "v2", "v-1", "v", "a3"]
+    assert [n.name for n in sorted((NodeInfo(n, "", 0) for n in names), key=natural_sort_key)] == [
+        "a3",
+        "v",
+        "v2",
+        "v10",
+        "v-1",
+    ]

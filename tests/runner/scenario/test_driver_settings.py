@@ -1,0 +1,79 @@
+"""What a driver has of its own in a scenario comes with the driver: one file, and an entry in the table."""
+
+from typing import ClassVar
+
+import pytest
+
+from faults.fields import Values
+from runner.networks.config import DiscoveredGroup, DriverKeys, GroupProblem, Text
+from runner.networks.drivers import DRIVERS, DriverEntry
+from runner.scenario import load
+
+TEXT = """\
+seatrial: 1
+network:
+  driver: ships
+  port: Kiel
+  nodes: {find: {fleet: north*}}
+"""
+
+
+class Fleet(Values):
+    fleet: Text
+
+
+class Ships(DiscoveredGroup):
+    """Ships that are there already."""
+
+    one, example, starred = "ship", "{fleet: north}", "fleet"
+    refused: ClassVar = {"log": "a log book is secret"}
+    find: Fleet
+
+    def wrong(self, network):
+        if self.ready is not None and network.get("port") == "Kiel":
+            yield GroupProblem("ships are always ready in Kiel", ("ready",))
+
+
+class Port(DriverKeys):
+    """``driver: ships`` finds ships: ``port`` is where."""
+
+    needed: ClassVar = {"port": "where the ships are, such as port: Kiel"}
+    groups = Ships
+    port: Text | None = None
+
+
+@pytest.fixture(autouse=True)
+def ships(monkeypatch):
+    monkeypatch.setitem(DRIVERS, "ships", DriverEntry("-", f"{__name__}:Port"))
+
+
+def said(old="", new=""):
+    assert old in TEXT
+    return [str(problem) for problem in load(TEXT.replace(old, new), file="x.yaml").problems]
+
+
+def test_its_keys_and_groups_are_read():
+    network = load(TEXT, file="x.yaml").scenario.network
+    assert network.place == {"port": "Kiel"}
+    assert [group.find for group in network.groups] == [{"fleet": "north*"}]
+
+
+def test_its_mistakes_are_told():
+    assert said("  port: Kiel\n") == [
+        "x.yaml:3:3: 'port' is missing in the network: where the ships are, such as port: Kiel"
+    ]
+    assert said("north*}", "north*}, log: x") == [
+        "x.yaml:5:34: 'log' is not supported for existing nodes (driver: ships): a log book is secret"
+    ]
+    assert said("north*}", "north*}, ready: {port: 1}") == ["x.yaml:5:34: ships are always ready in Kiel"]
+    assert said("find: {fleet: north*}", "count: 1") == [
+        "x.yaml:5:10: a group needs 'find' to select its nodes, such as find: {fleet: north}",
+        "x.yaml:5:11: 'count' is not supported for existing nodes (driver: "
+        "ships): discovery determines the number of nodes",
+    ]
+
+
+def test_others_do_not_have_its_keys():
+    assert "x.yaml:4:3: 'port' belongs to driver ships, not to docker" in said(
+        "driver: ships", "driver: docker"
+    )

@@ -1,0 +1,142 @@
+"""Explanations: every topic has one, from its class, and its example is right."""
+
+from __future__ import annotations
+
+import json
+import re
+
+import pytest
+
+import faults.fault
+from runner.predicates.bounds import GRAPH_FACTS
+from runner.predicates.node_bounds import COMPUTED_FACTS
+from runner.scenario import load
+from runner.scenario.explain import UnknownTopic, explain, text, topics
+from runner.scenario.synonyms import SYNONYMS
+from tests.runner.scenario.scenario_texts import scenario
+
+ALL = [name for names in topics().values() for name in names]
+
+
+@pytest.mark.parametrize("topic", ALL)
+def test_every_topic_is_explained(topic):
+    told = explain(topic)
+    assert told["about"]
+    assert json.loads(json.dumps(told)) == told
+    assert told["about"].split(".")[0] in text(told)
+
+
+@pytest.mark.parametrize("kind", faults.fault.catalogue())
+def test_examples_are_right(kind):
+    example = explain(kind)["example"]
+    late = (
+        "network:\n  driver: local\n  nodes:\n    - {count: 9, use: devnet, versions: {v2: {}}}\n"
+        "    - {group: joiners, use: devnet, waits: true}\n"
+    )
+    assert [str(p) for p in load(scenario(step=example, network=late), file="x.yaml").problems] == []
+
+
+@pytest.mark.parametrize("kind", topics()["predicates"])
+def test_examples_of_predicates_are_right(kind):
+    step = "{at: 10s, for: 20s, partition: halves, name: split}"
+    load_ = "etcd" if kind == "no_stale_read" else "transactions"  # not every network can tell all
+    given = scenario(step=step, expect=explain(kind)["example"], more=f"workload: {load_}\n")
+    assert [str(p) for p in load(given, file="x.yaml").problems] == []
+
+
+def test_defaults_and_sets_are_written_as_in_a_scenario():
+    assert "default 75%" in text(explain("degree_recovers"))
+    assert "; default 60s" in text(explain("ready"))
+    assert "  from     node selector" in text(explain("cut"))
+
+
+def test_paragraphs_are_left_to_be_broken_by_who_shows_them():
+    about = text(explain("kill")).splitlines()[4]
+    assert about.startswith("Add ``flap``")
+    assert about.endswith("the last restart.")
+
+
+def test_all_names_of_commands_are_told():
+    from runner.networks import command_variables
+
+    told = text(explain("commands"))
+    names = set(re.findall(r"\$(\w+)", command_variables.__doc__.splitlines()[0])) - {"port_NAME"}
+    assert len(names) == 8
+    assert all(f"${name}" in told for name in names)
+
+
+@pytest.mark.parametrize("topic", ALL)
+def test_every_field_has_a_description(topic):
+    assert [f["name"] for f in explain(topic).get("fields", ()) if not f["about"].endswith(".")] == []
+
+
+def test_a_field_has_the_effective_default_from_its_docstring():
+    rate = next(field for field in explain("workload")["fields"] if field["name"] == "rate")
+    assert (rate["about"], rate["default_text"]) == ("Total request rate across all nodes.", "``10/s``")
+
+
+def test_every_computed_fact_is_explained():
+    about = explain("facts")["about"]
+    assert [fact for fact in (*GRAPH_FACTS, *COMPUTED_FACTS) if f"``{fact}``" not in about] == []
+
+
+def test_a_fault_names_its_fields_and_its_short_form():
+    told = explain("kill")
+    assert told["short"] == "of"
+    assert [f["name"] for f in told["fields"]] == ["signal", "wipe"]
+    assert "pick" in told["targets"]
+
+
+def test_the_bugs_of_the_built_in_network_are_listed():
+    for bug in explain("devnet")["bugs"]:
+        assert set(bug) == {"name", "about", "caught_by", "expectation", "reason_has"}
+
+
+def test_an_unknown_topic_names_the_nearest():
+    with pytest.raises(UnknownTopic, match="did you mean 'kill'"):
+        explain("kil")
+
+
+def test_the_list_of_topics():
+    listed = text(topics())
+    assert "partition" in listed
+    assert "never_back" in listed
+
+
+@pytest.mark.parametrize(
+    ("asked", "told"),
+    [
+        ("action", "activity"),
+        ("rollbacks", "chaostoolkit"),
+        ("secrets", "chaostoolkit"),
+        ("seed", "seed"),
+        ("within", "expect"),
+        ("after", "expect"),
+        ("until", "step"),
+        ("where", "targets"),
+        ("quorum", "network"),
+        ("height", "facts"),
+        ("components", "facts"),
+        ("delay", "links"),
+    ],
+)
+def test_what_has_no_topic_of_its_own_is_explained_where_it_belongs(asked, told):
+    assert explain(asked)["topic"] == told
+
+
+def test_examples_of_tolerances_and_providers_are_right():
+    probe = "{always: {probe: {name: x, tolerance: %s, provider: %s}}}"
+    providers = explain("provider")["examples"]
+    for tolerance in explain("tolerance")["examples"]:
+        for provider in providers:
+            given = scenario(expect=probe % (tolerance, provider))
+            assert [str(p) for p in load(given, file="x.yaml").problems] == []
+    assert len(providers) == 3
+
+
+@pytest.mark.parametrize(
+    ("term", "topic"),
+    [*SYNONYMS.items(), ("Clock-Skew", "clock"), ("packet_loss", "link"), ("OOM", "starve")],
+)
+def test_a_synonym_explains_its_topic(term, topic):
+    assert explain(term)["topic"] == topic

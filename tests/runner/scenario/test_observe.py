@@ -1,0 +1,143 @@
+"""``observe`` as people write it, and the presets."""
+
+import re
+import textwrap
+from pathlib import Path
+
+import pytest
+
+from runner.scenario import load, observe
+from runner.scenario.explain import explain, text
+
+NETWORK = "seatrial: 1\nnetwork:\n  driver: local\n  nodes: {count: 2, run: [x]}\n  observe: "
+PRESET = """about: A network that nobody has heard of.
+source: https://example.org/api
+tried: documented
+observe:
+  - {http: /status, ports: {rpc: 26657}, facts: {height: h}}
+  - {http: /peers, ports: {admin: 9000}, every: 2s, facts: {peers: p}}
+"""
+
+
+@pytest.fixture
+def preset(tmp_path, monkeypatch):
+    (tmp_path / "unheard.yaml").write_text(PRESET)
+    monkeypatch.setattr(observe, "PRESETS", tmp_path)
+    observe.preset.cache_clear()
+    yield
+    observe.preset.cache_clear()
+
+
+def asks(observe):
+    loaded = load(NETWORK + observe + "\n")
+    assert not loaded.problems
+    return loaded.scenario.network.observe
+
+
+def test_a_preset_is_asked_at_the_ports_and_as_often_as_is_said(preset):
+    plain = asks("unheard")
+    assert [(a.http, dict(a.ports)) for a in plain] == [
+        ("/status", {"rpc": 26657}),
+        ("/peers", {"admin": 9000}),
+    ]
+    changed = asks("{use: unheard, every: 1s, ports: {rpc: 1}}")
+    assert [dict(a.ports) for a in changed] == [{"rpc": 1}, {"admin": 9000}]
+    assert [a.every.seconds() for a in changed] == [1, 2]
+
+
+def test_a_preset_and_questions_of_ones_own_in_one_list(preset):
+    found = asks("[unheard, {rpc: version, ports: {rpc: 1}, facts: {version: .}}]")
+    assert [a.rpc for a in found] == [None, None, "version"]
+
+
+def test_a_preset_is_printed_as_its_file(preset):
+    assert PRESET in text(explain("unheard"))
+    assert explain("unheard")["facts"] == ["height", "peers"]
+
+
+def test_every_preset_can_be_read():
+    for name, one in observe.all_presets().items():
+        assert one.asks, name
+        assert all(ask.ports or ask.command or ask.log or ask.is_derived for ask in one.asks), name
+
+
+def test_what_is_sent_is_left_as_it_is_and_reads_as_itself_again():
+    text = NETWORK.replace("network:", "parameters: {n: 7}\nnetwork:", 1)
+    sent = "{http: /, ports: {r: 1}, facts: {a: b}, post: {run: 5, log: 1.5, none: null, n: $n, t: 'x$n'}}"
+    made = load(text + sent + "\n").scenario
+    wanted = {"run": 5, "log": 1.5, "none": None, "n": 7, "t": "x7"}
+    assert made.network.observe[0].sent == (wanted,)
+    assert load(made.resolved).scenario.network.observe == made.network.observe
+
+
+@pytest.mark.parametrize(
+    ("observe", "why"),
+    [
+        ("[]", "an empty list"),
+        ("{ports: {r: 1}}", "needs a preset ('use') or a query"),
+        (
+            "{http: /, ports: {r: 1}, facts: {h: {not: a, each: b}}}",
+            "is not a valid fact definition: write a JSON path",
+        ),
+        ("{http: /, ports: {r: 1}, facts: {h: [a]}}", "a point [HEIGHT, HASH]"),
+        ("{rpc: x, ports: {r: 1}}", "'rpc' needs 'facts'"),
+        (
+            "{rpc: x, ports: {r: 1}, post: 1, facts: {h: a}}",
+            "'post' cannot be used with 'rpc', only with http",
+        ),
+        (
+            "{http: /, ports: {r: 1}, params: [1], facts: {h: a}}",
+            "'params' cannot be used with 'http', only with rpc",
+        ),
+        ("{http: /, facts: {h: a}}", "needs 'ports'"),
+        ("{use: devnet, facts: {h: a}}", "cannot be added to a preset"),
+        (
+            "{http: /, rpc: a, prometheus: /, ports: {r: 1}, facts: {a: b}}",
+            "'rpc' and 'prometheus' cannot be combined",
+        ),
+        ("{prometheus: /m, ports: {r: 1}, facts: {a: b c}}", "is not a valid series"),
+        ("{prometheus: /m, ports: {r: 1}, facts: {a: [b, c]}}", "must be a single series"),
+        ("[{facts: {a: b}}]", "the first item of 'observe' must be a query"),
+        ("{log: '(?P<a>b)', every: 1s}", "'every' cannot be used with 'log'"),
+        ("{log: 'a('}", "invalid regular expression"),
+        ("{log: 'a(b)'}", "add a named group"),
+        ("{command: [a], ports: {r: 1}, facts: {a: b}}", "'ports' cannot be used with 'command'"),
+        ("{http: /, ports: {r: 1}, login: me, facts: {a: b}}", "a mapping"),
+        ("{http: /, ports: {r: 1}, login: {env: A, file: b}, facts: {a: b}}", "write {env: NAME} or"),
+        ("[devnet, devnt]", "did you mean 'devnet'?"),
+    ],
+)
+def test_a_mistake_is_said_once(observe, why):
+    (problem,) = load(NETWORK + observe + "\n").problems
+    assert why in problem.message
+    assert problem.line == 5
+
+
+def test_facts_of_a_group_may_be_asked_for():
+    group = "{run: [x], ports: {r: 1}, observe: {http: /, facts: {leader: l}}}"
+    text = f"seatrial: 1\nnetwork: {{driver: local, nodes: {group}}}\nexpect: [{{always: {{agree: FACT}}}}]\n"
+    assert not load(text.replace("FACT", "leader")).problems
+    assert "no observer provides the fact 'leder'" in load(text.replace("FACT", "leder")).problems[0].message
+
+
+def test_a_command_is_a_program_that_has_to_be_allowed():
+    (program,) = load(NETWORK + "{command: [redis-cli, info], facts: {role: role}}\n").scenario.programs
+    assert (program.kind, program.name, program.runs) == ("question", "redis-cli", "redis-cli info")
+    assert program.at.line == 5
+
+
+def test_a_point_that_is_asked_for_by_its_height_is_known():
+    (ask,) = asks("{rpc: getblockhash, params: [$height], ports: {r: 1}, facts: {head: [$height, .]}}")
+    assert ask.facts == {"head": ["$height", "."]}
+    assert observe.points_in([ask]) == {"head"}
+
+
+PAGE = Path(__file__).resolve().parents[3] / "docs" / "observing.md"
+
+
+@pytest.mark.parametrize("example", re.findall(r"```yaml\n(.+?)```", PAGE.read_text(), re.S))
+def test_what_the_guide_shows_is_accepted(example):
+    if not example.startswith("seatrial"):
+        nodes = "  driver: local\n  nodes: {run: [x]}\n"
+        example = "seatrial: 1\nnetwork:\n" + nodes + textwrap.indent(example, "  ")
+    assert load(example).problems == []

@@ -1,0 +1,124 @@
+"""Links that are bad, names that fail, connections that are reset, nodes that starve: measured, proved, gone."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from tests.system.external_devnet import ExternalDevnet
+
+pytestmark = [pytest.mark.system, pytest.mark.lab, pytest.mark.root]
+
+
+def fault(verdict: dict, name: str) -> dict:
+    return next(f for f in verdict["faults"] if f["name"] == name)
+
+
+def pieces(verdict: dict, name: str) -> dict[str, bool | None]:
+    """The evidence on a fault: the first word of what it is about → whether it agrees."""
+    return {e["what"].split()[0]: e["agrees"] for e in fault(verdict, name)["evidence"]}
+
+
+def test_every_condition_of_links_is_proved_and_gone(trial, scenario):
+    ended = trial(
+        scenario(
+            "timeline:\n"
+            "  - {at: 3s, for: 5s, link: {of: n1, delay: 60ms, jitter: 15ms, loss: 8%}, name: slow}\n"
+            "  - at: 10s\n    for: 5s\n    name: messy\n"
+            "    link: {from: n2, to: n3, delay: 50ms, reorder: 20%, duplicate: 15%, corrupt: 10%}\n"
+            "  - {at: 17s, for: 5s, link: {between: [n1, n4], rate: 2mbit}, name: narrow}\n"
+            "expect: [{before: faults, that: up}]\n"
+        ),
+        "--json",
+    ).end()
+    assert ended.code == 0, str(ended)
+    for name in ("slow", "messy", "narrow"):
+        found = fault(ended.verdict, name)
+        assert (found["effective"], found["healed"]) == (True, True), found
+    assert set(pieces(ended.verdict, "slow")) == {"delay", "jitter", "loss"}
+    assert set(pieces(ended.verdict, "messy")) == {"delay", "reordering", "duplicates", "corruption"}
+    assert set(pieces(ended.verdict, "narrow")) == {"rate"}
+
+
+def test_a_network_that_is_slow_and_lossy_by_nature_can_be_split(trial, scenario):
+    """Neither its heartbeats nor its sweeps mistake loss for a cut, or a cut for loss."""
+    ended = trial(
+        scenario(
+            "  links: [{between: [nodes, nodes], delay: 200ms, jitter: 20ms, loss: 20%}]\n"
+            "timeline:\n  - {at: 3s, for: 7s, partition: halves, name: split}\n"
+            "expect:\n  - {before: faults, within: 30s, hold: 2s, that: matches_model}\n"
+            "  - {during: split, within: 3s, that: [matches_model, components == 2]}\n",
+        ),
+        "--json",
+    ).end()
+    assert ended.code == 0, str(ended)
+    assert (fault(ended.verdict, "split")["effective"], fault(ended.verdict, "split")["healed"]) == (
+        True,
+        True,
+    )
+
+
+def test_rules_of_links_that_are_flushed_leave_no_evidence(trial, scenario):
+    live = trial(
+        scenario(
+            "timeline:\n  - {at: 3s, for: 8s, link: {of: n1, loss: 30%, delay: 50ms}, name: bad}\nexpect: [{before: faults, that: up}]\n"
+        ),
+        "--json",
+    )
+    live.at(4.0)
+    assert live.in_switch("nft", "flush", "ruleset").returncode == 0
+    ended = live.end()
+    assert ended.code == 3, str(ended)
+    assert fault(ended.verdict, "bad")["effective"] is False
+    assert any("'bad' was not effective" in r for r in ended.verdict["reasons"])
+
+
+def test_names_connections_and_memory(trial, scenario):
+    ended = trial(
+        scenario(
+            "timeline:\n"
+            "  - {at: 2s, for: 4s, dns: {of: [n1, n2], fail: api.example.com}, name: names}\n"
+            "  - {at: 8s, reset: {between: [n1, [n2, n3, n4]]}, name: gone}\n"
+            "  - {at: 9s, for: 3s, starve: {of: n3, memory: 64MiB}, name: small}\n"
+            "expect: [{before: faults, that: up}]\n"
+        ),
+        "--json",
+    ).end()
+    assert ended.code == 0, str(ended)
+    for name in ("names", "gone", "small"):
+        found = fault(ended.verdict, name)
+        assert (found["effective"], found["healed"]) == (True, True), found
+
+
+def test_a_quota_that_an_idle_node_never_meets_is_no_evidence(trial, scenario):
+    ended = trial(
+        scenario(
+            "timeline:\n  - {at: 1s, for: 3s, starve: {of: n1, cpu: 90%}, name: idle}\nexpect: [{before: faults, that: up}]\n"
+        ),
+        "--json",
+    ).end()
+    assert ended.code == 3, str(ended)
+    found = fault(ended.verdict, "idle")
+    assert (found["effective"], found["healed"]) == (None, True)
+    assert "was never throttled" in found["reason"]
+
+
+def test_the_same_on_a_network_that_others_made(run, tmp_path: Path, monkeypatch):
+    monkeypatch.setenv("SEATRIAL_STATE", str(tmp_path / "state"))
+    with ExternalDevnet(4) as network:
+        path = tmp_path / "found.yaml"
+        path.write_text(
+            f"seatrial: 1\nname: found\nseed: 5\n{network.network()}"
+            "timeline:\n"
+            "  - {at: 3s, for: 5s, link: {of: n1, delay: 60ms, loss: 10%}, name: slow}\n"
+            "  - {at: 9s, for: 4s, dns: {of: n2, fail: api.example.com}, name: names}\n"
+            "  - {at: 15s, reset: {between: [n1, n2]}, name: gone}\n"
+            "  - {at: 16s, for: 5s, link: {from: n2, to: n3, rate: 2mbit}, name: narrow}\n"
+            "expect: [{before: faults, that: up}]\n"
+        )
+        ended = run(path)
+    assert ended.code == 0, str(ended)
+    for name in ("slow", "names", "gone", "narrow"):
+        found = fault(ended.verdict, name)
+        assert (found["effective"], found["healed"]) == (True, True), found

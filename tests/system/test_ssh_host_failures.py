@@ -1,0 +1,131 @@
+"""Whole trials on three hosts over SSH, on which something happens in the middle of a fault that is no part of
+it: the runner dies, a server is started anew, a host is.
+"""
+
+from __future__ import annotations
+
+import hashlib
+from pathlib import Path
+
+import pytest
+
+from tests.sshd import Hosts
+from tests.system.conftest import ROOT, seatrial
+from tests.system.external_devnet import LAYER_S, PEERS, STATUS, ExternalDevnet
+
+pytestmark = [pytest.mark.system, pytest.mark.root, pytest.mark.timeout(400)]
+
+HALVES = ROOT / "scenarios" / "halves.yaml"
+NETWORK = """
+driver: ssh
+ssh_config: {hosts.config}
+inventory: [{inventory}]
+nodes:
+  count: 3
+  find: {{pidfile: {nodes.folder}/$name.pid}}
+  ports: {{p2p: {p2p}, status: {status}}}
+  log: {nodes.folder}/$name.log
+observe: devnet
+units: {{layer: {layer:g}s}}
+"""
+
+
+@pytest.fixture
+def nodes():
+    """Three nodes of the built-in network, each on a host of its own."""
+    with ExternalDevnet(3) as made:
+        yield made
+
+
+@pytest.fixture
+def hosts(nodes):
+    """The hosts, by the names of their nodes."""
+    made = Hosts(nodes, nodes.names)
+    yield made
+    made.close()
+
+
+@pytest.fixture
+def network(nodes, hosts, tmp_path):
+    """The file that describes them."""
+    path = tmp_path / "network.yaml"
+    inventory = ", ".join(f"{{name: {n}, address: {a}}}" for n, a in hosts.addresses.items())
+    about = {"p2p": PEERS, "status": STATUS, "layer": LAYER_S}
+    path.write_text(NETWORK.format(hosts=hosts, nodes=nodes, inventory=inventory, **about))
+    return path
+
+
+def rules(nodes):
+    """The packet filter of every namespace; a host that was started anew has new links."""
+    return {space: held["nft"] for space, held in nodes.snapshot()["namespaces"].items()}
+
+
+@pytest.fixture
+def split(network, nodes, hosts, trial):
+    """The trial, in the middle of its fault; afterwards nothing of it is left anywhere."""
+    before = rules(nodes)
+    going = trial(HALVES, "--network", str(network), "--brief", "--json")
+    going.wait_event("model", 90)
+    assert nodes.reach(PEERS) < nodes.everything()
+    yield going
+    healed = seatrial("heal", "--network", str(network), within_s=120)
+    assert healed.code == 0, healed
+    assert "nothing to heal" in healed.out, healed
+    assert rules(nodes) == before
+    assert nodes.reach(PEERS) == nodes.everything()
+    assert [list(records.rglob("*.jsonl")) for records in hosts.records.values()] == [[], [], []]
+
+
+def test_halves(split):
+    ended = split.end()
+    assert ended.code == 0, ended
+    (fault,) = ended.verdict["faults"]
+    assert (fault["effective"], fault["healed"]) == (True, True)
+    program = split.events("programs")[0]["programs"][0]
+    assert program["sha256"] == hashlib.sha256(Path(program["program"]).read_bytes()).hexdigest()
+
+
+def test_the_runner_dies(split, network, nodes):
+    split.process.kill()
+    split.end()
+    healed = seatrial("heal", "--network", str(network), within_s=120)
+    assert healed.code == 0, healed
+    assert nodes.reach(PEERS) == nodes.everything()
+    judged = split.judge()
+    assert judged.verdict["verdict"] == "inconclusive", judged
+
+
+def test_a_server_is_started_anew_with_its_sessions(split, hosts):
+    hosts.stop("n2", sessions=True)
+    hosts.start("n2")
+    ended = split.end()
+    assert ended.verdict["verdict"] in ("held", "inconclusive"), ended
+    (fault,) = ended.verdict["faults"]
+    assert (fault["effective"], fault["healed"]) == (True, True)
+
+
+def test_only_the_listening_server_stops(split, hosts):
+    """The connection that is there is enough to the end."""
+    hosts.stop("n2")
+    ended = split.end()
+    hosts.start("n2")
+    assert ended.code == 0, ended
+    assert ended.verdict["verdict"] == "held", ended
+
+
+def test_only_the_sessions_end(split, hosts):
+    """They are made again, and the agent has lived on."""
+    hosts.end_sessions("n2")
+    assert split.wait_event("link", host="n2", back=None)
+    ended = split.end()
+    assert [e for e in split.events("link") if e["back"] is not None], ended
+    assert ended.verdict["verdict"] in ("held", "inconclusive"), ended
+    (fault,) = ended.verdict["faults"]
+    assert (fault["effective"], fault["healed"]) == (True, True)
+
+
+def test_a_host_is_started_anew(split, hosts):
+    hosts.reboot("n2")
+    ended = split.end()
+    assert ended.verdict["verdict"] == "inconclusive", ended
+    assert ended.verdict["reasons"][0].startswith("host n2 was unreachable from ")
