@@ -143,9 +143,8 @@ def gate(
                 asked, folder, parallel=parallel, baseline=before, results=listed, whole=whole,
                 words=["--allow-exec"] if allow_exec else [],
                 told=campaign_output.trial_reporter(
- len(stored.history.results) if stored else 0,
- quiet=quiet,
-),
+                    len(stored.history.results) if stored else 0, quiet=quiet
+                ),
                 note=(lambda text: None) if quiet else lambda text: console.note(clean(text)),
                 trials=lambda: pods(feed) if pods else TrialProcesses(feed, side_by_side=parallel > 1),
                 prepare=lambda: resume.prepare_gate(asked, folder.path, before, listed),

@@ -6,6 +6,7 @@ interval. Reorgs that follow each other within two samples may count as one.
 
 from __future__ import annotations
 
+from bisect import bisect_left
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from math import inf
@@ -59,6 +60,8 @@ class _NodeReorgs:
         """The node's height, and the greatest height that was read again."""
         self.unverified_since = inf
         """When the node first left a tip, since a block was last read again."""
+        self.jumps: list[tuple[float, int]] = []
+        """The time and former height of each advance after which no earlier block was read again."""
         self._blocks: dict[int, _Block] = {}
         self._top, self._tip_seen = -1, -inf
 
@@ -73,12 +76,15 @@ class _NodeReorgs:
         if tip:
             if self.verified < self.tip < tip[0]:
                 self.unverified_since = min(self.unverified_since, t)
+                self.jumps.append((t, self.tip))
             self.tip, self._top, self._tip_seen = tip[0], max(self._top, tip[0]), t
 
     def _compare(self, t: float, height: int, digest: str) -> None:
         old, first_seen = self._blocks.get(height), t
         if old is not None and old.first_seen < t:
             self.verified, self.unverified_since = max(self.verified, height), inf
+            while self.jumps and old.first_seen < self.jumps[-1][0]:
+                self.jumps.pop()
             if old.digest != digest:
                 self._replaced(t, height, old)
             elif digest != EMPTY:
@@ -138,6 +144,9 @@ class Reorgs:
         ]
         if now - own.unverified_since > REREAD_SAMPLES * sample_s:
             depths.append(Depth(0, own.tip))  # any reorg to a longer chain would go unnoticed
+        settled = bisect_left(own.jumps, (now - REREAD_SAMPLES * sample_s, 0))
+        if settled and own.jumps[settled - 1][0] >= since:
+            depths.append(Depth(0, own.jumps[settled - 1][1]))  # the jump may have replaced the whole chain
         return deepest(*depths)
 
     def _catch_up(self) -> None:
