@@ -84,7 +84,7 @@ def test_effects_commute(faults, random):
 
 @given(st.lists(hits(), min_size=1, max_size=5), st.data())
 def test_ending_one_leaves_exactly_the_others(faults, data):
-    ended = data.generate(st.integers(0, len(faults) - 1))
+    ended = data.draw(st.integers(0, len(faults) - 1))
     left = faults[:ended] + faults[ended + 1 :]
     model = folded(left)
     alone = [folded([f]) for f in left]
@@ -114,7 +114,7 @@ def test_units_suffer_the_same_whichever_others_are_in(written, seed, data):
     one = fault(*written)
     chosen = one.choose(pool(SIZE, seed))
     units = list(one.units(chosen))
-    half = frozenset(data.generate(st.lists(st.sampled_from(units), unique=True)))
+    half = frozenset(data.draw(st.lists(st.sampled_from(units), unique=True)))
     apart = [(one, Hit(chosen, 1.0, half)), (one, Hit(chosen, 1.0, frozenset(units) - half))]
     assert folded(apart).describe() == folded([(one, Hit(chosen, 1.0, frozenset(units)))]).describe()
     assert folded(apart).describe() == folded([(one, Hit(chosen, 1.0))]).describe()

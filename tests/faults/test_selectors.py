@@ -212,7 +212,7 @@ def test_waiting_nodes_are_hit_only_if_named():
 
 @given(st.integers(2, 30), st.integers(0, 999), st.data())
 def test_picks_are_by_the_seed_and_within_bounds(size, seed, data):
-    count = data.generate(st.integers(1, size - 1))
+    count = data.draw(st.integers(1, size - 1))
     fields = whom(pick=count)
     chosen = select(fields, pool(size, seed))
     assert chosen == select(fields, pool(size, seed))

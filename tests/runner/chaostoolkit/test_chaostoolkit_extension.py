@@ -35,7 +35,7 @@ def test_the_command_discovers_every_fault_with_its_arguments_and_help(tmp_path)
     of = {a["name"]: a for a in offered["partition"]["arguments"]}
     assert "default" not in of["for_"]
     assert of["shape"] == {"name": "shape", "default": None, "type": "string"}
-    assert "sides that do not reach each other" in offered["partition"]["doc"]
+    assert "different sides cannot reach each other" in offered["partition"]["doc"]
     assert "at: such as end of split + 10s" in offered["partition"]["doc"]
     assert {a["name"]: a["type"] for a in offered["expect"]["arguments"]}["within"] == "string"
 

@@ -28,10 +28,10 @@ SCENARIO = {
 }
 STAND_IN = """
 import sys
-from runner.campaigns.cluster import pod_entrypoint as inside
-real = inside._command
-inside._command = lambda trial: [sys.executable, "-c", TRIAL, *real(trial)[4:]]
-inside.WORDS[sys.argv[1]]()
+from runner.campaigns.cluster import pod_entrypoint
+real = pod_entrypoint._command
+pod_entrypoint._command = lambda trial: [sys.executable, "-c", TRIAL, *real(trial)[4:]]
+pod_entrypoint.SUBCOMMANDS[sys.argv[1]]()
 """
 TRIAL = """
 import json, signal, sys, time

@@ -239,7 +239,7 @@ def test_a_users_own_runner_is_not_in_the_way(tmp_path):
     env = {**os.environ, "PYTHONPATH": os.pathsep.join([str(tmp_path), str(ROOT)])}
     command = str(ROOT / "runner" / "cli" / "seatrial.py")
     child = (
-        f"import os, runpy, sys; runpy.run_path({command!r})['_take_ours']({str(ROOT)!r}); "
+        f"import os, runpy, sys; runpy.run_path({command!r})['_load_own_packages']({str(ROOT)!r}); "
         "os.execv(sys.executable, [sys.executable, *sys.argv[1:]])"
     )
     for words in ([command], ["-c", child, "-m", "runner.cli.main"]):

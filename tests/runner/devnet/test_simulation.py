@@ -277,14 +277,14 @@ OFFSETS = st.sampled_from([0.1, -0.3, 0.6, -2.0, 30.0, -30.0])
 @FEW
 @given(st.data())
 def test_whatever_happens_nothing_conflicting_is_final_and_all_recover(data):
-    rng = data.generate(st.randoms(use_true_random=False))
-    simulation = start(data.generate(st.sampled_from([4, 7, 9])), seed=rng.randrange(1 << 30))
+    rng = data.draw(st.randoms(use_true_random=False))
+    simulation = start(data.draw(st.sampled_from([4, 7, 9])), seed=rng.randrange(1 << 30))
     names = simulation.names
     wipable = names[: (len(names) - 1) // 3]
-    for _ in range(data.generate(st.integers(2, 8))):
+    for _ in range(data.draw(st.integers(2, 8))):
         some = rng.sample(names, rng.randint(1, len(names)))
         up = [name for name in some if simulation.machines[name].core is not None]
-        match data.generate(FAULTS):
+        match data.draw(FAULTS):
             case "split":
                 simulation.partition(
                     *([name for name in names if rng.random() < 0.6] for _ in range(rng.randint(2, 4)))
@@ -304,7 +304,7 @@ def test_whatever_happens_nothing_conflicting_is_final_and_all_recover(data):
                 simulation.start(*(name for name in names if simulation.machines[name].core is None))
             case "clocks":
                 for name in some:
-                    simulation.clock(name, data.generate(OFFSETS))
+                    simulation.clock(name, data.draw(OFFSETS))
             case "right":
                 for name in names:
                     simulation.clock(name, 0.0)

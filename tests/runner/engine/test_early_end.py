@@ -58,7 +58,7 @@ def test_it_is_held_afterwards(release, every, tmp_path):
                 trials = [
                     SimpleNamespace(
                         pending=False,
-                        pending_reason=False,
+                        awaited=False,
                         start_s=s["start"] - zero,
                         end_s=s["end"] and s["end"] - zero,
                     )

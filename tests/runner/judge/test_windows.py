@@ -442,7 +442,7 @@ def test_recovery_is_taken_apart():
 SAME = """
 import sys
 sys.path.insert(0, sys.argv[1])
-from test_judge_windows import SIDES, Journal, expect, judge, scenario, split_world
+from test_windows import SIDES, Journal, expect, judge, scenario, split_world
 
 world = split_world(10, 18, back=100)
 journal = Journal(world, until=40).split(10, 20, SIDES)

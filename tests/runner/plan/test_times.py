@@ -223,7 +223,7 @@ def test_nodes_that_wait_are_there_once_they_are_started():
         (step("x", "kill", "n1", "1s", "9s", onset="9s"), "must be shorter"),
         (step("x", "kill", "n1", "1s", "9s", repeat=(2, "5s", False)), "each occurrence lasts longer"),
         (step("x", "restart", "n1", "1s", flap=("4s", "2s")), "is instantaneous"),
-        (step("x", "kill", "n11", "1s", "9s"), "no node, group"),
+        (step("x", "kill", "n11", "1s", "9s"), "not a node, group"),
         (step("x", "kill", "y.c", "1s", "9s"), "no side 'c'"),
     ],
 )

@@ -67,7 +67,7 @@ def test_a_python_that_is_too_old_is_named_in_one_line(tmp_path: Path) -> None:
     process = unpacked(OLD[0], tmp_path / "code")
     assert process.returncode == 1
     text = (
-        r"seatrial: the agent needs Python 3.9 or newer, and this container has 3.\d+.\d+: name another .*\n"
+        r"seatrial: the agent needs Python 3.9 or newer, and this container has 3.\d+.\d+: use another .*\n"
     )
     assert re.fullmatch(text, said(process))
     assert os.listdir(tmp_path) == []
