@@ -27,6 +27,15 @@ EPILOG = (
 )
 LOCAL_DRIVER = "local"
 """The driver that depends on this machine's capabilities."""
+JSON_NAMES = {
+    "nftables (network partitions)": "packet filter (cuts)",
+    "ptrace (clock skew)": "tracing (clock errors)",
+    "vDSO patching (clock skew)": "clock patch",
+    "traffic shaping": "link conditions",
+    "cgroups": "control groups",
+    "attaching to existing nodes": "attaching to nodes that run already",
+}
+"""A check's title → its released name in the JSON output, by which programs select it."""
 
 
 def register(app: typer.Typer) -> None:
@@ -60,11 +69,15 @@ def doctor(
     )
     able = all(f.ok for f in findings if f.needed)
     if json:
-        text = {driver: able, "findings": [asdict(f) for f in findings]}
+        text = {driver: able, "findings": [_to_json(f) for f in findings]}
         console.out(jsonlib.dumps(text, indent=2, ensure_ascii=False))
     else:
         _print(findings, able, driver, color=not no_color)
     raise typer.Exit(exit_codes.HELD if able else exit_codes.ABORTED)
+
+
+def _to_json(finding: Capability) -> dict[str, object]:
+    return {**asdict(finding), "name": JSON_NAMES.get(finding.name, finding.name), "title": finding.name}
 
 
 def _check_driver(driver: str, file: Path | None) -> Iterator[Capability]:

@@ -21,7 +21,8 @@ from tests import world_readable_checkout
 def test_on_this_machine(program):
     done = program("doctor", "--json")
     said = json.loads(done.stdout)
-    found = {f["name"]: f for f in said["findings"]}
+    found = {f["title"]: f for f in said["findings"]}
+    assert found["cgroups"]["name"] == "control groups"
     assert found["Python"]["ok"]
     needed = [f for f in said["findings"] if f["needed"]]
     assert said["local"] is all(f["ok"] for f in needed)
