@@ -20,16 +20,20 @@ class LazyRegistry(Mapping[str, Class]):
     """The classes of ``package`` by the class argument ``keyword``: ``class Kill(Fault, kind="kill")``.
 
     ``known`` is the mapping in which classes register, including classes from other packages. Any lookup
-    imports all modules that declare a duplicate name, so that registration reports the conflict.
+    imports all modules that declare a duplicate name, so that registration reports the conflict. With
+    ``literal``, every name appears in a class header, so looking up an unknown name imports nothing.
     """
 
-    def __init__(self, package: str, keyword: str, known: Mapping[str, Class]) -> None:
+    def __init__(
+        self, package: str, keyword: str, known: Mapping[str, Class], *, literal: bool = False
+    ) -> None:
         self._package, self._keyword, self._known = package, keyword, known
+        self._literal = literal
 
     def __getitem__(self, name: str) -> Class:
         for module in self._declaring.get(name, ()):
             import_module(module)
-        if name not in self._known:
+        if name not in self._known and not (self._literal and self._declaring):
             self._import_all()
         return self._known[name]
 

@@ -5,45 +5,12 @@ Each module holds one command and imports lazily, so that ``--help`` loads nothi
 
 from __future__ import annotations
 
-import copy
 from collections.abc import Sequence
+from importlib import import_module
 from typing import Annotated
 
 import typer
-from typer.main import get_command_name
 
-from runner.cli import (
-    check,
-    dashboard,
-    doctor,
-    down,
-    explain,
-    explore,
-    export,
-    gate,
-    heal,
-    import_,
-    init,
-    inject,
-    judge,
-    kube,
-    plan,
-    replay,
-    report,
-    run,
-    schema,
-    summary,
-    sweep,
-    up,
-    verify,
-    watch,
-)
-from runner.cli import (
-    exec as exec_,
-)
-from runner.cli import (
-    list as list_,
-)
 from runner.cli.shared import console
 
 EXIT_CODES = (
@@ -58,14 +25,35 @@ EXAMPLES = (
     "  seatrial explain partition                       show a fault's reference"
 )
 
-app = typer.Typer(
-    name="seatrial",
-    no_args_is_help=True,
-    rich_markup_mode=None,
-    pretty_exceptions_enable=False,
-    context_settings={"help_option_names": ["-h", "--help"]},
-    epilog=f"{EXAMPLES}\n\n{EXIT_CODES}",
+COMMANDS = (
+    "run",
+    "gate",
+    "watch",
+    "verify",
+    "sweep",
+    "summary",
+    "report",
+    "dashboard",
+    "check",
+    "plan",
+    "schema",
+    "init",
+    "list",
+    "explain",
+    "judge",
+    "replay",
+    "up",
+    "inject",
+    "down",
+    "exec",
+    "heal",
+    "doctor",
+    "export",
+    "import",
+    "explore",
+    "kube",
 )
+"""The commands in the order of the help text. Each has a module of the same name."""
 
 
 def _version(wanted: bool) -> None:
@@ -76,7 +64,6 @@ def _version(wanted: bool) -> None:
         raise typer.Exit
 
 
-@app.callback()
 def seatrial(
     version: Annotated[
         bool, typer.Option("--version", callback=_version, is_eager=True, help="Print the version and exit.")
@@ -88,47 +75,29 @@ def seatrial(
     """
 
 
-for _command in (
-    run,
-    gate,
-    watch,
-    verify,
-    sweep,
-    summary,
-    report,
-    dashboard,
-    check,
-    plan,
-    schema,
-    init,
-    list_,
-    explain,
-    judge,
-    replay,
-    up,
-    inject,
-    down,
-    exec_,
-    heal,
-    doctor,
-    export,
-    import_,
-    explore,
-    kube,
-):
-    _command.register(app)
-
-
 def app_with_commands(names: Sequence[str]) -> typer.Typer:
     """Return an app with only the named commands, or with all if none matches.
 
-    Building every command takes longer than running most of them.
+    Importing and building every command takes longer than running most of them.
     """
-    chosen = copy.copy(app)
-    chosen.registered_commands = [
-        c
-        for c in app.registered_commands
-        if (c.name or get_command_name(getattr(c.callback, "__name__", ""))) in names
-    ]
-    chosen.registered_groups = [g for g in app.registered_groups if g.name in names]
-    return chosen if chosen.registered_commands or chosen.registered_groups else app
+    app = typer.Typer(
+        name="seatrial",
+        no_args_is_help=True,
+        rich_markup_mode=None,
+        pretty_exceptions_enable=False,
+        context_settings={"help_option_names": ["-h", "--help"]},
+        epilog=f"{EXAMPLES}\n\n{EXIT_CODES}",
+    )
+    app.callback()(seatrial)
+    for command in [name for name in COMMANDS if name in names] or COMMANDS:
+        module = "import_" if command == "import" else command
+        import_module(f"runner.cli.{module}").register(app)
+    return app
+
+
+def __getattr__(name: str) -> typer.Typer:
+    """Build the attribute ``app``, which has all commands, on first use."""
+    if name != "app":
+        raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+    app = globals()["app"] = app_with_commands(COMMANDS)
+    return app

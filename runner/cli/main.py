@@ -86,6 +86,7 @@ def _run(arguments: list[str]) -> int:
 def _command(arguments: list[str]) -> object:
     if not arguments or arguments[0] in _SHORT_COMMANDS:
         gc.set_threshold(_GC_THRESHOLD)
+        os.environ.setdefault("PYDANTIC_DISABLE_PLUGINS", "1")  # skips a scan of all installed packages
     import typer.main
 
     from runner.cli.app import app_with_commands

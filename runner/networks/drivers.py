@@ -5,15 +5,17 @@ from __future__ import annotations
 import importlib
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
-from typing import Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from faults.conditions.condition import OnLinks
 from faults.fault import NodeInfo
-from runner.networks.agents.state_directories import HealResult
 from runner.networks.base import Driver, describe_nodes
 from runner.networks.capability import Capability
 from runner.networks.config import DiscoveredGroup, DriverKeys
 from runner.networks.description import Network
+
+if TYPE_CHECKING:
+    from runner.networks.agents.state_directories import HealResult
 
 
 class DriverEntry(NamedTuple):

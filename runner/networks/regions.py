@@ -7,7 +7,6 @@ RTT. No delay is added within a region.
 from __future__ import annotations
 
 import functools
-import tomllib
 from collections.abc import Mapping
 from dataclasses import dataclass
 from pathlib import Path
@@ -41,6 +40,8 @@ def region_sets() -> Mapping[str, RegionSet]:
 
 
 def _read(path: Path) -> RegionSet:
+    import tomllib  # slow to import, and most scenarios have no regions
+
     written = tomllib.loads(path.read_text(encoding="utf-8"))
     places = written["places"]
     rtt_ms: dict[tuple[str, str], float] = {}

@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+from typing import TYPE_CHECKING
+
 from faults.fields import Bound, Duration, Targets
 from runner.predicates import graph_algorithms
 from runner.predicates.evidence import Coverage, Evidence, Gap, Needs, Observed
 from runner.predicates.graph import GRAPH_UNOBSERVED, adjacency, components, edges_of, sizes
 from runner.predicates.node_bounds import DEPTHS, examine_fact, examine_value
-from runner.predicates.view import View
+
+if TYPE_CHECKING:
+    from runner.predicates.view import View
 
 BY = {"reach": "by reachability", "overlay": "by live connections", "sockets": "by open connections"}
 """The description of each graph in messages about components."""

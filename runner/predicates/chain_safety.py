@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Mapping
-from typing import Annotated, Any, ClassVar
+from typing import TYPE_CHECKING, Annotated, Any, ClassVar
 
 from pydantic import Field
 
@@ -17,7 +17,9 @@ from runner.predicates.fork_detection import Branch, branches
 from runner.predicates.node_predicate import FactField, NodePredicate
 from runner.predicates.share import grouped, names
 from runner.predicates.snapshot import Point
-from runner.predicates.view import View
+
+if TYPE_CHECKING:
+    from runner.predicates.view import View
 
 NO_HASH = "reports {0} without a hash"
 BY_HEIGHT = "add a query by $height to 'observe', so that nodes are compared at common heights"

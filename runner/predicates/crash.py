@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from math import inf
-from typing import ClassVar
+from typing import TYPE_CHECKING, ClassVar
 
 from runner.predicates.evidence import Coverage, Evidence, Gap, Needs, NodeEvidence, Observed
 from runner.predicates.node_predicate import NodePredicate
-from runner.predicates.view import View
+
+if TYPE_CHECKING:
+    from runner.predicates.view import View
 
 _OLD_JOURNAL = "this journal records only main processes, so a crash under a wrapper script would not show"
 

@@ -7,14 +7,16 @@ from __future__ import annotations
 
 import math
 from collections.abc import Mapping
-from typing import Literal
+from typing import TYPE_CHECKING, Literal
 
 from faults.fields import SetField
 from runner.predicates import graph_algorithms
 from runner.predicates.evidence import Evidence, Gap, NodeEvidence, Observed
 from runner.predicates.node_predicate import NodePredicate
 from runner.predicates.share import PercentField, names, parse_share
-from runner.predicates.view import View
+
+if TYPE_CHECKING:
+    from runner.predicates.view import View
 
 Graph = Literal["overlay", "reach", "sockets"]
 

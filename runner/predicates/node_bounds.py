@@ -3,14 +3,16 @@
 from __future__ import annotations
 
 from math import inf
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from faults.bounds import Incomparable, compare, format_fact
 from faults.fields import Bound
 from runner.predicates.evidence import NodeEvidence, Observed
 from runner.predicates.reorgs import Depth, deepest
 from runner.predicates.snapshot import NodeView
-from runner.predicates.view import View
+
+if TYPE_CHECKING:
+    from runner.predicates.view import View
 
 DEPTHS = ("fork_depth", "reorg_depth")
 COMPUTED_FACTS = ("degree", "lag", "finality_age", *DEPTHS, "restarts")

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Annotated, Self
+from typing import TYPE_CHECKING, Annotated, Self
 
 from pydantic import Field, model_validator
 
@@ -10,7 +10,9 @@ from faults.fields import Targets
 from runner.predicates.predicate import Predicate
 from runner.predicates.share import ShareField
 from runner.predicates.targets import refuse_pick
-from runner.predicates.view import View
+
+if TYPE_CHECKING:
+    from runner.predicates.view import View
 
 FactField = Annotated[str, Field(pattern=r"^[a-z][a-z0-9_]*$")]
 

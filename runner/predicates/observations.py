@@ -4,11 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from math import inf
+from typing import TYPE_CHECKING
 
 from runner.predicates.evidence import NodeEvidence, Observed
-from runner.predicates.instant import Instant
 from runner.predicates.snapshot import NodeView
 from runner.predicates.visibility import STARTUP_GRACE_S, Span, exceeds_resolution, subtract
+
+if TYPE_CHECKING:
+    from runner.predicates.instant import Instant
 
 DERIVED_FROM = {"lag": "height", "finality_age": "finalized", "fork_depth": "head", "reorg_depth": "head"}
 """Fact that Seatrial computes → the reported fact that it is computed from."""

@@ -6,18 +6,19 @@ the class registers it.
 
 from __future__ import annotations
 
-import importlib
-import pkgutil
 from collections.abc import Mapping, Sequence
 from enum import Enum
 from types import MappingProxyType
-from typing import Any, ClassVar, NamedTuple
+from typing import TYPE_CHECKING, Any, ClassVar, NamedTuple
 
 from pydantic import model_validator
 
 from faults.fields import Values
+from faults.registry import LazyRegistry
 from runner.predicates.evidence import Coverage, Evidence, Needs
-from runner.predicates.view import View
+
+if TYPE_CHECKING:
+    from runner.predicates.view import View
 
 _names: dict[str, type[Predicate]] = {}
 
@@ -73,6 +74,8 @@ class Predicate(Values):
     short: ClassVar[str | None] = None
     cumulative: ClassVar[bool] = False
     """Whether the predicate examines its window's whole history, so that the last sample decides."""
+    uses_workload: ClassVar[bool] = False
+    """True for a ``WorkloadPredicate``. Lets the parser recognise one without its slow imports."""
     afterwards: ClassVar[bool] = False
     """Whether the result is known only after the run, so that no trigger can wait for it."""
 
@@ -111,10 +114,9 @@ class Predicate(Values):
         return value if cls.short is None else {cls.short: value}
 
 
-def catalogue() -> Mapping[str, type[Predicate]]:
-    """Return all predicates, sorted by name. Importing this package's modules registers them."""
-    import runner.predicates as package
+_catalogue = LazyRegistry("runner.predicates", "name", _names, literal=True)
 
-    for module in pkgutil.iter_modules(package.__path__):
-        importlib.import_module(f"runner.predicates.{module.name}")
-    return MappingProxyType(dict(sorted(_names.items())))
+
+def catalogue() -> Mapping[str, type[Predicate]]:
+    """Return all predicates, sorted by name. A predicate's module is imported on first use."""
+    return _catalogue

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from itertools import islice, takewhile
+from typing import TYPE_CHECKING
 
 from runner.predicates.block_ledger import Ledger
 from runner.predicates.chain_safety import NO_HASH, no_points, short
@@ -10,7 +11,9 @@ from runner.predicates.evidence import Coverage, Evidence, Needs, NodeEvidence, 
 from runner.predicates.node_predicate import FactField, NodePredicate
 from runner.predicates.share import parse_share
 from runner.predicates.snapshot import EMPTY
-from runner.predicates.view import View
+
+if TYPE_CHECKING:
+    from runner.predicates.view import View
 
 VALID_SAMPLES = 10
 """Samples for which a confirmation counts. A node's anchors are read in turn, one per sample."""

@@ -5,16 +5,17 @@ from __future__ import annotations
 import json
 from functools import cached_property
 from math import inf
-from typing import Any, Literal
+from typing import TYPE_CHECKING, Any, Literal
 
 from pydantic import Field
 
 from faults.chaostoolkit_fields import ActivityFields, key_of
 from faults.probe_tolerance import ToleranceField
 from runner.predicates.evidence import Coverage, Evidence, Gap
-from runner.predicates.fact_history import Replies
 from runner.predicates.predicate import Predicate
-from runner.predicates.view import View
+
+if TYPE_CHECKING:
+    from runner.predicates.view import View
 
 EVERY_S = 1.0
 """The maximum delay between a probe's response and its next call."""
@@ -52,6 +53,8 @@ class Probe(Predicate, ActivityFields, name="probe"):
     def examine(self, view: View) -> Evidence:
         """Use the latest response requested inside the window, unless the next one is overdue."""
         name, now = self.activity["name"], view.now.t
+        from runner.predicates.fact_history import Replies  # slow to import, and the parser does not need it
+
         replies = view.memory.replies.get(self.key, Replies())
         last, coming = replies.around(now)
         patience = FIRST_S if last is None else max(OPEN_S, LATE * last.took_s if last.met is not None else 0)

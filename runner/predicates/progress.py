@@ -5,7 +5,7 @@ from __future__ import annotations
 from bisect import bisect_right
 from math import inf
 from statistics import median
-from typing import Annotated, NamedTuple, Self
+from typing import TYPE_CHECKING, Annotated, NamedTuple, Self
 
 from pydantic import Field, model_validator
 
@@ -14,8 +14,10 @@ from runner.predicates.block_interval import INTERVALS, KEPT
 from runner.predicates.evidence import Evidence, Needs, NodeEvidence, Observed, observed
 from runner.predicates.node_predicate import FactField, NodePredicate
 from runner.predicates.share import PercentField, parse_share
-from runner.predicates.time_series import Series
-from runner.predicates.view import View
+
+if TYPE_CHECKING:
+    from runner.predicates.time_series import Series
+    from runner.predicates.view import View
 
 MIN_STALL_S = 3.0
 DUE = 1.5

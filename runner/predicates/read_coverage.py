@@ -5,12 +5,15 @@ from __future__ import annotations
 from collections.abc import Iterator
 from itertools import pairwise
 from math import ceil
+from typing import TYPE_CHECKING
 
 from runner.predicates.evidence import Coverage, Evidence, Gap
-from runner.predicates.view import View
 from runner.predicates.visibility import RESOLUTION_S, Span, subtract
 from runner.predicates.workload_coverage import STOPPED_S, faults_within, per_fault, sending_remedy
-from runner.workload.history import WorkloadHistory
+
+if TYPE_CHECKING:
+    from runner.predicates.view import View
+    from runner.workload.history import WorkloadHistory
 
 _EDGE_S = 0.25
 """Writes acknowledged this close to the edge of an interval may have been read outside it."""

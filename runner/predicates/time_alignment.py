@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Collection
+from typing import TYPE_CHECKING
 
 from runner.predicates.evidence import NodeEvidence, Observed
-from runner.predicates.instant import Instant
+
+if TYPE_CHECKING:
+    from runner.predicates.instant import Instant
 
 
 def _older(view: Instant, fact: str, nodes: Collection[str]) -> dict[str, float]:

@@ -2,9 +2,13 @@
 
 from __future__ import annotations
 
+from typing import TYPE_CHECKING
+
 from runner.predicates.evidence import Evidence, Needs, NodeEvidence, Observed
 from runner.predicates.node_predicate import NodePredicate
-from runner.predicates.view import View
+
+if TYPE_CHECKING:
+    from runner.predicates.view import View
 
 
 class Up(NodePredicate, name="up"):

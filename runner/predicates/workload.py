@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from math import ceil, inf
-from typing import Annotated, ClassVar
+from typing import TYPE_CHECKING, Annotated, ClassVar
 
 from pydantic import Field
 
@@ -15,11 +15,13 @@ from runner.predicates.evidence import Coverage, Evidence, Gap
 from runner.predicates.predicate import Predicate
 from runner.predicates.read_coverage import read_coverage
 from runner.predicates.share import PercentField, names
-from runner.predicates.view import View
-from runner.workload.history import WorkloadHistory
 from runner.workload.inclusion import inclusion
 from runner.workload.losses import affected_writes, count, duplicates, missing
-from runner.workload.read_back import WritesByStream
+
+if TYPE_CHECKING:
+    from runner.predicates.view import View
+    from runner.workload.history import WorkloadHistory
+    from runner.workload.read_back import WritesByStream
 
 RECENT_S = 1.0
 """The recent requests are those of at least this many seconds, ..."""
@@ -30,8 +32,9 @@ LoadField = Annotated[str, Field(pattern=r"^[a-z][a-z0-9_-]*$")]
 
 
 class WorkloadPredicate(Predicate):
-    """A predicate on one workload, or on each if none is named. It applies the rules of ``load_coverage``."""
+    """A predicate on one workload, or on each if none is named. See ``workload_coverage``."""
 
+    uses_workload: ClassVar[bool] = True
     lookup: ClassVar[str] = ""
     """The request whose controls must have passed: ``find``, ``read`` or none."""
     whole_run: ClassVar[bool] = False

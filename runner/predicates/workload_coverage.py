@@ -8,13 +8,16 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
+from typing import TYPE_CHECKING
 
 from runner.predicates.evidence import Coverage, Evidence, Gap
 from runner.predicates.share import names
-from runner.predicates.view import View
 from runner.predicates.visibility import Span
 from runner.workload.history import UNRECORDED, WorkloadHistory
 from runner.workload.losses import missing
+
+if TYPE_CHECKING:
+    from runner.predicates.view import View
 
 SHORTEST_FAULT_S = 1.0
 """A shorter fault needs no requests."""

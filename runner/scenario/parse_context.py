@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
-from typing import Any, Literal
+from typing import TYPE_CHECKING, Any, Literal
 
 from pydantic import BaseModel
 
@@ -18,10 +18,12 @@ from faults.fault import Fault
 from faults.fields import Bound, Duration, Moment, Targets
 from runner.networks.inventory.host import Host
 from runner.predicates.predicate import Predicate
-from runner.predicates.workload import WorkloadPredicate
 from runner.scenario.model import ForeignProgram, That
 from runner.scenario.problems import Loc, Report
 from runner.scenario.pydantic_errors import fields_of
+
+if TYPE_CHECKING:
+    from runner.predicates.workload import WorkloadPredicate
 
 MentionKind = Literal["target", "step", "moment", "duration", "fact"]
 _NAME_FIELDS = ("of", "but")

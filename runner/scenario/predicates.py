@@ -8,17 +8,19 @@ from __future__ import annotations
 
 import difflib
 import re
-from typing import Any
+from typing import TYPE_CHECKING, Any, cast
 
 from pydantic_core import PydanticCustomError
 
 from faults.fields import format_value, parse_bound
 from runner.predicates.probe import Probe
-from runner.predicates.workload import WorkloadPredicate
 from runner.scenario.model import All, Is, Named, Not, That
 from runner.scenario.parse_context import Context, collect
 from runner.scenario.problems import Loc, nearest_or_all
 from runner.scenario.pydantic_errors import validate_model
+
+if TYPE_CHECKING:
+    from runner.predicates.workload import WorkloadPredicate
 
 MAX_LEAVES = 1000
 MAX_LEVELS = 40
@@ -204,8 +206,9 @@ def _named(name: str, raw: Any, loc: Loc, context: Context, *, text: str) -> Tha
     if isinstance(made, Probe):
         context.record_program("probe", made.activity, loc)
         text = f"probe: {made.activity['name']}"
-    if isinstance(made, WorkloadPredicate):
-        context.of_loads.append((made, (*loc, "load") if isinstance(raw, dict) and "load" in raw else loc))
+    if made.uses_workload:
+        position = (*loc, "load") if isinstance(raw, dict) and "load" in raw else loc
+        context.of_loads.append((cast("WorkloadPredicate", made), position))
     if name == "log":
         context.free_text((*loc, "match") if isinstance(raw, dict) else loc)
         context.free_text((*loc, "text"))

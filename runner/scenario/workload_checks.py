@@ -7,14 +7,17 @@ is only known at the end of the run.
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from typing import TYPE_CHECKING
 
-from runner.predicates.workload import Included, NoStaleRead, NothingTwice, WorkloadPredicate
 from runner.scenario.expectations import ParsedExpectation
 from runner.scenario.model import Abort, All, Is, Not, That
 from runner.scenario.parse_context import Context
 from runner.scenario.problems import Loc, nearest_or_all
 from runner.scenario.steps import ParsedStep
 from runner.workload.config import Workload
+
+if TYPE_CHECKING:
+    from runner.predicates.workload import WorkloadPredicate
 
 
 def check_workload_predicates(loads: Sequence[Workload], context: Context) -> None:
@@ -26,7 +29,7 @@ def check_workload_predicates(loads: Sequence[Workload], context: Context) -> No
         elif not chosen:
             known = nearest_or_all(str(predicate.load), [load.name for load in loads])
             context.report.add(loc, f"there is no workload '{predicate.load}'{known}")
-        elif isinstance(predicate, NoStaleRead) and (mute := [load.name for load in chosen if not load.read]):
+        elif predicate.lookup == "read" and (mute := [load.name for load in chosen if not load.read]):
             text = f"'no_stale_read' needs a read request for workload '{mute[0]}': give it a 'read'"
             context.report.add(loc, text)
         elif predicate.afterwards and (why := _unsupported_reason(predicate, chosen)):
@@ -38,8 +41,8 @@ def _unsupported_reason(predicate: WorkloadPredicate, loads: Sequence[Workload])
     for load in loads:
         if load.find is None:
             return f"the writes of workload '{load.name}' cannot be read back: give it a 'find'"
-        by_program = isinstance(predicate, NothingTwice) and load.find.program
-        if isinstance(predicate, Included | NothingTwice) and not (
+        by_program = predicate.name == "nothing_twice" and load.find.program
+        if predicate.name in ("included", "nothing_twice") and not (
             load.find.by_height or (by_program and load.find.counts)
         ):
             how = "which is read back by key: use a 'find' that reads blocks by their '$height'"

@@ -85,7 +85,8 @@ def test_check_leaves_the_rest_unloaded():
 def test_only_the_command_that_is_called_is_built():
     for name in typer.main.get_command(app).commands:
         assert list(typer.main.get_command(app_with_commands([name])).commands) == [name]
-    assert app_with_commands([]) is app_with_commands(["chekc"]) is app
+    for names in ([], ["chekc"]):
+        assert len(app_with_commands(names).registered_commands) == len(app.registered_commands) > 20
 
 
 def test_every_command_has_help_with_an_example(call):
