@@ -139,7 +139,7 @@ def test_messages_that_are_explained_are_ones():
     """What the troubleshooting page quotes is said by the code; ``…`` stands for what differs."""
     source = "\n".join(p.read_text() for room in ("runner", "faults") for p in ROOT.glob(f"{room}/**/*.py"))
     source = re.sub(r'"\s*\n\s*f?"', "", source)
-    tables = (ROOT / "docs/troubleshooting.md").read_text().split("## The verdict surprises")[0]
+    tables = (ROOT / "docs/troubleshooting.md").read_text().split("## Unexpected verdicts")[0]
     quoted = re.findall(r"^\| `([^`]+)`", tables, re.M)
     assert quoted
     for message in quoted:

@@ -1,7 +1,7 @@
 """The write-ahead undo log: each change is recorded before it is made in the kernel.
 
 The file is JSON Lines. ``{"n": 7, "what": "stopped", …}`` opens a record and ``{"done": 7}`` closes it. A
-partial line from an interrupted write is ignored. ``undoing`` applies records; its caller must hold the
+partial line from an interrupted write is ignored. ``undo_handlers`` applies records; its caller must hold the
 directory's lock (``host.lock``).
 """
 

@@ -1,6 +1,6 @@
 """A run's workloads: started before the steady state, stopped after the last window, then read back.
 
-This module handles timing and journalling. ``load_orders`` builds the requests, the agents execute them
+This module handles timing and journalling. ``workload_requests`` builds the requests, the agents execute them
 (``faults.agent.workload``), and the judge evaluates the journal.
 """
 

@@ -2,7 +2,7 @@
 
 A fact is defined as one of:
 
-- a JSON path (see ``places``), whose value is converted by ``values``: ``height: result.height``;
+- a JSON path (see ``json_path``), whose value is converted by ``values``: ``height: result.height``;
 - a point, from the paths of its height and hash: ``head: [result.height, result.hash]``;
 - a negated boolean: ``synced: {not: result.syncing}``;
 - recent points, one per list item, of which the highest is the fact's value:

@@ -1,6 +1,6 @@
 """Fields and validation of a single ``observe`` query.
 
-``observing`` handles lists and presets, and converts queries to model values.
+``observe`` handles lists and presets, and converts queries to model values.
 """
 
 from __future__ import annotations

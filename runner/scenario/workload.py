@@ -1,7 +1,7 @@
 """Parsing of ``workload``, the client traffic of a run, and of workload presets.
 
-This module has the cross-field checks; ``load_fields`` defines the fields. The engine and its agents send the
-requests.
+This module has the cross-field checks; ``workload_fields`` defines the fields. The engine and its agents send
+the requests.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
 """Parses a JSON or YAML experiment as Chaos Toolkit does, but with size limits.
 
-This module only checks that the document is an experiment; ``importing`` interprets it.
+This module only checks that the document is an experiment; ``importer`` interprets it.
 """
 
 from __future__ import annotations

@@ -2,8 +2,8 @@
 
 Every driver has a fleet of one or more hosts. A request is split among the relevant hosts, and their replies
 are merged. All timestamps in this interface use the runner's CLOCK_MONOTONIC. They are converted to and from
-each host's clock with an offset measured by ``hello`` round trips (see ``clocks``). A change has begun once
-every reachable host has confirmed it.
+each host's clock with an offset measured by ``hello`` round trips (see ``clock_offsets``). A change has begun
+once every reachable host has confirmed it.
 """
 
 from __future__ import annotations
@@ -44,7 +44,7 @@ BEST_EFFORT_REQUESTS = (
 class Fleet:
     """The agents on a network's hosts. ``on_event`` receives their events in the links' threads.
 
-    Each event carries its ``host`` and that host's unconverted timestamp, ``raw``. A ``clocks`` event
+    Each event carries its ``host`` and that host's unconverted timestamp, ``raw``. A ``clock_offsets`` event
     (``{"host", "offset_s", "error_s"}``) reports an offset measurement. A permanently lost host causes a
     ``given_up`` event, or ``gone`` if it was the last host.
     """
