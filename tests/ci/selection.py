@@ -58,7 +58,6 @@ FULL_ONLY = (
     "cluster/test_lost_hosts.py::*[power]",
     "cluster/test_devnet_manifest.py",
     "cluster/test_scenarios.py::test_a_restart_may_replace_the_pod",
-    # Downloads Chaos Mesh's resource definitions.
     "cluster/test_chaos_mesh.py",
     # CPU emulation, guided fuzzing, large third-party servers and benchmarks.
     "emulated/",

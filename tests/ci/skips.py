@@ -15,7 +15,6 @@ ALLOWED = (
     ("runner/networks/test_inventory_terraform.py", "conda-forge opentofu"),
     ("runner/chaostoolkit/test_chaostoolkit_import.py::*[pods]", "not installed: chaosk8s"),
     ("runner/networks/agents/test_deployment.py", "no Python 3.8 here"),
-    ("cluster/test_chaos_mesh.py", "no Go module"),
 )
 """Pairs of a test ID prefix and a part of the skip's reason."""
 

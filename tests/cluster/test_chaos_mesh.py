@@ -1,12 +1,15 @@
-"""Trials whose cuts are left to Chaos Mesh. The cluster knows its resources, and its controllers are not
-there: nobody does anything, or a stand-in that cuts as Chaos Mesh does.
+"""Trials that delegate partitions to Chaos Mesh. Its controller is either absent or replaced by a test
+double.
+
+To validate the resources against Chaos Mesh's own schema, set ``SEATRIAL_CHAOS_MESH_CRD`` to the path of its
+``chaos-mesh.org_networkchaos.yaml``. The default definition accepts any field.
 """
 
 from __future__ import annotations
 
 import fcntl
 import json
-import shutil
+import os
 import subprocess
 import sys
 import threading
@@ -33,8 +36,20 @@ if TYPE_CHECKING:
 
 pytestmark = [pytest.mark.cluster, pytest.mark.root, pytest.mark.timeout(600)]
 
-MODULE = "github.com/chaos-mesh/chaos-mesh@v0.9.1-0.20260902003049-47411975a8cb"
-DEFINITION = "config/crd/bases/chaos-mesh.org_networkchaos.yaml"
+SCHEMALESS_DEFINITION = """
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata: {name: networkchaos.chaos-mesh.org}
+spec:
+  group: chaos-mesh.org
+  scope: Namespaced
+  names: {kind: NetworkChaos, plural: networkchaos}
+  versions:
+  - name: v1alpha1
+    served: true
+    storage: true
+    schema: {openAPIV3Schema: {type: object, x-kubernetes-preserve-unknown-fields: true}}
+"""
 DEFINITIONS = api.Kind("customresourcedefinitions", "apiextensions.k8s.io")
 FINALIZER = "chaos-mesh/records"
 TYPE = {"apiVersion": "chaos-mesh.org/v1alpha1", "kind": "NetworkChaos"}
@@ -145,15 +160,8 @@ def defined(meshed: Meshed, cluster: Cluster) -> Iterator[Meshed]:
 
 
 def _definition() -> str:
-    if shutil.which("go") is None:
-        pytest.skip("Chaos Mesh's definitions come from its Go module: install Go")
-    done = subprocess.run(
-        ["go", "mod", "download", "-json", MODULE], capture_output=True, text=True, cwd="/", check=False
-    )
-    found = json.loads(done.stdout or "{}")
-    if "Dir" not in found:
-        pytest.skip(f"no Go module {MODULE}: {found.get('Error') or done.stderr}")
-    return (Path(found["Dir"]) / DEFINITION).read_text()
+    path = os.environ.get("SEATRIAL_CHAOS_MESH_CRD")
+    return Path(path).read_text() if path else SCHEMALESS_DEFINITION
 
 
 class StandIn:
