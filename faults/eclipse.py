@@ -23,8 +23,8 @@ class Eclipse(Fault, Targets, kind="eclipse"):
         targets = select(self, pool)
         hit = set(targets)
         peers = select(self.peers, pool, avoid_busy=False)
-        rest = tuple(n for n in pool.names if n not in hit and n not in peers)
-        if not rest and hit <= set(peers):
+        rest = tuple(n for n in pool.members if n not in hit and n not in peers)
+        if set(peers) == set(pool.names):
             raise ChoiceError(
                 f"peers: {describe(self.peers)} covers all nodes, so no node would be hidden from "
                 f"{describe(self)}"

@@ -18,7 +18,7 @@ class Isolate(Fault, Targets, kind="isolate", short="of"):
         """Select the targets. All other nodes form the side ``rest``."""
         targets = select(self, pool)
         hit = set(targets)
-        return Chosen(targets, {"rest": tuple(n for n in pool.names if n not in hit)})
+        return Chosen(targets, {"rest": tuple(n for n in pool.members if n not in hit)})
 
     def effect(self, model: NetworkModel, hit: Hit) -> NetworkModel:
         """Cut all links from and to the targets."""

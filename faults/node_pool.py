@@ -22,6 +22,8 @@ class NodeInfo:
     address: str = ""
     comes_back: bool = True
     """Whether Seatrial or the node's supervisor can restart it."""
+    helper: bool = False
+    """Whether it belongs to a helper group, which is selected only by name."""
 
 
 @dataclass(frozen=True)
@@ -53,6 +55,11 @@ class Pool:
     def names(self) -> tuple[str, ...]:
         """All nodes' names, in the network's order."""
         return tuple(n.name for n in self.nodes)
+
+    @property
+    def members(self) -> tuple[str, ...]:
+        """The names of all nodes except helpers, in the network's order."""
+        return tuple(n.name for n in self.nodes if not n.helper)
 
 
 class ChoiceError(ValueError):

@@ -104,7 +104,8 @@ class Partition(Fault, Targets, kind="partition", short="shape"):
     """Nodes that reach both sides in the shape ``bridge``. Default: one random node."""
     others: Literal["rest", "spread", "bridge"] = "rest"
     """Placement of unselected nodes: on the last side (``rest``), on all sides in proportion (``spread``), or
-    connected to every side (``bridge``, which ``majorities_ring`` always uses).
+    connected to every side (``bridge``, which ``majorities_ring`` always uses). Unselected helpers always
+    reach every side.
     """
 
     @model_validator(mode="after")
@@ -141,7 +142,8 @@ class Partition(Fault, Targets, kind="partition", short="shape"):
             if not members:
                 raise ChoiceError(f"side '{name}' would be empty ({len(base)} nodes to partition)")
         placed = {n for members in sides.values() for n in members} | set(bridge)
-        outside = [n for n in pool.names if n not in placed]
+        outside = [n for n in pool.members if n not in placed]
+        bridge += tuple(n.name for n in pool.nodes if n.helper and n.name not in placed)
         bridge += self._assign_others(outside, sides, pool)
         ordered = {name: in_order(members, pool) for name, members in sides.items()}
         if bridge:

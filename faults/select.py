@@ -224,8 +224,8 @@ def _resolve_names(words: Sequence[str], pool: Pool) -> tuple[frozenset[str], fr
     for word in words:
         if word in everybody:
             named.add(word)
-        elif word == "nodes":  # always all nodes, even if a group has this default name
-            meant.update(everybody)
+        elif word in ("nodes", "*"):  # all but helpers, even if a group has the default name "nodes"
+            meant.update(pool.members)
         elif word in groups:
             meant.update(groups[word])
         elif word in pool.hits:

@@ -91,6 +91,8 @@ def _node(node: NodeInfo, *, ready: bool) -> Node:
         "labels": dict(node.labels),
         "address": node.address,
     }
+    if node.helper:
+        fields["helper"] = True
     return {**fields, "ready": True} if ready else fields
 
 

@@ -16,6 +16,7 @@ from runner.predicates.logic import applicable, conjunction, negation
 from runner.predicates.predicate import Answer, Finding
 from runner.predicates.probe import Probe
 from runner.predicates.progress import Progress, Stalled
+from runner.predicates.reported import graph_needs
 from runner.predicates.view import View
 from runner.predicates.where import over_selections
 from runner.scenario.model import All, Is, Named, Not, Scenario, That
@@ -53,7 +54,8 @@ def _evaluate(that: That, view: View) -> Finding:
 
 def _decide(leaf: Is | Named, view: View) -> Finding:
     if isinstance(leaf, Is):
-        return soundness.decide(examine_bound(view, leaf.bound, leaf, leaf.share), view, needs_of(leaf.bound))
+        found = examine_bound(view, leaf.bound, leaf, leaf.share, leaf.graph)
+        return soundness.decide(found, view, needs_of(leaf.bound, leaf.graph))
     evidence, needs = leaf.predicate.examine(view), leaf.predicate.needs()
     if isinstance(evidence, Evidence):
         return soundness.decide(evidence, view, needs)
@@ -145,6 +147,8 @@ def required_facts(scenario: Scenario) -> frozenset[str]:
         for leaf in leaves(that):
             values = vars(leaf.predicate).values() if isinstance(leaf, Named) else [leaf.bound.fact]
             found.update(value for value in values if isinstance(value, str))
+            subject = leaf.predicate if isinstance(leaf, Named) else leaf
+            found.update(graph_needs(vars(subject).get("graph")).facts)
     return frozenset(found)
 
 

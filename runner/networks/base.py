@@ -150,9 +150,10 @@ def describe_nodes(network: Network) -> tuple[NodeInfo, ...]:
                 len(out) + 1,
                 zone=group.zones[i] if group.zones else "",
                 host=group.hosts[i] if group.hosts else "",
-                stake=group.stakes[i] if group.stakes else 1.0,
+                stake=0.0 if group.helper else group.stakes[i] if group.stakes else 1.0,
                 labels=group.labels[i] if group.labels else {},
                 comes_back=name not in group.stay_down,
+                helper=group.helper,
             )
             out.append(one)
     return tuple(out)

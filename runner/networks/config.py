@@ -101,6 +101,10 @@ class DiscoveredGroup(Values):
 
     group: NameField | None = None
     """Name of the group, for use as a target. Default: ``nodes``."""
+    helper: bool = False
+    """Marks a supporting service, such as a proxy or database. Helpers are not in the graph, the quorum or
+    ``nodes``, and ``network.observe`` does not apply to them. Select them by node or group name.
+    """
     find: Any
     """Selector for the group's nodes."""
     zone: MetadataSource | None = None

@@ -130,6 +130,7 @@ class Group:
     version: str | None = None
     """The version name of the group's initial program."""
     versions: Mapping[str, Version] = field(default_factory=dict)
+    helper: bool = field(default=False, kw_only=True)
     waits: bool = False
     options: Mapping[str, Any] = field(default_factory=dict)
     """Settings of the built-in network (``use: devnet``), such as its layer time."""

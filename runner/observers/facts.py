@@ -18,6 +18,7 @@ import json
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
+from runner.observers import peer_lists
 from runner.observers.json_path import find, mentions
 from runner.observers.observer import Observer, Reading
 from runner.observers.values import InvalidValue, parse_height, parse_timestamp, to_scalar
@@ -111,7 +112,9 @@ def _point(document: Any, places: Any, asked: int | None) -> list[Any] | None:
 def _value(out: _ExtractedFacts, name: str, value: Any) -> None:
     if value is None:
         return
-    if name == CLOCK or name.endswith(AGE):
+    if peer_lists.is_peer_fact(name):
+        out.facts[name] = peer_lists.encode(name, value)
+    elif name == CLOCK or name.endswith(AGE):
         at = parse_timestamp(value)
         if at is not None and name == CLOCK:
             out.wall_s = at

@@ -16,6 +16,7 @@ from hashlib import blake2b
 from types import MappingProxyType
 from typing import Any
 
+from runner.observers.peer_lists import is_peer_fact
 from runner.observers.values import MAX_NUMBER
 
 Facts = Mapping[str, Any]
@@ -99,7 +100,7 @@ def _bounded_reading(read: Reading) -> Reading:
     facts, points, why = {}, {}, read.why
     for name, value in read.facts.items():
         try:
-            facts[name] = _bounded(value)
+            facts[name] = value if type(value) is str and is_peer_fact(name) else _bounded(value)
             if name in read.points:
                 points[name] = _points(read.points[name])
         except InvalidResponse as impossible:

@@ -96,17 +96,18 @@ def change_at(plan: Plan, at: float) -> PlannedChange:
 def phases(plan: Plan) -> list[PlannedPhase]:
     """Predict the network state between consecutive changes, starting at the steady state.
 
-    Components contain only running nodes. A component is ``quorate`` if it holds more than the quorum
-    fraction of the stake of all started nodes.
+    Components contain only running nodes, and no helpers. A component is ``quorate`` if it holds more than
+    the quorum fraction of the stake of all started nodes.
     """
     starts = [0.0, *(at for at in change_times(plan) if at > 0)]
     stake = {n.name: n.stake for n in plan.nodes}
+    helpers = {n.name for n in plan.nodes if n.helper}
     found: list[PlannedPhase] = []
     parts: dict[object, tuple[frozenset[str], ...]] = {}
     """Components cached by running nodes and link rules, which many phases have in common."""
     for start, end in zip(starts, [*starts[1:], None], strict=True):
         model = model_at(plan, start)
-        running = model.running()
+        running = tuple(n for n in model.running() if n not in helpers)
         if (key := (running, model.rules)) not in parts:
             parts[key] = tuple(model.components(running))
         components = parts[key]

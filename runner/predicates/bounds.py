@@ -7,8 +7,9 @@ from typing import TYPE_CHECKING
 from faults.fields import Bound, Duration, Targets
 from runner.predicates import graph_algorithms
 from runner.predicates.evidence import Coverage, Evidence, Gap, Needs, Observed
-from runner.predicates.graph import GRAPH_UNOBSERVED, adjacency, components, edges_of, sizes
+from runner.predicates.graph import GRAPH_UNOBSERVED, adjacency, components, edges_of, sizes, vertices
 from runner.predicates.node_bounds import DEPTHS, examine_fact, examine_value
+from runner.predicates.reported import graph_needs, within_coverage
 
 if TYPE_CHECKING:
     from runner.predicates.view import View
@@ -20,19 +21,28 @@ OLD_DEPTH = "depths are lower bounds: the journal is from an earlier version"
 GRAPH_FACTS = ("components", "diameter", "edge_connectivity")
 
 
-def needs_of(bound: Bound) -> Needs:
-    """Return the observations that a bound depends on. Graphs need no response from a node."""
-    return Needs() if bound.fact in (*GRAPH_FACTS, "degree") else Needs((bound.fact,))
+def needs_of(bound: Bound, graph: str | None = None) -> Needs:
+    """Return the observations that a bound depends on."""
+    return graph_needs(graph) if bound.fact in (*GRAPH_FACTS, "degree") else Needs((bound.fact,))
 
 
-def examine_bound(view: View, bound: Bound, targets: Targets, share: str) -> Evidence:
+def examine_bound(
+    view: View, bound: Bound, targets: Targets, share: str, graph: str | None = None
+) -> Evidence:
     """Compare each target with the bound; a bound on the whole graph applies to the targets' subgraph."""
-    if bound.fact in GRAPH_FACTS:
-        return _whole(view, bound, targets, _usual(view, bound.fact))
+    graph = graph or _usual(view, bound.fact)
+    if bound.fact not in (*GRAPH_FACTS, "degree"):
+        return _each(view, bound, view.judged(targets), share, graph)
+    chosen, local = vertices(view, targets), bound.fact == "degree"
+    found = _each(view, bound, chosen, share, graph) if local else _whole(view, bound, chosen, graph)
+    return within_coverage(view, graph, chosen, found, local=local)
+
+
+def _each(view: View, bound: Bound, chosen: tuple[str, ...], share: str, graph: str) -> Evidence:
     if bound.fact != "degree":
-        found = {node: examine_fact(view, node, bound) for node in view.judged(targets)}
-    elif (near := adjacency(view, "overlay")) is not None:
-        found = {node: examine_value(view, bound, len(near[node])) for node in view.judged(targets)}
+        found = {node: examine_fact(view, node, bound) for node in chosen}
+    elif (near := adjacency(view, graph)) is not None:
+        found = {node: examine_value(view, bound, len(near[node])) for node in chosen}
     else:
         return GRAPH_UNOBSERVED
     return Evidence(
@@ -50,8 +60,7 @@ def _usual(view: View, fact: str) -> str:
     return "reach" if fact == "components" and view.phase == "during" else "overlay"
 
 
-def _whole(view: View, bound: Bound, targets: Targets, graph: str) -> Evidence:
-    chosen = view.judged(targets)
+def _whole(view: View, bound: Bound, chosen: tuple[str, ...], graph: str) -> Evidence:
     if not chosen:
         return Evidence(nodes={})
     edges, parts = (
@@ -79,7 +88,7 @@ def _whole(view: View, bound: Bound, targets: Targets, graph: str) -> Evidence:
     if seen is Observed.MISMATCH:
         detail += f", {bound} wanted"
     if bound.fact == "components":
-        detail += f" ({BY[graph]})"
+        detail += f" ({BY.get(graph, 'in the graph ' + graph)})"
     return Evidence(
         summary=detail,
         counterexample=detail if seen is Observed.MISMATCH else "",

@@ -1,4 +1,4 @@
-"""Predicates on the connection graph (overlay, reach or sockets).
+"""Predicates on the connection graph (overlay, reach, sockets or a reported graph).
 
 They check the graph's structure, or compare it with its baseline or with the model.
 """
@@ -7,18 +7,20 @@ from __future__ import annotations
 
 import math
 from collections.abc import Mapping
-from typing import TYPE_CHECKING, Literal
+from typing import TYPE_CHECKING, ClassVar
 
-from faults.fields import SetField
+from faults.fields import SetField, Targets
+from runner.observers.peer_lists import OBSERVED_GRAPHS
 from runner.predicates import graph_algorithms
-from runner.predicates.evidence import Evidence, Gap, NodeEvidence, Observed
+from runner.predicates.evidence import Evidence, Gap, Needs, NodeEvidence, Observed
 from runner.predicates.node_predicate import NodePredicate
+from runner.predicates.reported import current_graph, graph_needs, within_coverage
 from runner.predicates.share import PercentField, names, parse_share
 
 if TYPE_CHECKING:
     from runner.predicates.view import View
 
-Graph = Literal["overlay", "reach", "sockets"]
+Graph = str
 
 GRAPH_UNOBSERVED = Evidence(
     gaps=(Gap("the graph was not observed", "run 'seatrial doctor', or allow gaps with 'missing'"),)
@@ -35,7 +37,7 @@ def adjacency(view: View, graph: str) -> Mapping[str, frozenset[str]] | None:
     """
     running = view.running()
     if graph != "reach":
-        edges = view.now.sockets if graph == "sockets" else view.now.overlay
+        edges = edges_of(view, graph)
         return None if edges is None else graph_algorithms.neighbours(edges, running)
     if view.now.reach is None:
         return None
@@ -54,7 +56,7 @@ def components(view: View, graph: str) -> graph_algorithms.Components | None:
         if view.now.reach is None:
             return None
         return graph_algorithms.reach_components(view.now.reach, _settled(view, view.running()))
-    edges = view.now.sockets if graph == "sockets" else view.now.overlay
+    edges = edges_of(view, graph)
     return None if edges is None else graph_algorithms.components(edges, view.running())
 
 
@@ -64,12 +66,17 @@ def _settled(view: View, nodes: tuple[str, ...]) -> tuple[str, ...]:
 
 
 def edges_of(view: View, graph: str) -> graph_algorithms.Edges | None:
-    """Return the graph's edges, or None if it was not observed."""
+    """Return the graph's edges, or None if it was not observed.
+
+    A reported graph has only its known edges, so results on it must pass through ``within_coverage``.
+    """
     if graph == "reach":
         near = adjacency(view, graph)
         return (
             None if near is None else graph_algorithms.Edges((a, b) for a in near for b in near[a] if a < b)
         )
+    if graph not in OBSERVED_GRAPHS:
+        return current_graph(view, graph).edges
     return view.now.sockets if graph == "sockets" else view.now.overlay
 
 
@@ -86,15 +93,46 @@ def sizes(parts: graph_algorithms.Components | list[frozenset[str]]) -> str:
     return f"{'components' if len(counts) > 1 else 'one component'} of {text} nodes"
 
 
-class Connected(NodePredicate, name="connected"):
-    """Checks connectivity: the targets are in one connected component. Paths may lead through other nodes."""
+def vertices(view: View, targets: Targets) -> tuple[str, ...]:
+    """Return the running targets that are part of the graph, which helpers are not."""
+    judged, helpers = view.judged(targets), view.roster.helpers
+    return tuple(n for n in judged if n not in helpers) if helpers else judged
 
+
+class GraphPredicate(NodePredicate):
+    """A predicate on an observed or reported graph. See ``within_coverage`` for the class variables."""
+
+    local: ClassVar[bool] = False
+    stable: ClassVar[Observed | None] = None
     graph: Graph = "overlay"
-    """Graph to check: ``overlay`` (live connections), ``sockets`` (open connections) or ``reach``
-    (reachability).
+    """Graph to check: ``overlay`` (live connections), ``sockets`` (open connections), ``reach``
+    (reachability), or the name of a reported graph from ``observe``.
     """
 
+    def examine_graph(self, view: View) -> Evidence:
+        """Collect the evidence from the known edges."""
+        raise NotImplementedError(self.name)
+
     def examine(self, view: View) -> Evidence:
+        """Collect the evidence that does not depend on a missing peer list."""
+        found, targets = self.examine_graph(view), self.judged(view)
+        return within_coverage(view, self.graph, targets, found, local=self.local, stable=self.stable)
+
+    def needs(self) -> Needs:
+        """Require current peer lists for a reported graph."""
+        return graph_needs(self.graph)
+
+    def judged(self, view: View) -> tuple[str, ...]:
+        """Return the running targets, except helpers."""
+        return vertices(view, self)
+
+
+class Connected(GraphPredicate, name="connected"):
+    """Checks connectivity: the targets are in one connected component. Paths may lead through other nodes."""
+
+    stable = Observed.MATCH
+
+    def examine_graph(self, view: View) -> Evidence:
         """Check which targets are in the component that contains the most targets."""
         targets, parts = self.judged(view), components(view, self.graph)
         targets = _settled(view, targets) if self.graph == "reach" else targets
@@ -125,15 +163,13 @@ class Connected(NodePredicate, name="connected"):
         )
 
 
-class Isolated(NodePredicate, name="isolated"):
+class Isolated(GraphPredicate, name="isolated"):
     """Checks that each target has no connection to any running node."""
 
-    graph: Graph = "overlay"
-    """Graph to check: ``overlay`` (live connections), ``sockets`` (open connections) or ``reach``
-    (reachability).
-    """
+    local = True
+    stable = Observed.MISMATCH
 
-    def examine(self, view: View) -> Evidence:
+    def examine_graph(self, view: View) -> Evidence:
         """Check that each target has no neighbor."""
         near = adjacency(view, self.graph)
         if near is None:
@@ -152,20 +188,20 @@ class Isolated(NodePredicate, name="isolated"):
         )
 
 
-class MatchesModel(NodePredicate, name="matches_model"):
+class MatchesModel(GraphPredicate, name="matches_model"):
     """Checks that observed reachability matches the injected partitions: partitioned links are blocked, and
     all other links work.
 
-    With ``graph: overlay`` or ``sockets``, no connection may cross a partition, and each side must be
+    With any graph other than ``reach``, no connection may cross a partition, and each side must be
     connected internally.
     """
 
     graph: Graph = "reach"
-    """Graph to check: ``overlay`` (live connections), ``sockets`` (open connections) or ``reach``
-    (reachability).
+    """Graph to check: ``overlay`` (live connections), ``sockets`` (open connections), ``reach``
+    (reachability), or the name of a reported graph from ``observe``.
     """
 
-    def examine(self, view: View) -> Evidence:
+    def examine_graph(self, view: View) -> Evidence:
         """Check that each target's links match the model."""
         targets = _settled(view, self.judged(view))
         model = graph_algorithms.as_reach(view.now.model.get("cuts"), view.roster.names)
@@ -222,18 +258,16 @@ class MatchesModel(NodePredicate, name="matches_model"):
         return wrong
 
 
-class DegreeRecovers(NodePredicate, name="degree_recovers"):
+class DegreeRecovers(GraphPredicate, name="degree_recovers"):
     """Checks that each target's peer count has recovered, compared with the steady state."""
 
+    local = True
+    stable = Observed.MATCH
     to: PercentField = 0.75
     """Minimum peer count, as a percentage of the steady-state count."""
-    graph: Graph = "overlay"
-    """Graph to check: ``overlay`` (live connections), ``sockets`` (open connections) or ``reach``
-    (reachability).
-    """
 
-    def examine(self, view: View) -> Evidence:
-        """Compare each target's degree with its baseline, skipping nodes that have none."""
+    def examine_graph(self, view: View) -> Evidence:
+        """Compare each target's degree with its baseline."""
         near, before = adjacency(view, self.graph), view.memory.degrees.get(self.graph)
         if near is None:
             return GRAPH_UNOBSERVED
@@ -243,6 +277,7 @@ class DegreeRecovers(NodePredicate, name="degree_recovers"):
         missing = 0.0
         for node in self.judged(view):
             if node not in before:
+                nodes[node] = (Observed.GAP, "reported no peer list in the steady state")
                 continue
             wanted = max(1, math.floor(self.to * before[node] + 1e-9)) if before[node] else 0
             degree = len(near[node])
@@ -261,15 +296,10 @@ class DegreeRecovers(NodePredicate, name="degree_recovers"):
         )
 
 
-class NoCutVertex(NodePredicate, name="no_cut_vertex"):
+class NoCutVertex(GraphPredicate, name="no_cut_vertex"):
     """Checks that no target is a single point of failure whose loss would disconnect the running nodes."""
 
-    graph: Graph = "overlay"
-    """Graph to check: ``overlay`` (live connections), ``sockets`` (open connections) or ``reach``
-    (reachability).
-    """
-
-    def examine(self, view: View) -> Evidence:
+    def examine_graph(self, view: View) -> Evidence:
         """Check that no target is an articulation point."""
         edges = edges_of(view, self.graph)
         if edges is None:
@@ -290,24 +320,21 @@ class NoCutVertex(NodePredicate, name="no_cut_vertex"):
         )
 
 
-class Eclipsed(NodePredicate, name="eclipsed"):
+class Eclipsed(GraphPredicate, name="eclipsed"):
     """Checks that each target is eclipsed: it is connected only to the nodes in ``peers``.
 
     A target without any connection is not eclipsed.
     """
 
+    local = True
     peers: SetField
     """Nodes that surround the targets, such as the attackers."""
     above: PercentField | None = None
     """Percentage of a target's connections that those to ``peers`` must exceed. If unset, all must lead to
     ``peers``.
     """
-    graph: Graph = "overlay"
-    """Graph to check: ``overlay`` (live connections), ``sockets`` (open connections) or ``reach``
-    (reachability).
-    """
 
-    def examine(self, view: View) -> Evidence:
+    def examine_graph(self, view: View) -> Evidence:
         """Check the fraction of each target's connections that lead to ``peers``."""
         near, peers = adjacency(view, self.graph), set(view.chosen(self.peers))
         if near is None:

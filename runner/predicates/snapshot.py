@@ -35,6 +35,25 @@ class NodeView(NamedTuple):
 
 
 @dataclass(frozen=True)
+class ReportedGraph:
+    """The peers that each running node lists, or the reason why its list is ``unknown``."""
+
+    lists: Mapping[str, frozenset[str]]
+    unknown: Mapping[str, str]
+
+    @cached_property
+    def edges(self) -> Edges:
+        """The pairs in which either node lists the other."""
+        return Edges(sorted({(min(a, b), max(a, b)) for a, peers in self.lists.items() for b in peers}))
+
+    @cached_property
+    def is_mutual(self) -> bool:
+        """Whether some nodes with a list are peers, and all such peers list each other."""
+        lists = self.lists
+        return {a in lists[b] for a, peers in lists.items() for b in peers if b in lists} == {True}
+
+
+@dataclass(frozen=True)
 class Snapshot:
     """The network at time ``t`` (run-clock seconds), rebuilt from the journal.
 
@@ -56,6 +75,8 @@ class Snapshot:
     """
     lost: str = ""
     """A description of an earlier host loss, which may affect the network; empty if none."""
+    reported: Mapping[str, ReportedGraph] = field(default_factory=dict)
+    """The graphs from the nodes' own peer lists, by name."""
 
     @cached_property
     def away(self) -> bool:

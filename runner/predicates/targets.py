@@ -26,10 +26,20 @@ class Roster:
         """All nodes' names in the network's order."""
         return tuple(n.name for n in self.nodes)
 
+    @cached_property
+    def helpers(self) -> frozenset[str]:
+        """The nodes of helper groups."""
+        return frozenset(n.name for n in self.nodes if n.helper)
+
+    @cached_property
+    def members(self) -> tuple[str, ...]:
+        """All nodes except helpers: the default targets, and the vertices of every graph."""
+        return tuple(n.name for n in self.nodes if not n.helper)
+
     def named(self, name: str) -> frozenset[str]:
         """Resolve a step, a step's side, a group, ``nodes``, a glob or a node name to nodes."""
-        if name == "nodes":
-            return frozenset(self.names)
+        if name in ("nodes", "*"):
+            return frozenset(self.members)
         if name in self.hits:
             return frozenset(self.hits[name])
         group = frozenset(n.name for n in self.nodes if n.group == name)
@@ -45,7 +55,7 @@ class Roster:
         ``complies`` evaluates ``where`` for one node. ``pick`` is random, so predicates reject it during
         parsing and it is ignored here.
         """
-        chosen = set(self.names) if targets.of is None else self._union(targets.of)
+        chosen = set(self.members) if targets.of is None else self._union(targets.of)
         for info in self.nodes:
             wrong = (
                 (targets.zone is not None and info.zone not in targets.zone)

@@ -27,14 +27,14 @@ class View(Instant):
         return self.since if moment is None else moment + self.sample_s
 
     def running(self) -> tuple[str, ...]:
-        """Return the nodes that should be running now, in the network's order."""
+        """Return the nodes that should be running now, except helpers, in the network's order."""
         return self._running
 
     @cached_property
     def _running(self) -> tuple[str, ...]:
         if not self.now.away:
-            return self.roster.names
-        return tuple(n for n in self.roster.names if self.is_running(n))
+            return self.roster.members
+        return tuple(n for n in self.roster.members if self.is_running(n))
 
     @cached_property
     def top_height(self) -> tuple[float | None, bool]:
@@ -57,9 +57,9 @@ class View(Instant):
         return branches.possible_fork_depths(self.memory.ledgers["head"], self._running, self.now.t - wait_s)
 
     def targets(self, targets: Targets) -> tuple[str, ...]:
-        """Return the nodes that the target fields select, running or not; all nodes by default."""
+        """Return the nodes that the target fields select, running or not; all but helpers by default."""
         if not has_selector(targets):
-            return self.roster.names
+            return self.roster.members
         return self.roster.select(targets, lambda node, where: (where, node) in self.selected)
 
     def chosen(self, targets: Targets) -> tuple[str, ...]:

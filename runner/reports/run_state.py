@@ -129,7 +129,9 @@ class RunState:
         if self.overlay is None:
             return None
         if self._components is None:
-            running = [n for n in self.names if self.status(n) == "running"]
+            nodes = self.run.get("nodes", ())
+            helpers = {n["name"] for n in nodes if isinstance(n, Mapping) and n.get("helper")}
+            running = [n for n in self.names if self.status(n) == "running" and n not in helpers]
             self._components = connected(running, self.overlay)
         return self._components
 

@@ -121,6 +121,7 @@ def _make(fields: DiscoveredGroup, find: Mapping[str, Any]) -> Group:
         members=tuple(one.name for one in found),
         ports=fields.ports or {},
         ready=fields.ready,
+        helper=fields.helper,
         stakes=tuple(one.stake for one in found),
         zones=tuple(one.zone for one in found),
         find=dict(find),

@@ -80,6 +80,10 @@ class GroupFields(Values):
     """Name of the initial version. The devnet uses ``v1``."""
     versions: Annotated[dict[NameField, Version], Field(min_length=1, default_factory=dict)]
     """Other versions of the program, by name, for the ``upgrade`` fault."""
+    helper: bool = False
+    """Marks a supporting service, such as a proxy or database. Helpers are not in the graph, the quorum or
+    ``nodes``, and ``network.observe`` does not apply to them. Select them by node or group name.
+    """
     waits: bool = False
     """Whether the nodes stay stopped until a ``start`` or ``churn`` step starts them."""
     find: FindFields | None = None
@@ -145,7 +149,21 @@ def read_groups(
                 context.report.add(where, text)
                 return tuple(out), False
             out.append(group)
+            _check_helper(group, one, context)
+    if out and len(out) == len(ensure_list(raw)) and all(g.made and g.made.helper for g in out):
+        text = "every group is a helper: remove 'helper' from the nodes under test"
+        context.report.add((*out[0].loc, "helper"), text, key=True)
+        complete = False
     return tuple(out), complete
+
+
+def _check_helper(group: ParsedGroup, raw: Mapping[str, Any], context: Context) -> None:
+    if group.made is None or not group.made.helper:
+        return
+    if "group" not in raw:
+        context.report.add((*group.loc, "helper"), "a helper is selected only by name: add 'group'", key=True)
+    if "stake" in raw:
+        context.report.add((*group.loc, "stake"), "a helper has no vote: remove 'stake'", key=True)
 
 
 def read_group(raw: Any, loc: Loc, driver: str | None, context: Context) -> ParsedGroup | None:
@@ -313,6 +331,7 @@ def _make(
         version=initial_version(fields.version, fields.use),
         versions=fields.versions,
         waits=fields.waits,
+        helper=fields.helper,
         options={"layer": fields.layer} if fields.layer is not None else {},
         find=fields.find.methods() if fields.find is not None else {},
         addresses=tuple(fields.addresses or ()),

@@ -79,6 +79,10 @@ class Is(Targets):
     """Comparison to evaluate."""
     share: ShareField = "all"
     """How many of the targets must satisfy the comparison."""
+    graph: str | None = None
+    """Graph for ``degree``, ``components``, ``diameter`` and ``edge_connectivity``. Default: ``overlay``, or
+    ``reach`` for ``components`` during a fault.
+    """
 
 
 @dataclass(frozen=True)

@@ -13,6 +13,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from faults.fields import CLOCK_UNITS, NAME, Bound, Duration, Moment
+from runner.observers.peer_lists import OBSERVED_GRAPHS
 from runner.scenario.expectations import split_occurrence
 from runner.scenario.groups import ParsedGroup
 from runner.scenario.parse_context import Context, Mention
@@ -139,7 +140,14 @@ def name_steps(raw: Any, names: Names, context: Context) -> list[str]:
 
 def check_mentions(names: Names, context: Context) -> None:
     """Validate all collected references."""
-    checks = {"target": _target, "step": _step, "moment": _moment, "duration": _duration, "fact": _fact}
+    checks = {
+        "target": _target,
+        "step": _step,
+        "moment": _moment,
+        "duration": _duration,
+        "fact": _fact,
+        "graph": _graph,
+    }
     for mention in context.mentions:
         checks[mention.kind](mention, names, context)
 
@@ -262,6 +270,15 @@ def _duration(mention: Mention, names: Names, context: Context) -> None:
             spelling_hint(duration.unit, known) or f" (available: {', '.join([*CLOCK_UNITS, *names.units])})"
         )
         context.report.add(mention.loc, f"'{duration}': there is no unit '{duration.unit}'{hint}")
+
+
+def _graph(mention: Mention, names: Names, context: Context) -> None:
+    known = [*OBSERVED_GRAPHS, *sorted(context.graphs)]
+    if context.facts is not None and mention.value not in known:
+        hint = (
+            spelling_hint(mention.value, known) or f" ({', '.join(known)}): add it to 'graphs' in 'observe'"
+        )
+        context.report.add(mention.loc, f"'{mention.value}' is not a known graph{hint}")
 
 
 def _fact(mention: Mention, names: Names, context: Context) -> None:

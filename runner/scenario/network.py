@@ -181,7 +181,7 @@ def _observe(
     raw: Any, loc: Loc, groups: tuple[ParsedGroup, ...], driver: str | None, context: Context
 ) -> tuple[tuple[Observe, ...] | None, frozenset[str] | None]:
     """Return the network's queries and the available facts. Either is None if unknown."""
-    ports = next((dict(g.made.ports) for g in groups if g.made and g.made.ports), {})
+    ports = next((dict(g.made.ports) for g in groups if g.made and g.made.ports and not g.made.helper), {})
     asks = () if raw is None else read_observe(raw, loc, ports, context)
     own = [g.made.observe for g in groups if g.made is not None and g.made.observe is not None]
     if asks is None:

@@ -20,6 +20,7 @@ from faults.fields import as_list
 from runner.networks.config import SecretFields
 from runner.observers.facts import points_of
 from runner.observers.logs import groups
+from runner.observers.peer_lists import ID_FACT, PREFIX, is_peer_fact, list_fact
 from runner.scenario import observe_fields, yaml_parser
 from runner.scenario.model import ForeignProgram, Group, Network, Observe
 from runner.scenario.observe_fields import QUERY_KINDS, ObserveFields, check, check_headers
@@ -70,6 +71,7 @@ def read_observe(
         for index, one in enumerate(ensure_list(raw))
     ]
     asked = tuple(ask for asks in made for ask in asks or ())
+    context.graphs |= graphs_of(asked)
     if asked and asked[0].is_derived and None not in made:
         text = (
             f"the first item of 'observe' must be a query ({', '.join(QUERY_KINDS)}): "
@@ -120,10 +122,16 @@ def _to_observe(fields: ObserveFields, raw: Mapping[str, Any]) -> Observe:
         request_of(fields),
         prometheus=fields.prometheus,
         log=fields.log and fields.log.replace("$$", "$"),
-        facts=observe_fields.facts_of(fields, raw) or _groups(fields.log),
+        facts=(observe_fields.facts_of(fields, raw) or _groups(fields.log)) | _peer_facts(fields),
         every=fields.every,
         timeout=fields.timeout,
     )
+
+
+def _peer_facts(fields: ObserveFields) -> dict[str, str]:
+    """Return a query's ``graphs`` and ``id`` as facts with reserved names."""
+    lists = {list_fact(graph): path for graph, path in (fields.graphs or {}).items()}
+    return lists | ({ID_FACT: fields.id} if fields.id else {})
 
 
 def request_of(fields: ObserveFields | RequestFields) -> Observe:
@@ -167,9 +175,9 @@ def _of_preset(fields: ObserveFields, raw: Any, loc: Loc, context: Context) -> t
         if key in fields.model_fields_set:
             text = f"'use' and '{key}' cannot be combined in one query: make 'observe' a list of two items"
             context.report.add((*loc, key), text, key=True)
-    if fields.facts:
-        text = "'facts' cannot be added to a preset: make 'observe' a list and add your own query"
-        context.report.add((*loc, "facts"), text, key=True)
+    for key in (key for key in ("facts", "graphs", "id") if getattr(fields, key)):
+        text = f"'{key}' cannot be added to a preset: make 'observe' a list and add your own query"
+        context.report.add((*loc, key), text, key=True)
     check_headers(fields, lambda text, *keys, key=True: context.report.add((*loc, *keys), text, key=key))
     use, where = str(fields.use), (*loc, "use") if isinstance(raw, dict) else loc
     asks = _preset_queries(use)
@@ -249,15 +257,23 @@ def all_presets() -> dict[str, Preset]:
 
 def queries_of(network: Network, group: Group) -> tuple[Observe, ...]:
     """Return the queries for a group's nodes. Without any, only kernel-level facts are available."""
-    own = group.observe if group.observe is not None else network.observe
+    own = group.observe if group.observe is not None or group.helper else network.observe
     return own or ((DEVNET,) if group.use == "devnet" else ())
 
 
 def facts_of(asks: Iterable[Observe]) -> frozenset[str]:
     """Return all facts that the queries can produce."""
     return frozenset(
-        f for ask in asks for f in (_builtin_observers()[ask.use].facts if ask.use else ask.facts)
+        f
+        for ask in asks
+        for f in (_builtin_observers()[ask.use].facts if ask.use else ask.facts)
+        if not is_peer_fact(f)
     )
+
+
+def graphs_of(asks: Iterable[Observe]) -> frozenset[str]:
+    """Return the names of the graphs that the queries report."""
+    return frozenset(f.removeprefix(PREFIX) for ask in asks for f in ask.facts if f.startswith(PREFIX))
 
 
 def points_in(asks: Iterable[Observe]) -> frozenset[str]:

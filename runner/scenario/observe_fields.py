@@ -18,6 +18,7 @@ from runner.networks.description import Argument, FactName, PortField
 from runner.observers.facts import points_of
 from runner.observers.json_path import QUERIED_HEIGHT
 from runner.observers.logs import groups
+from runner.observers.peer_lists import OBSERVED_GRAPHS
 from runner.observers.prometheus import InvalidSelector, parse_selector
 from runner.scenario.parse_context import Context
 from runner.scenario.problems import Loc
@@ -143,6 +144,12 @@ class ObserveFields(Values):
     """Ports by name; requests go to the first. Default: the preset's or the group's ports."""
     facts: dict[FactName, FactField] | None = None
     """Fact names, each with its path in the response."""
+    graphs: dict[FactName, JsonPath] | None = None
+    """Reported graphs by name, each with the path of the node's peer list: ``{mesh: "peers[].id"}``. Entries
+    are IDs, addresses, multiaddrs or node names. Predicates select a graph with ``graph: mesh``.
+    """
+    id: JsonPath | None = None
+    """Path of the node's own ID, as it appears in the peer lists of other nodes."""
     every: DurationField | None = None
     """Polling interval. Default: ``500ms``."""
     timeout: Annotated[DurationField, AfterValidator(_check_timeout)] | None = None
@@ -193,7 +200,8 @@ def check(
     for key, ways in _KINDS_BY_KEY.items():
         if key in raw and way not in ways and key not in others:
             bad(f"'{key}' cannot be used with '{way}', only with {' or '.join(ways)}", key)
-    if way != "log" and not raw.get("facts"):
+    _check_graphs(fields, way, bad)
+    if way != "log" and not any(raw.get(key) for key in ("facts", "graphs", "id")):
         bad(
             f"'{way}' needs 'facts': map each fact to its path in the response, such as {_EXAMPLES[way]}",
             key=False,
@@ -213,6 +221,15 @@ def check(
             way,
         )
     check_headers(fields, bad)
+
+
+def _check_graphs(fields: ObserveFields, way: str, bad: Callable[..., None]) -> None:
+    for key in ("graphs", "id") if way in ("log", "prometheus") else ():
+        if getattr(fields, key):
+            bad(f"'{key}' cannot be used with '{way}': move it to a query that returns JSON", key)
+    for name in fields.graphs or ():
+        if name in OBSERVED_GRAPHS:
+            bad(f"'{name}' is a built-in graph: choose another name, such as 'peers'", "graphs", name)
 
 
 class Credentials(Protocol):

@@ -18,14 +18,14 @@ from faults.fault import Fault
 from faults.fields import Bound, Duration, Moment, Targets
 from runner.networks.inventory.host import Host
 from runner.predicates.predicate import Predicate
-from runner.scenario.model import ForeignProgram, That
+from runner.scenario.model import ForeignProgram, Is, That
 from runner.scenario.problems import Loc, Report
 from runner.scenario.pydantic_errors import fields_of
 
 if TYPE_CHECKING:
     from runner.predicates.workload import WorkloadPredicate
 
-MentionKind = Literal["target", "step", "moment", "duration", "fact"]
+MentionKind = Literal["target", "step", "moment", "duration", "fact", "graph"]
 _NAME_FIELDS = ("of", "but")
 _FACT_FIELDS = ("fact", "per")
 
@@ -56,6 +56,8 @@ class Context:
     cut: Mapping[Loc, str] = field(default_factory=dict)
     facts: frozenset[str] | None = None
     """The available facts, or None if the network's observer is unknown."""
+    graphs: frozenset[str] = field(default=frozenset(), kw_only=True)
+    """The names of the reported graphs."""
     folder: Path = Path()
     """The base of relative paths."""
     hosts: Mapping[str, Sequence[str]] | None = None
@@ -98,6 +100,8 @@ def collect(model: BaseModel, raw: Any, loc: Loc, context: Context) -> None:
             _names(value, written, where, context)
         elif name in _FACT_FIELDS and isinstance(value, str) and isinstance(model, Predicate):
             context.mention("fact", value, where)
+        elif name == "graph" and isinstance(value, str) and isinstance(model, Predicate | Is):
+            context.mention("graph", value, where)
         else:
             _value(value, written, where, context)
 

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any, cast
 from pydantic_core import PydanticCustomError
 
 from faults.fields import format_value, parse_bound
+from runner.predicates.bounds import GRAPH_FACTS
 from runner.predicates.probe import Probe
 from runner.scenario.model import All, Is, Named, Not, That
 from runner.scenario.parse_context import Context, collect
@@ -140,6 +141,9 @@ def _mapping(raw: dict[str, Any], loc: Loc, context: Context) -> That | None:
         if fields is None:
             return None
         collect(fields, raw, loc, context)
+        if fields.graph is not None and fields.bound.fact not in (*GRAPH_FACTS, "degree"):
+            text = f"'graph' applies only to degree, {', '.join(GRAPH_FACTS)}: remove it"
+            context.report.add((*loc, "graph"), text, key=True)
         if fields.pick is not None or fields.by is not None:
             context.report.add(
                 (*loc, "pick" if "pick" in raw else "by"),

@@ -80,7 +80,7 @@ def _bound(fact: str, topic: str, *comparisons: str, share: bool = True) -> Gene
     return Generator(fact, topic, _pick(*({"is": f"{fact} {c}".strip()} for c in comparisons)), share=share)
 
 
-_GRAPHS = (None, None, "sockets", "reach")
+_GRAPHS = (None, None, "sockets", "reach", "mesh")
 _HEIGHTS = ("height", "head", "finalized")
 _LATER = ("during", "after", "always")
 _MEASURES = ({"rate": "10%"}, {"rate": "50%"}, {"rate": "90%"}, {"gain": 2}, {"gain": 8})
@@ -108,7 +108,7 @@ GENERATORS = (
     _bound("term", "facts", "<= 7"),
     Generator("connected", "graph", _pick(graph=_GRAPHS)),
     Generator("isolated", "graph", _pick(graph=_GRAPHS)),
-    Generator("matches_model", "graph", _pick(graph=(None, "overlay", "sockets")), False, False),
+    Generator("matches_model", "graph", _pick(graph=(None, "overlay", "sockets", "mesh")), False, False),
     Generator("degree_recovers", "graph", _pick(graph=_GRAPHS, to=(None, "100%")), phases=_LATER),
     Generator("no_cut_vertex", "graph", _pick(graph=_GRAPHS)),
     Generator("eclipsed", "graph", _pick(peers=(["n1"], ["n1", "n2", "n3"]), above=(None, "40%"))),
@@ -185,6 +185,8 @@ def _expectation(rng: Random, script: Script, size: int) -> Expectation:
 
 def _check(rng: Random, script: Script, generator: Generator) -> Check:
     fields = generator.fields(rng)
+    if generator.topic == "graph" and "graph" not in fields and rng.random() < 0.3:
+        fields["graph"] = "mesh"
     if generator.targets and rng.random() < 0.45:
         fields |= _targets(rng, script)
     if generator.share and rng.random() < 0.25:

@@ -12,6 +12,7 @@ from tests.truth.visibility import NO_HISTORY, Visibility
 from tests.truth.world import TICK_S, Blocks, Node, World, time_of
 
 RECENT_BLOCKS = 6
+PEER_FORMS = ("Qm{}", "/ip4/127.0.0.1/udp/4001/quic-v1/p2p/Qm{}", "{}.example:4001")
 BAD_BODIES = {"garbage": "<html>Bad gateway</html>", "missing fields": '{"error": "try again"}'}
 
 
@@ -98,7 +99,15 @@ class Monitor:
         if outage:
             return outage, "" if outage.startswith("status") else None
         document = _document(name, node, path)
+        if document is not None and self._world.script.topic == "graph":
+            document |= {"self": f"Qm{name}", "mesh": self._peer_list(name, tick)}
         return ("status 404", '{"code": 404}') if document is None else (True, json.dumps(document))
+
+    def _peer_list(self, name: str, tick: int) -> list[str]:
+        """Return a node's peers in mixed notations, with the helpers and an external peer."""
+        peers = [b if a == name else a for a, b in self._world.links("mesh", tick) if name in (a, b)]
+        form = PEER_FORMS[int(name[1:]) % len(PEER_FORMS)]
+        return [*map(form.format, sorted(peers)), *self._world.script.helpers, "192.0.2.1:4001"]
 
     def _processes(self, tick: int) -> dict[str, Any]:
         fault, processes, born = self._world.script.fault, {}, {}
@@ -113,11 +122,14 @@ class Monitor:
         far = [n for n in names if world.is_cut("n1", n, tick)]
         near = [n for n in names if n not in far]
         reach = {"blocks": [near, far], "cut": [[0, 1], [1, 0]]} if far else {"blocks": [near], "cut": []}
+        if helpers := world.script.helpers:
+            reach["blocks"] = [*reach["blocks"], helpers]
         if "no sockets" in self._visibility.monitor_outages(tick):
             sample["unread_s"] = (tick - self._sockets_read) * TICK_S
             return {"reach": reach}
         self._sockets_read = tick
         edges = [[a, b, 10, 1] for a, b in sorted(world.links("sockets", tick))]
+        edges += [[name, helper, 10, 1] for name in names for helper in helpers]
         return {"reach": reach, "sockets": {"edges": edges}}
 
 

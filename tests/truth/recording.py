@@ -47,6 +47,7 @@ def _event(t: float, event: str, /, **fields: Any) -> Event:
 
 def _header(scenario: Scenario, script: Script) -> Event:
     nodes = [{"name": name, "group": "nodes", "index": i + 1} for i, name in enumerate(script.nodes)]
+    nodes += [{"name": name, "group": name, "stake": 0.0, "helper": True} for name in script.helpers]
     watched = {"audits": True, "watches_processes": True, "log_patterns": list(patterns(scenario))}
     return _event(0, "run", schema=0, run="simulated", seed=0, nodes=nodes, quorum=0.5, **watched)
 
@@ -89,6 +90,7 @@ def _fault(script: Script) -> Iterator[Event]:
     yield _event(time_of(script.steady) + 0.02, "step", **step, **times, claims=[CLAIMS[fault.kind]])
     if fault.kind == "partition":
         sides = [[n for n in script.nodes if n not in targets], targets]
+        sides += [script.helpers] if script.helpers else []
         state = {"cuts": {"blocks": sides, "cut": [[0, 1], [1, 0]]}}
         for pair in (["n1", targets[0]], [targets[0], "n1"]):
             for since, through in ((0.5, True), (start + 0.04, False), (end + 0.04, True)):

@@ -19,7 +19,7 @@ NO_HISTORY = "no history"
 LOOKUP_OUTAGES = ("timeout", "status 503", "status 429", "reset")
 LOG_OUTAGES = ("backlog", "stalled reader", "rotation", "copytruncate")
 OUTAGES = {
-    "graph": (*MONITOR_OUTAGES, "timeout"),
+    "graph": (*MONITOR_OUTAGES, "timeout", "missing fields", "too large"),
     "log": LOG_OUTAGES,
     "store": LOOKUP_OUTAGES,
     "ledger": LOOKUP_OUTAGES,
@@ -56,6 +56,8 @@ class Queries:
         if self.topic == "chain":
             return self._chain()
         facts = {"role": "role", "synced": "state != 'syncing'"}
+        if self.topic == "graph":
+            return [_query("/status", facts) | {"id": "self", "graphs": {"mesh": "mesh"}}]
         if self.topic != "facts":
             return [_query("/status", facts)]
         facts |= {"leader": "leader", "leads": "leader == id"}

@@ -70,6 +70,11 @@ class Script:
     ring: bool = False
     """Whether peers form a ring instead of a full mesh."""
 
+    @property
+    def helpers(self) -> list[str]:
+        """Services that all nodes stay connected to, in some of the graphs. The truth ignores them."""
+        return ["db"] if self.topic == "graph" and self.fault.end % 3 == 1 else []
+
     def defect(self, kind: str, node: str, tick: int) -> Episode | None:
         """Return the defect of this kind that affects the node at the tick, if any."""
         for defect in self.defects:
@@ -117,12 +122,12 @@ class World:
         return fault.kind == "partition" and fault.affects(a, tick) != fault.affects(b, tick)
 
     def links(self, graph: str, tick: int) -> frozenset[Link]:
-        """Return the edges of ``reach``, ``sockets`` or ``overlay``."""
+        """Return the edges of ``reach``, ``sockets``, ``overlay`` or ``mesh``, which the nodes report."""
         if (graph, tick) not in self._links:
             self._links[graph, tick] = frozenset(
                 (a, b)
                 for a, b in combinations(self.script.nodes, 2)
-                if (graph == "sockets" or not self.is_cut(a, b, tick))
+                if (graph in ("sockets", "mesh") or not self.is_cut(a, b, tick))
                 and (graph == "reach" or self._has_socket(a, b, tick))
             )
         return self._links[graph, tick]

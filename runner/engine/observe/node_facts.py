@@ -16,6 +16,7 @@ from runner.engine.observe.empty_slots import Lookup
 from runner.engine.observe.queries import NodeQuery
 from runner.observers.facts import inputs_of
 from runner.observers.observer import InvalidResponse, Reading
+from runner.observers.peer_lists import ERROR_PREFIX, PREFIX, is_peer_fact
 from runner.predicates.snapshot import Point
 
 MAX_MISSED_POLLS = 2
@@ -231,7 +232,7 @@ def incomplete_reason(said: Sequence[QueryState]) -> str:
     if first.answers is not True or first.why:
         return first.why
     for one in said[1:]:
-        if one.why and not one.question.on_demand:
+        if one.why and not one.question.on_demand and not all(map(is_peer_fact, one.question.observer.facts)):
             return one.why if one.answers else f"query {one.question.observer.name} failed: {one.why}"
     return ""
 
@@ -292,4 +293,7 @@ def merge_facts(said: Sequence[QueryState]) -> dict[str, Any]:
             one.facts = _derived(one, out, said)
         for name, value in one.facts.items():
             out.setdefault(name, value)
+        if one.why:
+            graphs = (f for f in one.question.observer.facts if f.startswith(PREFIX) and f not in out)
+            out |= {ERROR_PREFIX + fact.removeprefix(PREFIX): one.why for fact in graphs}
     return out

@@ -16,9 +16,11 @@ from runner.judge.state.host_outages import UnlocatedNodes
 from runner.judge.state.index import JournalIndex, node_of
 from runner.judge.state.nodes import NodeTracker
 from runner.judge.state.occurrences import Event, Occurrence
+from runner.judge.state.reported_graphs import ReportedGraphTracker
 from runner.judge.state.scan_times import ScanTimes
 from runner.judge.state.timeline import Timeline
 from runner.judge.state.workload_writes import record_baseline_period
+from runner.observers.peer_lists import OBSERVED_GRAPHS
 from runner.predicates import graph_algorithms
 from runner.predicates.block_interval import INTERVALS, Interval
 from runner.predicates.fact_history import FactHistory
@@ -56,6 +58,7 @@ class History(Timeline):
         self._account = ahead if ahead is not None else JournalIndex()
         self.line = self._account.line
         self.roster = Roster(())
+        self._reported = ReportedGraphTracker(self.roster)
         self.memory = FactHistory(about)
         self.memory.replies, self.memory.loads = self._account.replies, self._account.loads
         self.memory.logs, self.memory.processes = self._account.logs, self._account.processes
@@ -121,6 +124,7 @@ class History(Timeline):
 
     def _run(self, event: RunEvent) -> None:
         self.roster = Roster(tuple(map(node_of, event.get("nodes", ()))))
+        self._reported = ReportedGraphTracker(self.roster)
         self.units = event.get("units") or {}
         self.memory.audits = bool(event.get("audits"))
         self._nodes.record_header(event)
@@ -168,6 +172,8 @@ class History(Timeline):
 
     def _moved(self, event: ProblemEvent | PlaceEvent) -> None:
         self._unfollowed.record(event)
+        if event["event"] == "place":
+            self._reported.add_addresses(event["node"], event.get("addresses") or ())
         self.memory.unfollowed = self._unfollowed.reasons()
 
     # -- samples
@@ -207,6 +213,8 @@ class History(Timeline):
             self._escaped(float(event.get("swept", t)), t),
         )
         self.snapshot = self._hide_unreachable(self._taken)
+        if reported := self._reported.update(self.snapshot.nodes, self.memory.known):
+            self.snapshot = replace(self.snapshot, reported=reported)
         if self.zero is None:
             self._recent.append(replace(self.snapshot, nodes={}))
         made.append(self.snapshot)
@@ -299,16 +307,22 @@ class History(Timeline):
         assert self.zero is not None
         since = self.zero - self.hold_s() - 1e-6
         steady = [seen for seen in self._recent if seen.t >= since] or list(self._recent)[-1:]
-        for kind in ("overlay", "sockets", "reach"):
-            samples = [d for seen in steady if (d := _degrees(seen, kind, self.roster.names)) is not None]
+        for kind in {*OBSERVED_GRAPHS, *(name for seen in steady for name in seen.reported)}:
+            samples = [d for seen in steady if (d := _degrees(seen, kind, self.roster.members)) is not None]
             if samples:
                 self.memory.degrees[kind] = {
-                    n: statistics.median_low(d[n] for d in samples) for n in samples[0]
+                    n: statistics.median_low(d[n] for d in samples if n in d) for n in set().union(*samples)
                 }
 
 
 def _degrees(seen: Snapshot, kind: str, nodes: tuple[str, ...]) -> dict[str, int] | None:
     """Return each node's degree in a graph; None if the graph was not observed."""
+    if kind not in OBSERVED_GRAPHS:
+        graph = seen.reported.get(kind)
+        if graph is None or (graph.unknown and not graph.is_mutual):
+            return None
+        peers = graph_algorithms.neighbours(graph.edges, nodes)
+        return {n: len(peers[n]) for n in nodes if n not in graph.unknown}
     if kind != "reach":
         edges = seen.overlay if kind == "overlay" else seen.sockets
         return (
@@ -318,7 +332,8 @@ def _degrees(seen: Snapshot, kind: str, nodes: tuple[str, ...]) -> dict[str, int
         )
     if seen.reach is None:
         return None
-    blocks, cut = seen.reach
+    members = frozenset(nodes)
+    blocks, cut = [block & members for block in seen.reach[0]], seen.reach[1]
     degrees = dict.fromkeys(nodes, 0)
     for i, block in enumerate(blocks):
         linked = (j for j in range(len(blocks)) if (i, j) not in cut and (j, i) not in cut)

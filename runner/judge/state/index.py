@@ -396,9 +396,10 @@ def node_of(data: Node) -> NodeInfo:
         int(data.get("index") or 0),
         data.get("zone") or "",
         data.get("host") or "",
-        float(data.get("stake") or 1.0),
+        0.0 if data.get("helper") else float(data.get("stake") or 1.0),
         data.get("labels") or {},
         data.get("address") or "",
+        helper=bool(data.get("helper")),
     )
 
 

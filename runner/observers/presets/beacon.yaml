@@ -33,3 +33,11 @@ observe:
     ports: {http: 5052}
     every: 5s
     facts: {version: data.version}
+  - http: /eth/v1/node/identity
+    ports: {http: 5052}
+    every: 2s
+    id: data.peer_id
+  - http: /eth/v1/node/peers?state=connected
+    ports: {http: 5052}
+    every: 2s
+    graphs: {peers: "data[?state == 'connected'].peer_id"}

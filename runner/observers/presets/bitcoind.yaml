@@ -22,3 +22,8 @@ observe:
   - rpc: getconnectioncount
     ports: {rpc: 8332}
     facts: {peers: .}
+  # Peers have no IDs, so they are matched by IP address. Version 0 means that the handshake is incomplete.
+  - rpc: getpeerinfo
+    ports: {rpc: 8332}
+    every: 1s
+    graphs: {peers: "[?version > `0`].addr"}

@@ -5,6 +5,7 @@ observe:
   # Committed blocks are final, so the head is the latest finalized block.
   - http: /status
     ports: {rpc: 26657}
+    id: result.node_info.id
     facts:
       height: result.sync_info.latest_block_height
       head: [result.sync_info.latest_block_height, result.sync_info.latest_block_hash]
@@ -30,6 +31,7 @@ observe:
     ports: {rpc: 26657}
     every: 1s
     facts: {peers: result.n_peers}
+    graphs: {peers: "result.peers[].node_info.id"}
   # The current proposer; 'kill: {where: proposes}' targets it.
   - http: /consensus_state
     ports: {rpc: 26657}

@@ -28,3 +28,6 @@ observe:
     params: [0x$height, false]
     ports: {http: 8545}
     facts: {finalized: [number, hash]}
+  # The graph 'peers' needs 'admin' in --http.api. Without it, only that graph is unknown.
+  - {rpc: admin_nodeInfo, ports: {http: 8545}, every: 2s, id: id}
+  - {rpc: admin_peers, ports: {http: 8545}, every: 1s, graphs: {peers: "[].id"}}

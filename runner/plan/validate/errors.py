@@ -136,21 +136,22 @@ def _blast_radius_exceeded(plan: Plan) -> Iterator[PlanProblem]:
     limit = plan.scenario.limits.hit
     if limit is None:
         return
+    members = {n.name for n in plan.nodes if not n.helper}
     worst: tuple[int, float, list[PlannedTrial]] = (0, 0.0, [])
     for at in change_times(plan):
         hit: set[str] = set()
         trials = []
         for trial in plan.index.within(at, at):
-            nodes = _disrupted_nodes(trial, at)
+            nodes = _disrupted_nodes(trial, at) & members
             hit |= nodes
             trials += [trial] if nodes else []
         if len(hit) > worst[0]:
             worst = (len(hit), at, trials)
     count, at, trials = worst
-    if count > limit * len(plan.nodes) + 1e-9:
+    if count > limit * len(members) + 1e-9:
         together = " together with " + ", ".join(t.name for t in trials[:-1]) if len(trials) > 1 else ""
-        share = 100 * count / len(plan.nodes)
-        text = f"at {at:g}s this step{together} affects {count} of {len(plan.nodes)} nodes ({share:.3g}%)"
+        share = 100 * count / len(members)
+        text = f"at {at:g}s this step{together} affects {count} of {len(members)} nodes ({share:.3g}%)"
         yield _problem(
             plan, trials[-1], f"{text}, which exceeds the blast radius limit (limits: hit: {100 * limit:g}%)"
         )

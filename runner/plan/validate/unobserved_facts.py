@@ -40,6 +40,7 @@ class _GroupFacts:
     group: str
     facts: frozenset[str]
     points: frozenset[str]
+    helper: bool = False
 
     def reports(self, fact: str) -> bool:
         return (
@@ -69,8 +70,8 @@ def _invalid_paths(network: Network) -> Iterator[str]:
 
 
 def _group_facts(network: Network) -> list[_GroupFacts]:
-    asked = [(group.name, queries_of(network, group)) for group in network.groups]
-    return [_GroupFacts(name, facts_of(asks), points_in(asks)) for name, asks in asked]
+    asked = [(group, queries_of(network, group)) for group in network.groups]
+    return [_GroupFacts(group.name, facts_of(asks), points_in(asks), group.helper) for group, asks in asked]
 
 
 def _leaves(that: That) -> Iterator[Is | Named]:
@@ -99,11 +100,12 @@ def _unobserved_reason(that: Is | Named, known: list[_GroupFacts]) -> str:
             " facts in 'observe'"
         )
     for name in (fact, getattr(subject, "per", None)):
-        mute = [k.group for k in known if name and not k.reports(name)]
+        mute = [k.group for k in known if name and not k.helper and not k.reports(name)]
+        unreported = bool(name) and not any(k.reports(str(name)) for k in known)
         everybody = getattr(subject, "share", "all") == "all" and not _narrows(subject)
         everybody = everybody and getattr(subject, "name", "") not in REPORTING_NODES_ONLY
-        if mute and (everybody or len(mute) == len(known)):
-            whom = "no node is" if len(mute) == len(known) else f"the nodes of {', '.join(mute)} are not"
+        if mute and (everybody or unreported):
+            whom = "no node is" if unreported else f"the nodes of {', '.join(mute)} are not"
             return f"{whom} queried for '{name}'"
     return ""
 

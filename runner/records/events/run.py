@@ -18,6 +18,7 @@ class Node(TypedDict):
     labels: Mapping[str, str]
     address: str
     ready: NotRequired[bool]
+    helper: NotRequired[bool]
 
 
 class Program(TypedDict):

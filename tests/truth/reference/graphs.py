@@ -81,7 +81,7 @@ def degree(scope: Scope, check: Check, tick: int) -> Truth:
 
 def components(scope: Scope, check: Check, tick: int) -> Truth:
     targets = set(scope.targets(check, tick))
-    parts = _parts(_graph(scope, "reach" if scope.phase == "during" else "overlay", tick))
+    parts = _parts(_peers(scope, check, tick, "reach" if scope.phase == "during" else "overlay"))
     return compare(check.fields["is"], sum(bool(part & targets) for part in parts)) if targets else None
 
 

@@ -1,0 +1,94 @@
+"""Resolution of the entries in peer lists (IDs, addresses, multiaddrs and URLs) to nodes."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable
+from functools import lru_cache
+from ipaddress import IPv4Address, IPv6Address, ip_address
+from typing import NamedTuple
+
+from faults.fault import NodeInfo
+
+_HEX = re.compile(r"(?:0[xX])?([0-9a-fA-F]+)")
+_HOST = re.compile(r"\[([^]]+)\](?::\d+)?|([^:]+):\d+")
+_MULTIADDR_HOST = re.compile(r"/(?:ip[46]|dns[46]?|dnsaddr)/([^/]+)")
+_MULTIADDR_ID = re.compile(r"/(?:p2p|ipfs)/([^/]+)")
+
+
+class Entry(NamedTuple):
+    """The parts of a list entry; a missing part is empty."""
+
+    id: str
+    endpoint: str
+    host: str
+    ip: IPv4Address | IPv6Address | None
+
+
+@lru_cache(maxsize=16384)
+def parse_entry(text: str) -> Entry:
+    """Split an entry. A bare word may be an ID or a host name, so it is returned as the endpoint."""
+    if text.startswith(("/ip", "/dns", "/p2p")):
+        endpoint = text.rpartition("/p2p-circuit")[2]  # the part before it describes the relay
+        peer, host = (m[1] if (m := p.search(endpoint)) else "" for p in (_MULTIADDR_ID, _MULTIADDR_HOST))
+    else:
+        authority = re.split(r"[/?]", text.partition("://")[2])[0] if "://" in text else text
+        peer, _, endpoint = authority.rpartition("@")
+        host = (m[1] or m[2]) if (m := _HOST.fullmatch(endpoint)) else endpoint
+    return Entry(_normalized(peer), _normalized(endpoint), host, _ip(host))
+
+
+def _normalized(word: str) -> str:
+    """Ignore the case and prefix of hexadecimal IDs. Base58 and Base64 are case-sensitive."""
+    return found[1].lower() if (found := _HEX.fullmatch(word)) else word
+
+
+def _ip(host: str) -> IPv4Address | IPv6Address | None:
+    try:
+        address = ip_address(host)
+    except ValueError:
+        return None
+    return getattr(address, "ipv4_mapped", None) or address
+
+
+class PeerDirectory:
+    """The names, addresses and IDs of a run's nodes. IDs are remembered, as peers may list an old one."""
+
+    def __init__(self, nodes: Iterable[NodeInfo]) -> None:
+        self._names: set[str] = set()
+        self._ids: dict[str, set[str]] = {}
+        self._owners: dict[IPv4Address | IPv6Address | None, set[str]] = {}
+        self.identified: dict[str, str] = {}
+        """Node → the ID that it reported last."""
+        for node in nodes:
+            self._names.add(node.name)
+            self.add_address(node.name, node.address)
+
+    def add_address(self, node: str, address: str) -> None:
+        """Record an IP address of a node."""
+        if ip := _ip(address):
+            self._owners.setdefault(ip, set()).add(node)
+
+    def add_id(self, node: str, reported: str) -> None:
+        """Record the IDs or endpoints, separated by spaces, by which a node identifies itself."""
+        self.identified[node] = reported
+        for entry in map(parse_entry, reported.split()):
+            self._ids.setdefault(entry.id or entry.endpoint, set()).add(node)
+
+    def resolve(self, text: str, *, ids_complete: bool) -> set[str] | None:
+        """Return the node that an entry names, no node for an external peer, or None if that is uncertain.
+
+        ``ids_complete`` is whether every running node has reported its ID.
+        """
+        entry = parse_entry(text)
+        by_id = self._ids.get(entry.id) or self._ids.get(entry.endpoint) or set()
+        if entry.ip is None:
+            by_host = {entry.host, entry.host.partition(".")[0]} & self._names
+        else:
+            by_host = self._owners.get(entry.ip, set())
+        if found := by_id & by_host or by_id or by_host:
+            return found if len(found) == 1 else None
+        if entry.ip is not None and not entry.id:
+            return None if entry.ip.is_loopback or entry.ip.is_unspecified else set()
+        is_remote = entry.ip is not None and entry.ip.is_global
+        return set() if ids_complete or is_remote or entry.host.endswith((".onion", ".i2p")) else None

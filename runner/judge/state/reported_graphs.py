@@ -1,0 +1,84 @@
+"""Builds the reported graphs of each sample from the nodes' peer lists."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+
+from runner.judge.state.peer_directory import PeerDirectory
+from runner.observers.peer_lists import ERROR_PREFIX, ID_FACT, PREFIX, list_fact
+from runner.predicates.snapshot import NodeView, ReportedGraph
+from runner.predicates.targets import Roster
+
+
+class ReportedGraphTracker:
+    """Resolves peer lists. An unchanged graph stays the same object, so that results on it are cached."""
+
+    def __init__(self, roster: Roster) -> None:
+        self._roster, self._directory = roster, PeerDirectory(roster.nodes)
+        self._graphs: dict[str, ReportedGraph] = {}
+        self._resolved: dict[tuple[str, str], tuple[str, frozenset[str] | str]] = {}
+        """Graph and node → its latest list, with the peers or the reason why they are unknown."""
+        self._matched: set[str] = set()
+        """The graphs in which an entry has ever named a node, which shows that the mapping works."""
+        self._ids_complete = False
+
+    def add_addresses(self, node: str, addresses: Iterable[str]) -> None:
+        """Record the new addresses of a node that has moved."""
+        for address in addresses:
+            self._directory.add_address(node, address)
+        self._resolved.clear()
+
+    def update(self, nodes: Mapping[str, NodeView], facts: Iterable[str]) -> Mapping[str, ReportedGraph]:
+        """Return the graphs of a sample. ``facts`` names all facts that any node has reported."""
+        names = sorted({f.partition(":")[2] for f in facts if f.startswith((PREFIX, ERROR_PREFIX))})
+        if not names:
+            return {}
+        live = [nodes[n] for n in self._roster.members if nodes[n].status in ("running", "starting")]
+        self._learn_ids(nodes.values(), live)
+        for name in names:
+            if (graph := self._graph(name, live)) != self._graphs.get(name):
+                self._graphs = {**self._graphs, name: graph}
+        return self._graphs
+
+    def _learn_ids(self, nodes: Iterable[NodeView], live: list[NodeView]) -> None:
+        known = self._directory.identified
+        for node in nodes:
+            if (reported := node.facts.get(ID_FACT)) and reported != known.get(node.name):
+                self._directory.add_id(node.name, reported)
+                self._resolved.clear()
+        if (complete := all(node.name in known for node in live)) != self._ids_complete:
+            self._ids_complete = complete
+            self._resolved.clear()
+
+    def _graph(self, graph: str, live: list[NodeView]) -> ReportedGraph:
+        found = {node.name: self._peers(graph, node) for node in live}
+        for node in () if graph in self._matched else live:
+            if not found[node.name] and (text := node.facts[list_fact(graph)]):
+                found[node.name] = f"lists only peers that match no node, such as {text.split()[0][:80]!r}"
+        return ReportedGraph(
+            {node: peers for node, peers in found.items() if not isinstance(peers, str)},
+            {node: reason for node, reason in found.items() if isinstance(reason, str)},
+        )
+
+    def _peers(self, graph: str, node: NodeView) -> frozenset[str] | str:
+        """Return the nodes that a node lists, or the reason why they are unknown."""
+        text = node.facts.get(list_fact(graph)) if node.answers else None
+        if text is None:
+            why = node.facts.get(ERROR_PREFIX + graph) or node.why
+            return f"reports no peer list for the graph '{graph}'" + (f" ({why})" if why else "")
+        cached = self._resolved.get((graph, node.name))
+        if cached is None or cached[0] != text:
+            cached = self._resolved[graph, node.name] = text, self._resolve(graph, node.name, text)
+        return cached[1]
+
+    def _resolve(self, graph: str, node: str, text: str) -> frozenset[str] | str:
+        peers: set[str] = set()
+        for entry in text.split():
+            found = self._directory.resolve(entry, ids_complete=self._ids_complete)
+            if found is None:
+                return f"lists the peer {entry[:80]!r}, which cannot be matched to one node"
+            peers |= found
+        peers.discard(node)
+        if peers:
+            self._matched.add(graph)
+        return frozenset(peers - self._roster.helpers)

@@ -1,0 +1,77 @@
+"""Coverage of reported graphs: a missing peer list is unknown, never empty."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from runner.observers.peer_lists import OBSERVED_GRAPHS, list_fact
+from runner.predicates import observations
+from runner.predicates.evidence import Evidence, Needs, NodeEvidence, Observed
+from runner.predicates.share import names
+from runner.predicates.snapshot import ReportedGraph
+
+if TYPE_CHECKING:
+    from runner.predicates.view import View
+
+REMEDY = "check 'graphs' and 'id' in 'observe' for every node, or mark non-peers with 'helper: true'"
+_NO_REPORTS = ReportedGraph({}, {})
+
+
+def graph_needs(graph: str | None) -> Needs:
+    """Return the observations that a graph depends on. Observed graphs need no response from a node."""
+    return Needs() if graph is None or graph in OBSERVED_GRAPHS else Needs((list_fact(graph),))
+
+
+def missing_lists(view: View, graph: str) -> Mapping[str, NodeEvidence]:
+    """Return the running nodes without a current peer list, and why."""
+    reported = view.now.reported.get(graph, _NO_REPORTS)
+    unobserved = observations.unobserved(view, (list_fact(graph),))
+    absent = f"reports no peer list for the graph '{graph}'"
+    return {
+        node: unobserved.get(node) or (Observed.GAP, reported.unknown.get(node, absent))
+        for node in view.running()
+        if node in unobserved or node not in reported.lists
+    }
+
+
+def current_graph(view: View, graph: str) -> ReportedGraph:
+    """Return a reported graph without the lists that are too old to count."""
+    reported = view.now.reported.get(graph, _NO_REPORTS)
+    outdated = observations.outdated(view, (list_fact(graph),))
+    if outdated.keys().isdisjoint(reported.lists):
+        return reported
+    return replace(reported, lists={n: peers for n, peers in reported.lists.items() if n not in outdated})
+
+
+def within_coverage(
+    view: View,
+    graph: str,
+    targets: Sequence[str],
+    evidence: Evidence,
+    *,
+    local: bool = False,
+    stable: Observed | None = None,
+) -> Evidence:
+    """Replace the outcomes that a missing peer list could change with gaps.
+
+    ``local``: an outcome depends only on the node's own edges. ``stable``: the outcome that more edges cannot
+    change.
+    """
+    missing = {} if graph in OBSERVED_GRAPHS or not targets else missing_lists(view, graph)
+    if not missing:
+        return evidence
+    # If lists are mutual, the only edges that can be hidden are those between two nodes without a list.
+    exact = (local or len(missing) == 1) and current_graph(view, graph).is_mutual
+    pending = all(seen is Observed.PENDING for seen, _ in missing.values())
+    gap = Observed.PENDING if pending else Observed.GAP, f"depends on the peer list of {names(list(missing))}"
+    if evidence.nodes is None:
+        if exact and missing.keys().isdisjoint(targets):
+            return evidence
+        return Evidence(nodes={node: missing.get(node, gap) for node in targets}, remedy=REMEDY)
+    nodes = {
+        node: missing.get(node) or (outcome if exact or outcome[0] is stable else gap)
+        for node, outcome in evidence.nodes.items()
+    }
+    return replace(evidence, nodes=nodes, remedy=REMEDY, distance=None, mismatch="")
