@@ -33,10 +33,10 @@ def no_response(node: NodeView) -> NodeEvidence:
     if node.answers is None:
         return Observed.GAP, f"was not observed{detail}"
     if node.why.startswith("status "):
-        return Observed.SILENT, f"answers with {node.why}"
+        return Observed.SILENT, f"responds with {node.why}"
     if node.why.startswith(("its response", "its answer")):
-        return Observed.SILENT, f"answers, but {node.why}"
-    return Observed.SILENT, f"does not answer{detail}"
+        return Observed.SILENT, f"responds, but {node.why}"
+    return Observed.SILENT, f"does not respond{detail}"
 
 
 def outdated(view: Instant, facts: Sequence[str]) -> dict[str, NodeEvidence]:

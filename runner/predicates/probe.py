@@ -61,13 +61,13 @@ class Probe(Predicate, ActivityFields, name="probe"):
         # The network is stable before the faults, so a response from before the hold remains valid.
         if last is None or (last.asked < view.since and view.phase != "before"):
             if now - view.since > EVERY_S + patience:
-                return _unanswered(f"{name} has not answered for {now - view.since:.1f} s")
-            return Evidence(pending=Gap(f"{name} has not answered yet", "lengthen the window"))
+                return _unanswered(f"{name} has not responded for {now - view.since:.1f} s")
+            return Evidence(pending=Gap(f"{name} has not responded yet", "lengthen the window"))
         # Look ahead to find the total duration of the call that is pending now.
         asked = min(last.t + EVERY_S, coming.asked if coming else inf)
         silent = (coming.t if coming else max(now, replies.until)) - asked
         if asked <= now and silent > patience:
-            return _unanswered(f"{name} did not answer for {silent:.1f} s")
+            return _unanswered(f"{name} did not respond for {silent:.1f} s")
         if last.met is None:
             return _unanswered(f"probe {name} failed: {last.why or 'no reason is known'}")
         said = f"{name} returned {shown(last.output)}"

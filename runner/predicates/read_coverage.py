@@ -67,7 +67,7 @@ def _unread_pairs(load: WorkloadHistory, view: View) -> Iterator[Gap]:
                 if stream.acknowledged_between(*edges) >= needed:
                     why = f" ({reads.failures[reader]})" if reader in reads.failures else ""
                     yield Gap(
-                        f"{reader} answered no read of the writes to {writer} "
+                        f"{reader} served no read of the writes to {writer} "
                         f"from {view.at(start)} to {view.at(end)}{why}",
                         f"make 'read' succeed at {reader}, or leave the node out of 'read.at'",
                     )

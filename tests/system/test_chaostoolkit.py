@@ -152,7 +152,7 @@ def test_a_known_bug_makes_it_deviate_for_our_reason(chaos, scenario):
     last = live.journal["steady_states"]["after"]["probes"][-1]
     assert last["activity"]["name"] == "after split"
     assert last["output"]["verdict"] == "violated", last["output"]
-    assert "does not answer" in last["output"]["reason"], last["output"]
+    assert "does not respond" in last["output"]["reason"], last["output"]
 
 
 LONG = "timeline:\n  - {at: 300ms, for: 60s, partition: halves, name: split}\nexpect:\n"

@@ -151,7 +151,7 @@ def test_a_probe_that_stops_answering_is_not_held_by_what_it_said_before(run, sc
         EXEC,
     )
     assert ended.code == 3, str(ended)
-    assert "gateway did not answer for" in ended.verdict["expectations"][0]["reason"]
+    assert "gateway did not respond for" in ended.verdict["expectations"][0]["reason"]
 
 
 def test_probes_are_asked_while_the_last_healing_is_measured(run, scenario):

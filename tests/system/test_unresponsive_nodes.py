@@ -1,4 +1,4 @@
-"""A network that does not answer any more has not recovered: that is a fact and no lack of one."""
+"""A network that does not respond any more has not recovered: that is a fact and no lack of one."""
 
 import os
 import signal

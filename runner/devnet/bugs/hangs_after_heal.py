@@ -13,7 +13,7 @@ from runner.devnet.peering import PeerLink
     about="A node that lost a third of its peers hangs permanently when one of them reconnects.",
     caught_by="scenarios/devnet/halves.yaml",
     expectation="after split: [connected, {agree: head}, {progress: height}]",
-    reason_has="does not answer",
+    reason_has="does not respond",
 )
 class HangsAfterHeal(Core):
     """Simulates a deadlock in the reconnect path."""

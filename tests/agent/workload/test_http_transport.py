@@ -211,9 +211,9 @@ def test_requests_are_filled_in(lab, eye):
         eye.events.clear()
         gets = [{"key": "it", "node": "n0", "port": PORT, "path": "/puts"}]
         said.append([json.loads(one) for one in json.loads(eye.ask("fetch", gets=gets)["it"]["body"])])
-    first = said[0][:12]
+    first = sorted(said[0], key=lambda put: put["n"])[:12]  # concurrent requests may arrive in any order
     in_hex = b"st3fa9c1s0000n000000011".hex()
-    assert said[1][len(said[0]) :][:12] == first
+    assert sorted(said[1][len(said[0]) :], key=lambda put: put["n"])[:12] == first
     assert [one["n"] for one in first] == list(range(12))
     assert first[11]["at 11"][1:] == ["c3QzZmE5YzFzMDAwMG4wMDAwMDAwMTE=", in_hex, "100%", "$key"]
     assert len({one[f"at {one['n']}"][0] for one in first}) > 6

@@ -67,7 +67,7 @@ def test_a_node_that_never_answers_ends_the_wait_without_expectations_too():
     failed = [(t, w.steady(t)) for t, w in following([], Journal(world, until=70, zero=None))]
     at, state = next((t, s) for t, s in failed if s.failed)
     assert 61 <= at <= 62
-    assert state.reason == "not met within 60 s: n4 answers, but its response is no JSON"
+    assert state.reason == "not met within 60 s: n4 responds, but its response is no JSON"
 
 
 def test_a_trigger_counts_from_when_watching_began():

@@ -33,7 +33,7 @@ def test_one_that_could_never_be_judged_leaves_the_run_inconclusive(what):
     }[what]
     silent = verdict(split(), **{what: {"probe": API}})
     assert (silent.verdict, silent.exit_code) == ("inconclusive", 3)
-    assert words + "api has not answered for" in silent.reasons[0]
+    assert words + "api has not responded for" in silent.reasons[0]
     fails = split()
     for t in range(1, 20):
         fails.probe(API, t + 0.1, t, None, why="KeyError: 'x'")

@@ -104,7 +104,7 @@ def test_a_network_that_hangs_after_the_heal_is_violated_not_inconclusive():
     journal = Journal(world, until=40).split(10, 20, SIDES)
     verdict, by = run(journal, expect("after", {"agree": "head"}, of="split", within="5s", hold="3s"))
     assert (verdict.verdict, verdict.exit_code) == ("violated", 1)
-    assert "does not answer (timeout)" in by["after split"].reason
+    assert "does not respond (timeout)" in by["after split"].reason
 
 
 def test_a_chain_that_stands_still_after_the_heal_is_violated():

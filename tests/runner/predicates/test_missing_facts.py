@@ -128,9 +128,9 @@ def test_why_a_fact_is_missing_is_said():
 @pytest.mark.parametrize(
     ("why", "words"),
     [
-        ("status 405", "n2 answers with status 405"),
-        ("its response is no JSON", "n2 answers, but its response is no JSON"),
-        ("refused", "n2 does not answer (refused)"),
+        ("status 405", "n2 responds with status 405"),
+        ("its response is no JSON", "n2 responds, but its response is no JSON"),
+        ("refused", "n2 does not respond (refused)"),
     ],
 )
 def test_who_answered_with_nothing_of_use_did_answer(why, words):
@@ -154,4 +154,4 @@ def test_a_node_that_says_nothing_does_not_say_the_opposite(asked):
     alone = network(lambda t, n: "status 500")
     assert found(alone, {"not": asked}).answer is UNKNOWN
     assert found(alone, {"not": {"not": asked}}).answer is UNKNOWN
-    assert found(alone, {"not": "up"}).answer is HELD, "that it does not answer is what is asked there"
+    assert found(alone, {"not": "up"}).answer is HELD, "that it does not respond is what is asked there"

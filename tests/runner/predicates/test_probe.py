@@ -41,13 +41,13 @@ def test_an_answer_to_what_was_asked_before_the_window_says_nothing():
     journal = asked(network(), 6.0, 12.0).probe(API, 12.4, 11.9, False)
     finding = found(journal, PROBE, at=12.6, since=12.0)
     assert (finding.answer, finding.neutral, finding.early) == (UNKNOWN, True, True)
-    assert "has not answered yet" in finding.reason
+    assert "has not responded yet" in finding.reason
 
 
 def test_one_that_never_answers_is_no_longer_early_after_a_while():
     finding = found(network(), PROBE, at=11.0)
     assert (finding.answer, finding.neutral) == (UNKNOWN, False)
-    assert "api has not answered for 6.0 s" in finding.reason
+    assert "api has not responded for 6.0 s" in finding.reason
 
 
 def test_an_old_answer_is_unknown():
@@ -55,7 +55,7 @@ def test_an_old_answer_is_unknown():
     assert found(journal, PROBE, at=12.0).answer is HELD
     old = found(journal, PROBE, at=12.6)
     assert old.answer is UNKNOWN
-    assert "did not answer for 2.4 s" in old.reason
+    assert "did not respond for 2.4 s" in old.reason
 
 
 def test_one_slow_answer_tells_that_the_next_may_take_as_long():
@@ -120,7 +120,7 @@ def test_a_question_that_stays_open_does_not_prolong_the_last_answer(phase, late
         stops.probe(API, later["t"], 11.3, later["met"], why=later.get("why", ""))
     found = verdict(stops)
     assert found.verdict == "unknown"
-    assert "api did not answer for" in found.reason
+    assert "api did not respond for" in found.reason
     assert verdict(asked(network(until=16.0), 1.3, 16.0)).verdict == "held"
 
 
@@ -186,7 +186,7 @@ def test_what_else_is_asked_violates_before_the_first_answer():
     journal = Journal(World(names(4), facts=silent), until=20.0)
     verdict, reason = answer(asked(journal, 10.5, 20.0), expect("during", "up", PROBE, of="split"))
     assert verdict == "violated"
-    assert "does not answer" in reason
+    assert "does not respond" in reason
 
 
 def test_not_is_the_opposite_at_each_sample():

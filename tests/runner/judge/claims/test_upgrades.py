@@ -222,7 +222,7 @@ RESTART = {"state": {}, "events": [{"do": "restart", "nodes": ["n1"], "signal": 
 
 
 def anew(change, silent, ended=10.4, asked="up"):
-    """What becomes of it where n1 is ended at 10.2 to start anew, and does not answer at these times."""
+    """What becomes of it where n1 is ended at 10.2 to start anew, and does not respond at these times."""
     world = World(list(N), lambda t, n: "reset" if n == "n1" and t in silent else chain(t))
     made = Journal(world, until=30.0).add("model", 10.21, asked=10.2, at=10.2, done=10.2, key="c", **change)
     made.add("started", 0.5, node="n1", pid=3, why="first")
