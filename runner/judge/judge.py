@@ -13,6 +13,7 @@ from runner.judge.expressions import facts_needing_interval, required_facts
 from runner.judge.fault_verification import Proof, prove
 from runner.judge.hints import wall_clock_hint
 from runner.judge.outcome import UNVERIFIED, conclude, remedies
+from runner.judge.peer_comparison import PeerComparisons
 from runner.judge.sample_results import Resolution
 from runner.judge.state.history import History
 from runner.judge.state.index import JournalIndex
@@ -79,7 +80,8 @@ def judge(scenario: Scenario, events: Iterable[Event]) -> Verdict:
         ]
         waited_for = list(conditions(scenario, account))
         # Events that arrived since the first reading belong to a run in progress, not to this verdict.
-        _replay(islice(journal, count), history, cases, waited_for, units)
+        peers = PeerComparisons(history)
+        _replay(islice(journal, count), history, peers, cases, waited_for, units)
         # If the steady state was too short to show a block interval, judge again with that of the whole run.
         if not (late := history.learned_late(facts_needing_interval(scenario))):
             break
@@ -106,6 +108,7 @@ def judge(scenario: Scenario, events: Iterable[Event]) -> Verdict:
         account.every(),
         bool(account.header.get("undisturbed")),
         workload=workload_stats(account),
+        reported_peers=peers.results(),
         remedies=remedies(account, expectations, faults, untold) if verdict == "inconclusive" else (),
     )
 
@@ -180,6 +183,7 @@ def view_of(
 def _replay(
     journal: Iterable[Event],
     history: History,
+    peers: PeerComparisons,
     cases: Sequence[Case],
     waited_for: Sequence[WatchedCondition],
     units: Mapping[str, float],
@@ -214,6 +218,7 @@ def _replay(
                 f"event {number} ('{event['event']}') is damaged: {type(e).__name__}: {e}"
             ) from None
         for snapshot in snapshots:
+            peers.feed(snapshot)
             for window in windows:
                 if window.wants(snapshot.t):
                     window.feed(view(window, snapshot, snapshot.t))

@@ -8,6 +8,8 @@ from collections.abc import Mapping
 from dataclasses import asdict, dataclass, field
 from typing import Any, Literal
 
+from runner.records.peer_comparison import PeerComparison
+
 SCHEMA = 0
 
 Outcome = Literal["held", "violated", "inconclusive"]
@@ -198,13 +200,15 @@ class Verdict:
     """The outcome of each workload; only written if the run had a workload."""
     remedies: tuple[str, ...] = ()
     """How to close the gaps of an inconclusive run; only written for such a run."""
+    reported_peers: Mapping[str, PeerComparison] = field(default_factory=dict)
+    """Each reported graph, compared with the observed traffic; only written if a node reported one."""
 
     def to_json(self) -> dict[str, Any]:
         """Return the verdict as plain data, with keys in the documented order."""
         plain = _rounded(asdict(self))
         for load in plain["workload"].values():
             load.update({key: load[older] for key, older in _WORKLOAD_KEYS.items()})
-        for optional in ("undisturbed", "workload", "remedies"):
+        for optional in ("undisturbed", "workload", "remedies", "reported_peers"):
             if not plain[optional]:
                 del plain[optional]
         order = ("seatrial", "schema", "run", "scenario", "seed", "verdict", "exit_code", "reasons")

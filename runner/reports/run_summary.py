@@ -22,11 +22,13 @@ from runner.reports.formatting import (
     truncate,
     wrap,
 )
+from runner.reports.peer_summary import format_peer_comparison
 from runner.reports.workload_summary import format_availability, format_counts
 
 Verdict = Mapping[str, Any]
 
 NEXT_STEPS = "  next: seatrial judge (or replay) "
+MAX_GRAPHS = 2
 MAX_REMEDIES = 2
 MAX_WORKLOADS = 2
 """Maximum number of workloads in the summary."""
@@ -229,6 +231,8 @@ def _footer(verdict: Verdict, directory: str, width: int, paint: Paint) -> list[
         lines += [f"    {part}" for part in wrap(format_availability(load), width - 4, lines=2)]
     if len(loads) > MAX_WORKLOADS:
         lines.append(f"  … and {count(len(loads) - MAX_WORKLOADS, 'more workload')} (verdict.json)")
+    for graph, found in list((verdict.get("reported_peers") or {}).items())[:MAX_GRAPHS]:
+        lines += [f"  {part}" for part in wrap(format_peer_comparison(graph, found), width - 2, lines=2)]
     run = clean(directory)
     lines.append(f"  run: {truncate(run, width - 7)}")
     more = "  files: report.html, verdict.json, journal.jsonl, logs/"

@@ -14,6 +14,7 @@ from runner.judge.expressions import required_facts
 from runner.judge.state.history import History
 from runner.judge.state.index import JournalIndex
 from runner.judge.state.occurrences import Event
+from runner.observers.peer_lists import is_peer_fact
 from runner.predicates import graph_algorithms
 from runner.predicates.snapshot import NodeView, Snapshot
 from runner.reports.html.forks import ForkTracker
@@ -45,7 +46,7 @@ class Recording:
 
     def __post_init__(self) -> None:
         self._index = {name: i for i, name in enumerate(self.names)}
-        self._told = {fact: Track(fact, fact, "number") for fact in self.facts}
+        self._told = {fact: Track(fact, fact, "number") for fact in self.facts if not is_peer_fact(fact)}
         self._graphs: dict[str, graph_algorithms.Edges] = {}
         self._cuts: object = None
         self._chains = ForkTracker()
@@ -57,7 +58,9 @@ class Recording:
         self._nodes(at, snapshot.nodes, asked)
         for node, chain in self._chains.assign(snapshot.nodes, history.memory).items():
             self.chain.record(at, node, chain)
-        self._record_edges(at, {"overlay": snapshot.overlay, "sockets": snapshot.sockets})
+        self._record_edges(
+            at, {"overlay": snapshot.overlay, "sockets": snapshot.sockets}, history.roster.helpers
+        )
         self._record_partitions(at, snapshot)
 
     def _nodes(self, at: int, nodes: Mapping[str, NodeView], asked: Mapping[str, Track]) -> None:
@@ -73,12 +76,14 @@ class Recording:
             for fact, track in asked.items():
                 track.record(at, name, _track_value(facts.get(fact), track))
 
-    def _record_edges(self, at: int, graphs: Mapping[str, graph_algorithms.Edges | None]) -> None:
+    def _record_edges(
+        self, at: int, graphs: Mapping[str, graph_algorithms.Edges | None], helpers: frozenset[str]
+    ) -> None:
         for kind, edges in graphs.items():
             before = self._graphs.get(kind)
             if edges is None or edges is before:
                 continue
-            old, new = set(before or ()), set(edges)
+            old, new = (set(filter(helpers.isdisjoint, pairs)) for pairs in (before or (), edges))
             if old != new:
                 self.edges.setdefault(kind, []).append([at, self._pairs(new - old), self._pairs(old - new)])
             self._graphs[kind] = edges

@@ -1,0 +1,126 @@
+"""Compares the nodes' peer lists with the observed overlay. The figures never change a verdict."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Mapping
+from statistics import median
+
+from runner.judge.state.history import History
+from runner.observers.peer_lists import list_fact
+from runner.predicates.graph_algorithms import neighbours
+from runner.predicates.snapshot import Snapshot
+from runner.predicates.visibility import RESOLUTION_S
+from runner.records.peer_comparison import LossDetection, PeerComparison, StaleOutcome, StalePeer
+
+MAX_LISTED = 100
+
+
+class PeerComparisons:
+    """Follows every reported graph from the steady state on."""
+
+    def __init__(self, history: History) -> None:
+        self._history = history
+        self._graphs: dict[str, _Comparison] = {}
+
+    def feed(self, now: Snapshot) -> None:
+        """Compare one sample. A gap in the overlay is skipped, and widens the resolution."""
+        zero = self._history.zero
+        if zero is None:
+            return
+        for name, graph in now.reported.items():
+            if graph.lists and name not in self._graphs:
+                self._graphs[name] = _Comparison()
+            if name in self._graphs and now.overlay is not None:
+                near = neighbours(now.overlay, self._history.roster.members)
+                self._graphs[name].feed(now.t - zero, graph.lists, near, now)
+
+    def results(self) -> dict[str, PeerComparison]:
+        """Return the comparison of each graph that a node reported."""
+        members, visibility = self._history.roster.members, self._history.memory.visibility
+        return {
+            name: graph.result(members, visibility.poll_interval_s(list_fact(name)))
+            for name, graph in self._graphs.items()
+        }
+
+
+class _Comparison:
+    def __init__(self) -> None:
+        self._live: dict[str, frozenset[str]] = {}
+        """Node → the listed peers that had a live connection at its last comparison."""
+        self._compared_at: dict[str, float] = {}
+        self._open: defaultdict[str, dict[str, StalePeer]] = defaultdict(dict)
+        self._intervals: list[StalePeer] = []
+        self._longest_step_s = 0.0
+
+    def feed(
+        self, t: float, lists: Mapping[str, frozenset[str]], near: Mapping[str, frozenset[str]], now: Snapshot
+    ) -> None:
+        stopped = {name for name, node in now.nodes.items() if node.status in ("down", "paused")}
+        for node in [n for n in self._live if n not in lists]:
+            if node in stopped or t - self._compared_at[node] > RESOLUTION_S:
+                del self._live[node]
+                for peer in list(self._open[node]):
+                    self._close(node, peer, "unobserved")
+        for node, listed in lists.items():
+            before, live = self._live.get(node, frozenset()), (listed & near[node]) - stopped
+            # A peer that is gone from both graphs at once was lost only if a fault explains it.
+            gone = {peer for peer in before - listed if peer in stopped or _is_cut(now, node, peer)}
+            for peer in sorted(((listed - live) | gone) - self._open[node].keys()):
+                stale = StalePeer(
+                    node=node,
+                    peer=peer,
+                    from_s=t,
+                    duration_s=0.0,
+                    lost=peer in before,
+                    outcome="still listed",
+                )
+                self._open[node][peer] = stale
+                self._intervals.append(stale)
+            for peer, stale in list(self._open[node].items()):
+                stale["duration_s"] = t - stale["from_s"]
+                if peer in live or peer not in listed:
+                    self._close(node, peer, "reconnected" if peer in live else "dropped")
+            if node in self._live:
+                self._longest_step_s = max(self._longest_step_s, t - self._compared_at[node])
+            self._live[node], self._compared_at[node] = live, t
+
+    def _close(self, node: str, peer: str, outcome: StaleOutcome) -> None:
+        self._open[node].pop(peer)["outcome"] = outcome
+
+    def result(self, members: tuple[str, ...], poll_s: float) -> PeerComparison:
+        """Summarize the intervals, ignoring short ones that the age of a list can explain."""
+        shortest_s = max(RESOLUTION_S, 2 * poll_s)
+        long = [one for one in self._intervals if one["duration_s"] > shortest_s]
+        losses: defaultdict[str, list[StalePeer]] = defaultdict(list)
+        for one in self._intervals:
+            if one["lost"] and (one["outcome"] == "dropped" or one["duration_s"] > shortest_s):
+                losses[one["node"]].append(one)
+        return {
+            "compared": len(self._compared_at),
+            "not_compared": [node for node in members if node not in self._compared_at],
+            "resolution_s": max(poll_s, self._longest_step_s),
+            "without_traffic_count": len(long),
+            "without_traffic": sorted(long, key=lambda one: -one["duration_s"])[:MAX_LISTED],
+            "detection": {node: _detection(losses[node]) for node in members if node in losses},
+        }
+
+
+def _is_cut(now: Snapshot, a: str, b: str) -> bool:
+    if now.reach is None or not now.reach[1]:
+        return False
+    i, j = (next((k for k, block in enumerate(now.reach[0]) if node in block), -1) for node in (a, b))
+    return (i, j) in now.reach[1] or (j, i) in now.reach[1]
+
+
+def _detection(losses: list[StalePeer]) -> LossDetection:
+    noticed = [one["duration_s"] for one in losses if one["outcome"] == "dropped"]
+    return {
+        "lost": len(losses),
+        "noticed": len(noticed),
+        "median_s": median(noticed) if noticed else None,
+        "max_s": max(noticed, default=None),
+        "unnoticed_s": max(
+            (one["duration_s"] for one in losses if one["outcome"] != "dropped"), default=None
+        ),
+    }

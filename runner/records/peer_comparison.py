@@ -1,0 +1,42 @@
+"""The ``reported_peers`` section of a verdict. Times are seconds on the timeline."""
+
+from collections.abc import Mapping, Sequence
+from typing import Literal, TypedDict
+
+StaleOutcome = Literal["dropped", "reconnected", "still listed", "unobserved"]
+
+
+class StalePeer(TypedDict):
+    """An interval in which a node listed a peer with which it had no live connection."""
+
+    node: str
+    peer: str
+    from_s: float
+    duration_s: float
+    lost: bool
+    """Whether the two had a live connection just before."""
+    outcome: StaleOutcome
+
+
+class LossDetection(TypedDict):
+    """How many peers a node lost, and how long it took to drop them from its list."""
+
+    lost: int
+    noticed: int
+    median_s: float | None
+    max_s: float | None
+    unnoticed_s: float | None
+    """The longest loss during which the node was never seen to drop the peer."""
+
+
+class PeerComparison(TypedDict):
+    """One reported graph, compared with the observed overlay."""
+
+    compared: int
+    """The number of nodes whose list was compared at least once."""
+    not_compared: Sequence[str]
+    resolution_s: float
+    without_traffic_count: int
+    without_traffic: Sequence[StalePeer]
+    """The longest intervals."""
+    detection: Mapping[str, LossDetection]

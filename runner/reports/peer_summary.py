@@ -1,0 +1,28 @@
+"""Text for the comparison of reported peers with observed traffic."""
+
+from __future__ import annotations
+
+from runner.records.peer_comparison import PeerComparison
+from runner.reports.formatting import clean, count, format_duration, format_names
+
+
+def format_peer_comparison(graph: str, found: PeerComparison) -> str:
+    """Summarize one reported graph in a sentence."""
+    if not found["compared"]:
+        return clean(f"graph '{graph}': not compared, because the nodes' traffic was not observed")
+    parts = ["no listed peer without traffic"]
+    if found["without_traffic"]:
+        worst = found["without_traffic"][0]
+        longest = f"{worst['node']} listed {worst['peer']} for {format_duration(worst['duration_s'])}"
+        parts = [f"{count(found['without_traffic_count'], 'listed peer')} without traffic ({longest})"]
+    if nodes := found["detection"]:
+        noticed, lost = sum(n["noticed"] for n in nodes.values()), sum(n["lost"] for n in nodes.values())
+        slowest = max(nodes, key=lambda name: nodes[name]["max_s"] or 0.0)
+        took_s = nodes[slowest]["max_s"]
+        took = (
+            f", slowest {slowest} in {format_duration(took_s)}" if took_s else " at once" if noticed else ""
+        )
+        parts.append(f"{noticed} of {count(lost, 'lost peer')} noticed{took}")
+    if found["not_compared"]:
+        parts.append(f"no list from {format_names(found['not_compared'], 3)}")
+    return clean(f"graph '{graph}': {'; '.join(parts)}")

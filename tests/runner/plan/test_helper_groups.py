@@ -1,0 +1,35 @@
+"""Helper groups are outside default targets and the quorum, but can be faulted by name."""
+
+from random import Random
+
+from faults.fault import Pool
+from faults.fields import Targets
+from faults.partition import Partition
+from faults.select import select
+from runner.networks.base import describe_nodes
+from runner.predicates.targets import Roster
+from runner.scenario.model import Group, Network
+from runner.scenario.observe import DEVNET, queries_of
+
+MEMBERS = ("n1", "n2", "n3", "n4")
+NETWORK = Network("local", (Group("nodes", MEMBERS), Group("db", ("db1",), helper=True)), observe=(DEVNET,))
+NODES = describe_nodes(NETWORK)
+
+
+def test_helpers_are_selected_only_by_name():
+    for of, expected in ((None, MEMBERS), ("nodes", MEMBERS), ("db", ("db1",)), ("db1", ("db1",))):
+        targets = Targets.model_validate({"of": of} if of else {})
+        assert select(targets, Pool(NODES, Random(0))) == Roster(NODES).select(targets) == expected
+
+
+def test_helpers_have_no_vote_and_no_default_queries():
+    assert [node.stake for node in NODES] == [1, 1, 1, 1, 0]
+    assert [queries_of(NETWORK, group) for group in NETWORK.groups] == [(DEVNET,), ()]
+
+
+def test_a_helper_reaches_all_sides_unless_a_side_names_it():
+    pool = Pool(NODES, Random(0))
+    halves = Partition.model_validate("halves").choose(pool)
+    assert (halves.targets, halves.sides["bridge"]) == (MEMBERS, ("db1",))
+    named = Partition.model_validate({"sides": [["n1", "db"], "rest"]}).choose(pool)
+    assert named.sides == {"a": ("n1", "db1"), "b": MEMBERS[1:]}
