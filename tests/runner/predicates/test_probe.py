@@ -96,7 +96,7 @@ def test_a_window_is_held_by_answers_alone():
     assert answer(asked(network(), 5.0, 20.0), after)[0] == "held"
     verdict, reason = answer(network(), after)
     assert verdict == "unknown"
-    assert "api has not answered" in reason
+    assert "api has not responded" in reason
 
 
 @pytest.mark.parametrize(
@@ -176,7 +176,7 @@ def test_a_probe_that_never_answers_is_not_covered_by_what_else_is_asked():
     """The other predicate holds all the time: that is no answer of the probe's."""
     for phase, of in (("during", "split"), ("always", "")):
         verdict, reason = answer(network(), expect(phase, "up", PROBE, of=of))
-        assert (verdict, "api has not answered" in reason) == ("unknown", True)
+        assert (verdict, "api has not responded" in reason) == ("unknown", True)
 
 
 def test_what_else_is_asked_violates_before_the_first_answer():
