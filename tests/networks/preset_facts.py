@@ -14,7 +14,8 @@ def reported_facts(trial):
     for sample in trial.events("sample"):
         for node in sample["nodes"].values():
             for name, value in node.get("facts", {}).items():
-                found.setdefault(name, set()).add(str(value))
+                if not name.startswith("graph"):
+                    found.setdefault(name, set()).add(str(value))
     return found
 
 
@@ -24,6 +25,6 @@ def changed(trial):
     for sample in trial.events("sample"):
         for node, entry in sample["nodes"].items():
             for name, value in entry.get("facts", {}).items():
-                if value is not None:
+                if value is not None and not name.startswith("graph"):
                     found.setdefault((name, node), set()).add(str(value))
     return {name for (name, _), values in found.items() if len(values) > 1}

@@ -43,6 +43,8 @@ ANSWERS = {
     "/eth/v1/node/peer_count": {
         "data": {"disconnected": "12", "connecting": "34", "connected": "56", "disconnecting": "5"}
     },
+    "/eth/v1/node/identity": {"data": {"peer_id": "QmSelf"}},
+    "/eth/v1/node/peers?state=connected": {"data": [{"peer_id": "QmPeer", "state": "connected"}]},
     "/eth/v1/node/version": {"data": {"version": "Lighthouse/v0.1.5 (Linux x86_64)"}},
 }
 
@@ -57,6 +59,7 @@ def read(answers):
 
 def test_every_fact_is_there_and_means_what_the_specification_says():
     facts = read(ANSWERS)
+    assert (facts.pop("graph-id"), facts.pop("graph:peers")) == ("QmSelf", "QmPeer")
     assert facts == {
         "height": 1,
         "head": [1, ROOT],
