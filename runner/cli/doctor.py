@@ -82,7 +82,7 @@ def _to_json(finding: Capability) -> dict[str, object]:
 
 def _check_driver(driver: str, file: Path | None) -> Iterator[Capability]:
     """Check the capabilities of a driver other than ``local``, then those of the network's hosts."""
-    from runner.engine.diagnostics.hosts import check_hosts, node_term
+    from runner.engine.diagnostics.hosts import check_hosts, node_term, settings_for_used_hosts
     from runner.networks import drivers
     from runner.networks.drivers import DRIVERS
 
@@ -94,7 +94,7 @@ def _check_driver(driver: str, file: Path | None) -> Iterator[Capability]:
     if network is not None and network.driver != driver:
         console.fail(f"{file}: its driver is '{network.driver}': use --driver {network.driver}")
     able = True
-    for finding in drivers.examine(driver, network.place if network else {}):
+    for finding in drivers.examine(driver, settings_for_used_hosts(network) if network else {}):
         able = able and (finding.ok or not finding.needed)
         yield finding
     if able and file is None:

@@ -13,14 +13,15 @@ import shutil
 from collections.abc import Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
+from ipaddress import ip_address
 from pathlib import Path, PurePosixPath
 from typing import Any
 
 from faults.fault import NodeInfo
 from runner.networks import fingerprints
 from runner.networks.agents import deployment, state_directories
-from runner.networks.agents.fleet import MAX_CONCURRENT_REQUESTS
-from runner.networks.agents.link import LinkError
+from runner.networks.agents.fleet import MAX_CONCURRENT_REQUESTS, Fleet
+from runner.networks.agents.link import LinkError, OnEvent
 from runner.networks.agents.transports import CommandTransport
 from runner.networks.attach import AttachDriver
 from runner.networks.base import NetworkError
@@ -99,6 +100,11 @@ class SshDriver(AttachDriver):
 
     # -- FoundDriver hooks
 
+    def _fleet(self, on_event: OnEvent) -> Fleet:
+        fleet = super()._fleet(on_event)
+        fleet.public_addresses = {name: a for name, host in self._hosts.items() if (a := _ip_address(host))}
+        return fleet
+
     def _ways(self) -> Mapping[str, CommandTransport]:
         sought: dict[str, list[tuple[str, str]]] = {}
         for node in self.nodes:
@@ -134,6 +140,18 @@ class SshDriver(AttachDriver):
         if isinstance(error, LinkError) and error.kind == "lost" and said:
             return NetworkError(f"{error}: {said[-1].removeprefix('seatrial: ')}")
         return super()._unreached(error)
+
+
+def _ip_address(host: Host) -> str | None:
+    """Return the host's inventory address, unless it is a name or has only a local meaning.
+
+    Names are not resolved: behind a jump host, they may mean another machine here than there.
+    """
+    try:
+        address = ip_address(host.address or host.name)
+    except ValueError:
+        return None
+    return None if address.is_loopback or address.is_link_local else str(address)
 
 
 def command(host: Host, place: Mapping[str, Any], words: Sequence[str]) -> list[str]:

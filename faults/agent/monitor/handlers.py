@@ -10,6 +10,7 @@ from typing import Any
 
 from faults.agent.monitor.agent_stream import AgentStream
 from faults.agent.monitor.connections.socket_table import Sockets, Table, at_ports, crossing, ports_between
+from faults.agent.monitor.connections.unidentified import unidentified_connections
 from faults.agent.monitor.dispatch import Request, dispatch_request
 from faults.agent.monitor.event_loop import MonitorLoop, Task
 from faults.agent.monitor.logs.tail import Tail
@@ -26,7 +27,7 @@ from faults.agent.monitor.process_state import summarize_processes
 from faults.agent.monitor.queries.model import Entry, QueryResult
 from faults.agent.monitor.queries.router import QueryRouter
 from faults.agent.monitor.sampler import RoundObserver, SamplingConfig
-from faults.agent.ports import read_port_references
+from faults.agent.ports import numbers, read_port_references
 from faults.agent.reply import Refused
 from faults.agent.workload.relay import LoadRelay
 
@@ -150,6 +151,8 @@ class Monitor:
             seen = {"streams": table.streams(pairs), "relayed": table.relayed(pairs)}
             if ports:
                 seen = {what: at_ports(found, ports, self._nodes.ports) for what, found in seen.items()}
+            blocked = {n for (_, b), cut in ports.items() for n in numbers(self._nodes.ports_of(b), cut)}
+            seen["unidentified"] = unidentified_connections(table, blocked if ports else None)
             return {"at": table.at, **seen, **beyond}
 
         self._loop.task(look(), request.ok, request.failed)

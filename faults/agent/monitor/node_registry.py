@@ -65,6 +65,8 @@ class WatchedNode:
     sandbox: int = 0
     others: tuple[str, ...] = ()
     pids: tuple[int, ...] = ()
+    shared: bool = False
+    """Whether ``pids`` lists the node's processes, even if it is empty."""
 
     def port(self, base: int) -> int:
         """Return the node's UDP port for heartbeats (base 9) or scans (19). 0 (any port) stays 0."""
@@ -150,7 +152,9 @@ class WatchedNodes:
                 group, sandbox = str(item.get("group", "")), int(item.get("sandbox", 0))
                 others = tuple(map(str, item.get("others") or ()))
                 pids = tuple(map(int, item.get("pids") or ()))
-                self._nodes[old.name] = replace(old, group=group, sandbox=sandbox, others=others, pids=pids)
+                self._nodes[old.name] = replace(
+                    old, group=group, sandbox=sandbox, others=others, pids=pids, shared="pids" in item
+                )
 
     def put_remote(self, addresses: Mapping[str, Sequence[str]]) -> None:
         """Replace the nodes on other hosts (name → addresses)."""

@@ -1,8 +1,8 @@
 """The state and start time of nodes' processes, read from /proc independently of the agent's reports.
 
 Membership is by network namespace, or by cgroup for containers and pods. The agent's processes and auxiliary
-programs (with ``AUXILIARY`` in their environment) are excluded. Other nodes that share a namespace cannot be
-distinguished and are omitted.
+programs (with ``AUXILIARY`` in their environment) are excluded. In a shared namespace, the agent names a
+node's processes, and each of them then counts until it exits.
 """
 
 from __future__ import annotations
@@ -40,6 +40,8 @@ class _CachedStat(NamedTuple):
 
 
 _kept: dict[str, _CachedStat] = {}
+_listed: dict[str, dict[int, int]] = {}
+"""Node in a shared namespace → PID → start time of its living processes."""
 
 
 class ProcessSummary(NamedTuple):
@@ -94,8 +96,19 @@ def summarize_processes(nodes: Iterable[WatchedNode], home: int) -> dict[str, Pr
         _close_cached(name)
     if len(_ordinary) > 2 * len(there) + 1000:  # most of them have ended
         _ordinary.clear()
-    grouped = {n.name: _in_group(n) for n in nodes if n.group}
+    grouped = {n.name: _in_group(n) if n.group else _of_listed(n) for n in nodes if n.group or n.shared}
     return {name: found[i] for name, i in inodes.items() if i in found and name not in grouped} | grouped
+
+
+def _of_listed(node: WatchedNode) -> ProcessSummary:
+    summary, before, alive = _NOBODY, _listed.get(node.name, {}), {}
+    for pid in {*before, *node.pids}:
+        with contextlib.suppress(OSError), open(f"/proc/{pid}/stat", "rb", buffering=0) as file:
+            added, started = _add_stat(summary, file.read(_MOST_STAT))
+            if before.get(pid, started) == started:  # otherwise the PID was reused
+                summary, alive[pid] = added, started
+    _listed[node.name] = alive
+    return summary
 
 
 def _in_group(node: WatchedNode) -> ProcessSummary:

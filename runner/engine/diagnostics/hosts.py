@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import tempfile
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from pathlib import Path
+from typing import Any
 
 from runner.networks import drivers
 from runner.networks.base import NetworkError
@@ -37,6 +38,17 @@ def check_hosts(network: Network) -> Iterator[Capability]:
             for p in missing_capabilities({need: RequiredBy("") for need in REQUIREMENT_NAMES}, can, host)
         ]
         yield Capability(f"host {host}", not problems, False, "; ".join(problems) or "supports every fault")
+
+
+def settings_for_used_hosts(network: Network) -> Mapping[str, Any]:
+    """Return the driver settings without the hosts that have no nodes, so that none is contacted."""
+    if "inventory" not in network.place:
+        return network.place
+    used = {host for group in network.groups for host in group.hosts}
+    return {
+        **network.place,
+        "inventory": [host for host in network.place["inventory"] if host["name"] in used],
+    }
 
 
 def node_term(driver: str) -> str:

@@ -5,7 +5,8 @@ Partitioned nodes keep reconnecting, so connections opened after the first sampl
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
+from itertools import product
 from typing import Any
 
 MAX_SAMPLES = 6
@@ -14,6 +15,10 @@ MIN_INTERVAL_S = 1.5
 """The minimum interval between samples, unless only the first and the last are taken."""
 UNIX = "are connected by a Unix socket, which a partition cannot block"
 SHARED_NAMESPACE = "share a network namespace, and no connection between them was seen to stall"
+UNIDENTIFIED = (
+    "may be connected through NAT: both carry traffic for port {port} with addresses that belong to no known "
+    "node; list all private and public addresses of the nodes under 'addresses'"
+)
 
 Key = tuple[str, str, str]
 
@@ -36,6 +41,10 @@ class PartitionTraffic:
         """The node pairs that had a connection in any sample before the last."""
         self._unix: set[tuple[str, str]] = set()
         self._together: set[tuple[str, str]] = set()
+        self._unidentified: dict[tuple[Any, ...], int] | None = None
+        self._active: dict[tuple[str, int], dict[str, set[int]]] = {}
+        """(direction, server port) → node → client ports of unidentified connections with traffic."""
+        self._cuts: Mapping[str, Any] = {"blocks": (), "cut": ()}
 
     def record(
         self,
@@ -59,12 +68,21 @@ class PartitionTraffic:
         self._since = at if self._since is None else self._since
         self._until = at
 
+    def record_unidentified(self, rows: Iterable[Sequence[Any]], cuts: Mapping[str, Any]) -> None:
+        """Record a sample of connections with unknown addresses: the agent's ``unidentified`` rows."""
+        now = {tuple(key): count for *key, count in rows}
+        for key, count in now.items():
+            if self._unidentified is not None and count > self._unidentified.get(key, 0):
+                node, direction, port, client_port = key
+                self._active.setdefault((direction, port), {}).setdefault(node, set()).add(client_port)
+        self._unidentified, self._cuts = now, cuts
+
     def journal_fields(self) -> dict[str, Any]:
         """Return the journal fields: the pairs that had traffic and the count of idle connections."""
         return {
             "moved": sorted({(a, b) for a, b, _ in self._moved}),
             "idle": len(self._idle - self._moved),
-            **({"beyond": beyond} if (beyond := self._bypasses()) else {}),
+            **({"beyond": beyond} if (beyond := self._bypasses() + self._through_nat()) else {}),
             "from": self._since,
             "to": self._until,
         }
@@ -79,3 +97,20 @@ class PartitionTraffic:
         return [(a, b, UNIX) for a, b in sorted(self._unix)] + [
             (a, b, SHARED_NAMESPACE) for a, b in sorted(unseen - self._unix)
         ]
+
+    def _through_nat(self) -> list[tuple[str, str, str]]:
+        """Return a pair of partitioned nodes whose unidentified connections could be with each other.
+
+        Nodes may also have peers outside the network. Their traffic is accepted if the client ports differ,
+        and both nodes were seen to use known addresses across the partition.
+        """
+        block = {node: i for i, nodes in enumerate(self._cuts["blocks"]) for node in nodes}
+        cut = {frozenset(one[:2]) for one in self._cuts["cut"]}
+        identified = {node for pair in self._there for node in pair}
+        for (direction, port), servers in sorted(self._active.items()):
+            clients = self._active.get(("out", port), {}) if direction == "in" else {}
+            for a, b in product(sorted(clients), sorted(servers)):
+                crosses = a != b and frozenset((block.get(a), block.get(b))) in cut
+                if crosses and (clients[a] & servers[b] - {port} or not {a, b} <= identified):
+                    return [(a, b, UNIDENTIFIED.format(port=port))]
+        return []

@@ -239,6 +239,7 @@ class StreamMeasurement(Measurement):
         at = self._run.journalled(seen["at"])
         streams = [*seen["streams"], *seen.get("relayed", ())]
         looks.record(at, streams, seen.get("unix", ()), seen.get("together", ()))
+        looks.record_unidentified(seen.get("unidentified", ()), cuts)
         if last:
             self._run.write("streams", trial=self._looking.pop(looks), **looks.journal_fields())
 

@@ -54,6 +54,8 @@ class Fleet:
         self._hosts: dict[str, Host] = {}
         self._host_of: dict[str, str] = {}
         self._lock = threading.Lock()
+        self.public_addresses: Mapping[str, str] = {}
+        """Host → an IP address by which other hosts may reach it through NAT."""
         self._addresses: dict[str, list[str]] = {}
         self._ports: dict[str, dict[str, int]] = {}
         self._introducing = threading.Lock()
@@ -86,7 +88,7 @@ class Fleet:
         try:
             host.measure_offset()
             if self._addresses:  # desired states refer to nodes on all hosts
-                known = routing.own_addresses(self._addresses, self.host_of)
+                known = self._known_addresses()
                 host.link.request("peers", peers=known, ports=self._ports)
         except LinkError:
             host.link.close()
@@ -116,10 +118,14 @@ class Fleet:
         self._ports = {n: dict(p) for n, p in (ports or {}).items()}
         self._introduce()
 
+    def _known_addresses(self) -> dict[str, list[str]]:
+        addresses = routing.with_public_addresses(self._addresses, self.public_addresses, self.host_of)
+        return routing.own_addresses(addresses, self.host_of)
+
     def _introduce(self) -> None:
         with self._introducing:
             asked: dict[str, Callable[[], Any]] = {}
-            known = routing.own_addresses(self._addresses, self.host_of)
+            known = self._known_addresses()
             for host in self._hosts.values() if self.several else ():
                 peers = {n: a for n, a in known.items() if self.host_of(n) != host.name}
                 fields = {"peers": peers, "ports": self._ports}

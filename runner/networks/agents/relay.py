@@ -98,7 +98,7 @@ class Relay:
         if do == "hello":
             fields = {**self._greeting, **fields}
         try:
-            return link.request(do, within_s=within_s, eye=eye, meanwhile=meanwhile, **fields)
+            reply = link.request(do, within_s=within_s, eye=eye, meanwhile=meanwhile, **fields)
         except LinkError as error:
             if error.kind == "late" and link.heard < began:
                 pipe.end()  # no data at all arrived, so the pipe is hung rather than the agent
@@ -106,6 +106,9 @@ class Relay:
             if error.kind == "lost":
                 raise self._absent() from None
             raise
+        if do == "bye":  # the agent exits, and reconnecting would start a new one
+            self._closing.set()
+        return reply
 
     def close(self) -> None:
         """Disconnect. The agent keeps running until its lease expires."""

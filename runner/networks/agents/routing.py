@@ -6,6 +6,8 @@ all others. Partitions and link conditions involve both kinds, so every host rec
 
 from __future__ import annotations
 
+import re
+from collections import Counter
 from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import Any
 
@@ -73,6 +75,19 @@ def own_addresses(addresses: Mapping[str, Sequence[str]], host_of: HostOf) -> di
     return {node: [a for a in own if len(hosts[a]) == 1] or list(own) for node, own in addresses.items()}
 
 
+def with_public_addresses(
+    addresses: Mapping[str, Sequence[str]], public: Mapping[str, str], host_of: HostOf
+) -> dict[str, list[str]]:
+    """Add each host's public address, which NAT hides from the host itself, to the host's only node.
+
+    The address of a host with several nodes does not identify one of them, and is left out.
+    """
+    nodes_on = Counter(map(host_of, addresses))
+    taken = {address for own in addresses.values() for address in own}
+    usable = {host: [a] for host, a in public.items() if nodes_on[host] == 1 and a not in taken}
+    return {node: [*own, *usable.get(host_of(node), ())] for node, own in addresses.items()}
+
+
 def _change(change: Mapping[str, Any], host: str, host_of: HostOf) -> dict[str, Any]:
     state = {
         part: {n: v for n, v in value.items() if host_of(n) == host}
@@ -120,7 +135,12 @@ def merge_graphs(parts: Sequence[Reply], order: Sequence[str]) -> dict[str, Any]
     matching endpoint from the remote node's host; without a match, the connection is half-open.
     """
     index = {n: i for i, n in enumerate(order)}
-    far = {(a, b, ports): (ack, acked) for p in parts for a, b, ports, ack, acked in p.get("far", ())}
+    # Match by port numbers alone: behind NAT, the two hosts see different addresses of the same node.
+    far = {
+        (a, b, re.sub(r"\.\d+", "", ports)): (ack, acked)
+        for p in parts
+        for a, b, ports, ack, acked in p.get("far", ())
+    }
     between: dict[tuple[str, str], list[int]] = {}
     half: dict[tuple[str, str], None] = {}
     for (a, b, ports), (ack, acked) in far.items():

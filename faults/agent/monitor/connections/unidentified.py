@@ -1,0 +1,28 @@
+"""Connections whose remote address matches no node. Through NAT, they may still cross a partition."""
+
+from __future__ import annotations
+
+from collections.abc import Container
+from typing import Any
+
+from faults.agent.monitor.connections.socket_table import Table
+
+
+def unidentified_connections(table: Table, blocked: Container[int] | None) -> list[list[Any]]:
+    """Return ``[node, "in" or "out", server port, client port, bytes]`` for each such connection.
+
+    ``blocked`` restricts the server ports. On a single host, ``nat_matching`` sees both ends instead.
+    """
+    ends = {(end.node, end.port, end.peer_port) for end in table.strays}
+    rows = []
+    for end in table.strays if table.far else ():
+        if end.port != end.peer_port and (end.node, end.peer_port, end.port) in ends:
+            continue  # the node is connected to itself
+        name = table.nodes[end.node].name
+        local, remote = int.from_bytes(end.port, "big"), int.from_bytes(end.peer_port, "big")
+        # A listening port may also be the source port of outgoing connections, as in libp2p.
+        roles = [("out", remote, local)] + ([("in", local, remote)] if local in table.listening[name] else [])
+        rows += [
+            [name, *role, end.acked + end.received] for role in roles if blocked is None or role[1] in blocked
+        ]
+    return rows
