@@ -82,7 +82,7 @@ class Elasticsearch:
         """Do nothing, since no connection is kept open."""
 
     def _put_template(self) -> None:
-        """Install the index template. Tolerate rejection: an administrator may have installed it."""
+        """Install the index template, unless one has its name. Tolerate rejection by the server."""
         template = {
             "index_patterns": [self._stream],
             "data_stream": {},
@@ -91,9 +91,10 @@ class Elasticsearch:
         }
         body = json.dumps(template).encode()
         try:
-            self._request("PUT", f"/_index_template/{self._stream}", body, "application/json")
+            self._request("PUT", f"/_index_template/{self._stream}?create=true", body, "application/json")
         except PermanentError as error:
-            self._no_template = f" (the server also rejected the index template: {error})"
+            if "already exists" not in str(error):
+                self._no_template = f" (the server also rejected the index template: {error})"
         self._has_template = True
 
     def _bulk(self, part: Sequence[tuple[str, bytes]]) -> tuple[list[tuple[str, bytes]], str]:

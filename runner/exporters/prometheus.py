@@ -9,6 +9,7 @@ from __future__ import annotations
 import os
 import socket
 import threading
+import time
 from collections.abc import Iterable, Mapping, Sequence
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
@@ -17,6 +18,8 @@ from runner.exporters.exporter import Event
 from runner.exporters.metrics import Family, Metrics
 
 CONTENT_TYPE = "text/plain; version=0.0.4; charset=utf-8"
+REWRITE_EVERY_S = 15.0
+UPDATED = "seatrial_textfile_updated_timestamp_seconds"
 
 
 def exposition(families: Iterable[Family]) -> str:
@@ -94,12 +97,14 @@ class Textfile:
         self._path = path
         self._fed: Sequence[Event] = ()
 
-    def send(self, events: Sequence[Event]) -> None:
-        """Bring the file up to date. Raises OSError."""
+    def send(self, events: Sequence[Event]) -> float:
+        """Rewrite the file, and return the seconds until it must be rewritten. Raises OSError."""
         for event in events if events is not self._fed else ():  # a retried batch is already counted
             self._metrics.feed(event)
         self._fed = events
-        text = exposition(self._metrics.families())
+        now = time.clock_gettime(time.CLOCK_REALTIME)
+        updated = Family(UPDATED, "gauge", "Time at which Seatrial last wrote this file.", (({}, now),))
+        text = exposition([*self._metrics.families(), updated])
         beside = self._path.with_name(f".{self._path.name}.{os.getpid()}")  # the collector reads only *.prom
         try:
             beside.write_text(text, encoding="utf-8")
@@ -107,6 +112,7 @@ class Textfile:
         except OSError:
             beside.unlink(missing_ok=True)
             raise
+        return REWRITE_EVERY_S
 
     def close(self) -> None:
         """Leave the file in place."""

@@ -166,7 +166,7 @@ def test_every_document_is_there_once_though_the_server_was_busy(server):
     assert sent(server.target) == []
     assert actions(server) == ACTIONS
     assert server.asked[0][0] == "/logs-seatrial.trial-default/_bulk"
-    template = server.templates["/_index_template/logs-seatrial.trial-default"]
+    template = server.templates["/_index_template/logs-seatrial.trial-default?create=true"]
     assert (
         template["template"]["mappings"]["properties"]["seatrial"]["properties"]["data"]["enabled"] is False
     )

@@ -1,10 +1,13 @@
 """Metrics of a run: what is in force where, and what came of it."""
 
+import json
 import shutil
 import subprocess
 import threading
+from pathlib import Path
 
 import pytest
+import yaml
 
 from runner.exporters.metrics import Metrics
 from runner.exporters.prometheus import MetricsEndpoint, Textfile, exposition
@@ -188,3 +191,31 @@ def test_prometheus_reads_the_page(tmp_path):
     assert found[0]["metric"]["scenario"] == 'a "b" \\ c\nd é'
     assert found[0]["metric"]["fault"] == "split"
     assert found[0]["value"][1] == "1"
+
+
+def test_the_textfile_renews_its_timestamp_without_events(tmp_path):
+    path = tmp_path / "seatrial.prom"
+    file, timestamps = Textfile(path), set()
+    for _ in range(2):
+        assert file.send([]) == 15
+        timestamps.add(path.read_text().split("\nseatrial_textfile_updated_timestamp_seconds ")[1])
+    assert len(timestamps) == 2
+
+
+def test_the_documented_alert_is_not_suppressed_by_a_stale_textfile(tmp_path):
+    if not shutil.which("promtool"):
+        pytest.skip("promtool is missing (Debian: prometheus)")
+    page = (Path(__file__).parents[3] / "docs/monitoring.md").read_text()
+    (rule,) = yaml.safe_load(page[page.index("- alert: ChainStalled") :].partition("```")[0])
+    tests = []
+    for timestamps, alerts in [("0+60x20", []), ("_", []), ("0+0x20", [{"labels": "{}", "value": 0}])]:
+        series = {"chain_height": "5+0x20", "seatrial_fault_in_force": "1+0x20"}
+        series["seatrial_textfile_updated_timestamp_seconds"] = timestamps
+        inputs = [{"series": name, "values": values} for name, values in series.items()]
+        check = {"expr": rule["expr"], "eval_time": "20m", "exp_samples": alerts}
+        tests.append({"interval": "1m", "input_series": inputs, "promql_expr_test": [check]})
+    (tmp_path / "test.yaml").write_text(json.dumps({"tests": tests}))
+    done = subprocess.run(
+        ["promtool", "test", "rules", tmp_path / "test.yaml"], capture_output=True, text=True
+    )
+    assert done.returncode == 0, done
