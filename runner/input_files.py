@@ -41,8 +41,13 @@ def decode(data: bytes) -> str:
 
 def read_text(path: Path, limit: int = MAX_DATA_BYTES) -> str:
     """Read a text file and normalise its line endings. Raises OSError, also for binary data."""
+    return to_text(read_bytes(path, limit))
+
+
+def to_text(data: bytes) -> str:
+    """Decode a file's contents and normalise their line endings. Raises OSError for binary data."""
     try:
-        return decode(read_bytes(path, limit)).replace("\r\n", "\n").replace("\r", "\n")
+        return decode(data).replace("\r\n", "\n").replace("\r", "\n")
     except UnicodeDecodeError:
         raise OSError(errno.EILSEQ, "it is not UTF-8 text") from None
 

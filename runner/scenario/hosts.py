@@ -8,8 +8,6 @@ from pathlib import Path
 from typing import Any
 
 from runner import input_files
-from runner.limits import MAX_INVENTORY_BYTES
-from runner.networks.inventory import ansible
 from runner.networks.inventory.allowlist import allowed_hosts, list_names, report_lines
 from runner.networks.inventory.config import ConsulService, TerraformState
 from runner.networks.inventory.host import ALL, Host, InventoryError, hosts_by_selector
@@ -58,7 +56,9 @@ def read_hosts(network: dict[str, Any], loc: Loc, place: dict[str, Any], context
     for key in (*SOURCES, "allow"):
         place.pop(key, None)
         network.pop(key, None)
-    place["inventory"] = [host.model_dump(exclude_defaults=True) for host in hosts]
+    place["inventory"] = [
+        host.model_dump(exclude_defaults=True) for host in hosts if host.name not in context.unusable_hosts
+    ]
     if hosts:
         network["inventory"] = place["inventory"]
     context.hosts = hosts_by_selector(hosts)
@@ -146,8 +146,19 @@ def _token(service: ConsulService, loc: Loc, context: Context) -> str:
 
 
 def _from_file(path: str, loc: Loc, context: Context) -> Sequence[Host]:
+    from runner.networks.inventory import ansible, ansible_files
+
+    # Variable folders lie beside the inventory's own name, even if that is a symbolic link.
+    files = ansible_files.VariableFiles(resolve_path(os.path.dirname(path), loc, context))
     try:
-        hosts = ansible.read(input_files.read_text(resolve_path(path, loc, context), MAX_INVENTORY_BYTES))
+        hosts, context.unusable_hosts = ansible.parse(
+            ansible_files.read_text(resolve_path(path, loc, context)), files
+        )
+        context.report.told += [
+            f"{file} is encrypted and was skipped; if it sets an address, port or user, "
+            "use the output of 'ansible-inventory --list' as the inventory"
+            for file in files.encrypted
+        ]
     except OSError as error:
         text = (
             f"the inventory '{path}' cannot be read ({error.strerror}); to name a host directly, write a "
@@ -175,4 +186,7 @@ def assign_hosts(words: str | list[str] | None, count: int, loc: Loc, context: C
             text = f"'{word}' is not a host or group in the inventory"
             context.report.add(loc, text + nearest_or_all(word, list(context.hosts)))
         found += [host for host in context.hosts.get(word, ()) if host not in found]
+    first_of_each = [host for word in ensure_list(words) for host in context.hosts.get(word, ())[:1]]
+    if unusable := next((h for h in (*found[:count], *first_of_each) if h in context.unusable_hosts), None):
+        context.report.add(loc, f"the inventory cannot be used: {context.unusable_hosts[unusable]}")
     return tuple(found[i % len(found)] for i in range(count)) if found else ()

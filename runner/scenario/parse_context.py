@@ -63,6 +63,8 @@ class Context:
     hosts: Mapping[str, Sequence[str]] | None = None
     """Host or inventory group name → its hosts. None if the network has no inventory."""
     about_hosts: Mapping[str, Host] = field(default_factory=dict)
+    unusable_hosts: Mapping[str, str] = field(default_factory=dict)
+    """Inventory host → why its connection settings are unknown. An error only if the host is used."""
     of_loads: list[tuple[WorkloadPredicate, Loc]] = field(default_factory=list)
     """Workload predicates, with their document paths."""
     programs: list[ForeignProgram] = field(default_factory=list)

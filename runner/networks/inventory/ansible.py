@@ -1,8 +1,6 @@
-"""Reads Ansible inventories in INI or YAML format.
+"""Parses Ansible inventories: INI, YAML, or the JSON of ``ansible-inventory --list``.
 
-Hosts, groups, child groups, ranges and the variables ``ansible_host``, ``ansible_port`` and ``ansible_user``
-are supported. As in Ansible, host variables override group variables, and a child group overrides its parent.
-Templates, vaults, plugins and ``group_vars`` directories are not supported.
+Nothing is executed, so inventory scripts, plugins and templates are not supported.
 https://docs.ansible.com/ansible/latest/inventory_guide/intro_inventory.html
 """
 
@@ -10,62 +8,76 @@ from __future__ import annotations
 
 import re
 import shlex
+from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping
-from dataclasses import dataclass, field
 from itertools import islice, product
 from typing import Any
 
-import yaml
-from pydantic import ValidationError
-
-from runner import yaml_size
+from runner.networks.inventory.ansible_files import VariableFiles, load_yaml
+from runner.networks.inventory.ansible_variables import UNGROUPED, Group, resolve_hosts
 from runner.networks.inventory.host import ALL, Host, InventoryError
 
-VARIABLES = {
-    "address": ("ansible_host", "ansible_ssh_host"),
-    "port": ("ansible_port", "ansible_ssh_port"),
-    "user": ("ansible_user", "ansible_ssh_user"),
-}
-"""``Host`` field → the Ansible variables that set it, with the newer name first."""
-UNGROUPED = "ungrouped"
 MAX_HOSTS = 10_000
 MAX_ENTRIES = 100_000
 """Hosts, counted once for each group that lists them."""
 _MAX_PATTERN = 1000
-_RANGE = re.compile(r"\[(\w+):(\w+)(?::(\d+))?\]")
+_RANGE = re.compile(r"\[(\w*):(\w+)(?::(\d+))?\]")
 _SECTION = re.compile(r"\[([^\]:]+)(?::(\w+))?\]\s*(?:[#;].*)?")
-
-
-@dataclass
-class _Group:
-    hosts: dict[str, dict[str, Any]] = field(default_factory=dict)
-    children: list[str] = field(default_factory=list)
-    variables: dict[str, Any] = field(default_factory=dict)
+_WITH_PORT = re.compile(r"\[(?P<ipv6>[\w:.%]*:[\w.%]*)\]:(\d+)|(?P<name>(?:[^:\[\]]|\[[^\]]*\])+):(\d+)")
+_LITERAL = re.compile(r"""("[^"]*"|'[^']*'|-?\d+)\s*(?:#.*)?""")
+"""A value in a ``:vars`` section after which Ansible ignores a comment."""
+_DYNAMIC = (
+    "it is a dynamic inventory: save 'ansible-inventory -i SOURCE --list' to a file, and name that file"
+)
 
 
 def read(text: str) -> list[Host]:
     """Parse an inventory and return its hosts in file order. Raises InventoryError."""
-    groups: dict[str, _Group] = {}
-    patterns = _Patterns()
+    hosts, unusable = parse(text, VariableFiles(None))
+    if unusable:
+        raise InventoryError(next(iter(unusable.values())))
+    return hosts
+
+
+def parse(text: str, files: VariableFiles) -> tuple[list[Host], dict[str, str]]:
+    """Return all hosts, and the reason for each host whose settings are unusable. Raises InventoryError."""
+    inventory = _Inventory()
+    if text.startswith("#!"):
+        raise InventoryError(_DYNAMIC)
     if _is_ini(text):
-        _read_ini(text, groups, patterns)
-    else:
-        try:
-            yaml_size.check(text)
-            data = yaml.load(
-                text, Loader=yaml.CSafeLoader
-            )  # its errors quote no lines, which may hold passwords
-        except yaml_size.TooLarge as error:
-            raise InventoryError(str(error)) from None
-        except (yaml.YAMLError, ValueError) as error:
-            raise InventoryError(
-                f"the file is neither valid INI nor valid YAML: {' '.join(str(error).split())}"
-            ) from None
-        if not isinstance(data, dict):
-            raise InventoryError("the file defines no groups: write all: {hosts: {chain-1: {}}}")
-        for name, group in data.items():
-            _read_yaml(str(name), group, groups, patterns)
-    return list(_hosts(groups))
+        _read_ini(text, inventory)
+        return resolve_hosts(inventory.groups, inventory.host_variables, files)
+    data = load_yaml(text, "the file is neither valid INI nor valid YAML")
+    if not isinstance(data, dict):
+        raise InventoryError("the file defines no groups: write all: {hosts: {chain-1: {}}}")
+    if isinstance(data.get("plugin"), str):
+        raise InventoryError(_DYNAMIC)
+    if "_meta" in data:
+        data, files = _from_listing(data), VariableFiles(None)  # Ansible has applied the variable files
+    for name, group in data.items():
+        _read_yaml(str(name), group, inventory)
+    return resolve_hosts(inventory.groups, inventory.host_variables, files)
+
+
+def _from_listing(data: dict[str, Any]) -> dict[str, Any]:
+    """Convert the output of ``ansible-inventory --list`` to the YAML format."""
+
+    def plain(value: Any) -> Any:
+        return value.get("__ansible_unsafe", value) if isinstance(value, dict) else value
+
+    try:
+        hostvars = {h: {k: plain(v) for k, v in own.items()} for h, own in data["_meta"]["hostvars"].items()}
+        return {
+            name: {
+                "hosts": {plain(host): hostvars.get(plain(host)) for host in group.get("hosts", ())},
+                "children": dict.fromkeys(map(plain, group.get("children", ()))),
+                "vars": group.get("vars"),
+            }
+            for name, group in sorted(data.items(), key=lambda item: item[0] != ALL)
+            if name != "_meta"
+        }
+    except (AttributeError, KeyError, TypeError):
+        raise InventoryError("it has '_meta', but is not the output of 'ansible-inventory --list'") from None
 
 
 def _is_ini(text: str) -> bool:
@@ -75,7 +87,7 @@ def _is_ini(text: str) -> bool:
     return not (first.startswith(("---", "{", "%")) or re.fullmatch(r"[^\s\[=]+:(?:\s.*)?", first))
 
 
-def _read_ini(text: str, groups: dict[str, _Group], patterns: _Patterns) -> None:
+def _read_ini(text: str, inventory: _Inventory) -> None:
     name, kind = UNGROUPED, None
     for number, line in enumerate(text.splitlines(), 1):
         line = line.strip()
@@ -83,20 +95,21 @@ def _read_ini(text: str, groups: dict[str, _Group], patterns: _Patterns) -> None
             continue
         if line.startswith("["):
             section = _SECTION.fullmatch(line)
-            if section is None or section[2] not in (None, "children", "vars"):
-                if _RANGE.fullmatch(line) or not _RANGE.match(line):
+            if section is None or section[2] not in (None, "hosts", "children", "vars"):
+                if _RANGE.fullmatch(line) or not (_RANGE.match(line) or _WITH_PORT.match(line)):
                     raise InventoryError(
                         f"line {number}: '{line}' is not a valid section header: expected [NAME], "
                         "[NAME:children] or [NAME:vars]"
                     )
             else:
                 name, kind = section[1].strip(), section[2]
-                groups.setdefault(name, _Group())
+                inventory.groups.setdefault(name, Group())
                 continue
-        group = groups.setdefault(name, _Group())
+        group = inventory.groups[name]
         if kind == "vars":
             key, _, value = line.partition("=")
-            group.variables[key.strip()] = value.strip().strip("'\"")
+            literal = _LITERAL.fullmatch(value.strip())
+            group.variables[key.strip()] = (literal[1] if literal else value.strip()).strip("'\"")
             continue
         try:
             first, *words = shlex.split(line, comments=True)
@@ -106,12 +119,11 @@ def _read_ini(text: str, groups: dict[str, _Group], patterns: _Patterns) -> None
             group.children.append(first)
             continue
         given = dict(word.partition("=")[::2] for word in words)
-        for host in patterns.expand(first):
-            group.hosts.setdefault(host, {}).update(given)
+        inventory.add_hosts(group, first, given)
 
 
-def _read_yaml(name: str, raw: Any, groups: dict[str, _Group], patterns: _Patterns) -> None:
-    group = groups.setdefault(name, _Group())
+def _read_yaml(name: str, raw: Any, inventory: _Inventory) -> None:
+    group = inventory.groups[name]
     if raw is None:
         return
     if not isinstance(raw, dict):
@@ -119,24 +131,42 @@ def _read_yaml(name: str, raw: Any, groups: dict[str, _Group], patterns: _Patter
     for key in ("hosts", "children", "vars"):
         if not isinstance(raw.get(key), dict | None):
             raise InventoryError(f"'{key}' of group '{name}' must be a mapping: end each name with a colon")
-    for pattern, variables in (raw.get("hosts") or {}).items():
-        if not isinstance(variables or {}, dict):
-            raise InventoryError(f"host '{pattern}' needs a mapping of variables: {{ansible_host: ADDRESS}}")
-        for host in patterns.expand(str(pattern)):
-            group.hosts.setdefault(host, {}).update(variables or {})
     group.variables.update(raw.get("vars") or {})
-    for child, inside in (raw.get("children") or {}).items():
-        group.children.append(str(child))
-        _read_yaml(str(child), inside, groups, patterns)
+    for key in raw:  # in file order, because a host's later variables override its earlier ones
+        for member, inside in (raw[key] or {}).items() if key in ("hosts", "children") else ():
+            if key == "children":
+                group.children.append(str(member))
+                _read_yaml(str(member), inside, inventory)
+            elif isinstance(inside or {}, dict):
+                inventory.add_hosts(group, str(member), inside or {})
+            else:
+                raise InventoryError(
+                    f"host '{member}' needs a mapping of variables: {{ansible_host: ADDRESS}}"
+                )
 
 
-class _Patterns:
-    """Expands host patterns, and counts the entries of the whole inventory before it does."""
+class _Inventory:
+    """The groups and hosts parsed so far. Host patterns are counted before they are expanded."""
 
     def __init__(self) -> None:
+        self.groups: dict[str, Group] = defaultdict(Group)
+        self.host_variables: dict[str, dict[str, Any]] = {}
         self._entries = 0
 
-    def expand(self, pattern: str) -> Iterator[str]:
+    def add_hosts(self, group: Group, pattern: str, variables: Mapping[str, Any]) -> None:
+        """Add the hosts of a pattern. A port in the pattern counts only where a host first appears."""
+        port = {}
+        if len(pattern) <= _MAX_PATTERN and (match := _WITH_PORT.fullmatch(pattern)):
+            pattern, port = match["ipv6"] or match["name"], {"ansible_port": match[2] or match[4]}
+        for host in self._expand(pattern):
+            if host.count(":") == 1:
+                raise InventoryError(f"host '{host}': '{host.partition(':')[2]}' is not a valid port")
+            group.hosts.append(host)
+            self.host_variables.setdefault(host, dict(port)).update(variables)
+        if len(self.host_variables) > MAX_HOSTS:
+            raise InventoryError(f"its {len(self.host_variables):,} hosts exceed the limit of {MAX_HOSTS:,}")
+
+    def _expand(self, pattern: str) -> Iterator[str]:
         """Expand ``chain-[01:20]`` to twenty names, ``db-[a:c]`` to three. Raises InventoryError."""
         if len(pattern) > _MAX_PATTERN:
             raise InventoryError(f"'{pattern[:40]}…' is too long for a host name")
@@ -156,65 +186,10 @@ class _Patterns:
 
 
 def _range(found: re.Match[str]) -> Iterable[str]:
-    first, last, step = found[1], found[2], int(found[3] or 1)
+    first, last, step = found[1] or "0", found[2], int(found[3] or 1)
     if step and first.isdecimal() and last.isdecimal():
         width = len(first) if first.startswith("0") else 0
         return (str(i).zfill(width) for i in range(int(first), int(last) + 1, step))
     if step and len(first) == len(last) == 1:
         return map(chr, range(ord(first), ord(last) + 1, step))
     raise InventoryError(f"'{found.string}' is not a valid host range: write [1:20] or [a:f]")
-
-
-def _hosts(groups: Mapping[str, _Group]) -> Iterator[Host]:
-    parents: dict[str, list[str]] = {}
-    for name, group in groups.items():
-        for child in group.children:
-            if child not in groups:
-                raise InventoryError(f"group '{name}' has an undefined child group '{child}'")
-            parents.setdefault(child, []).append(name)
-    memberships: dict[str, list[str]] = {}
-    for name, group in groups.items():
-        for host in group.hosts:
-            memberships.setdefault(host, []).append(name)
-    if len(memberships) > MAX_HOSTS:
-        raise InventoryError(f"its {len(memberships):,} hosts exceed the limit of {MAX_HOSTS:,}")
-    for name, inside in memberships.items():
-        above = _with_ancestors(inside, parents)
-        known: dict[str, Any] = {}
-        everywhere = [groups[ALL].variables] if ALL in groups else []
-        of_groups = [groups[g].variables for g in reversed(above) if g != ALL]
-        own = [groups[g].hosts[name] for g in inside]
-        for variables in (*everywhere, *of_groups, *own):
-            known.update(variables)
-        yield _host(name, known, [g for g in above if g not in (ALL, UNGROUPED)])
-
-
-def _with_ancestors(inside: list[str], parents: Mapping[str, list[str]]) -> list[str]:
-    """Return these groups and all their ancestors, nearest first."""
-    found = list(inside)
-    for group in found:
-        found += [parent for parent in parents.get(group, ()) if parent not in found]
-    return found
-
-
-def _host(name: str, known: Mapping[str, Any], groups: list[str]) -> Host:
-    fields: dict[str, Any] = {"name": name, "groups": groups}
-    if name.count(":") == 1:  # host:port; an IPv6 address has more colons
-        fields["name"], _, fields["port"] = name.partition(":")
-    for key, variables in VARIABLES.items():
-        value = next((known[v] for v in variables if known.get(v) not in (None, "")), None)
-        if value is not None:
-            if "{{" in str(value):
-                raise InventoryError(
-                    f"host '{name}': '{value}' is a template, which is not supported: use a literal value"
-                )
-            fields[key] = str(value)
-    if "port" in fields:
-        if not str(fields["port"]).isdecimal():
-            raise InventoryError(f"host '{name}': '{fields['port']}' is not a valid port")
-        fields["port"] = int(fields["port"])
-    try:
-        return Host(**fields)
-    except ValidationError as error:
-        wrong = error.errors()[0]
-        raise InventoryError(f"host '{name}': '{wrong['input']}' is not a valid {wrong['loc'][0]}") from None

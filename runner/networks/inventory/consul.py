@@ -9,6 +9,8 @@ from __future__ import annotations
 
 import http.client
 import json
+import os
+import ssl
 import time
 import urllib.error
 import urllib.request
@@ -134,12 +136,39 @@ def _health(entries: Sequence[Mapping[str, Any]]) -> str:
     return next((state for state in WORST if state in states), "passing")
 
 
+def _base_url(address: str) -> str:
+    """Use HTTPS if the address or Consul's environment variables ask for it. A scenario cannot downgrade it."""
+    scheme, _, server = address.rstrip("/").rpartition("://")
+    secure = (
+        scheme.lower() == "https"
+        or os.environ.get("CONSUL_HTTP_SSL", "").lower() in ("1", "t", "true")
+        or os.environ.get("CONSUL_HTTP_ADDR", "").strip().rstrip("/").lower() == f"https://{server.lower()}"
+    )
+    return f"{'https' if secure else 'http'}://{server}"
+
+
+def _tls_context() -> ssl.SSLContext:
+    ca_file, ca_folder, certificate, key = (
+        os.environ.get(f"CONSUL_{name}") or None for name in ("CACERT", "CAPATH", "CLIENT_CERT", "CLIENT_KEY")
+    )
+    variables = "CONSUL_CACERT or CONSUL_CAPATH"
+    try:
+        context = ssl.create_default_context(cafile=ca_file, capath=ca_folder)
+        variables = "CONSUL_CLIENT_CERT and CONSUL_CLIENT_KEY"
+        if certificate:
+            context.load_cert_chain(certificate, key, password="")
+    except OSError as error:
+        raise InventoryError(f"the PEM files in {variables} cannot be loaded: {error.strerror}") from None
+    return context
+
+
 def _get(address: str, path: str, query: Sequence[tuple[str, str]], token: str) -> tuple[Any, bool]:
     """Return the JSON response and whether ACLs filtered it. Raises InventoryError."""
-    base = address if "://" in address else f"http://{address}"
+    base = _base_url(address)
     url = f"{base.rstrip('/')}{path}?{urlencode([*query, ('consistent', '')])}"
     headers = {"X-Consul-Token": token} if token else {}
-    opener = urllib.request.build_opener(_NoRedirects)
+    tls = [urllib.request.HTTPSHandler(context=_tls_context())] if base.startswith("https:") else []
+    opener = urllib.request.build_opener(_NoRedirects, *tls)
     for pause in _pauses():
         try:
             with opener.open(urllib.request.Request(url, headers=headers), timeout=TIMEOUT_S) as answer:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import shutil
 import socket
+import ssl
 import subprocess
 import threading
 import time
@@ -204,3 +205,31 @@ def _await(url, within_s=30):
             pass
         time.sleep(0.2)
     raise AssertionError("Consul did not start")
+
+
+@pytest.mark.parametrize(("variable", "value"), [("SSL", "true"), ("ADDR", "https://127.0.0.1:{}")])
+def test_the_token_is_not_sent_in_plain_text_if_the_environment_asks_for_tls(
+    server, monkeypatch, variable, value
+):
+    monkeypatch.setenv(f"CONSUL_HTTP_{variable}", value.format(server.server_port))
+    monkeypatch.setattr(consul, "TIMEOUT_S", 1)
+    with pytest.raises(InventoryError):
+        found(server, token="secret-token")
+    assert server.asked == []
+
+
+def test_mutual_tls_uses_consuls_environment_variables(server, monkeypatch, tmp_path):
+    pem, key = tmp_path / "certificate.pem", tmp_path / "key.pem"
+    request = "openssl req -x509 -newkey ed25519 -nodes -subj /CN=consul -addext subjectAltName=IP:127.0.0.1"
+    subprocess.run([*request.split(), "-keyout", key, "-out", pem], check=True, capture_output=True)
+    context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH, cafile=pem)
+    context.load_cert_chain(pem, key)
+    context.verify_mode = ssl.CERT_REQUIRED
+    server.socket = context.wrap_socket(server.socket, server_side=True)
+    server.answers = [(200, [instance("a")], {})]
+    monkeypatch.setenv("CONSUL_HTTP_SSL", "1")
+    with pytest.raises(InventoryError, match="CERTIFICATE_VERIFY_FAILED"):
+        found(server)
+    for name, path in {"CACERT": pem, "CLIENT_CERT": pem, "CLIENT_KEY": key}.items():
+        monkeypatch.setenv(f"CONSUL_{name}", str(path))
+    assert [machine.name for machine in found(server)] == ["a"]

@@ -140,3 +140,10 @@ def test_a_request_while_it_is_cut_fails_at_once(daemon, told):
         relay.request("renew", lease=20)
     assert error.value.kind == "away"
     relay.close()
+
+
+def test_the_relay_does_not_reconnect_after_the_agent_has_shut_down(daemon, relay):
+    relay.request("bye")
+    daemon.cut()
+    threading.Event().wait(0.5)  # five times the first backoff
+    assert daemon.ends == []

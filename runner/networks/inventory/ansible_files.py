@@ -1,0 +1,96 @@
+"""Reads Ansible's YAML, and the ``group_vars`` and ``host_vars`` folders beside an inventory."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any
+
+import yaml
+
+from runner import input_files, yaml_size
+from runner.limits import MAX_INVENTORY_BYTES
+from runner.networks.inventory.host import InventoryError
+
+VAULT = "$ANSIBLE_VAULT"
+"""The beginning of an encrypted file or value."""
+_SUFFIXES = ("", ".yml", ".yaml", ".json")
+
+
+class _Loader(yaml.CSafeLoader):
+    """Accepts Ansible's tags. Its errors quote no lines, which may hold passwords."""
+
+
+def _untagged(loader: _Loader, node: yaml.Node) -> object:
+    return node.value if isinstance(node, yaml.ScalarNode) else {}
+
+
+for _tag in ("!vault", "!vault-encrypted", "!unsafe"):
+    _Loader.add_constructor(_tag, _untagged)
+
+
+def load_yaml(text: str, problem: str) -> Any:
+    """Parse YAML or JSON. Raises InventoryError, beginning with ``problem`` for a syntax error."""
+    try:
+        yaml_size.check(text)
+        return yaml.load(text, Loader=_Loader)
+    except yaml_size.TooLarge as error:
+        raise InventoryError(str(error)) from None
+    except (yaml.YAMLError, ValueError) as error:
+        raise InventoryError(f"{problem}: {' '.join(str(error).split())}") from None
+
+
+def read_text(path: Path) -> str:
+    """Read a file whose comments may be in a legacy encoding, as Ansible allows. Raises OSError."""
+    data = input_files.read_bytes(path, MAX_INVENTORY_BYTES)
+    try:
+        return input_files.decode(data)
+    except UnicodeDecodeError:
+        lines = (b"" if line.lstrip().startswith((b"#", b";")) else line for line in data.splitlines())
+        return input_files.to_text(b"\n".join(lines))
+
+
+class VariableFiles:
+    """The variable files in an inventory's folder; None stands for no folder."""
+
+    def __init__(self, folder: Path | None) -> None:
+        self._folder = folder
+        self._cache: dict[tuple[str, str], dict[str, Any]] = {}
+        self.encrypted: list[Path] = []
+        """The files that were skipped because they are encrypted."""
+
+    def variables(self, kind: str, name: str) -> dict[str, Any]:
+        """Return the ``group_vars`` or ``host_vars`` of a name. Raises InventoryError."""
+        if self._folder is None or "/" in name or name in (".", ".."):
+            return {}
+        if (kind, name) not in self._cache:
+            candidates = (self._folder / kind / f"{name}{suffix}" for suffix in _SUFFIXES)
+            try:
+                first = next((path for path in candidates if path.exists()), None)
+                files = _files(first, set()) if first else ()
+                self._cache[kind, name] = {k: v for file in files for k, v in self._read(file).items()}
+            except OSError as error:
+                raise InventoryError(f"{kind}/{name} cannot be read: {error.strerror}") from None
+        return self._cache[kind, name]
+
+    def _read(self, file: Path) -> dict[str, Any]:
+        text = read_text(file)
+        if text.startswith(VAULT):
+            self.encrypted.append(file)
+            return {}
+        data = load_yaml(text, f"{file} is not valid YAML") or {}
+        if not isinstance(data, dict):
+            raise InventoryError(f"{file} must be a mapping of variables: write 'name: value' on each line")
+        return data
+
+
+def _files(path: Path, visited: set[Path]) -> Iterator[Path]:
+    """Yield a file, or the variable files below a folder in order of increasing precedence."""
+    if path.is_file():
+        yield path
+    elif path.is_dir() and path.resolve() not in visited:
+        visited.add(path.resolve())
+        for entry in sorted(path.iterdir()):
+            hidden = entry.name.startswith(".") or entry.name.endswith("~")
+            if not hidden and entry.suffix in (("",) if entry.is_dir() else _SUFFIXES):
+                yield from _files(entry, visited)

@@ -1,0 +1,116 @@
+"""Resolves each host's connection settings with Ansible's variable precedence.
+
+From lowest to highest: group variables in the inventory, ``group_vars``, host variables in the inventory,
+``host_vars``. Groups are ordered by depth, ``ansible_group_priority`` and name.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from graphlib import CycleError, TopologicalSorter
+from typing import Any
+
+from pydantic import ValidationError
+
+from runner.networks.inventory.ansible_files import VAULT, VariableFiles
+from runner.networks.inventory.host import ALL, Host, InventoryError
+
+VARIABLES = {
+    "address": ("ansible_ssh_host", "ansible_host"),
+    "port": ("ansible_ssh_port", "ansible_port"),
+    "user": ("ansible_ssh_user", "ansible_user"),
+}
+"""``Host`` field → the variables that set it. Ansible's SSH plugin prefers the first."""
+UNGROUPED = "ungrouped"
+
+
+@dataclass
+class Group:
+    """A group as the inventory file defines it."""
+
+    hosts: list[str] = field(default_factory=list)
+    children: list[str] = field(default_factory=list)
+    variables: dict[str, Any] = field(default_factory=dict)
+
+
+def resolve_hosts(
+    groups: Mapping[str, Group], host_variables: Mapping[str, Mapping[str, Any]], files: VariableFiles
+) -> tuple[list[Host], dict[str, str]]:
+    """Return all hosts, and the reason for each host whose settings are unusable. Raises InventoryError."""
+    parents: dict[str, list[str]] = {name: [] for name in groups}
+    memberships: dict[str, list[str]] = defaultdict(list)
+    for name, group in groups.items():
+        for child in group.children:
+            if child not in groups:
+                raise InventoryError(f"group '{name}' has an undefined child group '{child}'")
+            parents[child].append(name)
+        for host in dict.fromkeys(group.hosts):
+            memberships[host].append(name)
+    rank = _ranks(groups, parents)
+    hosts, unusable = [], {}
+    for name, direct in memberships.items():
+        own = [g for g in _with_ancestors(direct, parents) if g not in (ALL, UNGROUPED)]
+        order = [ALL, *(sorted(own, key=rank.__getitem__) or [UNGROUPED])]
+        layers = [
+            *(groups[g].variables for g in order if g in groups),
+            *(files.variables("group_vars", g) for g in order),
+            host_variables[name],
+            files.variables("host_vars", name),
+        ]
+        try:
+            hosts.append(_host(name, layers, own))
+        except InventoryError as error:
+            hosts.append(_host(name, [], own))
+            unusable[name] = str(error)
+    return hosts, unusable
+
+
+def _ranks(groups: Mapping[str, Group], parents: Mapping[str, list[str]]) -> dict[str, tuple[int, int, str]]:
+    try:
+        order = list(TopologicalSorter(parents).static_order())
+    except CycleError as error:
+        raise InventoryError(f"groups contain each other: {' → '.join(error.args[1])}") from None
+    ranks: dict[str, tuple[int, int, str]] = {}
+    for name in order:
+        priority = str(groups[name].variables.get("ansible_group_priority", 1))
+        if not priority.removeprefix("-").isdecimal():
+            raise InventoryError(f"group '{name}': 'ansible_group_priority' must be an integer")
+        depth = 1 + max((ranks[parent][0] for parent in parents[name] if parent != ALL), default=0)
+        ranks[name] = depth, int(priority), name
+    return ranks
+
+
+def _with_ancestors(direct: list[str], parents: Mapping[str, list[str]]) -> list[str]:
+    """Return these groups and all their ancestors, nearest first."""
+    found, seen = list(direct), set(direct)
+    for group in found:
+        found += [parent for parent in dict.fromkeys(parents[group]) if parent not in seen]
+        seen.update(parents[group])
+    return found
+
+
+def _host(name: str, layers: list[Mapping[str, Any]], groups: list[str]) -> Host:
+    fields: dict[str, Any] = {"name": name, "groups": groups}
+    for key, variables in VARIABLES.items():
+        values = (next((layer[v] for layer in reversed(layers) if v in layer), None) for v in variables)
+        value = next((str(v) for v in values if v not in (None, "")), None)
+        if value is None:
+            continue
+        if VAULT in value:
+            raise InventoryError(
+                f"host '{name}': its {key} is encrypted with Ansible Vault: use a literal value"
+            )
+        if "{{" in value:
+            raise InventoryError(
+                f"host '{name}': '{value}' is a template, which is not supported: use a literal value"
+            )
+        if key == "port" and not value.isdecimal():
+            raise InventoryError(f"host '{name}': '{value}' is not a valid port")
+        fields[key] = int(value) if key == "port" else value
+    try:
+        return Host(**fields)
+    except ValidationError as error:
+        wrong = error.errors()[0]
+        raise InventoryError(f"host '{name}': '{wrong['input']}' is not a valid {wrong['loc'][0]}") from None
