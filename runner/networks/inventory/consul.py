@@ -137,7 +137,7 @@ def _health(entries: Sequence[Mapping[str, Any]]) -> str:
 
 
 def _base_url(address: str) -> str:
-    """Use HTTPS if the address or Consul's environment variables ask for it. A scenario cannot downgrade it."""
+    """Use HTTPS if the address or the environment asks for it, so that a scenario cannot downgrade it."""
     scheme, _, server = address.rstrip("/").rpartition("://")
     secure = (
         scheme.lower() == "https"

@@ -40,7 +40,7 @@ def nobody() -> ExcludedProcesses:
 
 
 def command_of(network: ExternalNetwork, name: str) -> str:
-    return rf"handmade\.py {name} .* {network.mark}$"
+    return rf"external_network\.py {name} .* {network.mark}$"
 
 
 def test_by_pid_file(network: ExternalNetwork) -> None:
@@ -82,7 +82,7 @@ def test_by_command_the_root_of_one_tree() -> None:
 
 def test_a_command_that_fits_several_is_refused_with_their_pids(network: ExternalNetwork) -> None:
     with pytest.raises(ValueError, match="matches 3 processes") as refused:
-        find(Description("command", rf"handmade\.py n\d .* {network.mark}$"), nobody())
+        find(Description("command", rf"external_network\.py n\d .* {network.mark}$"), nobody())
     assert all(str(pid) in str(refused.value) for pid in network.pids.values())
 
 

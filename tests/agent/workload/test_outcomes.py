@@ -62,7 +62,7 @@ def lookup_of(respond):
     def way(described, done, finding):
         return SimpleNamespace(ask=lambda key, text, until: done(key, 0.0, respond(described["node"], key)))
 
-    return Lookup("find", SimpleNamespace(open_transport=way))
+    return Lookup("find", SimpleNamespace(create=way))
 
 
 @pytest.mark.parametrize(
