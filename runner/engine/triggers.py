@@ -11,6 +11,7 @@ from dataclasses import dataclass
 
 from faults.fields import Targets, has_selector
 from runner.engine.clock import RunClock
+from runner.engine.recovery_wait import RecoveryWait, earlier_faults
 from runner.engine.scheduler import LEAD_S
 from runner.judge.live import LiveJudge
 from runner.plan import planner as planning
@@ -49,6 +50,8 @@ class Triggers:
         self._genesis = genesis
         self._abort_since: dict[int, float] = {}
         self._given_up: dict[str, str] = {}
+        self._recoveries: dict[str, RecoveryWait] = {}
+        self._recovered_at: dict[str, float] = {}
 
     def abandon_reason(self, step: str) -> str:
         """Return why a conditional step was abandoned, or "" if it started or still may."""
@@ -57,6 +60,9 @@ class Triggers:
     def forget(self, steps: Collection[str]) -> None:
         """Discard the state of these steps, so that their names can be reused."""
         self._given_up = {k: v for k, v in self._given_up.items() if k not in steps}
+        for step in steps:
+            self._recoveries.pop(step, None)
+            self._recovered_at.pop(step, None)
 
     def evaluate(self, plan: Plan) -> TriggerOutcome:
         """Evaluate all pending conditions."""
@@ -92,6 +98,11 @@ class Triggers:
         redrawn = step.name in plan.next_draws
         if opens is None or now < opens - (REDRAW_S if redrawn else LEAD_S):
             return plan, ""
+        if step.after_recovery:
+            unmet = self._await_recovery(plan, step.name, now)
+            if step.name not in self._recovered_at:
+                return plan, unmet
+            opens = max(opens, self._recovered_at[step.name])
         if step.when is None or redrawn:
             return self._activate(plan, step, max(now + LEAD_S, opens))
         if now < opens:
@@ -108,6 +119,20 @@ class Triggers:
                 f"({finding.reason})",
             )
         return plan, ""
+
+    def _await_recovery(self, plan: Plan, step: str, now: float) -> str:
+        """Record when the network has recovered from the steps above; return why it no longer can, or ""."""
+        faults = earlier_faults(plan, step)
+        if step in self._recovered_at or faults is None or now < faults[1]:
+            return ""
+        if step not in self._recoveries:
+            self._recoveries[step] = RecoveryWait(plan, self._watch, *faults)
+        recovered, missed = self._recoveries[step].check(now)
+        if recovered:
+            self._recovered_at[step] = now
+        if recovered or missed:
+            self._write("trigger", step=step, when=missed or "the network has recovered", met=recovered)
+        return missed and f"'{step}' was never started: {missed}"
 
     def _activate(self, plan: Plan, step: Step, at_s: float) -> tuple[Plan, str]:
         try:

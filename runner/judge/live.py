@@ -111,6 +111,11 @@ class LiveJudge:
             self._cache[key] = that, self._evaluate(that, "trigger", since_run, since_run)
         return self._cache[key][1]
 
+    def evaluate_recovery(self, that: That, began_s: float, ended_s: float) -> Finding:
+        """Evaluate an ``after`` condition on the latest sample, for faults between these timeline times."""
+        zero = self.history.zero or 0.0
+        return self._evaluate(that, "after", zero + ended_s, zero + began_s)
+
     def facts(self) -> Mapping[str, Mapping[str, Any]]:
         """Return each responding node's latest facts, in the form that ``where`` bounds compare."""
         now = self.history.snapshot

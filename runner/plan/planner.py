@@ -116,6 +116,8 @@ def opens_at(plan: Plan, step_name: str, genesis_s: float | None = None) -> floa
 def why_open(plan: Plan, step_name: str) -> str:
     """Describe what an open step is waiting for."""
     step = plan.steps[step_name]
+    if step.after_recovery:
+        return "recovery from the steps above it"
     if step.when is not None:
         return "its condition" + (f", at most {step.within}" if step.within else "")
     try:
@@ -245,7 +247,7 @@ def _trials(step: Step, book: _PlannerState) -> list[PlannedTrial]:
 def _start(step: Step, book: _PlannerState) -> float:
     if step.name in book.plan.activated:
         return book.plan.activated[step.name]
-    if step.when is not None or step.at is None:
+    if step.when is not None or step.at is None or step.after_recovery:
         raise Undecided("its condition")
     at = times.resolve_time(step.at, book.index, book.units)
     if step.at.anchor == "end":

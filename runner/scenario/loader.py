@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import hashlib
 import json
+import os
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
@@ -121,6 +122,12 @@ def _origin(whole: overrides.Assembly) -> Mapping[str, Any]:
     if not isinstance(data, dict) or not isinstance(data.get(RESOLVED), dict):
         return {}
     origin: Mapping[str, Any] = data.pop(RESOLVED)
+    if "search" in origin:
+        # A finding of 'explore' refers back to the original scenario only while it is in its search's folder.
+        if whole.home.resolve().name == origin["search"]:
+            whole.home = Path(os.path.normpath(whole.home.resolve() / str(origin.get("home", "."))))
+        whole.folder = whole.home / str(origin.get("folder", "."))
+        return origin
     if isinstance(origin.get("folder"), str):
         whole.folder = Path(origin["folder"])
     if isinstance(origin.get("home"), str):

@@ -235,6 +235,10 @@ class StepFields(Values):
     """Condition that triggers the step. Requires ``within``."""
     within: DurationField | None = None
     """Maximum time to wait for ``when``."""
+    after_recovery: bool = False
+    """Whether the step also waits until all steps above it have ended and the ``after: faults`` expectations
+    have held. If one of them misses its deadline, the run ends and is judged without the remaining steps.
+    """
     lasting: LastingField | None = Field(default=None, alias="for")
     """Duration of the fault, or ``rest`` for the rest of the run. Required, except for ``upgrade`` and
     instantaneous faults.
