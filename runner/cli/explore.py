@@ -23,10 +23,11 @@ if TYPE_CHECKING:
 
 SIMULATIONS = 80
 """Number of schedules to simulate first, if the network is the devnet."""
+PER_NETWORK = 10
 EPILOG = (
     "\b\nExamples:\n"
     "  seatrial explore scenarios/devnet/explore.yaml\n"
-    "  seatrial explore halves.yaml --budget 30m --jobs 4\n"
+    "  seatrial explore halves.yaml --budget 30m --jobs 4 --keep-going\n"
     "  seatrial explore halves.yaml --faults mine.yaml     generate schedules from these steps\n\n"
     "\b\nExit codes: 0 no violation found, 1 violation found (see found.yaml), 2 bad input,\n"
     "3 most trials were inconclusive, 4 interrupted or could not run,\n5 a fault could not be healed."
@@ -67,6 +68,21 @@ def explore(
         int,
         typer.Option("--jobs", metavar="N", min=1, max=MAX_JOBS, help="Number of trials to run in parallel."),
     ] = 1,
+    per_network: Annotated[
+        int | None,
+        typer.Option(
+            "--per-network",
+            metavar="N",
+            min=1,
+            max=50,
+            help=f"Number of schedules that one trial runs in turn. Default: {PER_NETWORK}; 1 on an existing "
+            "network or with limits.time.",
+            show_default=False,
+        ),
+    ] = None,
+    keep_going: Annotated[
+        bool, typer.Option("--keep-going", help="Continue after a finding, and group duplicates.")
+    ] = False,
     reset: Annotated[
         str,
         typer.Option(
@@ -109,7 +125,7 @@ def explore(
     within_s = inputs.seconds("--budget", budget) if most is None else None
     shared = shared_network(scenario.network)
     with inputs.exit_on_setup_error():
-        space = load_space(faults, steps, scenario.network)
+        space = load_space(faults, steps, scenario)
         reset_command = parse_reset(reset) if shared else None
     if reset and not shared:
         console.note("--reset is ignored, because each trial starts its own network")
@@ -126,6 +142,8 @@ def explore(
         ["--allow-exec"] if allow_exec else [],
         reset_command,
         (lambda text: None) if quiet else lambda text: console.note(clean(text)),
+        per_network=per_network or (1 if shared or scenario.limits.time else PER_NETWORK),
+        keep_going=keep_going,
     )
     try:
         with open_exports(export) as exports:
@@ -157,39 +175,36 @@ def _abort(reason: str, folder: Path, code: int) -> NoReturn:
 def _as_json(found: Counterexample | None, search: Search, tally: SearchTally) -> str:
     data: dict[str, Any] = {
         "schema": 0,
-        "found": None,
+        "found": found.to_json() if found else None,
         "trials": search.trials,
         "seed": search.seed,
         "folder": str(search.folder),
         "outcomes": tally.outcomes,
         "inconclusive_reason": None if found else tally.doubt or None,
+        **search.to_json(),
     }
-    if found is not None:
-        data["found"] = {
-            "file": str(found.file),
-            "timeline": found.timeline,
-            "reason": found.reason,
-            "confirmed": {"broke": found.broke, "tried": found.tried},
-        }
     return jsonlib.dumps(data, indent=2, ensure_ascii=False)
 
 
 def _as_text(found: Counterexample | None, search: Search, tally: SearchTally) -> str:
     from runner.chaostoolkit.translation.yaml_writer import flow
 
-    trials, page = search.trials, search.folder / FILE
+    trials, page = count(search.trials, "trial"), search.folder / FILE
+    faults = search.coverage.faults.values()
+    lines = [
+        f"ran {count(search.coverage.schedules, 'schedule')} with "
+        f"{count(sum(row.injected for row in faults), 'fault')} ({sum(row.verified for row in faults)} verified)"
+    ]
     if found is None and tally.doubt:
-        return clean(f"INCONCLUSIVE ({tally}): {tally.doubt}; {page}")
-    if found is None:
-        return clean(f"no violation found in {count(trials, 'trial')} ({tally}); {page}")
-    steps = [f"  - {clean(flow(step))}" for step in found.timeline]
-    again = f"the violation was reproduced in {found.broke} of {found.tried} reruns"
-    return "\n".join(
-        [
-            clean(f"VIOLATED by this schedule ({count(trials, 'trial')}):"),
-            *steps,
-            clean(found.reason),
-            again,
-            clean(str(found.file)),
-        ]
-    )
+        lines.append(f"INCONCLUSIVE ({tally}): {tally.doubt}; {page}")
+    elif found is None:
+        lines.append(f"no violation found in {trials} ({tally}); {page}")
+    for one in search.findings:
+        lines += [f"VIOLATED by this schedule ({trials}):", *(f"  - {flow(step)}" for step in one.timeline)]
+        lines += [one.reason, f"the violation was reproduced in {one.broke} of {one.tried} reruns"]
+        if one.duplicates:
+            lines.append(f"{count(one.duplicates, 'other schedule')} had the same symptom")
+        if one.hazards:
+            lines.append(f"beyond the usual fault model ({', '.join(one.hazards)}): this need not be a bug")
+        lines.append(str(one.file))
+    return "\n".join(map(clean, lines))

@@ -1,4 +1,5 @@
-"""Random search for a fault schedule that breaks a network, with shrinking of the first one found.
+"""Random search for a fault schedule that breaks a network, with shrinking of each failure.
 
-``search_space`` generates schedules and ``shrink`` minimizes them; both are pure. ``search`` runs the trials.
+``search_space`` generates schedules and ``shrink`` minimizes them; both are pure. ``schedule_queue`` groups
+schedules into trials, ``trials`` runs them, and ``search`` turns failures into findings.
 """

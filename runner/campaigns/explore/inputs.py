@@ -3,20 +3,88 @@
 from __future__ import annotations
 
 import shlex
+from collections.abc import Mapping, Sequence
+from itertools import islice, product
 from pathlib import Path
+from typing import Any
 
 from runner import input_files
 from runner.campaigns import network_reset
 from runner.campaigns.errors import SetupError
-from runner.campaigns.explore.search_space import SearchSpace, has_empty_choice, upgrades
+from runner.campaigns.explore.documents import plan_timeline
+from runner.campaigns.explore.search_space import (
+    GeneratedStep,
+    SearchSpace,
+    choices_in,
+    has_empty_choice,
+    upgrades,
+)
 from runner.campaigns.model import Reset
+from runner.engine.recovery_wait import LATE_WINDOW_S
+from runner.judge.expressions import required_facts
 from runner.scenario import yaml_parser as text
-from runner.scenario.model import Network
+from runner.scenario.model import Scenario
+from runner.scenario.windows import within_and_hold
+
+MAX_VARIANTS = 50
+"""The most combinations of a step's options that are checked for one that can be planned."""
 
 
-def load_space(faults: Path | None, steps: int, network: Network) -> SearchSpace:
+def load_space(faults: Path | None, steps: int, scenario: Scenario) -> SearchSpace:
     """Load the search space of steps. Raises SetupError if the file is invalid or empty."""
-    file = faults or Path(__file__).parent / "faults.yaml"
+    network = scenario.network
+    if faults:
+        templates = _read_steps(faults, scenario)
+    else:
+        files = ["faults.yaml", *(["disk_faults.yaml"] if network.driver == "local" else [])]
+        templates = [step for file in files for step in _read_steps(Path(__file__).parent / file)]
+        templates += upgrades(network)
+    defaults = frozenset(() if faults else range(len(templates)))
+    return SearchSpace(
+        templates, steps, election_s=_election_s(scenario), units=network.units, defaults=defaults
+    )
+
+
+def _election_s(scenario: Scenario) -> float | None:
+    """Return how long a step may wait for a leader, if the expectations refer to one."""
+    if "leader" not in required_facts(scenario):
+        return None
+    windows = (within_and_hold(e, scenario.network.units) for e in scenario.expect if e.phase == "after")
+    return max((within + hold for within, hold in windows), default=0.0) + LATE_WINDOW_S
+
+
+def _step_problem(
+    template: Mapping[str, Any], scenario: Scenario, others: Sequence[Mapping[str, Any]]
+) -> str:
+    """Return why a step, or one of its options, can never be planned; "" if all can.
+
+    ``others`` are named steps, to which it may refer.
+    """
+
+    def written(step: Mapping[str, Any], picks: Sequence[int]) -> dict[str, Any]:
+        return {"at": "0s", **SearchSpace([step]).written(GeneratedStep(0, tuple(picks), 0))}
+
+    def problem(picks: Sequence[int]) -> str:
+        step = written(template, picks)
+        beside = [written(o, [0] * len(list(choices_in(o)))) for o in others if str(o["name"]) in str(step)]
+        if step.get("for") == "rest":  # 'after: faults' needs a fault that ends
+            step["for"] = "1h"
+        reasons = (
+            plan_timeline(scenario, [*more, step], seed)[1] for more in ([], beside) for seed in range(3)
+        )
+        return why if (why := next(reasons)) and all(reasons) else ""
+
+    ranges = [range(len(options)) for options in choices_in(template)]
+    fixed = [[*ranges[:n], [option], *ranges[n + 1 :]] for n, some in enumerate(ranges) for option in some]
+    for variants in fixed or [[]]:
+        problems = map(problem, islice(product(*variants), MAX_VARIANTS))
+        if (first := next(problems)) and all(problems):
+            return first
+    return ""
+
+
+def _read_steps(file: Path, scenario: Scenario | None = None) -> list[dict[str, Any]]:
+    """Read a file of steps, and check them against ``scenario`` if given. Raises SetupError."""
     try:
         read = text.read(input_files.read_bytes(file, text.MAX_BYTES), str(file))
     except OSError as error:
@@ -25,10 +93,19 @@ def load_space(faults: Path | None, steps: int, network: Network) -> SearchSpace
         raise SetupError("\n".join(map(str, read.problems)))
     if not isinstance(read.data, list) or not read.data or not all(isinstance(s, dict) for s in read.data):
         raise SetupError(f"{file}: a list of steps is expected, such as '- {{for: 5s, kill: {{pick: 1}}}}'")
+    problems = []
     for index, step in enumerate(read.data):
-        if has_empty_choice(step):
-            raise SetupError(f"{file}:{read.where((index,)).line}: 'any' is empty: list at least one value")
-    return SearchSpace(read.data if faults else [*read.data, *upgrades(network)], steps)
+        named = [
+            other
+            for other in read.data
+            if "name" in other and other is not step and not has_empty_choice(other)
+        ]
+        why = "'any' is empty: list at least one value" if has_empty_choice(step) else ""
+        if why := why or (_step_problem(step, scenario, named) if scenario else ""):
+            problems.append(f"{file}:{read.where((index,)).line}: {why}")
+    if problems:
+        raise SetupError("\n".join(problems))
+    return read.data
 
 
 def parse_reset(command: str) -> Reset | None:

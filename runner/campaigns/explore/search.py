@@ -1,146 +1,204 @@
-"""Runs random schedules on live networks until one fails, then shrinks and confirms it."""
+"""Runs random schedules on warm networks, and shrinks and confirms failures on fresh ones."""
 
 from __future__ import annotations
 
 import json
 import random
-from collections.abc import Callable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from collections.abc import Iterator, Sequence
+from contextlib import closing
+from dataclasses import asdict, dataclass, field, replace
+from itertools import chain
 from pathlib import Path
 from typing import Any
 
-from runner.campaigns import network_reset, trial_records
-from runner.campaigns.explore.search_space import Schedule, SearchSpace
+from runner.campaigns.explore.documents import finding_text, plan_timeline
+from runner.campaigns.explore.findings import FILE, Counterexample, Coverage, symptom
+from runner.campaigns.explore.hazards import hazards
+from runner.campaigns.explore.schedule_queue import MAX_GENERATION_ATTEMPTS, Budget, ScheduleQueue
+from runner.campaigns.explore.search_space import Schedule, rounds_of
 from runner.campaigns.explore.shrink import shrink_schedule
 from runner.campaigns.explore.simulate import can_simulate, fails_in_simulation
-from runner.campaigns.gate.folder import TRIALS
-from runner.campaigns.gate.tally import short_list
-from runner.campaigns.history import read_entry
-from runner.campaigns.model import GateTrial, Reset, Result
-from runner.campaigns.trial_identity import Identity, conflicts
-from runner.campaigns.trial_processes import POLL_INTERVAL_S, Processes, ProcessExit, seatrial
-from runner.campaigns.trial_records import Attempt, TrialExit
-from runner.campaigns.trial_results import read_result
-from runner.chaostoolkit.translation.yaml_writer import comment, items, lines
+from runner.campaigns.explore.trials import Interrupted, SearchError, Trial, TrialRunner
 from runner.engine.clock import RunClock
 from runner.networks.drivers import nodes_of
-from runner.plan.model import Plan, PlanError
-from runner.plan.planner import make
-from runner.records.exit_codes import ABORTED, BAD_INPUT, NOT_HEALED
-from runner.records.run_directory import RunDirectory, folder_name
-from runner.scenario import load
-from runner.scenario.model import Scenario
-from runner.scenario.validation import RESOLVED
+from runner.plan.model import Plan
+from runner.records.run_directory import RunDirectory
+
+__all__ = ["FOUND", "MAX_GENERATION_ATTEMPTS", "Counterexample", "Interrupted", "Search", "SearchError"]
 
 FOUND = "found.yaml"
 CONFIRMATION_RUNS = 3
 SIMULATION_BUDGET_S = 180.0
 """Time limit for simulations, which matters on a busy machine."""
-MAX_GENERATION_ATTEMPTS = 200
-"""The search gives up after this many consecutive duplicate or unplannable schedules."""
-
-
-class Interrupted(Exception):
-    """The search was interrupted; the message names the signal."""
-
-
-class SearchError(Exception):
-    """The search cannot continue. The message is user-facing.
-
-    ``exit_code`` is the failing trial's, or the code for bad input.
-    """
-
-    def __init__(self, message: str, exit_code: int = BAD_INPUT) -> None:
-        super().__init__(message)
-        self.exit_code = exit_code
-
-
-@dataclass(frozen=True)
-class Counterexample:
-    """The smallest schedule that was seen to break the network."""
-
-    file: Path
-    timeline: Sequence[Mapping[str, Any]]
-    reason: str
-    broke: int
-    tried: int
-    """The number of confirmation runs; ``broke`` counts those that reproduced the failure."""
 
 
 @dataclass
-class Search:
-    """One search for a failing schedule.
+class Search(TrialRunner):
+    """One search. Each trial runs up to ``per_network`` schedules; ``keep_going`` spends the whole budget."""
 
-    ``reset`` restores an existing network before each trial but the first. ``note`` receives progress lines.
-    """
-
-    scenario: Scenario
-    space: SearchSpace
-    folder: Path
-    seed: int
-    parallel: int = 1
-    words: Sequence[str] = ()
-    reset: Reset | None = None
-    note: Callable[[str], None] = lambda text: None
-    processes: Callable[[], Processes[int]] = Processes
-    trials: int = 0
+    per_network: int = 1
+    keep_going: bool = False
+    findings: list[Counterexample] = field(default_factory=list)
+    """One finding per symptom, the most convincing first."""
+    coverage: Coverage = field(default_factory=Coverage)
     _clock: RunClock = field(default_factory=RunClock)
     _reasons: dict[Schedule, str] = field(default_factory=dict)
-    _is_stopped: Callable[[], bool] = lambda: False
-    _running: dict[int, Attempt] = field(default_factory=dict)
-    _inputs: Identity | None = None
-    """The inputs of the conclusive trials; None until there is one."""
+    _outcomes: dict[str, Schedule | None] = field(default_factory=dict)
+    """Timeline tried while shrinking the current failure → its failing part, or None if it did not fail."""
 
     def run(self, *, most: int | None, within_s: float | None, rehearsals: int = 0) -> Counterexample | None:
         """Return a schedule that breaks the network, or None. Raises Interrupted and SearchError.
 
         If the network can be simulated, up to ``rehearsals`` schedules are simulated first.
         """
-        hints = self._simulated_failures(rehearsals) if can_simulate(self.scenario.network) else iter(())
-        seen_once = None
-        for schedules in (hints, self._random_schedules(most, within_s)):
-            while broken := self._first_failure(schedules):
-                found = self._shrink_and_confirm(broken)
-                if found.broke:
-                    return found
-                seen_once = seen_once or found
-                self.note("the failure did not reproduce; continuing the search")
-        return seen_once
+        if not any(e.phase == "after" for e in self.scenario.expect):
+            raise SearchError(
+                "the scenario has no 'after' expectation; add one so that recovery can be checked"
+            )
+        queue = ScheduleQueue(self.scenario, self.space, self.seed, Budget(most, within_s, self._clock.now))
+        hints = self._simulated_failures(rehearsals if can_simulate(self.scenario.network) else 0)
+        while self.keep_going or not any(finding.broke for finding in self.findings):
+            started = self.trials
+            if failure := self._next_failure(hints, queue):
+                self._investigate(failure, queue)
+            elif self.trials == started:
+                break
+        self._save()
+        return next(iter(self.findings), None)
 
-    def _shrink_and_confirm(self, broken: Schedule) -> Counterexample:
-        """Shrink a failing schedule and rerun it to confirm the failure.
+    def to_json(self) -> dict[str, Any]:
+        """Serialize the findings and the coverage."""
+        return {
+            "findings": [finding.to_json() for finding in self.findings],
+            "coverage": asdict(self.coverage),
+            "took_s": round(self._clock.now(), 1),
+        }
 
-        If only the original schedule reproduces the failure, return the original.
-        """
+    def _next_failure(self, hints: Iterator[Schedule | None], queue: ScheduleQueue) -> Trial | None:
+        """Run the hints and then random schedules until one fails. Schedules not reached are queued again."""
+        unfinished: list[Schedule] = []
+
+        def schedules() -> Iterator[Schedule]:
+            for schedule in queue.trials(self.per_network, self.parallel):
+                unfinished.append(schedule)
+                yield schedule
+
+        with closing(self._run_schedules(chain(hints, schedules()))) as trials:
+            for trial in trials:
+                reached = len(rounds_of(trial.ran))
+                if trial.schedule in unfinished:
+                    unfinished.remove(trial.schedule)
+                    queue.put_back(rounds_of(trial.schedule)[reached:])
+                for template in trial.unsupported.keys() - queue.excluded:
+                    queue.excluded.add(template)
+                    self.coverage.skipped.append(trial.unsupported[template])
+                    self.note(f"skipping a default fault: {trial.unsupported[template]}")
+                self.coverage.add(reached, trial.faults)
+                self._save()
+                if trial.failed:
+                    queue.put_back([steps for schedule in unfinished for steps in rounds_of(schedule)])
+                    return trial
+        return None
+
+    def _investigate(self, failure: Trial, queue: ScheduleQueue) -> None:
+        """Record a failure as a duplicate, or shrink and confirm it."""
+        self._reasons[failure.ran] = failure.result.reasons[0]
+        found = self._finding(failure.ran, 0, 0, self._clock.now())
+        earlier = self.findings
+        self._record(earlier, found)  # an interrupted search must not lose its finding
+        if any(known.broke and self._is_duplicate(known, found) for known in earlier):
+            self.note("the failure has the symptom of an earlier finding; continuing the search")
+            return
         self.note(f"found a failure after {self.trials} trials; shrinking the fault schedule")
-        least = shrink_schedule(broken, lambda schedules: self._first_failure(iter(schedules)))
-        again = self._run_all([least] * CONFIRMATION_RUNS)
-        if least != broken and not any(map(_is_broken, again)):
-            self.note("the shrunk schedule did not reproduce the failure; retrying the original schedule")
-            before = self._run_all([broken] * CONFIRMATION_RUNS)
-            if any(map(_is_broken, before)):
-                least, again = broken, before
-        broke = sum(map(_is_broken, again))
-        text = f"{self._reasons[least]} (reproduced in {broke} of {len(again)} reruns)"
-        file = self._write_found(least, text)
-        return Counterexample(file, self.space.timeline(least), self._reasons[least], broke, len(again))
+        least, broke = self._shrink_and_confirm(failure.ran)
+        self._record(earlier, self._finding(least, broke, CONFIRMATION_RUNS, found.after_s))
+        if broke:
+            queue.excluded |= self.space.defaults & {
+                s.template for s in least if hazards([self.space.written(s)])
+            }
+        else:
+            self.note("the failure did not reproduce; continuing the search")
 
-    def _random_schedules(self, most: int | None, within_s: float | None) -> Iterator[Schedule]:
-        """Yield distinct, plannable random schedules until the budget is spent."""
-        rng, seen = random.Random(self.seed), set[Schedule]()
-        while (most is None or len(seen) < most) and (within_s is None or self._clock.now() < within_s):
-            for _ in range(MAX_GENERATION_ATTEMPTS):
-                schedule = self.space.generate(rng)
-                if schedule not in seen and not (why := self._plan(schedule)[1]):
-                    break
-            else:
-                if not seen:
-                    raise SearchError(
-                        f"none of {MAX_GENERATION_ATTEMPTS} random fault schedules can be planned: {why}"
-                    )
-                return
-            seen.add(schedule)
-            yield schedule
+    def _shrink_and_confirm(self, broken: Schedule) -> tuple[Schedule, int]:
+        """Return the shrunk schedule, or the original if only that fails again, and its failed reruns."""
+        self._outcomes.clear()
+        least = shrink_schedule(broken, self._first_failure)
+        broke = self._confirm(least)
+        if not broke and self.space.timeline(least) != self.space.timeline(broken):
+            self.note("the shrunk schedule did not reproduce the failure; retrying the original schedule")
+            if broke := self._confirm(broken):
+                return broken, broke
+        return least, broke
+
+    def _confirm(self, schedule: Schedule) -> int:
+        return sum(trial.failed for trial in self._run_schedules(iter([schedule] * CONFIRMATION_RUNS)))
+
+    def _first_failure(self, schedules: Sequence[Schedule]) -> Schedule | None:
+        """Return the first schedule that breaks the network, and stop the other trials."""
+        distinct = {repr(self.space.timeline(s)): s for s in schedules}
+        if known := next(filter(None, map(self._outcomes.get, distinct)), None):
+            return known
+        untried = (s for key, s in distinct.items() if key not in self._outcomes and self._plan(s)[0])
+        with closing(self._run_schedules(untried)) as trials:
+            for trial in trials:
+                self._outcomes[repr(self.space.timeline(trial.schedule))] = (
+                    trial.ran if trial.failed else None
+                )
+                if trial.failed:
+                    self._reasons[trial.ran] = trial.result.reasons[0]
+                    return trial.ran
+        return None
+
+    def _plan(self, schedule: Schedule) -> tuple[Plan | None, str]:
+        return plan_timeline(self.scenario, self.space.timeline(schedule), self.seed)
+
+    # -- findings
+
+    def _finding(self, schedule: Schedule, broke: int, tried: int, after_s: float) -> Counterexample:
+        timeline = self.space.timeline(schedule)
+        return Counterexample(
+            Path(), timeline, self._reasons[schedule], broke, tried, hazards(timeline), after_s
+        )
+
+    def _is_duplicate(self, known: Counterexample, found: Counterexample) -> bool:
+        """Compare symptoms. A failure that needs fewer faults beyond the fault model is a new finding."""
+        nodes = {node.name for node in nodes_of(self.scenario.network)}
+        is_alike = symptom(known.reason, nodes) == symptom(found.reason, nodes)
+        return is_alike and set(known.hazards) <= set(found.hazards)
+
+    def _record(self, earlier: Sequence[Counterexample], found: Counterexample) -> None:
+        """Set the findings to ``earlier`` and ``found``, and write a scenario for each."""
+        same = next((known for known in earlier if self._is_duplicate(known, found)), None)
+        if same:
+            found = replace(found if found.broke > same.broke else same, duplicates=same.duplicates + 1)
+        ranked = sorted(
+            [*(known for known in earlier if known is not same), found],
+            key=lambda one: (not one.broke, bool(one.hazards), one.after_s),
+        )
+        for stale in self.findings[len(ranked) :]:
+            stale.file.unlink(missing_ok=True)
+        self.findings = [
+            replace(one, file=self.folder / (FOUND if number == 1 else f"found-{number}.yaml"))
+            for number, one in enumerate(ranked, 1)
+        ]
+        for one in self.findings:
+            state = (
+                f"reproduced in {one.broke} of {one.tried} reruns"
+                if one.tried
+                else "not yet shrunk or confirmed"
+            )
+            state += f"; beyond the usual fault model: {', '.join(one.hazards)}" if one.hazards else ""
+            text = finding_text(
+                self.scenario, one.timeline, self.seed, f"{one.reason} ({state})", self.folder
+            )
+            RunDirectory(self.folder).write(one.file, text)
+        self._save()
+
+    def _save(self) -> None:
+        data = {"schema": 0, "seed": self.seed, **self.to_json()}
+        RunDirectory(self.folder).write(self.folder / FILE, json.dumps(data, indent=2) + "\n")
+
+    # -- simulation
 
     def _simulated_failures(self, most: int) -> Iterator[Schedule | None]:
         """Yield shrunk schedules that break the simulation, as candidates for live trials.
@@ -171,169 +229,3 @@ class Search:
         """Return whether a schedule breaks the simulation; False once interrupted, to stop quickly."""
         plan, _ = self._plan(schedule)
         return plan is not None and not self._is_stopped() and bool(fails_in_simulation(plan))
-
-    def _plan(self, schedule: Schedule) -> tuple[Plan | None, str]:
-        """Return a schedule's plan, or None and the reason why it cannot be planned."""
-        loaded = load(self._document(schedule))
-        if loaded.scenario is None:
-            return None, str(loaded.problems[0])
-        try:
-            return make(loaded.scenario, nodes_of(loaded.scenario.network), self.seed), ""
-        except PlanError as error:
-            return None, str(error)
-
-    # -- trials
-
-    def _first_failure(self, schedules: Iterator[Schedule | None]) -> Schedule | None:
-        """Return the first schedule that breaks the network, and stop the other trials."""
-        return next((s for s, result in self._run_schedules(schedules) if _is_broken(result)), None)
-
-    def _run_all(self, schedules: Sequence[Schedule]) -> list[Result]:
-        return [result for _, result in self._run_schedules(iter(schedules))]
-
-    def _run_schedules(self, schedules: Iterator[Schedule | None]) -> Iterator[tuple[Schedule, Result]]:
-        """Run schedules and yield results as they finish. A None input means that none is ready yet."""
-        busy: dict[int, Schedule] = {}
-        left = True
-        with self.processes() as processes:
-            self._is_stopped = lambda: bool(processes.stopped)
-            while left or busy:
-                waits_s = POLL_INTERVAL_S
-                while left and len(busy) < self.parallel and not processes.stopped:
-                    try:
-                        schedule = next(schedules)
-                    except StopIteration:
-                        left = False
-                        break
-                    if schedule is None:
-                        waits_s = 0.0
-                        break
-                    if self.reset is not None and self.trials:
-                        self._reset_network(self.reset, processes)
-                        if processes.stopped:
-                            break
-                    busy[self._start(schedule, processes)] = schedule
-                for ended in processes.wait(waits_s):
-                    schedule = busy.pop(ended.key)
-                    result = self._result(ended, cancelled=bool(processes.stopped))
-                    if ended.code == NOT_HEALED:
-                        text = f"trial {ended.key} left a fault behind: run 'seatrial heal'"
-                        raise SearchError(text, NOT_HEALED)
-                    if not processes.stopped:
-                        self._accept(schedule, result, ended.code)
-                        yield schedule, result
-                if processes.stopped and not busy:
-                    raise Interrupted(processes.stopped)
-
-    def _reset_network(self, reset: Reset, processes: Processes[int]) -> None:
-        """Run the reset command and wait for it. No trial is running, since they share the network."""
-        self.note(f"resetting: {' '.join(reset.run)}")
-        try:
-            processes.start(0, network_reset.command(reset))
-        except OSError as error:
-            raise SearchError(f"the network could not be reset: {error.strerror}: {error.filename}") from None
-        ended: list[ProcessExit[int]] = []
-        while not ended:
-            ended = processes.wait()
-        if ended[0].code and not processes.stopped:
-            why = network_reset.describe_failure(reset, ended[0].code, ended[0].last_error_line)
-            raise SearchError(f"the network could not be reset: {why}", ABORTED)
-
-    def _command(self, number: int, schedule: Schedule) -> list[str]:
-        file = self.folder / "schedules" / f"{number}.yaml"
-        file.parent.mkdir(exist_ok=True)
-        file.write_text(self._text(schedule, ""), encoding="utf-8")
-        out = ["--out", str(self.folder / TRIALS), "--seed", str(self.seed)]
-        return seatrial("run", str(file), "--json", "--quiet", "--brief", *out, *self.words)
-
-    def _start(self, schedule: Schedule, processes: Processes[int]) -> int:
-        """Record a trial, start it, and return its number."""
-        number = self.trials = self.trials + 1
-        run = f"{folder_name(f'{self.scenario.name}-explored')}-{number}"
-        self._running[number] = Attempt(number, GateTrial("explore", number), run)
-        trial_records.create(self.folder, ())
-        trial_records.write(self.folder / trial_records.FOLDER, self._running[number])
-        processes.start_trial(number, [*self._command(number, schedule), "--run-name", run])
-        return number
-
-    def _result(self, ended: ProcessExit[int], *, cancelled: bool) -> Result:
-        """Complete a trial's record, and read its result from its folder."""
-        attempt = self._running.pop(ended.key)
-        found = read_result(attempt.trial, self.folder / TRIALS / attempt.run)
-        code = ended.code if ended.code >= 0 else found.exit_code
-        outcome = "violated" if ended.is_violated else found.outcome
-        ending = TrialExit(code, outcome, "" if found.counts else ended.error_message, cancelled)
-        attempt = replace(attempt, ending=ending)
-        trial_records.write(self.folder / trial_records.FOLDER, attempt)
-        return read_entry(self.folder, attempt, ()).result
-
-    def _accept(self, schedule: Schedule, result: Result, code: int) -> None:
-        """Take a result into the search. Raises SearchError if the search cannot continue after it."""
-        if result.counts:
-            if self._inputs and (changed := conflicts(self._inputs, result.identity)):
-                raise SearchError(f"inputs changed during the search: {short_list(changed)}", ABORTED)
-            if not (self._inputs and self._inputs.programs):
-                self._inputs = result.identity
-        elif code in (BAD_INPUT, ABORTED) and self._inputs is None:
-            raise SearchError(result.reasons[0], code)
-        steps = "; ".join(_short(step) for step in self.space.timeline(schedule))
-        self.note(f"{result.trial.number:>4}  {result.outcome}: {steps}")
-        if _is_broken(result):
-            if not self._reasons:  # an interrupted search must not lose its finding
-                self._write_found(schedule, f"{result.reasons[0]} (not yet shrunk or confirmed)")
-            self._reasons[schedule] = result.reasons[0]
-
-    def _write_found(self, schedule: Schedule, about: str) -> Path:
-        RunDirectory(self.folder).write(self.folder / FOUND, self._text(schedule, about))
-        return self.folder / FOUND
-
-    # -- scenarios
-
-    def _document(self, schedule: Schedule) -> dict[str, Any]:
-        """Build a scenario with this timeline, and with expectations that apply to any faults."""
-        document = dict(self.scenario.resolved)
-        expect = {
-            json.dumps(e): e
-            for e in map(_generalize_expectation, document.get("expect") or ())
-            if e is not None
-        }
-        if not any("after" in e for e in expect.values()):
-            raise SearchError(
-                "the scenario has no 'after' expectation; add one so that recovery can be checked"
-            )
-        origin = {k: v for k, v in document.get(RESOLVED, {}).items() if k != "lines"}
-        limits = {**(document.get("limits") or {}), "lose_quorum": True}
-        return {
-            **{k: v for k, v in document.items() if k not in ("timeline", "expect", "abort", RESOLVED)},
-            "limits": limits,
-            "timeline": self.space.timeline(schedule),
-            "expect": list(expect.values()),
-            RESOLVED: origin,
-        }
-
-    def _text(self, schedule: Schedule, about: str) -> str:
-        """Format the schedule's scenario as readable YAML."""
-        document = {**self._document(schedule), "name": f"{self.scenario.name}-explored", "seed": self.seed}
-        document.pop("about", None)
-        first = ("seatrial", "name", "seed", "network", "limits")
-        out = comment(f"Found by 'seatrial explore': {about}") if about else []
-        for key in (*first, *(k for k in document if k not in (*first, "timeline", "expect", RESOLVED))):
-            out += lines(key, document[key]) if key in document else []
-        out += [*items("timeline", document["timeline"]), *items("expect", document["expect"])]
-        return "\n".join([*out, *lines(RESOLVED, document[RESOLVED])]) + "\n"
-
-
-def _is_broken(result: Result) -> bool:
-    return result.outcome == "violated"
-
-
-def _generalize_expectation(expectation: Mapping[str, Any]) -> Mapping[str, Any] | None:
-    """Generalize an ``after`` expectation to all faults; return None for a ``during`` expectation."""
-    if "during" in expectation:
-        return None
-    return {**expectation, "after": "faults"} if "after" in expectation else expectation
-
-
-def _short(step: Mapping[str, Any]) -> str:
-    kind = next(k for k in step if k not in ("at", "for"))
-    return f"{step['at']} {kind}"

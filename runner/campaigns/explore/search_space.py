@@ -3,22 +3,43 @@
 from __future__ import annotations
 
 import random
-from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass, replace
-from typing import Any
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+from itertools import groupby
+from typing import Any, Literal
 
+from faults.fields import parse_duration
 from runner.scenario.model import Network
+from runner.scenario.steps import STEP_KEYS
 
 ANY = "any"
+AFTER_HEAL_S = (0.1, 0.3, 0.6, 0.9, 1.5)
+"""Delays after the end of a fault at which nodes are still reconnecting, replaying logs or catching up."""
+AFTER_HEAL_PROBABILITY = 0.45
+SAME_VICTIM_PROBABILITY = 0.4
+
+Role = Literal["", "leader", "follower"]
+_FIRST_ROLES: tuple[Role, ...] = ("leader", "leader", "follower", "")
+_LAST_ROLES: tuple[Role, ...] = ("leader", "")
 
 
 @dataclass(frozen=True)
 class GeneratedStep:
-    """A step template with one option picked for each choice, and a start time in whole seconds."""
+    """A step template with one option picked for each choice, and a start time within its round."""
 
     template: int
     picks: tuple[int, ...]
-    at_s: int
+    at_s: float
+    tag: int = 0
+    """Part of the step's name. The name seeds the choice of targets, so the tag varies them."""
+    role: Role = ""
+    """Selects the target by its ``leader`` fact."""
+    same_as: int = 0
+    """The tag of an earlier step whose target this step shares."""
+    victims: tuple[str, ...] = ()
+    """The targets in a failed trial, which replace a random ``pick``."""
+    round: int = 0
+    """Rounds are schedules that run on one network, each after recovery from the previous one."""
 
 
 Schedule = tuple[GeneratedStep, ...]
@@ -31,23 +52,130 @@ class SearchSpace:
     templates: Sequence[Mapping[str, Any]]
     most_steps: int = 3
     spread_s: int = 10
-    """The latest start time of a step. Steps overlap at random."""
+    """The longest delay between the starts of two overlapping steps."""
+    election_s: float | None = None
+    """How long a step may wait for a leader; None if the nodes report no leader."""
+    units: Mapping[str, float] = field(default_factory=dict)
+    defaults: frozenset[int] = frozenset()
+    """Templates that the user did not request, which the search may postpone or skip."""
 
-    def generate(self, rng: random.Random) -> Schedule:
-        """Generate a random schedule, sorted by start time."""
-        steps = []
-        for _ in range(rng.randint(1, self.most_steps)):
-            template = rng.randrange(len(self.templates))
-            picks = tuple(rng.randrange(len(options)) for options in _choices(self.templates[template]))
-            steps.append(GeneratedStep(template, picks, rng.randint(0, self.spread_s)))
-        return from_start(steps)
+    def generate(self, rng: random.Random, without: Collection[int] = ()) -> Schedule:
+        """Generate a random schedule, sorted by start time, from the templates not in ``without``."""
+        usable = [n for n in range(len(self.templates)) if n not in without]
+        sizes = range(1, self.most_steps + 1)
+        # Every schedule costs one recovery, so long schedules test more in the same time.
+        (size,) = rng.choices(sizes, [n * n for n in sizes])
+        steps: list[GeneratedStep] = []
+        for tag in rng.sample(range(1, 10_000), size):
+            template = rng.choice(usable)
+            at_s = self._start_after(steps[-1], rng) if steps else 0
+            step = GeneratedStep(template, self._picks(self.templates[template], rng), at_s, tag)
+            steps.append(self._aim(step, steps, rng, is_last=len(steps) == size - 1))
+        return tuple(steps)
+
+    def _picks(self, template: Mapping[str, Any], rng: random.Random) -> tuple[int, ...]:
+        """Pick an option of each choice. Durations are weighted so that each gets the same total time."""
+        picks = []
+        for key, value in template.items():
+            for options in choices_in(value):
+                weights = [1 / (self._seconds(o) or 1) for o in options] if key == "for" else None
+                picks += rng.choices(range(len(options)), weights)
+        return tuple(picks)
+
+    def _start_after(self, previous: GeneratedStep, rng: random.Random) -> float:
+        """Return a time during the previous fault, or just after its heal or restart."""
+        lasts_s = self._end_s(previous) - previous.at_s
+        if not lasts_s or rng.random() < AFTER_HEAL_PROBABILITY:
+            return round(previous.at_s + lasts_s + rng.choice(AFTER_HEAL_S), 3)
+        return round(previous.at_s + rng.uniform(0.1, 0.7) * min(lasts_s, self.spread_s), 1)
+
+    def _aim(
+        self, step: GeneratedStep, earlier: Sequence[GeneratedStep], rng: random.Random, *, is_last: bool
+    ) -> GeneratedStep:
+        """Direct a step with one arbitrary target at the previous victim, or at a role."""
+        overlaps = any(self.kind(s) == self.kind(step) and self._end_s(s) >= step.at_s for s in earlier)
+        if overlaps or not self._picks_any_node(step):
+            return step
+        if earlier and self._picks_any_node(earlier[-1]) and rng.random() < SAME_VICTIM_PROBABILITY:
+            return replace(step, same_as=earlier[-1].tag, role=earlier[-1].role)
+        # Waiting for an election takes an unknown time, which would reorder a step in the middle.
+        if self.election_s is None or (earlier and not is_last):
+            return step
+        return replace(step, role=rng.choice(_LAST_ROLES if earlier else _FIRST_ROLES))
+
+    def _picks_any_node(self, step: GeneratedStep) -> bool:
+        written = self.written(step)
+        fault = written[self.kind(step)]
+        if "when" in written or not isinstance(fault, Mapping) or fault.get("pick") != 1:
+            return False
+        return not fault.keys() & {"of", "zone", "host", "label", "where", "but", "by"}
+
+    def _seconds(self, duration: Any) -> float:
+        return 0.0 if duration in (None, "rest") else parse_duration(duration).seconds(self.units)
+
+    def _end_s(self, step: GeneratedStep) -> float:
+        return step.at_s + self._seconds(self.written(step).get("for"))
+
+    def written(self, step: GeneratedStep) -> dict[str, Any]:
+        """Return a step's template with its choices made."""
+        return dict(_apply_choices(self.templates[step.template], iter(step.picks)))
+
+    def kind(self, step: GeneratedStep) -> str:
+        """Return the name of a step's fault."""
+        return kind_of(self.written(step))
+
+    def name(self, step: GeneratedStep) -> str:
+        """Return a step's name in the timeline."""
+        return str(self.written(step).get("name") or f"{self.kind(step)}-{step.tag}")
 
     def timeline(self, schedule: Schedule) -> list[dict[str, Any]]:
         """Convert a schedule to a scenario's ``timeline``."""
-        return [
-            {"at": f"{step.at_s}s", **_apply_choices(self.templates[step.template], iter(step.picks))}
-            for step in schedule
-        ]
+        timeline = []
+        for number, steps in enumerate(rounds_of(schedule)):
+            first = steps[0]
+            for step in steps:
+                start: dict[str, Any] = {"at": f"{step.at_s:g}s"}
+                if step is not first and (number or first.role):
+                    start = {"at": f"{self.name(first)} + {step.at_s - first.at_s:g}s"}
+                elif number:
+                    start["after_recovery"] = True
+                name = {"name": self.name(step)} if step.tag else {}
+                timeline.append({**start, **self._targeted(step, steps), **name})
+        return timeline
+
+    def _targeted(self, step: GeneratedStep, steps: Schedule) -> dict[str, Any]:
+        """Return a step with its random ``pick`` narrowed to another step's target, a role or its victims."""
+        written, kind = self.written(step), self.kind(step)
+        fault = written.get(kind)
+        if not isinstance(fault, Mapping) or "pick" not in fault or "where" in fault:
+            return written
+        settings = {key: value for key, value in fault.items() if key != "pick"}
+        if source := next((s for s in steps if step.same_as and s.tag == step.same_as), None):
+            return {**written, kind: {**settings, "of": self.name(source)}}
+        if step.role:
+            within_s = (self.election_s or 0) + max(map(self._end_s, steps))
+            elected = {"when": {"is": "leader", "share": "any"}, "within": f"{within_s:.0f}s"}
+            where = "leader" if step.role == "leader" else {"not": "leader"}
+            return {**elected, **written, kind: {**fault, "where": where}}
+        if step.victims and "repeat" not in written:
+            victims = step.victims[:1] if fault["pick"] == 1 else step.victims
+            return {**written, kind: {**settings, "of": list(victims)}}
+        return written
+
+
+def kind_of(step: Mapping[str, Any]) -> str:
+    """Return the fault of a step in timeline syntax, or "" if it has none."""
+    return next((key for key in step if key not in STEP_KEYS), "")
+
+
+def rounds_of(schedule: Schedule) -> list[Schedule]:
+    """Split a schedule into its rounds."""
+    return [tuple(steps) for _, steps in groupby(schedule, lambda step: step.round)]
+
+
+def in_rounds(schedules: Sequence[Schedule]) -> Schedule:
+    """Join schedules into one that runs them in turn."""
+    return tuple(replace(step, round=number) for number, steps in enumerate(schedules) for step in steps)
 
 
 def upgrades(network: Network) -> list[dict[str, Any]]:
@@ -62,28 +190,28 @@ def upgrades(network: Network) -> list[dict[str, Any]]:
 def from_start(steps: Sequence[GeneratedStep]) -> Schedule:
     """Sort the steps and shift them so that the first starts at 0."""
     first = min((step.at_s for step in steps), default=0)
-    return tuple(sorted((replace(s, at_s=s.at_s - first) for s in steps), key=lambda s: s.at_s))
+    return tuple(sorted((replace(s, at_s=round(s.at_s - first, 3)) for s in steps), key=lambda s: s.at_s))
 
 
 def has_empty_choice(template: Mapping[str, Any]) -> bool:
     """Check whether a step contains an ``any`` without values."""
-    return not all(_choices(template))
+    return not all(choices_in(template))
 
 
 def _is_choice(value: Any) -> bool:
     return isinstance(value, Mapping) and list(value) == [ANY] and isinstance(value[ANY], list)
 
 
-def _choices(value: Any) -> Iterator[Sequence[Any]]:
+def choices_in(value: Any) -> Iterator[Sequence[Any]]:
     """Yield the options of every choice in a template, in document order."""
     if _is_choice(value):
         yield value[ANY]
     elif isinstance(value, Mapping):
         for inner in value.values():
-            yield from _choices(inner)
+            yield from choices_in(inner)
     elif isinstance(value, list):
         for inner in value:
-            yield from _choices(inner)
+            yield from choices_in(inner)
 
 
 def _apply_choices(value: Any, picks: Iterator[int]) -> Any:

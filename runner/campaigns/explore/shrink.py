@@ -1,4 +1,4 @@
-"""Shrinks a failing schedule: first to fewer steps, then to simpler ones. Pure.
+"""Shrinks a failing schedule: to fewer rounds, then to fewer steps, then to simpler ones. Pure.
 
 Steps keep their start times as long as possible, because some networks fail only after running for a while.
 """
@@ -9,7 +9,9 @@ from collections.abc import Callable, Sequence
 from dataclasses import replace
 from itertools import combinations
 
-from runner.campaigns.explore.search_space import GeneratedStep, Schedule, from_start
+from runner.campaigns.explore.search_space import GeneratedStep, Schedule, from_start, in_rounds, rounds_of
+
+MAX_SHRUNK_ROUNDS = 3
 
 FailureFinder = Callable[[Sequence[Schedule]], "Schedule | None"]
 """Runs schedules, in parallel if possible, and returns the first that breaks the network."""
@@ -17,6 +19,9 @@ FailureFinder = Callable[[Sequence[Schedule]], "Schedule | None"]
 
 def shrink_schedule(schedule: Schedule, breaks: FailureFinder) -> Schedule:
     """Return the smallest variant of a schedule that was seen to break the network."""
+    schedule = _fewer_rounds(schedule, breaks)
+    if len(rounds_of(schedule)) > 1:
+        return _fewer_steps_across_rounds(schedule, breaks)
     for size in range(1, len(schedule)):
         found = breaks(list(combinations(schedule, size)))
         if found is not None:
@@ -32,6 +37,29 @@ def shrink_schedule(schedule: Schedule, breaks: FailureFinder) -> Schedule:
                 schedule = breaks([_simpler(schedule, number, choice)]) or schedule
     at_once = from_start(schedule)
     return (breaks([at_once]) if at_once != schedule else None) or schedule
+
+
+def _fewer_rounds(schedule: Schedule, breaks: FailureFinder) -> Schedule:
+    """Find the failing rounds. The last is the likeliest, but a lost write may be noticed much later."""
+    while len(rounds := rounds_of(schedule)) > 1:
+        half = len(rounds) // 2
+        by_name = tuple(replace(step, role="") for step in rounds[-1])  # the node may matter, not its role
+        parts = (rounds[-1:], [by_name], rounds[-2:], rounds[half:], rounds[:half])
+        found = breaks([in_rounds(part) for part in parts if len(part) < len(rounds)])
+        if found is None:
+            break
+        schedule = found
+    return schedule
+
+
+def _fewer_steps_across_rounds(schedule: Schedule, breaks: FailureFinder) -> Schedule:
+    """Try to remove each step once, unless the schedule is too long for that to be affordable."""
+    if len(rounds_of(schedule)) <= MAX_SHRUNK_ROUNDS:
+        for tag in [step.tag for step in schedule]:
+            rest = tuple(step for step in schedule if step.tag != tag)
+            if 0 < len(rest) < len(schedule):
+                schedule = breaks([rest]) or schedule
+    return schedule
 
 
 def _simpler(schedule: Schedule, number: int, choice: int) -> Schedule:

@@ -1,0 +1,75 @@
+"""Builds, plans and formats the scenario that runs a generated timeline."""
+
+from __future__ import annotations
+
+import json
+import os
+from collections.abc import Mapping, Sequence
+from pathlib import Path
+from typing import Any
+
+from runner.chaostoolkit.translation.yaml_writer import comment, items, lines
+from runner.networks.drivers import nodes_of
+from runner.plan.model import Plan, PlanError
+from runner.plan.planner import make
+from runner.scenario import load
+from runner.scenario.model import Scenario
+from runner.scenario.validation import RESOLVED
+
+Timeline = Sequence[Mapping[str, Any]]
+
+
+def with_timeline(scenario: Scenario, timeline: Timeline) -> dict[str, Any]:
+    """Build a scenario with this timeline, and with expectations that apply to any faults."""
+    document = scenario.resolved
+    general = (_generalize(e) for e in document.get("expect") or () if "during" not in e)
+    return {
+        **{k: v for k, v in document.items() if k not in ("timeline", "expect", "abort", "about", RESOLVED)},
+        "limits": {**(document.get("limits") or {}), "lose_quorum": True},
+        "timeline": list(timeline),
+        "expect": list({json.dumps(e): e for e in general}.values()),
+        RESOLVED: {k: v for k, v in document.get(RESOLVED, {}).items() if k != "lines"},
+    }
+
+
+def _generalize(expectation: Mapping[str, Any]) -> Mapping[str, Any]:
+    return {k: "faults" if k == "after" else v for k, v in expectation.items() if k != "despite"}
+
+
+def plan_timeline(scenario: Scenario, timeline: Timeline, seed: int) -> tuple[Plan | None, str]:
+    """Return a timeline's plan, or None and the reason why it cannot be planned."""
+    loaded = load(with_timeline(scenario, timeline))
+    if loaded.scenario is None:
+        return None, loaded.problems[0].message
+    try:
+        return make(loaded.scenario, nodes_of(loaded.scenario.network), seed), ""
+    except PlanError as error:
+        return None, error.problems[0].text
+
+
+def trial_text(scenario: Scenario, timeline: Timeline, seed: int) -> str:
+    """Format the scenario of one trial."""
+    return _text(with_timeline(scenario, timeline), seed, [])
+
+
+def finding_text(scenario: Scenario, timeline: Timeline, seed: int, about: str, folder: Path) -> str:
+    """Format a finding without absolute paths. It runs in ``folder``, or beside the original scenario."""
+    document = with_timeline(scenario, timeline)
+    document[RESOLVED] = {
+        "search": folder.name,
+        "home": os.path.relpath(Path(scenario.home).resolve(), folder.resolve()),
+        "folder": os.path.relpath(Path(scenario.folder).resolve(), Path(scenario.home).resolve()),
+        "parameters": document[RESOLVED].get("parameters", {}),
+    }
+    keep = f"To keep it as a regression test, copy this file into the folder of {Path(scenario.file).name}."
+    return _text(document, seed, [*comment(f"Found by 'seatrial explore': {about}"), *comment(keep)])
+
+
+def _text(document: Mapping[str, Any], seed: int, heading: Sequence[str]) -> str:
+    document = {**document, "name": f"{document['name']}-explored", "seed": seed}
+    first = ("seatrial", "name", "seed", "network", "limits")
+    out = list(heading)
+    for key in (*first, *(k for k in document if k not in (*first, "timeline", "expect", RESOLVED))):
+        out += lines(key, document[key]) if key in document else []
+    out += [*items("timeline", document["timeline"]), *items("expect", document["expect"])]
+    return "\n".join([*out, *lines(RESOLVED, document[RESOLVED])]) + "\n"

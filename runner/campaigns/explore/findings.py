@@ -1,0 +1,79 @@
+"""A search's findings and coverage, as stored in ``search.json``."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Any
+
+from runner.records.verdict import FaultVerdict
+
+FILE = "search.json"
+
+
+@dataclass(frozen=True)
+class Counterexample:
+    """The smallest schedule that was seen to break the network."""
+
+    file: Path
+    timeline: Sequence[Mapping[str, Any]]
+    reason: str
+    broke: int
+    tried: int
+    """The number of confirmation runs; ``broke`` counts those that reproduced the failure."""
+    hazards: tuple[str, ...] = ()
+    """Labels of its faults that a system need not survive."""
+    after_s: float = 0.0
+    """Seconds from the start of the search to the violation."""
+    duplicates: int = 0
+    """The number of other schedules that failed with the same symptom."""
+
+    def to_json(self) -> dict[str, Any]:
+        """Serialize the finding."""
+        return {
+            "file": str(self.file),
+            "timeline": self.timeline,
+            "reason": self.reason,
+            "confirmed": {"broke": self.broke, "tried": self.tried},
+            "beyond_fault_model": list(self.hazards),
+            "found_after_s": round(self.after_s, 1),
+            "duplicates": self.duplicates,
+        }
+
+
+def symptom(reason: str, nodes: Collection[str]) -> str:
+    """Reduce a violation's reason to the words that do not depend on victims, times, keys or hashes."""
+    words = re.findall(r"[\w-]+", reason.partition("; ")[0])
+    plural = {"and", "more", "is", "are", "was", "were", "has", "have", "does", "do"}
+    kept = (w for w in words if w not in nodes and w not in plural and not re.search(r"\d", w))
+    return " ".join(dict.fromkeys(word.removesuffix("s") for word in kept))
+
+
+@dataclass
+class FaultCoverage:
+    """How often one kind of fault was injected, how often its effect was verified, and on which nodes."""
+
+    injected: int = 0
+    verified: int = 0
+    nodes: list[str] = field(default_factory=list)
+
+
+@dataclass
+class Coverage:
+    """The schedules and faults that the search ran, not counting shrinking and confirmation."""
+
+    schedules: int = 0
+    faults: dict[str, FaultCoverage] = field(default_factory=dict)
+    skipped: list[str] = field(default_factory=list)
+    """Why default faults were left out."""
+
+    def add(self, schedules: int, faults: Collection[FaultVerdict]) -> None:
+        """Count the schedules and faults that a trial started."""
+        self.schedules += schedules if faults else 0
+        for fault in faults:
+            row = self.faults.setdefault(fault.kind, FaultCoverage())
+            row.injected += 1
+            row.verified += bool(fault.effective)
+            row.nodes = sorted({*row.nodes, *fault.targets})

@@ -1,0 +1,115 @@
+"""Generates schedules within a budget, and groups them into trials that share a warm network."""
+
+from __future__ import annotations
+
+import math
+import random
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass, replace
+
+from runner.campaigns.explore.documents import plan_timeline
+from runner.campaigns.explore.hazards import hazards
+from runner.campaigns.explore.search_space import Schedule, SearchSpace, in_rounds
+from runner.campaigns.explore.trials import SearchError
+from runner.scenario.model import Scenario
+
+MAX_GENERATION_ATTEMPTS = 200
+"""The search gives up after this many consecutive duplicate or unplannable schedules."""
+TYPICAL_SCHEDULE_S = 15.0
+"""Sizes the last trials of a time budget."""
+HAZARDS_FROM = 2 / 3
+"""The part of the budget spent before default faults that a system need not survive, which hide real bugs."""
+
+
+@dataclass(frozen=True)
+class Budget:
+    """Limits on the number of schedules and on the time, and the clock that measures it."""
+
+    schedules: int | None
+    seconds: float | None
+    now: Callable[[], float]
+
+    def left(self, used: int) -> float:
+        """Estimate how many more schedules fit."""
+        by_time = math.inf if self.seconds is None else (self.seconds - self.now()) / TYPICAL_SCHEDULE_S
+        return min(by_time, math.inf if self.schedules is None else self.schedules - used)
+
+    def spent(self, used: int) -> float:
+        """Return the fraction that is used up."""
+        return max(used / (self.schedules or math.inf), self.now() / (self.seconds or math.inf))
+
+
+class ScheduleQueue:
+    """The source of a search's distinct, plannable random schedules."""
+
+    def __init__(self, scenario: Scenario, space: SearchSpace, seed: int, budget: Budget) -> None:
+        self._scenario, self._space, self._seed, self._budget = scenario, space, seed, budget
+        self._rng = random.Random(seed)
+        self._seen: set[str] = set()
+        self._returned: list[Schedule] = []
+        self._final: set[Schedule] = set()
+        """Schedules with a lasting effect, after which a network is not reused."""
+        self._used = 0
+        self.excluded: set[int] = set()
+        """Templates that are no longer used."""
+
+    def trials(self, per_network: int, jobs: int) -> Iterator[Schedule]:
+        """Yield the schedules of each trial as rounds, until the budget or the space is exhausted."""
+        size = min(per_network, (self._budget.schedules or math.inf) / jobs)
+        while True:
+            rounds: list[Schedule] = []
+            most = min(size, self._budget.left(self._used))
+            while len(rounds) < most and (schedule := self._next()):
+                self._used += 1
+                if {self._space.name(s) for r in rounds for s in r} & set(map(self._space.name, schedule)):
+                    self.put_back([schedule])
+                    break
+                rounds.append(schedule)
+                if schedule in self._final:
+                    break
+            if not rounds:
+                return
+            yield in_rounds(rounds)
+
+    def put_back(self, schedules: Sequence[Schedule]) -> None:
+        """Queue schedules again that their trial did not reach."""
+        self._used -= len(schedules)
+        self._returned += [in_rounds([schedule]) for schedule in schedules]
+
+    def _next(self) -> Schedule | None:
+        while self._returned:
+            schedule = self._returned.pop(0)
+            if not any(step.template in self.excluded for step in schedule):
+                return schedule
+        without, why = set(self.excluded), "no fault is available"
+        if self._budget.spent(self._used) < HAZARDS_FROM:
+            without |= {n for n in self._space.defaults if hazards([self._space.templates[n]])}
+        for _ in range(MAX_GENERATION_ATTEMPTS if len(without) < len(self._space.templates) else 0):
+            schedule = self._space.generate(self._rng, without)
+            if not (why := self._admit(schedule)):
+                return schedule
+        if not self._seen:
+            raise SearchError(
+                f"none of {MAX_GENERATION_ATTEMPTS} random fault schedules can be planned: {why}"
+            )
+        return None
+
+    def _admit(self, schedule: Schedule) -> str:
+        """Register a new schedule, or return why it cannot be used."""
+        # Roles are resolved at run time, so an arbitrary node stands in for the check.
+        timeline = self._space.timeline(tuple(replace(step, role="") for step in schedule))
+        plan, why = plan_timeline(self._scenario, timeline, self._seed)
+        if plan is None:
+            return why
+        key = repr(
+            ([(s.template, s.picks, s.at_s, s.role) for s in schedule], [t.chosen for t in plan.trials])
+        )
+        if key in self._seen:
+            return "it is a duplicate"
+        self._seen.add(key)
+        if hazards(timeline) or any(
+            s.lasting == "rest" or s.fault.stays or s.fault.timed or "started" in s.fault.claims()
+            for s in plan.scenario.timeline
+        ):
+            self._final.add(schedule)
+        return ""
