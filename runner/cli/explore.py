@@ -193,7 +193,8 @@ def _as_text(found: Counterexample | None, search: Search, tally: SearchTally) -
     faults = search.coverage.faults.values()
     lines = [
         f"ran {count(search.coverage.schedules, 'schedule')} with "
-        f"{count(sum(row.injected for row in faults), 'fault')} ({sum(row.verified for row in faults)} verified)"
+        f"{count(sum(row.injected for row in faults), 'fault')} "
+        f"({sum(row.verified for row in faults)} verified)"
     ]
     if found is None and tally.doubt:
         lines.append(f"INCONCLUSIVE ({tally}): {tally.doubt}; {page}")

@@ -115,6 +115,8 @@ class LiveRun:
         )
         self._early_end = EarlyEnd(early, self._scenario, self.watch)
         self._opened = self._ended = self.is_down = False
+        self.stalled = False
+        """Whether a step gave up waiting after all faults had healed. The final reads can show why."""
         self._control: ControlServer | None = None
         self._closes: tuple[Plan | None, float | None] = None, None
         """Cache of a plan and the close of its last window, which every loop iteration needs."""
@@ -234,7 +236,7 @@ class LiveRun:
                 self.end("abort", f"no samples arrived from the agents for {blind:g} s")
             else:
                 self.if_reachable(self._tick)
-        if self.ended_by in ("plan", "decided"):
+        if self.ended_by in ("plan", "decided") or self.stalled:
             run_audit(self)
 
     def _tick(self) -> None:
@@ -300,6 +302,9 @@ class LiveRun:
             soon = self.clock.timeline() + INTERACTIVE_LEAD_S
             self.switch_plan(edits.cancel_steps(self.scheduler.plan, {found.step}, soon))
         elif found.abort or found.unmet:
+            ends = [trial.last_s for trial in self.scheduler.plan.trials]
+            if found.step and ends and not self._ended:
+                self.stalled = max(ends) < self.clock.timeline()
             self.end("abort", found.abort or found.unmet)
         elif found.plan is not None:
             self.switch_plan(found.plan)

@@ -48,6 +48,8 @@ COMPLETE = ("plan", "end", "decided")
 class WorkloadContext(EventLoop, Protocol):
     """The parts of a run that workloads use."""
 
+    stalled: bool
+
     @property
     def ended_by(self) -> str:
         """The end reason, as written to the journal."""
@@ -244,7 +246,7 @@ class WorkloadController:
 
     def finish(self) -> None:
         """Stop sending and read acknowledged writes back. Writes that cannot be read stay unknown."""
-        if self._live.ended_by not in COMPLETE:
+        if self._live.ended_by not in COMPLETE and not self._live.stalled:
             return
         self._refused = {n for s in self._running() for n, headers in s.headers.items() if any(headers)}
         if self._refused:  # a node that gets no writes has not rejected stale credentials yet

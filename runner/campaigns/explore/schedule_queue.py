@@ -15,6 +15,8 @@ from runner.scenario.model import Scenario
 
 MAX_GENERATION_ATTEMPTS = 200
 """The search gives up after this many consecutive duplicate or unplannable schedules."""
+FIRST_TRIAL = 4
+"""Schedules in the first trial. Trials grow from there, since a short one is quicker to shrink."""
 TYPICAL_SCHEDULE_S = 15.0
 """Sizes the last trials of a time budget."""
 HAZARDS_FROM = 2 / 3
@@ -56,9 +58,11 @@ class ScheduleQueue:
     def trials(self, per_network: int, jobs: int) -> Iterator[Schedule]:
         """Yield the schedules of each trial as rounds, until the budget or the space is exhausted."""
         size = min(per_network, (self._budget.schedules or math.inf) / jobs)
+        if any("at" in template for template in self._space.templates):
+            size = 1  # a fixed start time counts from the start of the trial
         while True:
             rounds: list[Schedule] = []
-            most = min(size, self._budget.left(self._used))
+            most = min(size, FIRST_TRIAL + self._used, self._budget.left(self._used))
             while len(rounds) < most and (schedule := self._next()):
                 self._used += 1
                 if {self._space.name(s) for r in rounds for s in r} & set(map(self._space.name, schedule)):

@@ -15,7 +15,7 @@ from runner.campaigns.explore.documents import finding_text, plan_timeline
 from runner.campaigns.explore.findings import FILE, Counterexample, Coverage, symptom
 from runner.campaigns.explore.hazards import hazards
 from runner.campaigns.explore.schedule_queue import MAX_GENERATION_ATTEMPTS, Budget, ScheduleQueue
-from runner.campaigns.explore.search_space import Schedule, rounds_of
+from runner.campaigns.explore.search_space import Schedule, in_rounds, rounds_of
 from runner.campaigns.explore.shrink import shrink_schedule
 from runner.campaigns.explore.simulate import can_simulate, fails_in_simulation
 from runner.campaigns.explore.trials import Interrupted, SearchError, Trial, TrialRunner
@@ -102,7 +102,7 @@ class Search(TrialRunner):
 
     def _investigate(self, failure: Trial, queue: ScheduleQueue) -> None:
         """Record a failure as a duplicate, or shrink and confirm it."""
-        self._reasons[failure.ran] = failure.result.reasons[0]
+        self._reasons[failure.ran] = failure.reason
         found = self._finding(failure.ran, 0, 0, self._clock.now())
         earlier = self.findings
         self._record(earlier, found)  # an interrupted search must not lose its finding
@@ -110,7 +110,7 @@ class Search(TrialRunner):
             self.note("the failure has the symptom of an earlier finding; continuing the search")
             return
         self.note(f"found a failure after {self.trials} trials; shrinking the fault schedule")
-        least, broke = self._shrink_and_confirm(failure.ran)
+        least, broke = self._shrink_and_confirm(failure)
         self._record(earlier, self._finding(least, broke, CONFIRMATION_RUNS, found.after_s))
         if broke:
             queue.excluded |= self.space.defaults & {
@@ -119,10 +119,13 @@ class Search(TrialRunner):
         else:
             self.note("the failure did not reproduce; continuing the search")
 
-    def _shrink_and_confirm(self, broken: Schedule) -> tuple[Schedule, int]:
+    def _shrink_and_confirm(self, failure: Trial) -> tuple[Schedule, int]:
         """Return the shrunk schedule, or the original if only that fails again, and its failed reruns."""
         self._outcomes.clear()
-        least = shrink_schedule(broken, self._first_failure)
+        broken = failure.ran
+        suspects = [r for r in rounds_of(broken)[:-1] if failure.suspect in map(self.space.name, r)]
+        narrowed = self._first_failure([in_rounds([steps]) for steps in suspects])
+        least = shrink_schedule(narrowed or broken, self._first_failure)
         broke = self._confirm(least)
         if not broke and self.space.timeline(least) != self.space.timeline(broken):
             self.note("the shrunk schedule did not reproduce the failure; retrying the original schedule")
@@ -145,7 +148,7 @@ class Search(TrialRunner):
                     trial.ran if trial.failed else None
                 )
                 if trial.failed:
-                    self._reasons[trial.ran] = trial.result.reasons[0]
+                    self._reasons[trial.ran] = trial.reason
                     return trial.ran
         return None
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import re
 from collections.abc import Callable, Generator, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
@@ -23,6 +24,9 @@ from runner.records.exit_codes import ABORTED, BAD_INPUT, NOT_HEALED
 from runner.records.run_directory import RunDirectory, folder_name
 from runner.records.verdict import FaultVerdict, Verdict
 from runner.scenario.model import Scenario
+
+UNREPLICATED_S = 0.5
+"""A fault may also lose the writes that were acknowledged this long before it."""
 
 
 class Interrupted(Exception):
@@ -47,7 +51,7 @@ class Trial:
     schedule: Schedule
     ran: Schedule
     result: Result
-    faults: Sequence[FaultVerdict] = ()
+    verdict: Verdict | None = None
     unsupported: Mapping[int, str] = field(default_factory=dict)
     """Default template → why a host refused the trial because of it."""
 
@@ -55,6 +59,26 @@ class Trial:
     def failed(self) -> bool:
         """Whether an expectation was violated."""
         return self.result.outcome == "violated"
+
+    @property
+    def faults(self) -> list[FaultVerdict]:
+        """The faults that were injected."""
+        return _started_faults(self.verdict)
+
+    @property
+    def reason(self) -> str:
+        """The violation. The verdict's first reason may only say that later steps were not started."""
+        expectations = self.verdict.expectations if self.verdict else ()
+        violations = {f"{e.name}: {e.reason}" for e in expectations if e.verdict == "violated"}
+        return next((r for r in self.result.reasons if r in violations), self.result.reasons[0])
+
+    @property
+    def suspect(self) -> str:
+        """The last step that began before the first lost write was acknowledged, or ""."""
+        loads = self.verdict.workload.values() if self.verdict else ()
+        lost_s = min((write.acknowledged_s for load in loads for write in load.astray), default=-math.inf)
+        before = _started_faults(self.verdict, lost_s + UNREPLICATED_S)
+        return max(before, key=lambda f: f.intervals[0].started_s or 0.0).name if before else ""
 
 
 @dataclass
@@ -156,7 +180,8 @@ class TrialRunner:
 
     def _accept(self, schedule: Schedule, result: Result, ended: ProcessExit[int]) -> Trial:
         """Take a result into the search. Raises SearchError if the search cannot continue after it."""
-        faults = _started_faults(self.folder / TRIALS / result.run)
+        verdict = _read_verdict(self.folder / TRIALS / result.run)
+        faults = _started_faults(verdict)
         if result.counts:
             if self._inputs and (changed := conflicts(self._inputs, result.identity)):
                 raise SearchError(f"inputs changed during the search: {short_list(changed)}", ABORTED)
@@ -174,7 +199,7 @@ class TrialRunner:
         ran = tuple(step for step in steps if step.round <= last)
         shown = "; ".join(" + ".join(map(self.space.kind, steps)) for steps in rounds_of(ran))
         self.note(f"{result.trial.number:>4}  {result.outcome}: {shown}")
-        return Trial(schedule, ran, result, faults)
+        return Trial(schedule, ran, result, verdict)
 
     def _unsupported(self, schedule: Schedule, errors: str) -> dict[int, str]:
         """Return the default templates for which a host lacks a capability, each with the reason."""
@@ -186,9 +211,13 @@ class TrialRunner:
         }
 
 
-def _started_faults(run: Path) -> list[FaultVerdict]:
+def _read_verdict(run: Path) -> Verdict | None:
     try:
-        verdict = Verdict.from_json(read_json(RunDirectory(run).verdict))
+        return Verdict.from_json(read_json(RunDirectory(run).verdict))
     except (OSError, ValueError):
-        return []
-    return [fault for fault in verdict.faults if any(i.started_s is not None for i in fault.intervals)]
+        return None
+
+
+def _started_faults(verdict: Verdict | None, until_s: float = math.inf) -> list[FaultVerdict]:
+    faults = verdict.faults if verdict else ()
+    return [f for f in faults if any(i.started_s is not None and i.started_s <= until_s for i in f.intervals)]

@@ -42,11 +42,14 @@ def write_gate(folder: Path, gate: Mapping[str, Any], file: Path | None = None) 
 
 def write_summary(folder: Path, summary: Mapping[str, Any], file: Path | None = None) -> None:
     """Write the HTML report for the summary of a sweep or another set of runs."""
+    from runner.campaigns.explore.report import read_search
     from runner.reports.html.campaign import render_runs_report
 
     _write_trials(folder)
     file = file or folder / FILE
-    write(file, render_runs_report(summary, file.parent))
+    with inputs.exit_on_setup_error():
+        search = read_search(folder, file.parent)
+    write(file, render_runs_report(summary, file.parent, search))
 
 
 def _write_trials(folder: Path) -> None:

@@ -51,8 +51,14 @@ def render_gate_report(gate: Mapping[str, Any]) -> str:
     )
 
 
-def render_runs_report(summary: Mapping[str, Any], folder: Path) -> str:
-    """Render the report for a summary of runs, with links relative to ``folder``."""
+def render_runs_report(
+    summary: Mapping[str, Any], folder: Path, search: Mapping[str, Any] | None = None
+) -> str:
+    """Render the report for a summary of runs, with links relative to ``folder``.
+
+    ``search`` has the findings and coverage, if the runs are the trials of a search.
+    """
+    answer = "violated" if search and search["findings"] else ""
     groups = summary["groups"]
     shown = [f.name for f in varied_factors(g["values"] for g in groups)]
     alone = len({g["scenario"] for g in groups}) == 1
@@ -65,8 +71,9 @@ def render_runs_report(summary: Mapping[str, Any], folder: Path) -> str:
     return render_page(
         "many.html",
         name=" ".join(dict.fromkeys(str(g["scenario"]) for g in groups)) or folder.name,
-        answer="",
-        tone="",
+        answer=answer,
+        tone=answer,
+        search=search,
         reasons=[count(len(summary["trials"]), "trial")],
         rules=[],
         heading=trials_table.HEADING,

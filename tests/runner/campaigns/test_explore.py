@@ -3,16 +3,36 @@
 import itertools
 import random
 from collections import Counter
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
 import yaml
 
 from runner.campaigns import explore
+from runner.campaigns.errors import SetupError
+from runner.campaigns.explore.documents import finding_text, plan_timeline
+from runner.campaigns.explore.findings import symptom
+from runner.campaigns.explore.hazards import hazards
+from runner.campaigns.explore.inputs import load_space
+from runner.campaigns.explore.report import read_search
+from runner.campaigns.explore.schedule_queue import Budget, ScheduleQueue
 from runner.campaigns.explore.search import Search, SearchError
-from runner.campaigns.explore.search_space import GeneratedStep, SearchSpace, _choices, from_start, upgrades
+from runner.campaigns.explore.search_space import (
+    GeneratedStep,
+    SearchSpace,
+    choices_in,
+    from_start,
+    in_rounds,
+    kind_of,
+    rounds_of,
+    upgrades,
+)
 from runner.campaigns.explore.shrink import shrink_schedule
+from runner.campaigns.explore.trials import Trial
 from runner.campaigns.model import GateTrial, Reset, Result
+from runner.campaigns.trial_processes import ProcessExit
+from runner.plan.validate.host_requirements import missing_capabilities, required_capabilities
 from runner.scenario import load
 
 FILE = "scenarios/devnet/explore.yaml"
@@ -26,13 +46,13 @@ def search(tmp_path, *bugs):
 
 def test_a_space_draws_one_of_each_choice_and_the_same_again():
     space = SearchSpace([{"for": {"any": ["5s", "10s"]}, "kill": {"pick": {"any": [1, 2, 3]}}}], 4, 10)
-    drawn = [space.generate(random.Random(seed)) for seed in range(40)]
+    drawn = [space.generate(random.Random(seed)) for seed in range(200)]
     steps = [step for schedule in drawn for step in space.timeline(schedule)]
     assert {step["for"] for step in steps} == {"5s", "10s"}
-    assert {step["kill"]["pick"] for step in steps} == {1, 2, 3}
+    assert {space.written(step)["kill"]["pick"] for schedule in drawn for step in schedule} == {1, 2, 3}
     assert {len(schedule) for schedule in drawn} == {1, 2, 3, 4}
     assert all(schedule[0].at_s == 0 for schedule in drawn)
-    assert drawn == [space.generate(random.Random(seed)) for seed in range(40)]
+    assert drawn == [space.generate(random.Random(seed)) for seed in range(200)]
 
 
 @pytest.mark.parametrize("needed", [{0}, {2}, {0, 3}, {1, 2}])
@@ -74,7 +94,7 @@ def test_a_network_that_breaks_only_later_keeps_its_moment():
 def test_every_fault_of_the_space_can_be_planned(tmp_path):
     one = search(tmp_path)
     for number, template in enumerate(TEMPLATES):
-        for picks in itertools.product(*(range(len(options)) for options in _choices(template))):
+        for picks in itertools.product(*(range(len(options)) for options in choices_in(template))):
             schedule = (GeneratedStep(number, picks, 0),)
             assert not one._plan(schedule)[1], one.space.timeline(schedule)
 
@@ -102,7 +122,7 @@ def test_what_lasts_for_an_instant_is_no_hint(tmp_path):
 
 
 def kinds(timeline):
-    return {next(key for key in step if key not in ("at", "for")) for step in timeline}
+    return {kind_of(step) for step in timeline}
 
 
 def test_nodes_are_upgraded_where_there_are_versions(tmp_path):
@@ -134,8 +154,8 @@ class Scripted(Search):
             self.trials += 1
             broken = self.breaks(kinds(self.space.timeline(schedule)), self.tried[schedule])
             self.tried[schedule] += 1
-            self._reasons[schedule] = "broken"
-            yield schedule, Result(GateTrial("explore", 1), "", "violated" if broken else "held", 0, ())
+            result = Result(GateTrial("explore", 1), "", "violated" if broken else "held", 0, (str(broken),))
+            yield Trial(schedule, schedule, result)
 
 
 def scripted(tmp_path, breaks, most=60):
@@ -170,7 +190,7 @@ def test_results_are_taken_while_the_next_schedule_is_still_sought(tmp_path, mon
             yield None
         pytest.fail("its result was not taken")
 
-    for _, result in one._run_schedules(schedules()):
+    for result in one._run_schedules(schedules()):
         over.append(result)
     assert len(over) == 1
 
@@ -179,17 +199,19 @@ def test_a_running_network_is_put_back_between_trials(tmp_path, monkeypatch):
     one, log = search(tmp_path), tmp_path / "log"
     quick(one, monkeypatch, log)
     one.reset = Reset(("sh", "-c", f"echo reset >> {log}"))
-    assert len(one._run_all([one.space.generate(random.Random(i)) for i in range(3)])) == 3
+    assert one._confirm(one.space.generate(random.Random(1))) == 0
     assert log.read_text().split() == ["trial", "reset", "trial", "reset", "trial"]
     one.reset = Reset(("sh", "-c", "echo no disk >&2; exit 3"))
     with pytest.raises(SearchError, match=r"could not be reset.*ended with status 3"):
-        one._run_all([one.space.generate(random.Random(1))])
+        one._confirm(one.space.generate(random.Random(1)))
 
 
 def test_what_is_handed_over_is_a_scenario(tmp_path):
     one = search(tmp_path)
     schedule = one.space.generate(random.Random(1))
-    text = one._text(schedule, "after faults: it's <b>not</b>\nwell")
+    text = finding_text(
+        one.scenario, one.space.timeline(schedule), 7, "after faults: it's <b>not</b>\nwell", tmp_path
+    )
     loaded = load(text, file="found.yaml")
     assert loaded.problems == []
     assert len(loaded.scenario.timeline) == len(schedule)
@@ -211,3 +233,111 @@ def test_a_network_that_cannot_run_ends_the_search_at_once(tmp_path):
         one.run(most=3, within_s=None)
     assert told.value.exit_code in (2, 4)
     assert one.trials == 1
+
+
+KILL = {"for": "1s", "kill": {"pick": 1}}
+
+
+def queued(scenario, space, most):
+    return ScheduleQueue(scenario, space, 7, Budget(most, None, lambda: 0.0))
+
+
+def test_every_node_becomes_a_victim_before_the_space_is_exhausted():
+    scenario, space = load(MISSING).scenario, SearchSpace([KILL], 1)
+    trials = queued(scenario, space, 3).trials(1, 1)
+    plans = [plan_timeline(scenario, space.timeline(schedule), 7)[0] for schedule in trials]
+    assert sorted(plan.trials[0].chosen.targets for plan in plans) == [("n1",), ("n2",), ("n3",)]
+
+
+def test_warm_trials_aim_at_leaders_and_postpone_wipes():
+    scenario = load(Path("scenarios/etcd/load.yaml")).scenario
+    space = load_space(None, 3, scenario)
+    trials = list(queued(scenario, space, 30).trials(10, 1))
+    assert sum(len(rounds_of(trial)) for trial in trials) == 30
+    timelines = [space.timeline(trial) for trial in trials]
+    assert {plan_timeline(scenario, timeline, 7)[1] for timeline in timelines} == {""}
+    assert [sum("after_recovery" in step for step in timeline) for timeline in timelines[:2]] == [3, 7]
+    assert "'where': 'leader'" in str(timelines)
+    assert not hazards(timelines[0] + timelines[1])
+    assert any(map(hazards, timelines[2:]))
+    assert not any(hazards(space.timeline(steps)) for trial in trials for steps in rounds_of(trial)[:-1])
+
+
+def test_many_steps_start_within_a_second_of_a_heal():
+    space, rng = SearchSpace([KILL], 2), random.Random(1)
+    assert sum(1 < space.generate(rng)[-1].at_s < 2 for _ in range(100)) > 20
+
+
+def test_schedules_that_a_trial_did_not_reach_are_run_later():
+    queue = queued(load(MISSING).scenario, SearchSpace([KILL]), 4)
+    (first,) = queue.trials(10, 1)
+    queue.put_back(rounds_of(first)[1:])
+    assert list(queue.trials(10, 1)) == [in_rounds(rounds_of(first)[1:])]
+
+
+@pytest.mark.parametrize("needed", [{1}, {9}, {16}, {13, 16}])
+def test_shrinking_finds_the_failing_rounds_and_keeps_the_victims(needed):
+    steps = [GeneratedStep(0, (), 0, tag, victims=(f"n{tag}",)) for tag in range(1, 17)]
+    found = shrink_schedule(
+        in_rounds([steps[n : n + 2] for n in range(0, 16, 2)]),
+        lambda some: next((s for s in some if needed <= {step.tag for step in s}), None),
+    )
+    assert [s["kill"] for s in SearchSpace([KILL]).timeline(found)] == [
+        {"of": [f"n{n}"]} for n in sorted(needed)
+    ]
+
+
+def test_keep_going_groups_duplicates_and_labels_wipes(tmp_path):
+    steps = [{"restart": {"pick": 1, "wipe": True}}, {"for": "1s", "pause": {"pick": 1}}]
+    one = Scripted(load(MISSING).scenario, SearchSpace(steps, 1), tmp_path, 7, keep_going=True)
+    one.breaks, one.tried = lambda steps, before: "stuck" if "pause" in steps else "lost", Counter()
+    one.run(most=6, within_s=None)
+    assert [(f.file.name, f.reason, f.duplicates, f.hazards) for f in one.findings] == [
+        ("found.yaml", "stuck", 2, ()),
+        ("found-2.yaml", "lost", 2, ("disk wipe",)),
+    ]
+    assert "disk wipe" in read_search(tmp_path, tmp_path)["findings"][1]["status"]
+    (tmp_path / "search.json").write_text("[]")
+    with pytest.raises(SetupError, match="is damaged"):
+        read_search(tmp_path, tmp_path)
+
+
+def test_symptoms_ignore_victims_and_times():
+    nodes = {"alpha", "beta"}
+    first = symptom("always: at 3.5 s alpha does not respond", nodes)
+    assert first == symptom("always: at 71 s alpha, beta do not respond", nodes)
+    assert first != symptom("always: at 3.5 s alpha crashed", nodes)
+
+
+def test_every_unusable_step_is_refused_with_its_line(tmp_path):
+    (tmp_path / "f.yaml").write_text(
+        "- {for: 1s, pause: {pick: 1}, name: nap}\n- {for: 2s, partiton: halves}\n"
+        "- {for: 2s, kill: {of: {any: [n1, miners]}}}\n- {restart: nap}\n"
+    )
+    with pytest.raises(SetupError, match=r"^\S*f.yaml:2: .*partiton.*\n\S*f.yaml:3: .*miners.*$"):
+        load_space(tmp_path / "f.yaml", 3, load(MISSING).scenario)
+
+
+def test_only_default_faults_are_skipped_if_the_host_lacks_a_capability(tmp_path):
+    one, schedule = search(tmp_path), (GeneratedStep(0, (0, 0), 0, 5),)
+    (problem,) = missing_capabilities(required_capabilities(one._plan(schedule)[0]), {})
+    refused = (
+        Result(GateTrial("explore", 1), "", "inconclusive", 2, ("refused",)),
+        ProcessExit(1, 2, "", str(problem)),
+    )
+    with pytest.raises(SearchError, match="refused"):
+        one._accept(schedule, *refused)
+    one.space = replace(one.space, defaults=frozenset({0}))
+    assert one._accept(schedule, *refused).unsupported == {0: problem.text}
+
+
+def test_a_finding_uses_the_checkout_that_contains_it(tmp_path):
+    folder, other = tmp_path / "a/runs/search", tmp_path / "b"
+    folder.mkdir(parents=True)
+    other.mkdir()
+    (tmp_path / "a/s.yaml").write_text(MISSING)
+    text = finding_text(load(tmp_path / "a/s.yaml").scenario, [{"at": "0s", **KILL}], 7, "lost", folder)
+    assert str(tmp_path) not in text
+    for place, expected in ((folder, tmp_path / "a"), (other, other)):
+        (place / "found.yaml").write_text(text)
+        assert Path(load(place / "found.yaml").scenario.folder) == expected

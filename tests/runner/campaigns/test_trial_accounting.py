@@ -72,7 +72,7 @@ def call(project, monkeypatch, capsys):
 )
 def test_a_search_exits_0_only_on_evidence(call, project, monkeypatch, kinds, code, message):
     monkeypatch.setattr(trial_processes, "Processes", lambda *_, **__: Trials(project))
-    ended, output = call("explore s.yaml --budget 3 --seed 1", *kinds)
+    ended, output = call("explore s.yaml --budget 3 --per-network 1 --seed 1", *kinds)
     assert (ended, message in output) == (code, True), output
     assert len(list(Path().glob("runs/*/attempts/*"))) == len(project.started)
 

@@ -76,3 +76,21 @@ def test_an_abort_condition_must_hold_for_its_time_without_a_break(monkeypatch, 
     abort = [{"when": "components == 2", "hold": "3s"}]
     with simulated_run(monkeypatch, tmp_path, timeline=[flap], abort=abort) as run:
         assert run.end() == ("plan", "")
+
+
+IN_TURN = [{**SPLIT, "at": "1s"}, {**SPLIT, "name": "second", "at": "0s", "after_recovery": True}]
+
+
+def test_after_recovery_waits_for_the_condition_and_its_hold(monkeypatch, tmp_path):
+    expect = [{"after": "faults", "within": "30s", "hold": "2s", "that": "height >= 20"}]
+    with simulated_run(monkeypatch, tmp_path, timeline=IN_TURN, expect=expect) as run:
+        assert run.end() == ("plan", "")
+        assert 22 <= run.when("model")[2] < 22 + 2 * SEEN_WITHIN_S
+
+
+def test_a_late_recovery_ends_the_run_before_the_next_step(monkeypatch, tmp_path):
+    expect = [{"after": "faults", "within": "4s", "hold": "1s", "that": "height >= 17"}]
+    with simulated_run(monkeypatch, tmp_path, timeline=IN_TURN, expect=expect) as run:
+        why, detail = run.end()
+        assert why == "abort"
+        assert detail.startswith("'second' was never started: 'after faults' was not met in time")

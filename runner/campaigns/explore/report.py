@@ -1,0 +1,56 @@
+"""Reads ``search.json`` for the HTML report."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Any
+from urllib.parse import quote
+
+from runner.campaigns.errors import SetupError
+from runner.campaigns.explore.findings import FILE
+from runner.chaostoolkit.translation.yaml_writer import flow
+from runner.input_files import read_json
+
+
+def read_search(folder: Path, report_folder: Path) -> dict[str, Any] | None:
+    """Return a search's findings and coverage, or None if the folder has none. Raises SetupError."""
+    if not (folder / FILE).exists():
+        return None
+    try:
+        data = read_json(folder / FILE)
+        coverage = data["coverage"]
+        return {
+            "findings": [_finding(one, folder, report_folder) for one in data["findings"]],
+            "schedules": coverage["schedules"],
+            "skipped": list(coverage["skipped"]),
+            "faults": [
+                (kind, row["injected"], row["verified"], ", ".join(row["nodes"]))
+                for kind, row in sorted(coverage["faults"].items())
+            ],
+        }
+    except (OSError, ValueError, KeyError, TypeError, AttributeError) as error:
+        raise SetupError(
+            f"{folder / FILE} is damaged ({error}); remove it to report only the trials"
+        ) from None
+
+
+def _finding(finding: Mapping[str, Any], folder: Path, report_folder: Path) -> dict[str, Any]:
+    name, broke, tried = (
+        Path(finding["file"]).name,
+        finding["confirmed"]["broke"],
+        finding["confirmed"]["tried"],
+    )
+    status = f"Reproduced in {broke} of {tried} reruns." if tried else "Not yet shrunk or confirmed."
+    if finding["duplicates"]:
+        status += f" Other schedules with this symptom: {finding['duplicates']}."
+    if hazards := finding["beyond_fault_model"]:
+        status += f" Beyond the usual fault model ({', '.join(hazards)}): this need not be a bug."
+    return {
+        "file": name,
+        "link": quote(os.path.relpath(folder / name, report_folder)),
+        "reason": finding["reason"],
+        "steps": [flow(step) for step in finding["timeline"]],
+        "status": status,
+    }
