@@ -18,6 +18,7 @@ SMALL = {
     "activities": "1",
     "cluster": "4",
     "explore": "forgets-peers --budget 1 --jobs 1",
+    "fault_rate": "1",
     "graph": "100",
     "journal": "--nodes 20",
     "judged_load": "--minutes 1",
@@ -34,6 +35,7 @@ SMALL = {
 MARKS = {
     **dict.fromkeys(["cli", "graph", "journal", "judged_load", "page", "steps"], ()),
     "cluster": [pytest.mark.root, pytest.mark.cluster],
+    "fault_rate": [pytest.mark.root, needs("etcd")],
     "pods": [pytest.mark.root, pytest.mark.cluster, needs("kwok")],
 }
 

@@ -35,6 +35,7 @@ def live():
         write=lambda event, t=None, **fields: written.append({"event": event, **fields}),
         written=written,
         process_events=lambda within_s: None,
+        stalled=False,
         ended_by="plan",
     )
     made.loads = WorkloadController(made, scenario.scenario, "run", 1)
