@@ -12,7 +12,6 @@ import json
 import subprocess
 import sys
 import tempfile
-import time
 from pathlib import Path
 
 SCENARIO = """seatrial: 1
@@ -40,7 +39,7 @@ def measure(command: list[str]) -> str:
     """Run a search until it ends or finds a failure, and describe its rate."""
     with tempfile.TemporaryDirectory() as folder:
         Path(folder, "etcd.yaml").write_text(SCENARIO)
-        started = time.time()
+        started = Path(folder, "etcd.yaml").stat().st_mtime
         with subprocess.Popen(
             [*command, "etcd.yaml"], cwd=folder, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True
         ) as search:
