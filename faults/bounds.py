@@ -6,6 +6,7 @@ import operator
 from collections.abc import Callable, Mapping
 from typing import Any, NamedTuple
 
+from faults import fact_sets
 from faults.fields import Bound, Duration
 
 _OPERATORS: Mapping[str, Callable[[Any, Any], bool]] = {
@@ -42,7 +43,7 @@ def compare(bound: Bound, value: Any, units: Mapping[str, float]) -> Comparison:
     """Compare a fact's value with a bound. Raises Incomparable.
 
     ``units`` maps protocol units to seconds. 1 and 0 equal true and false, because metrics have no booleans.
-    Strings are compared case-insensitively.
+    Strings are compared case-insensitively, and sets by their size.
     """
     if bound.op is None:
         yes = _as_bool(value)
@@ -57,6 +58,10 @@ def compare(bound: Bound, value: Any, units: Mapping[str, float]) -> Comparison:
             raise Incomparable(f"the length of {unit} is not known") from None
     if is_point(value):
         value = value[1] if isinstance(wanted, str) else value[0]
+    elif isinstance(value, str) and (items := fact_sets.members(value)) is not None:
+        if isinstance(wanted, str):
+            raise Incomparable(f"reports {bound.fact} as a set: compare its size with a number")
+        value = len(items)
     if bound.fact == "clock_error" and isinstance(value, int | float):
         value = abs(value)  # ahead or behind
     one, other = _coerce(value, wanted)

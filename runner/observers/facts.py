@@ -5,6 +5,7 @@ A fact is defined as one of:
 - a JSON path (see ``json_path``), whose value is converted by ``values``: ``height: result.height``;
 - a point, from the paths of its height and hash: ``head: [result.height, result.hash]``;
 - a negated boolean: ``synced: {not: result.syncing}``;
+- a set: ``members: {set: "validators[].id"}``;
 - recent points, one per list item, of which the highest is the fact's value:
   ``finalized: {each: result.blocks, point: [header.height, hash]}``.
 
@@ -18,6 +19,7 @@ import json
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
+from faults import fact_sets
 from runner.observers import peer_lists
 from runner.observers.json_path import find, mentions
 from runner.observers.observer import Observer, Reading
@@ -68,7 +70,15 @@ def read(document: Any, facts: Mapping[str, Any], asked: int | None = None) -> R
 
 def derived_observer(facts: Mapping[str, Any]) -> Observer:
     """Create an observer for derived facts, whose input document is the node's other facts."""
-    return Observer("its facts", 0, "", lambda told: read(json.loads(told), facts), tuple(facts))
+    return Observer("its facts", 0, "", lambda told: read(_decoded(told), facts), tuple(facts))
+
+
+def _decoded(text: str) -> dict[str, Any]:
+    """Parse a node's facts, with sets as sorted lists."""
+    return {
+        name: value if (items := fact_sets.members(value)) is None else items
+        for name, value in json.loads(text).items()
+    }
 
 
 class _ExtractedFacts:
@@ -91,12 +101,27 @@ def _extract(out: _ExtractedFacts, name: str, written: Any, document: Any, asked
         points = sorted((p for p in found if p is not None), key=lambda p: int(p[0]))
         if points:
             out.facts[name], out.points[name] = points[-1], points
+    elif isinstance(written, Mapping) and written.get("set"):
+        if (items := find(document, written["set"], asked)) is not None:
+            out.facts[name] = _set(items)
     elif isinstance(written, Mapping):
         value = find(document, written["not"], asked)
         if value is not None:
             out.facts[name] = not to_scalar(value)
     else:
         _value(out, name, find(document, written, asked))
+
+
+def _set(items: Any) -> str:
+    """Encode a list's items or a mapping's keys as a set. Raises InvalidValue."""
+    if not isinstance(items, list | dict):
+        raise InvalidValue(f"is not a list or a mapping: {str(items)[:40]!r}")
+    if None in items:
+        raise InvalidValue("has a member that is null")
+    encoded = fact_sets.encode(items)
+    if len(encoded) > fact_sets.MAX_LENGTH:
+        raise InvalidValue(f"is longer than {fact_sets.MAX_LENGTH:,} characters")
+    return encoded
 
 
 def _point(document: Any, places: Any, asked: int | None) -> list[Any] | None:

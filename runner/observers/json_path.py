@@ -1,7 +1,7 @@
 """JSON paths into a response: dotted (``result.peers.0.id``) or JMESPath expressions.
 
 A path without JMESPath syntax characters is dotted: each part is a key or an index, and keys may contain
-dots. ``.`` is the whole response, and ``$height`` is the queried height.
+dots. ``.`` is the whole response, and ``$height`` is the queried height. ``arithmetic`` combines paths.
 """
 
 from __future__ import annotations
@@ -10,6 +10,8 @@ import re
 from collections.abc import Mapping, Sequence
 from functools import lru_cache
 from typing import Any
+
+from runner.observers import arithmetic
 
 QUERIED_HEIGHT = "$height"
 _LITERAL = re.compile(r"'[^']*'|`[^`]*`")
@@ -28,10 +30,9 @@ class InvalidJsonPath(ValueError):
     """A string is neither a dotted path nor valid JMESPath. The message gives the parse error."""
 
 
-def check(place: str) -> None:
-    """Raise NoPlace for invalid JMESPath, which could only ever match as a literal key."""
-    if _JMESPATH_SYNTAX.search(place):
-        _compiled(place)
+def check(place: str) -> Any:
+    """Return the JMESPath syntax tree, or None for a dotted path. Raises InvalidJsonPath."""
+    return _compiled(place).parsed if _JMESPATH_SYNTAX.search(place) else None
 
 
 def find(document: Any, place: str, asked: int | None = None, *, partial: bool = False) -> Any:
@@ -45,6 +46,8 @@ def find(document: Any, place: str, asked: int | None = None, *, partial: bool =
         return asked
     parts, expression = _split(place)
     found = _dotted(document, parts)
+    if found is None and (operation := arithmetic.parse(place)):
+        return arithmetic.evaluate(operation, lambda path: find(document, path, asked))
     if found is not None or not expression:
         return found
     from jmespath.exceptions import JMESPathError

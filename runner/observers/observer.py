@@ -16,6 +16,7 @@ from hashlib import blake2b
 from types import MappingProxyType
 from typing import Any
 
+from faults import fact_sets
 from runner.observers.peer_lists import is_peer_fact
 from runner.observers.values import MAX_NUMBER
 
@@ -121,7 +122,7 @@ _presets: dict[str, Observer] = {}
 def _bounded(value: Any) -> Any:
     """Limit a fact's size for the journal. Raises Senseless for an invalid type or number."""
     if isinstance(value, str):
-        return _truncate(value)
+        return value if len(value) > MAX_TEXT_LENGTH and fact_sets.members(value) else _truncate(value)
     if isinstance(value, _NUMBERS):  # includes bool
         if not (math.isfinite(value) and abs(value) < MAX_NUMBER):
             raise InvalidResponse("a number outside the supported range")

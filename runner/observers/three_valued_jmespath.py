@@ -5,9 +5,11 @@ Two forms state what absence means and stay two-valued: a comparison with ``null
 
 from __future__ import annotations
 
+from base64 import b64decode
 from typing import Any
 
-from jmespath.visitor import TreeInterpreter
+from jmespath.functions import Functions, signature
+from jmespath.visitor import Options, TreeInterpreter
 
 Node = Any
 """A node of the syntax tree; jmespath has no public type for it."""
@@ -16,12 +18,30 @@ _BOOLEAN_FUNCTIONS = ("contains", "starts_with", "ends_with")
 _NULL_AWARE_FUNCTIONS = ("not_null", "type")
 
 
+class _Functions(Functions):
+    @signature({"types": ["string"]})
+    def _func_base64_to_hex(self, text: str) -> str:
+        """Convert protobuf JSON bytes to hexadecimal. Other text is kept, so that it stays comparable."""
+        try:
+            return b64decode(text, altchars="-_", validate=True).hex()
+        except ValueError:
+            return text
+
+
+_OPTIONS = Options(custom_functions=_Functions())
+
+
+def signatures() -> dict[str, Any]:
+    """Return the parameters of each available function."""
+    return {name: entry["signature"] for name, entry in _Functions.FUNCTION_TABLE.items()}
+
+
 def evaluate(expression: Node, document: Any, *, partial: bool = False) -> Any:
     """Evaluate a parsed expression; return None if the result is unknown. Raises JMESPathError.
 
     ``partial`` accepts a list that lacks the items for which a filter is unknown.
     """
-    interpreter = _Interpreter()
+    interpreter = _Interpreter(_OPTIONS)
     result = interpreter.visit(expression, document)
     return None if interpreter.incomplete and isinstance(result, list) and not partial else result
 

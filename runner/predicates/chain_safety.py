@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Annotated, Any, ClassVar
 
 from pydantic import Field
 
+from faults import fact_sets
 from faults.bounds import is_point
 from runner.predicates import observations, time_alignment
 from runner.predicates.block_ledger import Ledger
@@ -49,9 +50,17 @@ def audit_caveats(view: View, fact: str) -> tuple[str, ...]:
 
 
 def short(value: Any) -> str:
-    """Abbreviate a hash or value to eight characters."""
+    """Abbreviate a hash or value to eight characters, and a set to its size."""
+    if (items := fact_sets.members(value)) is not None:
+        return f"a set of {len(items)}"
     text = str(value)
     return text if len(text) <= 8 else text[:8] + "…"
+
+
+def _contrast(value: str, common: str) -> str:
+    """Abbreviate a value; for a set, add how it differs from the most common set."""
+    difference = fact_sets.difference(value, common)
+    return f"{short(value)} {difference}" if difference else short(value)
 
 
 def describe_values(values: Mapping[str, str]) -> str:
@@ -60,7 +69,10 @@ def describe_values(values: Mapping[str, str]) -> str:
     for node, value in values.items():
         groups.setdefault(value, []).append(node)
     ranked = sorted(groups.items(), key=lambda g: -len(g[1]))
-    parts = [f"{names(m, 5)} {'has' if len(m) == 1 else 'have'} {short(v)}" for v, m in ranked[:3]]
+    parts = [
+        f"{names(m, 5)} {'has' if len(m) == 1 else 'have'} {_contrast(v, ranked[0][0])}"
+        for v, m in ranked[:3]
+    ]
     if len(ranked) > 3:
         parts.append(f"{len(ranked) - 3} more values")
     return "; ".join(parts)
@@ -189,7 +201,7 @@ class Agree(NodePredicate, name="agree", short="fact"):
         common = Counter(shown.values()).most_common(1)[0][0]
         differs = [n for n, v in shown.items() if v != common]
         for node in differs:
-            nodes[node] = (Observed.MISMATCH, f"has {short(shown[node])}")
+            nodes[node] = (Observed.MISMATCH, f"has {_contrast(shown[node], common)}")
         text = f"{self.fact} differs: {describe_values(shown)}" if differs else ""
         return text, float(len(differs)), "nodes"
 

@@ -55,10 +55,12 @@ Point = Annotated[list[JsonPath], Field(min_length=2, max_length=2)]
 
 
 class FactFields(Values):
-    """A fact that negates a boolean (``not``), or extracts points from a list (``each`` and ``point``)."""
+    """A negated boolean (``not``), a set (``set``), or the points of a list (``each`` and ``point``)."""
 
     not_: JsonPath | None = Field(default=None, alias="not")
     """JSON path of the boolean to negate."""
+    set_: JsonPath | None = Field(default=None, alias="set")
+    """JSON path of a list, or of a mapping for its keys. Order and duplicates are ignored."""
     each: JsonPath | None = None
     """JSON path of a list of blocks."""
     point: Point | None = None
@@ -66,8 +68,9 @@ class FactFields(Values):
 
     @model_validator(mode="after")
     def _one_meaning(self) -> FactFields:
-        if (self.not_ is None) == (self.each is None) or (self.each is None) != (self.point is None):
-            raise ValueError("write {not: PATH}, or {each: LIST, point: [HEIGHT, HASH]}")
+        given = self.model_fields_set
+        if given not in ({"not_"}, {"set_"}, {"each", "point"}) or not all(getattr(self, f) for f in given):
+            raise ValueError("write {not: PATH}, {set: LIST}, or {each: LIST, point: [HEIGHT, HASH]}")
         return self
 
 
@@ -80,8 +83,8 @@ def _single_error(value: Any, read: Callable[[Any], Any]) -> Any:
             "fact",
             "{v} is not a valid fact definition: write {forms}",
             v=format_value(value),
-            forms="a JSON path (result.height), a point [HEIGHT, HASH], {not: PATH}, or {each: LIST, point: "
-            "[HEIGHT, HASH]}",
+            forms="a JSON path (result.height), a point [HEIGHT, HASH], {not: PATH}, {set: LIST}, or "
+            "{each: LIST, point: [HEIGHT, HASH]}",
         ) from None
 
 
@@ -108,6 +111,9 @@ class ObserveFields(Values):
     become numbers, and a list becomes its length. ``clock_error`` and facts that end in ``_age`` accept
     timestamps. A fact that is missing from a response becomes unknown, but ``led: leader != null`` becomes
     false.
+
+    ``members: {set: "validators[].id"}`` defines a set. ``behind: layer - height`` computes a number with
+    ``+``, ``-``, ``*``, ``/`` and ``%``, which need a space on each side.
 
     Expressions can use node variables: ``leads: leader == '$name'``. A list item with only ``facts`` derives
     new facts from the other queries: after ``{facts: {leads: leader == id}}``, ``where: leads`` selects the

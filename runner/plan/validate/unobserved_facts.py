@@ -5,14 +5,14 @@ Such expectations are always inconclusive, so the user is warned before the run.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any
 
 from faults.fields import Targets, has_selector
 from runner.networks.description import Network
+from runner.observers.expression_checks import problems
 from runner.observers.facts import json_paths
-from runner.observers.json_path import InvalidJsonPath, check
 from runner.plan.model import Plan
 from runner.predicates.bounds import GRAPH_FACTS
 from runner.scenario.model import All, Is, Named, Not, That
@@ -51,8 +51,8 @@ class _GroupFacts:
 
 
 def unobserved_fact_warnings(plan: Plan) -> Iterator[str]:
-    """Warn about invalid JSON paths, then about expectations that cannot be evaluated."""
-    yield from _invalid_paths(plan.scenario.network)
+    """Warn about facts that can never have a value, then about expectations that cannot be evaluated."""
+    yield from dict.fromkeys(_valueless_facts(plan.scenario.network))
     known = _group_facts(plan.scenario.network)
     for expectation in plan.scenario.expect:
         for that in _leaves(expectation.that):
@@ -60,13 +60,17 @@ def unobserved_fact_warnings(plan: Plan) -> Iterator[str]:
                 yield f"{expectation.name}: '{_text(that)}' cannot be evaluated: {why}"
 
 
-def _invalid_paths(network: Network) -> Iterator[str]:
-    for ask in (ask for group in network.groups for ask in queries_of(network, group)):
-        for place in [] if ask.prometheus or ask.log else json_paths(ask.facts):
-            try:
-                check(place)
-            except InvalidJsonPath as error:
-                yield f"observe: {error}"
+def _valueless_facts(network: Network) -> Iterator[str]:
+    for group in network.groups:
+        asks = queries_of(network, group)
+        available = facts_of(ask for ask in asks if not ask.is_derived)
+        for ask in (ask for ask in asks if not (ask.prometheus or ask.log)):
+            for name, definition in ask.facts.items():
+                per_item = isinstance(definition, Mapping) and "each" in definition
+                for path in json_paths({name: definition}):
+                    for problem in problems(path, available if ask.is_derived and not per_item else None):
+                        yield f"observe: '{name}' can never have a value: {problem}"
+            available |= facts_of([ask])
 
 
 def _group_facts(network: Network) -> list[_GroupFacts]:

@@ -1,0 +1,112 @@
+"""Arithmetic on JSON paths, such as ``(layer - height) * 12``, which JMESPath lacks.
+
+Operators need a space on each side, because keys may contain ``-``, ``/`` and ``*``.
+"""
+
+from __future__ import annotations
+
+import operator
+import re
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+from functools import lru_cache
+from typing import Any
+
+_OPERATORS: dict[str, Callable[[Any, Any], Any]] = {
+    "+": operator.add,
+    "-": operator.sub,
+    "*": operator.mul,
+    "/": operator.truediv,
+    "%": operator.mod,
+    "<": operator.lt,
+    "<=": operator.le,
+    ">": operator.gt,
+    ">=": operator.ge,
+    "==": operator.eq,
+    "!=": operator.ne,
+}
+_COMPARISON = re.compile(r"[<>]=?|[=!]=")
+_BY_PRECEDENCE = (_COMPARISON, re.compile(r"(?<= )[-+](?= )"), re.compile(r"(?<= )[*/%](?= )"))
+_QUOTED = re.compile(r"""(['"`])(?:\\.|(?!\1)[^\\])*\1""")
+_NUMBER = re.compile(r"-?[0-9]{1,80}(\.[0-9]+)?([eE][-+]?[0-9]+)?")
+_HEX = re.compile(r"0[xX][0-9a-fA-F]{1,64}")
+MAX_LENGTH = 500
+"""The longest expression in characters, which bounds the parser's recursion."""
+
+
+@dataclass(frozen=True)
+class Operation:
+    """A binary operation. An operand is an operation, a constant or a JSON path."""
+
+    symbol: str
+    left: Term
+    right: Term
+
+
+Term = Operation | int | float | str
+
+
+@lru_cache(maxsize=1024)
+def parse(text: str) -> Operation | None:
+    """Parse an expression; return None if it contains no arithmetic."""
+    term = _term(text) if len(text) <= MAX_LENGTH else text
+    computes = any(isinstance(t, Operation) and not _COMPARISON.match(t.symbol) for t in terms(term))
+    return term if computes and isinstance(term, Operation) else None
+
+
+def terms(term: Term) -> Iterator[Term]:
+    """Yield a term and all terms inside it."""
+    yield term
+    if isinstance(term, Operation):
+        yield from terms(term.left)
+        yield from terms(term.right)
+
+
+def evaluate(term: Term, find: Callable[[str], Any]) -> Any:
+    """Compute a term; return None if an operand is not a number or a divisor is zero."""
+    if not isinstance(term, Operation):
+        return to_number(find(term)) if isinstance(term, str) else term
+    left, right = evaluate(term.left, find), evaluate(term.right, find)
+    if left is None or right is None:
+        return None
+    try:
+        result = _OPERATORS[term.symbol](left, right)
+    except ArithmeticError:
+        return None
+    return int(result) if isinstance(result, float) and result.is_integer() else result
+
+
+def to_number(value: Any) -> int | float | None:
+    """Convert an operand: a point to its height, another list to its length, numeric text to its value."""
+    if isinstance(value, list):
+        return value[0] if [type(item) for item in value] == [int, str] else len(value)
+    if not isinstance(value, str):
+        return value if type(value) in (int, float) else None
+    if found := _NUMBER.fullmatch(value):
+        return float(value) if any(found.groups()) else int(value)
+    return int(value, 16) if _HEX.fullmatch(value) else None
+
+
+def _term(text: str) -> Term:
+    text = text.strip()
+    outer = _outermost(text)
+    if "|" in outer or "&" in outer:  # these bind more loosely, so the whole text is JMESPath
+        return text
+    for pattern in _BY_PRECEDENCE:
+        if found := list(pattern.finditer(outer)):
+            last = found[-1]
+            return Operation(last[0], _term(text[: last.start()]), _term(text[last.end() :]))
+    if re.fullmatch(r"\(_+\)", outer):
+        return _term(text[1:-1])
+    number = to_number(text)
+    return text if number is None else number
+
+
+def _outermost(text: str) -> str:
+    """Replace each character inside quotes and brackets with ``_``."""
+    masked, depth = [], 0
+    for character in _QUOTED.sub(lambda quoted: "_" * len(quoted[0]), text):
+        depth -= character in ")]}"
+        masked.append("_" if depth else character)
+        depth += character in "([{"
+    return "".join(masked)

@@ -1,0 +1,88 @@
+"""Static detection of fact expressions that can never have a value."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Iterator
+from typing import Any
+
+from runner.observers import arithmetic
+from runner.observers.json_path import InvalidJsonPath, check
+
+_NESTING = (
+    "subexpression",
+    "index_expression",
+    "projection",
+    "value_projection",
+    "filter_projection",
+    "pipe",
+)
+"""JMESPath nodes of which only the first child reads the document itself."""
+_VARIABLE = re.compile(r"\$\{?\w+\}?")
+_MISPLACED_OPERATOR = re.compile(r"\s[-+/%]|[-+/%]\s")
+_SPACING = "write arithmetic as 'a - b', with spaces and outside JMESPath functions, && and ||"
+
+
+def problems(expression: str, facts: Collection[str] | None = None) -> Iterator[str]:
+    """Yield an expression's defects. ``facts`` are the inputs available to a derived fact."""
+    operation = arithmetic.parse(expression)
+    for term in arithmetic.terms(operation or expression):
+        if isinstance(term, arithmetic.Operation) and term.symbol in "/%" and term.right == 0:
+            yield f"'{expression}' divides by zero"
+        elif isinstance(term, str) and not _VARIABLE.fullmatch(term):
+            yield from _path_problems(term, facts, operand=operation is not None)
+
+
+def _path_problems(path: str, facts: Collection[str] | None, *, operand: bool) -> Iterator[str]:
+    hint = f"; {_SPACING}" if re.search(r"[-+*/%]", path) else ""
+    try:
+        tree = check(path)
+    except InvalidJsonPath as error:
+        yield f"{error}{hint}"
+        return
+    if tree is None and (not path or _MISPLACED_OPERATOR.search(path)):
+        yield f"'{path}' is incomplete; {_SPACING}"
+        return
+    if tree is not None:
+        yield from _call_problems(tree)
+        if (
+            operand
+            and tree["type"] == "literal"
+            and "$" not in path
+            and arithmetic.to_number(tree["value"]) is None
+        ):
+            yield f"{path} is not a number"
+    for name in [path.split(".")[0]] if tree is None else _fields(tree):
+        if facts is not None and name not in (*facts, "null", "") and "$" not in name:
+            yield (
+                f"'{name}' is not a fact of a query or of an earlier item "
+                f"(available: {', '.join(sorted(facts))}){hint}"
+            )
+
+
+def _children(node: Any) -> list[Any]:
+    return [child for child in node["children"] if isinstance(child, dict)]
+
+
+def _fields(node: Any) -> Iterator[str]:
+    """Yield the top-level fields that an expression needs; a field with a default is optional."""
+    if node["type"] == "field":
+        yield node["value"]
+    elif node["type"] == "or_expression":
+        yield from _fields(node["children"][1])
+    elif node["type"] != "expref" and node.get("value") != "not_null":
+        for child in _children(node)[: 1 if node["type"] in _NESTING else None]:
+            yield from _fields(child)
+
+
+def _call_problems(node: Any) -> Iterator[str]:
+    from runner.observers.three_valued_jmespath import signatures
+
+    if node["type"] == "function_expression":
+        name, given, known = node["value"], len(node["children"]), signatures()
+        if name not in known:
+            yield f"there is no function {name}() (available: {', '.join(sorted(known))})"
+        elif given < (wanted := len(known[name])) or (given > wanted and not known[name][-1].get("variadic")):
+            yield f"{name}() takes {wanted} argument{'s' if wanted > 1 else ''}, not {given}"
+    for child in _children(node):
+        yield from _call_problems(child)
