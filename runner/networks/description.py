@@ -215,6 +215,19 @@ class Links(Shape):
         return self
 
 
+class UdpPeering(Values):
+    """Declares that the nodes peer over UDP or QUIC, so that this traffic forms edges of the peer graph."""
+
+    ports: list[PortField | str] | None = None
+    """Names or numbers of the peering ports. Use it to exclude discovery traffic. Default: all ports. An
+    empty list turns UDP counting off.
+    """
+    idle: DurationField | None = None
+    """Time without traffic after which an edge ends; set it above the keep-alive interval. If it is unset, an
+    edge that falls silent for 3 s without a fault makes the graph unknown.
+    """
+
+
 @dataclass(frozen=True)
 class Network:
     """A network's driver, nodes and settings.
@@ -243,3 +256,5 @@ class Network:
 
     Set by the engine, for resources that must expire on their own if the runner dies.
     """
+    udp: UdpPeering | None = None
+    """None: UDP traffic forms edges only if the nodes do not peer over TCP."""

@@ -7,7 +7,15 @@ from typing import TYPE_CHECKING
 from faults.fields import Bound, Duration, Targets
 from runner.predicates import graph_algorithms
 from runner.predicates.evidence import Coverage, Evidence, Gap, Needs, Observed
-from runner.predicates.graph import GRAPH_UNOBSERVED, adjacency, components, edges_of, sizes, vertices
+from runner.predicates.graph import (
+    GRAPH_UNOBSERVED,
+    adjacency,
+    components,
+    edges_of,
+    sizes,
+    vertices,
+    with_udp_notes,
+)
 from runner.predicates.node_bounds import DEPTHS, examine_fact, examine_value
 from runner.predicates.reported import graph_needs, within_coverage
 
@@ -35,7 +43,7 @@ def examine_bound(
         return _each(view, bound, view.judged(targets), share, graph)
     chosen, local = vertices(view, targets), bound.fact == "degree"
     found = _each(view, bound, chosen, share, graph) if local else _whole(view, bound, chosen, graph)
-    return within_coverage(view, graph, chosen, found, local=local)
+    return within_coverage(view, graph, chosen, with_udp_notes(view, graph, found), local=local)
 
 
 def _each(view: View, bound: Bound, chosen: tuple[str, ...], share: str, graph: str) -> Evidence:

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Mapping
+from dataclasses import replace
 from typing import TYPE_CHECKING, ClassVar
 
 from faults.fields import SetField, Targets
@@ -28,6 +29,19 @@ GRAPH_UNOBSERVED = Evidence(
 NO_BASELINE = Gap(
     "the graph had no observed connection in the steady state", "expect 'connected' in 'before: faults'"
 )
+
+
+def with_udp_notes(view: View, graph: str, found: Evidence) -> Evidence:
+    """Add the resolution of UDP edges to the evidence, or the reason why they are unknown."""
+    udp = view.now.udp
+    if udp is None or graph not in ("overlay", "sockets"):
+        return found
+    if "problem" in udp:
+        remedy = "declare the peering ports and a time above the keep-alive interval in the network, such as "
+        return Evidence(gaps=(Gap(udp["problem"], remedy + "'udp: {ports: [4001], idle: 20s}'"),))
+    return replace(
+        found, caveats=(*found.caveats, (f"a UDP edge lasts {udp['idle_s']:g} s beyond its last packet"))
+    )
 
 
 def adjacency(view: View, graph: str) -> Mapping[str, frozenset[str]] | None:
@@ -115,7 +129,7 @@ class GraphPredicate(NodePredicate):
 
     def examine(self, view: View) -> Evidence:
         """Collect the evidence that does not depend on a missing peer list."""
-        found, targets = self.examine_graph(view), self.judged(view)
+        found, targets = with_udp_notes(view, self.graph, self.examine_graph(view)), self.judged(view)
         return within_coverage(view, self.graph, targets, found, local=self.local, stable=self.stable)
 
     def needs(self) -> Needs:

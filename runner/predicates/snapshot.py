@@ -77,6 +77,8 @@ class Snapshot:
     """A description of an earlier host loss, which may affect the network; empty if none."""
     reported: Mapping[str, ReportedGraph] = field(default_factory=dict)
     """The graphs from the nodes' own peer lists, by name."""
+    udp: Mapping[str, Any] | None = None
+    """The journal's ``UdpStatus``, if UDP traffic is part of ``overlay`` and ``sockets``."""
 
     @cached_property
     def away(self) -> bool:

@@ -69,10 +69,11 @@ VALUES: Mapping[str, tuple[str, tuple[str, ...]]] = {
         "(blocks behind the highest node), ``finality_age`` (time since ``finalized`` advanced), "
         "``reorg_depth`` (the most heights that the node replaced at once in the window) and "
         "``fork_depth`` (the larger of ``reorg_depth`` and the shorter branch of a current fork). Both "
-        "depths need ``head`` as a point.\n\nThere are three graphs: ``sockets`` has all open TCP "
+        "depths need ``head`` as a point.\n\nSeatrial observes three graphs: ``sockets`` has all open TCP "
         "connections, ``overlay`` has those whose ends can reach each other, and ``reach`` is network "
         "reachability. Graph facts use ``overlay``, except that ``components`` uses ``reach`` in a "
-        "``during`` expectation. For UDP protocols, set ``graph: reach`` in graph predicates.",
+        "``during`` expectation. UDP traffic adds edges to the first two (see ``udp``), and ``observe`` "
+        "can add graphs from the nodes' own peer lists.",
         ("height >= 100", "degree >= 2", "components == 2", "{connected: {graph: reach}}"),
     ),
     "timeline": (

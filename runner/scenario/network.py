@@ -12,6 +12,7 @@ from typing import Annotated, Any
 from pydantic import Field
 
 from faults.fields import Duration, DurationField, Values
+from runner.networks.description import UdpPeering
 from runner.networks.drivers import DRIVERS, driver_keys, group_of
 from runner.predicates.bounds import GRAPH_FACTS
 from runner.predicates.node_bounds import COMPUTED_FACTS
@@ -26,7 +27,7 @@ from runner.scenario.problems import Loc, misspelt, nearest_or_all, spelling_hin
 from runner.scenario.pydantic_errors import validate_model
 from runner.scenario.setup_steps import read_setup
 
-NETWORK_KEYS = ("driver", "nodes", "setup", "observe", "units", "quorum", "links")
+NETWORK_KEYS = ("driver", "nodes", "setup", "observe", "units", "quorum", "links", "udp")
 DEFAULT_LAYER_S = 1.0
 KERNEL_FACTS = frozenset({*GRAPH_FACTS, "degree", "restarts"})
 """Facts that are available without querying the nodes."""
@@ -81,6 +82,7 @@ def read_network(raw: Any, loc: Loc, context: Context) -> ParsedNetwork:
         context.report.add((*loc, "setup"), text, key=True)
     quorum = _quorum(raw, loc, context)
     links = read_links(raw.get("links"), (*loc, "links"), context)
+    udp = _udp(raw.get("udp"), (*loc, "udp"), groups, context)
     _keys(raw, loc, driver or "", context)
     if looks is not None:
         discovery.check_groups(groups, context)
@@ -93,7 +95,7 @@ def read_network(raw: Any, loc: Loc, context: Context) -> ParsedNetwork:
     ):
         made = members(groups)
         network = Network(
-            driver or "", made, setup, observe, units, quorum, links, place=place, surveyed=complete
+            driver or "", made, setup, observe, units, quorum, links, place=place, surveyed=complete, udp=udp
         )
     return ParsedNetwork(
         network, groups, complete, units, facts if driver in DRIVERS else None, quorum, links
@@ -197,6 +199,21 @@ def _available_facts(own: frozenset[str]) -> frozenset[str]:
     """Return all available facts, given that nodes report the facts in ``own``."""
     counted = frozenset({*COMPUTED_FACTS, "height"}) if own & BASE_FACTS else frozenset()
     return own | KERNEL_FACTS | counted
+
+
+def _udp(raw: Any, loc: Loc, groups: tuple[ParsedGroup, ...], context: Context) -> UdpPeering | None:
+    udp = None if raw is None else validate_model(UdpPeering, raw, loc, context.report, what="'udp'")
+    if udp is None:
+        return None
+    if udp.idle is not None and (udp.idle.is_protocol or udp.idle.seconds() < 1):
+        context.report.add((*loc, "idle"), f"'idle' must be a time of at least 1s, not {udp.idle}")
+    declared = sorted({name for group in members(groups) for name in group.ports})
+    for i, port in enumerate(udp.ports or ()):
+        if isinstance(port, str) and port not in declared and all(group.made for group in groups):
+            context.report.add(
+                (*loc, "ports", i), f"no group declares a port '{port}'{nearest_or_all(port, declared)}"
+            )
+    return udp
 
 
 def _quorum(raw: Mapping[str, Any], loc: Loc, context: Context) -> float:

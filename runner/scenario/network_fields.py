@@ -14,6 +14,7 @@ from pydantic import BaseModel, BeforeValidator, Field, create_model
 
 from faults.fields import DurationField, Values, as_list
 from runner.networks.config import DiscoveredGroup
+from runner.networks.description import UdpPeering
 from runner.networks.drivers import DRIVERS, driver_keys, group_of
 from runner.scenario.docstrings import field_descriptions
 from runner.scenario.groups import GroupFields
@@ -57,6 +58,8 @@ class _Common(Values):
     """Presets or queries that poll the nodes for facts."""
     units: dict[Annotated[str, Field(pattern=r"^[a-z][a-z_]+$")], DurationField] | None = None
     """Protocol time units for durations and start times, such as ``{epoch: 30s}``."""
+    udp: UdpPeering | None = None
+    """UDP traffic that counts as peering. Default: all of it, unless the nodes have TCP connections."""
     quorum: Literal["2/3", "1/2"] = "2/3"
     """Fraction of the stake that a decision must exceed. It determines the amount ``f``."""
     links: (

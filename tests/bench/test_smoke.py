@@ -30,6 +30,7 @@ SMALL = {
     "shape": "0.3",
     "sockets": "20",
     "steps": "10",
+    "udp": "10",
 }
 """Arguments of the benchmarks that take a size."""
 MARKS = {

@@ -112,6 +112,23 @@ def test_closed_ports_are_closed_and_nothing_else(bench, sessions):
         assert p2p.made() == all_pairs
 
 
+@pytest.mark.can("ports")
+def test_udp_traffic_is_observed_where_it_arrives(bench, sessions):
+    session = sessions(lease_s=30)
+    a, b, *_ = bench.names
+    session.change(cut(session, [a], [b]))
+    session.driver.link.request("observe", eye=True, every=0.5, sockets=True, udp={})
+    while session.event("sample").get("udp", {}).keys() != set(bench.names):
+        pass
+    assert bench.reach() == everybody(bench) - {(a, b)}
+
+    def observed():
+        reports = (event.get("udp", {}) for event in session.events)
+        return {(x, y) for report in reports for y, senders in report.items() for x in senders}
+
+    session.until(lambda: observed() == everybody(bench) - {(a, b)}, "exactly the open pairs are reported")
+
+
 # --- processes and clocks
 
 

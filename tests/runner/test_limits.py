@@ -6,6 +6,7 @@ from pathlib import Path
 import pytest
 
 from faults import churn
+from faults.agent.monitor.connections import udp_counters
 from faults.agent.monitor.queries import http_parser
 from faults.agent.monitor.queries import model as question
 from runner import input_files, limits, yaml_size
@@ -13,6 +14,7 @@ from runner.input_files import size_text
 from runner.networks.drivers import nodes_of
 from runner.networks.inventory import allowlist, ansible
 from runner.networks.inventory.host import InventoryError
+from runner.observers import peer_lists
 from runner.plan.planner import PlanError, make
 from runner.plan.validate import size_limits
 from runner.scenario import load, model, predicates, workload_fields, yaml_parser
@@ -41,6 +43,8 @@ LIMITS = {
     "`--jobs`": limits.MAX_JOBS,
     "Each of a node's": size_text(limits.MAX_DATA_BYTES),
     "Response to an observer": size_text(http_parser.MAX_BODY),
+    "A node's [peer list]": f"{peer_lists.MAX_LENGTH:,} characters",
+    "UDP flows": udp_counters.MAX_FLOWS,
     "Prometheus": size_text(question.LARGE),
 }
 HEAD = "seatrial: 1\nnetwork: {driver: local, nodes: {count: 4, run: [x]}}\n"

@@ -130,6 +130,11 @@ class Monitor:
         self._sockets_read = tick
         edges = [[a, b, 10, 1] for a, b in sorted(world.links("sockets", tick))]
         edges += [[name, helper, 10, 1] for name in names for helper in helpers]
+        if world.script.udp:
+            state = world.states[tick]
+            flows = [(a, b) for edge in edges if edge[1] in names for a, b in (edge[:2], edge[1::-1])]
+            sample["udp"] = {n: [a for a, b in flows if b == n and not state[a].stopped] for n in names}
+            edges = [edge for edge in edges if edge[1] in helpers]
         return {"reach": reach, "sockets": {"edges": edges}}
 
 

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from dataclasses import replace
 from typing import Any
 
 from runner.engine.observe.polling import Observation
 from runner.judge.expressions import patterns, probes
 from runner.judge.live import LiveJudge
+from runner.networks.description import UdpPeering
 from runner.scenario.model import Scenario
 from tests.truth.expectations import STEP
 from tests.truth.logs import read_logs
@@ -54,6 +56,8 @@ def _header(scenario: Scenario, script: Script) -> Event:
 
 def _samples(scenario: Scenario, world: World, visibility: Visibility) -> Iterator[Event]:
     names, monitor = world.script.nodes, Monitor(world, visibility)
+    if world.script.udp:
+        scenario = replace(scenario, network=replace(scenario.network, udp=UdpPeering(idle="1s")))
     driver = driver_of(scenario, monitor)
     observation = Observation(scenario, names)
     observation.begin(driver, swept=True)

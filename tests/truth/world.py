@@ -71,6 +71,11 @@ class Script:
     """Whether peers form a ring instead of a full mesh."""
 
     @property
+    def udp(self) -> bool:
+        """Whether the nodes peer over UDP, with a packet on each live link in every tick."""
+        return self.topic == "graph" and (self.fault.end + self.last) % 3 == 0
+
+    @property
     def helpers(self) -> list[str]:
         """Services that all nodes stay connected to, in some of the graphs. The truth ignores them."""
         return ["db"] if self.topic == "graph" and self.fault.end % 3 == 1 else []
@@ -123,6 +128,8 @@ class World:
 
     def links(self, graph: str, tick: int) -> frozenset[Link]:
         """Return the edges of ``reach``, ``sockets``, ``overlay`` or ``mesh``, which the nodes report."""
+        if graph == "sockets" and self.script.udp:
+            graph = "overlay"
         if (graph, tick) not in self._links:
             self._links[graph, tick] = frozenset(
                 (a, b)

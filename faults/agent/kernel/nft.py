@@ -1,6 +1,6 @@
 """nftables over raw netlink: encoding of batches, sets, maps, chains and rules.
 
-``holds`` decides which rules to install. A batch is an atomic transaction.
+``conditions`` decides which rules to install. A batch is an atomic transaction.
 """
 
 from __future__ import annotations
@@ -30,7 +30,8 @@ HOOK_PREROUTING, HOOK_INPUT, HOOK_FORWARD, HOOK_POSTROUTING = 0, 1, 2, 4
 ACCEPT, DROP = 1, 0
 _GOTO = -4
 REG_VERDICT, REG32_00, REG32_01, REG32_02 = 0, 8, 9, 10
-SET_MAP, SET_TIMEOUT = 0x8, 0x10
+SET_MAP, SET_TIMEOUT, SET_DYNAMIC = 0x8, 0x10, 0x20
+_TABLE_OWNER = 0x2
 TYPE_IPV4, TYPE_IPV6, TYPE_PORT, TYPE_MARK, TYPE_NFPROTO = 7, 8, 13, 19, 2
 """Data type IDs of the ``nft`` program. The kernel ignores them, but ``nft list`` needs them."""
 
@@ -61,11 +62,12 @@ def _command(kind: int, flags: int, body: bytes, family: int = NFPROTO_IPV4) -> 
     return message(_SUBSYSTEM | kind, REQUEST | flags, _generic(family) + body)
 
 
-def table(name: str, *, family: int = NFPROTO_IPV4, note: str = "") -> bytes:
-    """Create a table unless it exists. ``note`` becomes its comment."""
+def table(name: str, *, family: int = NFPROTO_IPV4, note: str = "", owned: bool = False) -> bytes:
+    """Create a table unless it exists. ``note`` is its comment. An ``owned`` table ends with the socket."""
     # The nft program's user data format: type (0 for a comment), length, NUL-terminated text.
     comment = note.encode() + b"\0"
     data = attr(6, bytes([0, len(comment)]) + comment) if note else b""
+    data += attr(2, _be32(_TABLE_OWNER)) if owned else b""
     return _command(_NEWTABLE, CREATE, attr(1, text(name)) + data, family)
 
 
@@ -99,11 +101,14 @@ def new_set(
     *,
     data: tuple[int, int] | None = None,
     flags: int = 0,
+    size: int = 0,
     family: int = NFPROTO_IPV4,
 ) -> bytes:
     """Create a set, or a map where ``data`` is given; ``key`` and ``data`` are (type, length in bytes)."""
     body = attr(1, text(of)) + attr(2, text(name)) + attr(10, _be32(number))
     body += attr(3, _be32(flags | (SET_MAP if data else 0))) + attr(4, _be32(key[0])) + attr(5, _be32(key[1]))
+    if size:
+        body += nest(9, attr(1, _be32(size)))
     if data:
         body += attr(6, _be32(data[0])) + attr(7, _be32(data[1]))
     return _command(_NEWSET, CREATE, body, family)
@@ -204,6 +209,12 @@ def lookup(name: str, number: int, register: int, *, into: int | None = None, mi
     if missing:
         body.append(attr(5, _be32(1)))
     return _expression("lookup", *body)
+
+
+def count_in_set(name: str, number: int, register: int, timeout_ms: int) -> bytes:
+    """Count the packet in the dynamic set's element for the register's value, and renew its timeout."""
+    update = (attr(1, text(name)), attr(2, _be32(number)), attr(3, _be32(1)), attr(4, _be32(register)))
+    return _expression("dynset", *update, attr(6, _be64(timeout_ms)), nest(7, attr(1, text("counter"))))
 
 
 def verdict(code: int) -> bytes:
@@ -321,11 +332,16 @@ class Nft(Netlink):
         body = _generic(family) + attr(1, text(of))
         return [r[4:] for r in self.ask(_SUBSYSTEM | _GETRULE, DUMP, body) if _of(r) == of]
 
+    def dump_set(self, of: str, name: str, *, family: int = NFPROTO_IPV4) -> list[bytes]:
+        """Return the raw messages that list a set's elements. Raises FileNotFoundError."""
+        return self.ask(
+            _SUBSYSTEM | _GETSETELEM, DUMP, _generic(family) + attr(1, text(of)) + attr(2, text(name))
+        )
+
     def contents(self, of: str, name: str, *, family: int = NFPROTO_IPV4) -> dict[bytes, bytes]:
         """Return a set's keys and values (empty unless it is a map). Raises FileNotFoundError."""
-        body = _generic(family) + attr(1, text(of)) + attr(2, text(name))
         found: dict[bytes, bytes] = {}
-        for part in self.ask(_SUBSYSTEM | _GETSETELEM, DUMP, body):
+        for part in self.dump_set(of, name, family=family):
             for _, one in each(attributes(part[4:]).get(3, b"")):
                 held = attributes(one)
                 data = attributes(held[2]).get(1, b"") if 2 in held else b""

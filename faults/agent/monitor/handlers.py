@@ -10,6 +10,7 @@ from typing import Any
 
 from faults.agent.monitor.agent_stream import AgentStream
 from faults.agent.monitor.connections.socket_table import Sockets, Table, at_ports, crossing, ports_between
+from faults.agent.monitor.connections.udp_flows import UdpFlows
 from faults.agent.monitor.connections.unidentified import unidentified_connections
 from faults.agent.monitor.dispatch import Request, dispatch_request
 from faults.agent.monitor.event_loop import MonitorLoop, Task
@@ -46,6 +47,7 @@ class Monitor:
         self._beats = Heartbeats(loop, self._nodes, self._heartbeat)
         self._sweeper = ReachabilityScanner(loop, self._nodes)
         self._sockets = Sockets(self._nodes)
+        self._udp = UdpFlows(self._nodes)
         self._measurer = Measurer(loop, self._nodes)
         self._asker = QueryRouter(loop, self._nodes)
         self._observer = RoundObserver(
@@ -56,6 +58,7 @@ class Monitor:
             self._sweeper,
             emit,
             lambda: self._link.is_backlogged,
+            self._udp,
         )
         self._tail = Tail(loop, emit)
         self._loads = LoadRelay(loop, self._link, self._nodes.describe)
@@ -89,7 +92,7 @@ class Monitor:
         self._loads.close()
         self._observer.observe(None)
         parts = (self._beats, self._measurer, self._tail, self._asker, self._sweeper, self._sockets)
-        for part in (*parts, self._nodes):
+        for part in (*parts, self._udp, self._nodes):
             part.close()
 
     def _handle_line(self, line: bytes) -> None:
@@ -101,6 +104,7 @@ class Monitor:
         self._link.send(event)
 
     def _do_nodes(self, request: Request) -> None:
+        self._udp.forget_addresses()
         described = request.fields["nodes"]
         self._nodes.put(described)
         self._loads.follow([str(node["name"]) for node in described if node["ns"] is None])
@@ -149,6 +153,8 @@ class Monitor:
             table = yield from self._sockets.table(names)
             beyond = yield from self._sockets.unfiltered_pairs(pairs)
             seen = {"streams": table.streams(pairs), "relayed": table.relayed(pairs)}
+            yield from self._udp.read()
+            seen["datagrams"] = self._udp.datagrams(pairs)
             if ports:
                 seen = {what: at_ports(found, ports, self._nodes.ports) for what, found in seen.items()}
             blocked = {n for (_, b), cut in ports.items() for n in numbers(self._nodes.ports_of(b), cut)}
@@ -173,6 +179,7 @@ class Monitor:
 
     def _do_observe(self, request: Request) -> None:
         fields = request.fields
+        self._udp.configure(fields.get("udp"))
         if fields.get("every") is None:
             self._observer.observe(None)
         else:

@@ -100,6 +100,7 @@ class WatchedNodes:
         self._nodes: dict[str, WatchedNode] = {}
         self._listeners: list[Callable[[frozenset[str]], None]] = []
         self.own: set[tuple[str, int]] = set()
+        self._own_udp: set[tuple[str, int]] = set()
         self.far: dict[str, WatchedNode] = {}
         """Nodes on other hosts. They have negative indexes and no namespace descriptor."""
         self.ports: Mapping[str, Ports] = {}
@@ -265,7 +266,12 @@ class WatchedNodes:
                 f"{error.strerror}",
                 "failed",
             ) from None
+        self._own_udp.add((node.name, sock.getsockname()[1]))
         return sock
+
+    def is_probe_port(self, node: WatchedNode, port: int) -> bool:
+        """Return whether Seatrial's own probes use, or have used, this UDP port of a node."""
+        return port in map(node.port, _PORTS) or (node.name, port) in self._own_udp
 
     def close(self) -> None:
         """Close all namespace descriptors."""

@@ -14,7 +14,8 @@ from typing import Any
 
 from faults.agent.monitor.connections.socket_table import Sockets, Table, shape
 from faults.agent.monitor.connections.tcp_diag import End
-from faults.agent.monitor.event_loop import MonitorLoop, MonitorTimer
+from faults.agent.monitor.connections.udp_flows import UdpFlows
+from faults.agent.monitor.event_loop import MonitorLoop, MonitorTimer, Task
 from faults.agent.monitor.node_registry import WatchedNodes
 from faults.agent.monitor.probes.reachability_scan import ReachabilityScanner
 from faults.agent.monitor.process_state import ProcessSummary, summarize_processes
@@ -99,9 +100,10 @@ class RoundObserver:
         sweeper: ReachabilityScanner,
         emit: Callable[[dict[str, Any]], None],
         behind: Callable[[], bool],
+        udp: UdpFlows,
     ) -> None:
         self._loop, self._nodes, self._asker = loop, nodes, asker
-        self._sockets, self._sweeper = sockets, sweeper
+        self._sockets, self._sweeper, self._udp = sockets, sweeper, udp
         self._emit, self._behind = emit, behind
         self._wanted: SamplingConfig | None = None
         self._targets: Sequence[_Target] = ()
@@ -177,19 +179,28 @@ class RoundObserver:
             self._sweep(this)
         is_calm = now - self._stirred > CALM_S and len(self._nodes) > SCANNED_NODES
         self._skips = is_calm and not self._skips
-        if wanted.sockets and not self._skips:
+        if wanted.sockets:
             # Read the socket tables first: reading blocks the loop and would delay response timestamps.
             self._loop.task(
-                self._sockets.table(None, listened_s=LISTENED_S),
+                self._read_connections(),
                 lambda table: self._on_socket_table(this, table),
                 lambda error: self._on_socket_error(this, error),
             )
         else:
             self._query(this)
 
-    def _on_socket_table(self, this: int, table: Table) -> None:
+    def _read_connections(self) -> Task[Table | None]:
+        table = None
+        if not self._skips:
+            table = yield from self._sockets.table(None, listened_s=LISTENED_S)
+            yield from self._udp.detect(table)
+        yield from self._udp.read()
+        return table
+
+    def _on_socket_table(self, this: int, table: Table | None) -> None:
         if this == self._round:
-            self._table, self._read_at = table, table.at
+            if table is not None:
+                self._table, self._read_at = table, table.at
             self._query(this)
 
     def _on_socket_error(self, this: int, error: Exception) -> None:
@@ -263,6 +274,7 @@ class RoundObserver:
                 "took_s": now - self._began,
                 **self._collect_outcomes(),
                 "sockets": self._changed_graph(),
+                **({"udp": udp} if (udp := self._udp.report()) else {}),
                 "reach": self._changed_reach(),
                 "swept": self._sweeper.latest.at if self._sweeper.latest is not None else None,
                 **self._changed_processes(),

@@ -17,6 +17,7 @@ from runner.engine.observe.chain_audit import Fetch, audit
 from runner.engine.observe.height_schedule import HeightSchedule
 from runner.engine.observe.queries import WatchedFacts
 from runner.engine.observe.sampler import Sampler
+from runner.engine.observe.udp_edges import UdpEdges
 from runner.judge.expressions import expressions, leaves
 from runner.networks import command_variables
 from runner.networks.agents.fleet import Fleet
@@ -41,6 +42,7 @@ class Observation:
 
     def __init__(self, scenario: Scenario, names: tuple[str, ...]) -> None:
         self._scenario, self._names = scenario, names
+        self._helpers = [name for group in scenario.network.groups if group.helper for name in group.members]
         self._folder = Path(scenario.folder)
         self._asked = queries.build_queries(scenario, names)
         self._round_s = queries.sampling_interval_s(self._asked)
@@ -79,9 +81,16 @@ class Observation:
             every=self._round_s,
             fetch=self._sent,
             sockets=True,
+            udp=self._udp_request(),
             sweep=swept,
             processes=True,
         )
+
+    def _udp_request(self) -> dict[str, Any] | None:
+        udp = self._scenario.network.udp
+        if udp is None:
+            return {"automatic": True, "helpers": self._helpers}
+        return None if udp.ports == [] else {"ports": udp.ports}
 
     def _substitute_variables(self, driver: Driver) -> None:
         """Rebuild the queries with each node's variables substituted in its fact paths."""
@@ -91,7 +100,8 @@ class Observation:
             )
         except command_variables.UnknownVariable as error:
             raise NetworkError(f"'observe': {error}") from None
-        self._sampler, self._begun = Sampler(self._names, self._asked, self._watched), True
+        udp = UdpEdges(self._names, self._scenario.network.udp, self._helpers)
+        self._sampler, self._begun = Sampler(self._names, self._asked, self._watched, udp), True
         self._schedule = HeightSchedule(self._sampler.records)
 
     def _entries(self, driver: Driver) -> list[dict[str, Any]]:

@@ -13,6 +13,7 @@ from typing import Any
 from runner.engine.observe.node_facts import WallOf, initial_states
 from runner.engine.observe.node_record import NodeRecord
 from runner.engine.observe.queries import UNWATCHED, Queries, WatchedFacts, sampling_interval_s
+from runner.engine.observe.udp_edges import UdpEdges
 from runner.networks.agents.heartbeats import KNOWN_AFTER_S
 from runner.records.events.observations import SampleEvent
 
@@ -28,7 +29,14 @@ Edges = list[list[str]]
 class Sampler:
     """Keeps the last known state of every node and of the connection graph."""
 
-    def __init__(self, names: tuple[str, ...], asked: Queries, watched: WatchedFacts = UNWATCHED) -> None:
+    def __init__(
+        self,
+        names: tuple[str, ...],
+        asked: Queries,
+        watched: WatchedFacts = UNWATCHED,
+        udp: UdpEdges | None = None,
+    ) -> None:
+        self._udp = udp or UdpEdges(names, None)
         interval_s = sampling_interval_s(asked)
         self.records = {
             n: NodeRecord(n, initial_states(asked.get(n, ()), interval_s), watched) for n in names
@@ -39,6 +47,8 @@ class Sampler:
         self._processes: dict[str, str] = {}
         self._born: dict[str, float | None] = {}
         self._restarts: dict[str, float] = {}
+        self._replaced: set[str] = set()
+        """The nodes whose processes were replaced since the previous sample."""
         self._key_at = float("-inf")
         self._count = 0
 
@@ -61,19 +71,23 @@ class Sampler:
         key = t - self._key_at >= KEY_FRAME_S
         if key:
             self._key_at = t
+        earlier = dict(self._born) if sample.get("born") else {}
         born = self._process_starts(sample, t)
+        self._replaced = {
+            n for n, at in born.items() if abs((at or 0) - (earlier.get(n, at) or 0)) > SAME_START_S
+        }
         nodes = {}
         for name, record in self.records.items():
             entry = record.entry(sample, t, wall_of, runs.get(name), key=key)
             if entry:
                 nodes[name] = entry
         out: SampleEvent = {"n": self._count, "key": key, "nodes": nodes}
+        changed = sample.get("processes") or {}
+        self._processes.update(changed)
         self._add_graphs(out, sample, reach, key)
         swept = sample.get("swept") if reach is None else sample["at"] - KNOWN_AFTER_S
         if swept is not None and sample["at"] - swept > SCAN_AGE_S:
             out["swept"] = round(t - (sample["at"] - swept), 6)
-        changed = sample.get("processes") or {}
-        self._processes.update(changed)
         if looked := self._processes if key else changed:
             out["processes"] = dict(looked)
             out["born"] = dict(self._born if key else born)
@@ -112,7 +126,9 @@ class Sampler:
         if reach is not None and (key or reach != self._reach):
             out["reach"] = reach
             self._reach, is_new = reach, True
-        if "unread_s" in sample:  # earlier connections are no evidence; the judge excuses short gaps
+        is_new |= self._update_udp(out, sample, key)
+        if "unread_s" in sample or "problem" in (self._udp.status or ()):
+            # Earlier connections are no evidence. The judge excuses short gaps.
             if key or self._graph is not None:
                 out["graph"] = self._graph = None
         elif self._raw_sockets is not None and is_new:
@@ -122,9 +138,27 @@ class Sampler:
                 "overlay": [[a, b] for a, b, ack_ms, _ in edges if passes(a, b, ack_ms)],
                 "sockets": [[a, b] for a, b, _, _ in edges],
             }
+            for listed in graph.values() if self._udp.edges else ():
+                listed += map(list, sorted(self._udp.edges - {(a, b) for a, b in listed}))
             if key or graph != self._graph:
                 out["graph"] = graph
                 self._graph = graph
+
+    def _update_udp(self, out: SampleEvent, sample: Mapping[str, Any], key: bool) -> bool:
+        """Update the UDP edges, journal a change of their status, and return whether they changed."""
+        udp, passes = self._udp, _passes(self._reach)
+        edges, status = udp.edges, udp.status
+        stopped = {name for name, state in self._processes.items() if state != "running"}
+        stopped |= self._replaced  # a new process has none of the old connections
+        udp.update(
+            sample["at"],
+            sample.get("udp", {}),
+            self._raw_sockets["edges"] if self._raw_sockets else (),
+            lambda a, b: a not in stopped and b not in stopped and passes(a, b, 0),
+        )
+        if udp.status != status or (key and status):
+            out["udp"] = udp.status
+        return udp.edges != edges
 
 
 def _passes(reach: Mapping[str, Any] | None) -> Any:

@@ -237,7 +237,7 @@ class StreamMeasurement(Measurement):
             return
         seen = self._run.fleet.request("streams", eye=True, of=cuts)
         at = self._run.journalled(seen["at"])
-        streams = [*seen["streams"], *seen.get("relayed", ())]
+        streams = [*seen["streams"], *seen.get("relayed", ()), *seen.get("datagrams", ())]
         looks.record(at, streams, seen.get("unix", ()), seen.get("together", ()))
         looks.record_unidentified(seen.get("unidentified", ()), cuts)
         if last:

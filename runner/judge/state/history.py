@@ -211,6 +211,7 @@ class History(Timeline):
             self._seen_reach(event, t),
             self.line.state(t),
             self._escaped(float(event.get("swept", t)), t),
+            udp=event.get("udp", before.udp if before else None),
         )
         self.snapshot = self._hide_unreachable(self._taken)
         if reported := self._reported.update(self.snapshot.nodes, self.memory.known):

@@ -17,6 +17,13 @@ class NodeEntry(TypedDict):
     confirmed: NotRequired[Mapping[str, Points]]
 
 
+class UdpStatus(TypedDict):
+    """The time after which a silent UDP edge ends, and the reason if the UDP edges are unknown."""
+
+    idle_s: float
+    problem: NotRequired[str]
+
+
 class SampleEvent(FromHost):
     """One round of polling. Only a ``key`` frame repeats what is unchanged."""
 
@@ -26,6 +33,7 @@ class SampleEvent(FromHost):
     nodes: Mapping[str, NodeEntry]
     graph: NotRequired[Mapping[str, Pairs] | None]
     reach: NotRequired[Mapping[str, Any]]
+    udp: NotRequired[UdpStatus | None]
     swept: NotRequired[float]
     processes: NotRequired[Mapping[str, str]]
     born: NotRequired[Mapping[str, float | None]]

@@ -2,6 +2,7 @@
 
 from faults.agent.monitor import sampler
 from faults.agent.monitor.connections.socket_table import Sockets
+from faults.agent.monitor.connections.udp_flows import UdpFlows
 from faults.agent.monitor.event_loop import MonitorLoop
 from faults.agent.monitor.node_registry import WatchedNodes
 from faults.agent.monitor.probes.reachability_scan import ReachabilityScanner
@@ -32,7 +33,7 @@ def test_samples_without_connections_say_since_when():
                 loop.stop()
 
     parts = QueryRouter(loop, nodes), Refusing(nodes), ReachabilityScanner(loop, nodes)
-    observer = RoundObserver(loop, nodes, *parts, emit, lambda: False)
+    observer = RoundObserver(loop, nodes, *parts, emit, lambda: False, UdpFlows(nodes))
     observer.observe(SamplingConfig(0.05, (), sockets=True))
     loop.run()
     loop.close()
@@ -69,7 +70,14 @@ def test_connections_of_many_nodes_are_read_less_often_while_nothing_changes(mon
             loop.stop()
 
     observer = RoundObserver(
-        loop, nodes, QueryRouter(loop, nodes), sockets, ReachabilityScanner(loop, nodes), emit, lambda: False
+        loop,
+        nodes,
+        QueryRouter(loop, nodes),
+        sockets,
+        ReachabilityScanner(loop, nodes),
+        emit,
+        lambda: False,
+        UdpFlows(nodes),
     )
     observer.observe(SamplingConfig(0.03, (), sockets=True))
     loop.run()

@@ -25,6 +25,13 @@ def _graph(scope: Scope, graph: str, tick: int) -> Peers:
     return peers
 
 
+def is_udp_transition(scope: Scope, check: Check, tick: int) -> bool:
+    """Return whether the links changed within the resolution of UDP edges, which is 1 s here."""
+    if not scope.script.udp or check.fields.get("graph") in ("reach", "mesh"):
+        return False
+    return any(_graph(scope, "overlay", max(0, tick - k)) != _graph(scope, "overlay", tick) for k in (1, 2))
+
+
 def _distances(peers: Peers, start: str, without: str = "") -> dict[str, int]:
     found, queue = {start: 0}, [start]
     for name in queue:

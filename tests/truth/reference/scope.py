@@ -94,7 +94,7 @@ class Scope:
         names = {check.name for check in self.expectation.checks}
         if self.visibility.queries.blocks == "recent" and names & {"fork_depth", "reorg_depth"}:
             rises = (new[n].height() - old[n].height() for old, new in pairwise(self.states) for n in new)
-            if max(rises) >= RECENT_BLOCKS:
+            if max(rises) >= RECENT_BLOCKS - bool(self.script.empty_every):  # an empty slot links nothing
                 return False
         return self.is_fully_observed and not (names & {"fork_depth", "reorg_depth"} and self._forks_unseen())
 

@@ -68,6 +68,8 @@ def timeline(scope: Scope, check: Check, last: int) -> list[Truth]:
 
 def _readings(scope: Scope, function: Callable[..., Truth], check: Check, tick: int) -> Iterator[Truth]:
     """Evaluate a check with and without each node that the judge may leave out."""
+    if graphs.is_udp_transition(scope, check, tick) and function(scope, check, tick) is not None:
+        yield BORDERLINE
     optional = scope.optional(tick)
     for size in range(len(optional), -1, -1):
         for scope.left_out in combinations(optional, size):

@@ -1,0 +1,107 @@
+"""Packet counters for the UDP flows that arrive in one network namespace, in dynamic nftables sets.
+
+The table belongs to the netlink socket (Linux 5.12), so the kernel deletes it when the monitor process exits,
+however that happens. It needs neither a lease nor an undo record, and other programs cannot flush it.
+"""
+
+from __future__ import annotations
+
+import errno
+import os
+import re
+import socket
+import struct
+
+from faults.agent.kernel import nft
+
+MAX_FLOWS = 65_536
+"""The capacity of each set."""
+_EXPIRY_MS = 30_000
+_PRIORITY = 200
+"""After the usual filters, so that dropped packets are not counted."""
+_VERSIONS = {4: (nft.NFPROTO_IPV4, nft.TYPE_IPV4, 12, 4), 6: (nft.NFPROTO_IPV6, nft.TYPE_IPV6, 8, 16)}
+"""IP version → nftables family, address type, offset of the source address, and address length."""
+
+
+def _header(length: int, kind: int) -> bytes:
+    return re.escape(struct.pack("=HH", 4 + length, kind))
+
+
+def _element(key_length: int) -> re.Pattern[bytes]:
+    """Match a dumped element's key and packet count. A generic attribute parser is several times slower."""
+    padding = b"(?:%s)?" % _header(0, 3)
+    counter = padding + _header(8, 1) + b".{8}" + padding + _header(8, 2) + b"(.{8})"
+    return re.compile(
+        _header(key_length, 1) + b"(.{%d}).{8,16}?counter\0.{4}" % key_length + counter, re.DOTALL
+    )
+
+
+_ELEMENTS = {version: _element(2 * length + 4) for version, (_, _, _, length) in _VERSIONS.items()}
+
+
+def decode(key: bytes) -> tuple[bytes, bytes, int, int]:
+    """Split a flow key into source address, destination address, source port and destination port."""
+    length = (len(key) - 4) // 2
+    source_port, port = struct.unpack(">HH", key[-4:])
+    return key[:length], key[length:-4], source_port, port
+
+
+def bound_ports() -> set[int]:
+    """Return the ports of this thread's namespace that have a UDP socket, except on 127.0.0.0/8."""
+    ports = set()
+    for path in filter(os.path.exists, ("/proc/thread-self/net/udp", "/proc/thread-self/net/udp6")):
+        with open(path) as file:
+            for address, port in re.findall(r"^ *\d+: (\w+):(\w+)", file.read(), re.MULTILINE):
+                if len(address) > 8 or struct.pack("=I", int(address, 16))[0] != 127:
+                    ports.add(int(port, 16))
+    return ports
+
+
+class UdpCounters:
+    """The counters of the namespace in which the object is created. Its methods raise OSError."""
+
+    def __init__(self) -> None:
+        self._name = f"udp_flows_seatrial_{os.getpid()}"
+        self._versions: set[int] = set()
+        self._nft = nft.Nft()
+
+    def read(self, version: int) -> list[tuple[bytes, bytes]]:
+        """Return the key and big-endian packet count of each flow. The first call starts counting."""
+        if version not in self._versions:
+            self._nft.commit(self._commands(version))
+            self._versions.add(version)
+        dump = b"".join(self._nft.dump_set(self._name, "flows", family=_VERSIONS[version][0]))
+        flows: list[tuple[bytes, bytes]] = _ELEMENTS[version].findall(dump)
+        if len(flows) >= MAX_FLOWS:
+            raise OSError(errno.ENOSPC, f"there are more than {MAX_FLOWS} flows")
+        if not flows and b"counter\0" in dump:
+            raise OSError(errno.EPROTO, "the kernel reports counters in an unknown format")
+        return flows
+
+    def close(self) -> None:
+        """Stop counting and release the namespace."""
+        self._nft.close()
+
+    def _commands(self, version: int) -> list[bytes]:
+        family, address, offset, length = _VERSIONS[version]
+        key = (
+            address << 12 | address << 6 | nft.TYPE_MARK,
+            2 * length + 4,
+        )  # both ports are one 32-bit value
+        first = nft.REG32_00
+        # The kernel has a fast path for loads of up to four bytes.
+        addresses = (nft.load_network(offset + at, length, first + at // 4) for at in (0, length))
+        count = (
+            nft.load_meta(nft.META_L4PROTO, first),
+            nft.same(first, bytes([socket.IPPROTO_UDP])),
+            *addresses,
+            nft.load_transport(0, 4, first + length // 2),
+            nft.count_in_set("flows", 1, first, _EXPIRY_MS),
+        )
+        flags = nft.SET_TIMEOUT | nft.SET_DYNAMIC
+        return [
+            nft.table(self._name, family=family, owned=True),
+            nft.new_set(self._name, "flows", 1, key, flags=flags, size=MAX_FLOWS, family=family),
+            nft.chain(self._name, "input", nft.HOOK_INPUT, _PRIORITY, family=family),
+            nft.rule(self._name, "input", *count, family=family),
+        ]

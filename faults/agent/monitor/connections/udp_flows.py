@@ -1,0 +1,201 @@
+"""The UDP traffic between nodes, counted at the receiver. The runner derives the graph's edges from it."""
+
+from __future__ import annotations
+
+import contextlib
+import socket
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from time import monotonic
+from typing import Any, NamedTuple
+
+from faults.agent.monitor.connections.socket_table import Table
+from faults.agent.monitor.connections.tcp_diag import node_of
+from faults.agent.monitor.connections.udp_counters import UdpCounters, bound_ports, decode
+from faults.agent.monitor.event_loop import SLICE_S, Task
+from faults.agent.monitor.node_registry import WatchedNode, WatchedNodes
+from faults.agent.ports import numbers, read_port_references
+from faults.agent.reply import Refused
+
+
+class _Flow(NamedTuple):
+    source: str
+    target: str
+    ports: str
+    peering: bool
+    """Whether the flow passes the port filter."""
+
+
+@dataclass
+class _Namespace:
+    counters: UdpCounters
+    nodes: set[str]
+    packets: dict[bytes, bytes] = field(default_factory=dict)
+    flows: dict[bytes, _Flow | None] = field(default_factory=dict)
+    """Flow key → its nodes, or None if it is not traffic between two nodes."""
+
+
+class UdpFlows:
+    """Reads the counters of all local namespaces, and attributes the flows to nodes."""
+
+    def __init__(self, nodes: WatchedNodes) -> None:
+        self._nodes = nodes
+        self._namespaces: dict[tuple[int, int], _Namespace] = {}
+        self._owners: dict[bytes, list[WatchedNode]] | None = None
+        self._senders: dict[str, set[str]] = {}
+        """Node → the nodes from which packets have arrived since the last report."""
+        self._errors: dict[str, str] = {}
+        self._ambiguous: dict[str, str] = {}
+        self._listening: Mapping[str, list[int]] = {}
+        self._counting = False
+        self.configure(None)
+        nodes.on_change(self._release)
+
+    def configure(self, settings: Mapping[str, Any] | None) -> None:
+        """Apply the ``udp`` field of an ``observe`` request; None stops counting. Raises ValueError."""
+        fields = dict(settings or {})
+        self._ports = read_port_references(fields["ports"]) if fields.get("ports") else None
+        self._helpers = frozenset(fields.get("helpers", ()))
+        self._automatic = bool(fields.get("automatic"))
+        self._counting = settings is not None and (self._counting or not self._automatic)
+        self.forget_addresses()
+        if settings is None:
+            self.close()
+
+    def forget_addresses(self) -> None:
+        """Attribute all flows again, after a change of addresses or ports."""
+        self._owners = None
+        for namespace in self._namespaces.values():
+            namespace.flows.clear()
+
+    def close(self) -> None:
+        """Remove all counters, in parallel because each removal waits for an RCU grace period."""
+        if self._namespaces:
+            from concurrent.futures import ThreadPoolExecutor  # slow to import, and most runs count nothing
+
+            with ThreadPoolExecutor(64) as pool:
+                while self._namespaces:
+                    pool.submit(self._namespaces.popitem()[1].counters.close)
+
+    def detect(self, table: Table) -> Task[None]:
+        """In automatic mode, start counting if a node has a UDP socket and no two nodes use TCP."""
+        if self._automatic and table.listening != self._listening:
+            self._listening = table.listening
+            self.forget_addresses()
+        if self._counting or not self._automatic:
+            return
+        helpers = {n.index for n in (*self._nodes, *self._nodes.far.values()) if n.name in self._helpers}
+        if any(helpers.isdisjoint((node_of(a), node_of(b))) for a, _, b, _ in table.ends):
+            return
+        for node in list(self._nodes):
+            with contextlib.suppress(Refused), self._nodes.inside(self._nodes.get(node.name)):
+                self._counting = any(not self._nodes.is_probe_port(node, port) for port in bound_ports())
+            if self._counting:
+                return
+            yield None
+
+    def read(self) -> Task[None]:
+        """Read the counters in time slices."""
+        names: dict[tuple[int, int], list[str]] = {}
+        for node in self._nodes if self._counting else ():
+            names.setdefault(node.identity, []).append(node.name)
+        until = monotonic() + SLICE_S
+        for together in names.values():
+            for name in together:
+                self._senders.setdefault(name, set())
+            try:
+                self._read_namespace([self._nodes.get(name) for name in together])
+            except (OSError, Refused) as error:
+                text = (
+                    f"UDP packets cannot be counted at {together[0]} ({error}); "
+                    f"this needs nftables and Linux 5.12"
+                )
+                self._errors |= dict.fromkeys(together, text)
+            if monotonic() >= until:
+                yield None
+                until = monotonic() + SLICE_S
+
+    def report(self) -> dict[str, Any]:
+        """Return a sample's ``udp``: node → its senders since the last report, or why they are unknown."""
+        problems = self._ambiguous | self._errors
+        report = {name: problems.get(name) or list(senders) for name, senders in self._senders.items()}
+        self._senders, self._errors = {}, {}
+        return report
+
+    def datagrams(self, crossing: set[tuple[str, str]]) -> list[list[Any]]:
+        """Return ``[source, target, ports, packets]`` for each flow of these ordered pairs."""
+        return [
+            [flow.source, flow.target, flow.ports, int.from_bytes(packets, "big")]
+            for namespace in self._namespaces.values()
+            for key, packets in namespace.packets.items()
+            if (flow := namespace.flows.get(key)) and (flow.source, flow.target) in crossing
+        ]
+
+    def _release(self, names: frozenset[str]) -> None:
+        for identity in [i for i, namespace in self._namespaces.items() if namespace.nodes & names]:
+            self._namespaces.pop(identity).counters.close()
+
+    def _read_namespace(self, nodes: list[WatchedNode]) -> None:
+        first = nodes[0]
+        if first.lacks_namespace or not self._counting:
+            return
+        if first.identity not in self._namespaces:
+            with self._nodes.inside(first):
+                self._namespaces[first.identity] = _Namespace(UdpCounters(), set())
+        namespace = self._namespaces[first.identity]
+        namespace.nodes = {node.name for node in nodes}
+        packets: dict[bytes, bytes] = {}
+        for version in {6 if ":" in a else 4 for node in nodes for a in (node.address, *node.others)}:
+            packets.update(namespace.counters.read(version))
+        if namespace.flows.keys() != packets.keys():
+            known = namespace.flows
+            namespace.flows = {k: known[k] if k in known else self._attribute(k, nodes) for k in packets}
+        for key, _ in packets.items() - namespace.packets.items():
+            if (flow := namespace.flows[key]) and flow.peering:
+                self._senders[flow.target].add(flow.source)
+        namespace.packets = packets
+
+    def _attribute(self, key: bytes, receivers: list[WatchedNode]) -> _Flow | None:
+        source_address, address, source_port, port = decode(key)
+        sources = self._owners_of(source_address, source_port)
+        targets = [node for node in self._owners_of(address, port) if node in receivers]
+        ends = [*((node, source_port) for node in sources), *((node, port) for node in targets)]
+        if not sources or not targets or any(self._nodes.is_probe_port(*end) for end in ends):
+            return None
+        source, target = sources[0].name, targets[0].name
+        declared = [(self._nodes.ports_of(node.name), used) for node, used in ends]
+        if (
+            targets[0].shared
+            and self._nodes.ports_of(target)
+            and not any(p in d.values() for d, p in declared)
+        ):
+            return None  # another program on the host
+        peering = self._ports is None or any(p in numbers(d, self._ports) for d, p in declared)
+        if len(ends) > 2:
+            if peering:
+                self._ambiguous[target] = (
+                    f"UDP traffic at {target} involves an address that several nodes share"
+                )
+            return None
+        if source == target:
+            return None
+        if (
+            self._automatic
+            and port in self._listening.get(target, ())
+            and self._helpers.isdisjoint((source, target))
+        ):
+            self._ambiguous[target] = (
+                f"{target} also listens on TCP port {port}, so its UDP traffic may be only discovery"
+            )
+        return _Flow(source, target, f"{source_port}>{port} udp", peering)
+
+    def _owners_of(self, address: bytes, port: int) -> list[WatchedNode]:
+        """Return the nodes with this address, preferring those that declare the port."""
+        if self._owners is None:
+            self._owners = {}
+            for node in (*self._nodes, *self._nodes.far.values()):
+                for text in {node.address, *node.others}:
+                    packed = socket.inet_pton(socket.AF_INET6 if ":" in text else socket.AF_INET, text)
+                    self._owners.setdefault(packed, []).append(node)
+        owners = self._owners.get(address, [])
+        return [node for node in owners if port in self._nodes.ports_of(node.name).values()] or owners

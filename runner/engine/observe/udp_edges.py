@@ -1,0 +1,110 @@
+"""Derives the peer graph's UDP edges from the traffic in each sample. Pure.
+
+``docs/peer-graph.md`` states the rules.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from math import inf
+from typing import Any, NamedTuple
+
+from runner.networks.description import UdpPeering
+from runner.records.events.observations import UdpStatus
+
+DEFAULT_IDLE_S = 3.0
+MAX_KEEP_ALIVE_S = 30.0
+"""Without a declared ``idle``, a pair that is silent for up to this long may still be connected."""
+SUSTAINED_S = 0.75
+"""Traffic must span this time to form an edge. A rejected handshake or a reset is shorter."""
+TCP_NETWORK_S = 2.0
+"""A network that has had TCP connections for this long is a TCP network, unless it declares UDP."""
+
+Pair = tuple[str, str]
+
+
+class _Traffic(NamedTuple):
+    first: float
+    last: float
+
+
+class UdpEdges:
+    """The current UDP edges. ``status`` is None while UDP is not part of the graph."""
+
+    def __init__(
+        self, names: Sequence[str], settings: UdpPeering | None, helpers: Collection[str] = ()
+    ) -> None:
+        self._order = {name: i for i, name in enumerate(names)}
+        self._declared, self._helpers = settings is not None, frozenset(helpers)
+        idle_s = settings.idle.seconds() if settings and settings.idle else None
+        self._idle_s, self._forget_s = idle_s or DEFAULT_IDLE_S, idle_s or MAX_KEEP_ALIVE_S
+        self._traffic: dict[Pair, _Traffic] = {}
+        self._receivers: set[str] = set()
+        self._counted_since = self._tcp_since = inf
+        self._is_tcp_network = self._had_edge = False
+        self.edges: set[Pair] = set()
+        self.status: UdpStatus | None = None
+
+    def update(
+        self,
+        t: float,
+        senders: Mapping[str, Sequence[str] | str],
+        tcp_edges: Iterable[Sequence[Any]],
+        usable: Callable[[str, str], bool],
+    ) -> None:
+        """Take a sample's ``udp``. ``usable`` is false for pairs that a fault separates at this time."""
+        self._receivers.update(senders)
+        self.edges, self.status = set(), None
+        if self._uses_tcp(t, tcp_edges) or not self._receivers:
+            return
+        self._counted_since = min(self._counted_since, t)
+        problems = [text for text in senders.values() if isinstance(text, str)]
+        problems += [
+            f"the UDP counters of {n} were not read" for n in sorted(self._receivers - senders.keys())
+        ]
+        for target, sources in senders.items():
+            for source in () if isinstance(sources, str) else sources:
+                earlier = self._traffic.get((source, target))
+                self._traffic[source, target] = _Traffic(earlier.first if earlier else t, t)
+        self._traffic = {
+            pair: seen
+            for pair, seen in self._traffic.items()
+            if t - seen.last <= self._forget_s and usable(*pair)
+        }
+        problems += self._find_edges(t)
+        self._had_edge = self._had_edge or bool(self.edges)
+        if (
+            not self._had_edge
+            and t - self._counted_since < self._forget_s
+            and (self._declared or self._traffic)
+        ):
+            problems.append("no two nodes have exchanged sustained UDP traffic yet")
+        if problems:
+            self.status = {"idle_s": self._idle_s, "problem": problems[0]}
+        elif self._had_edge or self._declared:
+            self.status = {"idle_s": self._idle_s}
+
+    def _uses_tcp(self, t: float, tcp_edges: Iterable[Sequence[Any]]) -> bool:
+        if self._declared or self._is_tcp_network:
+            return self._is_tcp_network
+        connected = any(self._helpers.isdisjoint(edge[:2]) for edge in tcp_edges)
+        self._tcp_since = min(self._tcp_since, t) if connected else inf
+        self._is_tcp_network = t - self._tcp_since >= TCP_NETWORK_S
+        return self._is_tcp_network or (connected and not self._had_edge)
+
+    def _find_edges(self, t: float) -> list[str]:
+        """Fill ``edges``, and describe a pair that may or may not still be connected."""
+        silent = []
+        for (a, b), forward in self._traffic.items():
+            backward = self._traffic.get((b, a))
+            if backward is None or self._order[a] > self._order[b]:
+                continue
+            if min(forward.last - forward.first, backward.last - backward.first) < SUSTAINED_S:
+                continue
+            if t - min(forward.last, backward.last) <= self._idle_s:
+                self.edges.add((a, b))
+            elif self._helpers.isdisjoint((a, b)):
+                silent.append((a, b))
+        return [
+            f"{a} and {b} stopped exchanging UDP packets, but may only be idle" for a, b in sorted(silent)[:1]
+        ]

@@ -1,0 +1,97 @@
+"""UDP flows between real network namespaces."""
+
+import os
+import signal
+import socket
+import subprocess
+
+import pytest
+
+from tests.builders.monitor_lab import Lab, MonitorClient, address, possible
+
+pytestmark = [
+    pytest.mark.lab,
+    pytest.mark.skipif(not possible(), reason="network namespaces cannot be created here"),
+]
+
+
+@pytest.fixture
+def lab():
+    made = Lab(3)
+    yield made
+    made.close()
+
+
+@pytest.fixture
+def monitor(lab):
+    made = MonitorClient(lab)
+    yield made
+    made.close()
+
+
+def observe(monitor, **udp):
+    monitor.ask("observe", every=0.1, sockets=True, sweep=True, udp=udp)
+    monitor.event("sample", lambda sample: "unread_s" not in sample)
+
+
+def send(lab, source, target, port, count=1):
+    with lab.inside(source, lambda: socket.socket(type=socket.SOCK_DGRAM)) as sock:
+        for _ in range(count):
+            sock.sendto(b"x", (address(target), port))
+
+
+def first_traffic(monitor):
+    return monitor.event("sample", lambda sample: any(sample.get("udp", {}).values()))["udp"]
+
+
+def tables(lab):
+    return lab.inside(0, lambda: subprocess.check_output(["nft", "list", "ruleset"], text=True))
+
+
+def test_probes_and_other_ports_are_excluded(lab, monitor):
+    observe(monitor, ports=[4001, 9, 19])
+    monitor.ask("sweep")
+    send(lab, 2, 0, 9000)
+    send(lab, 0, 1, 4001)
+    assert first_traffic(monitor) == {"n0": [], "n1": ["n0"], "n2": []}
+
+
+def test_packets_are_counted_in_the_direction_of_a_partition(lab, monitor):
+    observe(monitor, ports=[4001])
+    send(lab, 0, 1, 9000, count=3)
+    send(lab, 1, 0, 9000)
+    rows = monitor.ask("streams", of={"blocks": [["n0"], ["n1"]], "cut": [[0, 1]]})["datagrams"]
+    assert [(a, b, packets) for a, b, _, packets in rows] == [("n0", "n1", 3)]
+
+
+def test_automatic_counting_starts_with_a_udp_socket_and_distrusts_a_tcp_port(lab, monitor):
+    observe(monitor, automatic=True)
+    assert tables(lab) == ""
+    udp = lab.inside(1, lambda: socket.socket(type=socket.SOCK_DGRAM))
+    with udp, lab.inside(1, lambda: socket.create_server(("", 4001))):
+        udp.bind(("", 4001))
+        monitor.event("sample", lambda sample: "udp" in sample)
+        send(lab, 0, 1, 4001)
+        sample = monitor.event("sample", lambda sample: isinstance(sample.get("udp", {}).get("n1"), str))
+    assert "may be only discovery" in sample["udp"]["n1"]
+
+
+def test_the_kernel_removes_the_table_of_a_killed_monitor(lab):
+    monitor = MonitorClient(lab)
+    observe(monitor)
+    assert "udp_flows_seatrial" in tables(lab)
+    os.kill(monitor.pid, signal.SIGKILL)
+    os.waitpid(monitor.pid, 0)
+    assert tables(lab) == ""
+
+
+def test_ipv6(lab, monitor):
+    for host in (1, 2):
+        command = f"sysctl -qw net.ipv6.conf.lo.disable_ipv6=0 && ip address add fd00::{host} dev lo nodad"
+        lab.inside(0, lambda command=command: subprocess.run(command, shell=True, check=True))
+    monitor.ask("nodes", nodes=[{**lab.described(0)[0], "others": ["fd00::1"]}], far={"far": ["fd00::2"]})
+    observe(monitor)
+    with lab.inside(0, lambda: socket.socket(socket.AF_INET6, socket.SOCK_DGRAM)) as sock:
+        sock.bind(("fd00::2", 4001))
+        sock.sendto(b"x", ("fd00::1", 4001))
+    assert first_traffic(monitor)["n0"] == ["far"]
