@@ -123,8 +123,11 @@ class Search(TrialRunner):
         """Return the shrunk schedule, or the original if only that fails again, and its failed reruns."""
         self._outcomes.clear()
         broken = failure.ran
-        suspects = [r for r in rounds_of(broken)[:-1] if failure.suspect in map(self.space.name, r)]
-        narrowed = self._first_failure([in_rounds([steps]) for steps in suspects])
+        rounds = [in_rounds([steps]) for steps in rounds_of(broken)]
+        suspect = next((r for r in rounds if failure.suspect in map(self.space.name, r)), rounds[-1])
+        # A fresh network may elect another leader, so the role is tried before the name.
+        variants = (self.space.aimed_at_leader(suspect), suspect)
+        narrowed = self._first_failure([variant for variant in variants if variant != broken])
         least = shrink_schedule(narrowed or broken, self._first_failure)
         broke = self._confirm(least)
         if not broke and self.space.timeline(least) != self.space.timeline(broken):

@@ -103,10 +103,30 @@ class SearchSpace:
             return step
         return replace(step, role=rng.choice(_LAST_ROLES if earlier else _FIRST_ROLES))
 
+    def aimed_at_leader(self, schedule: Schedule) -> Schedule:
+        """Replace the first step's only victim by the leader, which it may have been when it failed."""
+        first = schedule[0]
+        if (
+            self.election_s is None
+            or first.role
+            or len(first.victims) != 1
+            or not self._selects_freely(first)
+        ):
+            return schedule
+        return tuple(
+            replace(step, role="leader", same_as=0 if step is first else first.tag)
+            if step.victims == first.victims and self._selects_freely(step)
+            else step
+            for step in schedule
+        )
+
     def _picks_any_node(self, step: GeneratedStep) -> bool:
+        return self._selects_freely(step) and self.written(step)[self.kind(step)]["pick"] == 1
+
+    def _selects_freely(self, step: GeneratedStep) -> bool:
         written = self.written(step)
         fault = written[self.kind(step)]
-        if "when" in written or not isinstance(fault, Mapping) or fault.get("pick") != 1:
+        if "when" in written or not isinstance(fault, Mapping) or "pick" not in fault:
             return False
         return not fault.keys() & {"of", "zone", "host", "label", "where", "but", "by"}
 
@@ -156,7 +176,7 @@ class SearchSpace:
             within_s = (self.election_s or 0) + max(map(self._end_s, steps))
             elected = {"when": {"is": "leader", "share": "any"}, "within": f"{within_s:.0f}s"}
             where = "leader" if step.role == "leader" else {"not": "leader"}
-            return {**elected, **written, kind: {**fault, "where": where}}
+            return {**elected, **written, kind: {**fault, "pick": 1, "where": where}}
         if step.victims and "repeat" not in written:
             victims = step.victims[:1] if fault["pick"] == 1 else step.victims
             return {**written, kind: {**settings, "of": list(victims)}}

@@ -341,3 +341,14 @@ def test_a_finding_uses_the_checkout_that_contains_it(tmp_path):
     for place, expected in ((folder, tmp_path / "a"), (other, other)):
         (place / "found.yaml").write_text(text)
         assert Path(load(place / "found.yaml").scenario.folder) == expected
+
+
+def test_a_named_victim_is_also_tried_as_the_leader():
+    space = SearchSpace([{"for": "1s", "kill": {"pick": "minority"}}], election_s=9)
+    steps = tuple(GeneratedStep(0, (), 2 * n, n + 1, victims=(v,)) for n, v in enumerate(["n3", "n1", "n3"]))
+    assert [step["kill"] for step in space.timeline(space.aimed_at_leader(steps))] == [
+        {"pick": 1, "where": "leader"},
+        {"of": ["n1"]},
+        {"of": "kill-1"},
+    ]
+    assert replace(space, election_s=None).aimed_at_leader(steps) == steps
