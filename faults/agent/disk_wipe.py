@@ -10,6 +10,7 @@ import os
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 
 from faults.agent.data_folder import wipe, write_files
+from faults.agent.kernel.syscalls import syncfs
 from faults.agent.node_state import Emit, File, Node
 from faults.agent.processes.members import Member
 
@@ -58,22 +59,29 @@ class DiskWiper:
             left = os.listdir(data)
             node.bare = node.spec.kept is not None
             write_files(data, node.spec.files)
+            if node.spec.disk:
+                syncfs(data)  # a later power loss must not undo the wipe
         except OSError as problem:
             return False, f"its data folder could not be emptied: {problem}"
         node.placed |= frozenset(_files(data))
         node.wrote |= own > 0
         if left:
             return False, f"{left[0]} is still in its data folder"
-        if node.elsewhere:
-            named = ", ".join(node.elsewhere[:_NAMED]) + (" …" if len(node.elsewhere) > _NAMED else "")
-            return False, f"it writes outside its data folder ({data}): {named}"
-        if not node.wrote:
-            return None, f"it has never written to its data folder ({data})"
-        return (
+        return misplaced_data(node) or (
             True,
             f"of the files that it wrote in {data}, {own or 'none'} {'was' if own == 1 else 'were'} left to "
             "remove",
         )
+
+
+def misplaced_data(node: Node) -> tuple[bool | None, str] | None:
+    """Return (False or None, reason) if a fault on the data directory misses, or may miss, the node's data."""
+    data = node.spec.data
+    node.wrote = node.wrote or any(file not in node.placed for file in _files(data))
+    if node.elsewhere:
+        named = ", ".join(node.elsewhere[:_NAMED]) + (" …" if len(node.elsewhere) > _NAMED else "")
+        return False, f"it writes outside its data folder ({data}): {named}"
+    return None if node.wrote else (None, f"it has never written to its data folder ({data})")
 
 
 def _written_outside(pids: Sequence[int], data: str | None, log: str | None) -> tuple[str, ...]:

@@ -8,6 +8,7 @@ from typing import Any
 
 from faults.agent import tcp_resets
 from faults.agent.conditions.kind import Reconciler
+from faults.agent.storage import power
 
 
 def machine_facts(holders: Iterable[Reconciler]) -> dict[str, Any]:
@@ -19,6 +20,7 @@ def machine_facts(holders: Iterable[Reconciler]) -> dict[str, Any]:
         "ptrace": _first("/proc/sys/kernel/yama/ptrace_scope", "0") != "3",
         "user_namespaces": _first("/proc/sys/user/max_user_namespaces", "0") != "0",
         "diag_destroy": tcp_resets.supported(),
+        "loop_device": power.unsupported_reason() or True,
         **{name: fact for holder in holders for name, fact in holder.capabilities().items()},
         "kernel": platform.release(),
         "machine": platform.machine(),

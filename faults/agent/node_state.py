@@ -53,6 +53,8 @@ class DesiredState(NamedTuple):
     signal: str = "kill"
     wipe: bool = False
     version: str | None = None
+    disk: Sequence[Mapping[str, Any]] = ()
+    """The operations to perform on the data directory once the node is down."""
 
 
 class Program(NamedTuple):

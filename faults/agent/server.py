@@ -110,7 +110,7 @@ class Server:
         if self._ended:
             self._channel.drain()
         else:  # the client is gone, but keep the nodes' data for inspection
-            self._nodes.volumes.keep()
+            self._nodes.storage.close()
 
     @property
     def has_conditions(self) -> bool:

@@ -24,6 +24,7 @@ from faults.agent.node_state import DOWN, PAUSED, RUNNING, DesiredState, Emit, N
 from faults.agent.processes.members import Member
 from faults.agent.processes.reconciler import Nodes
 from faults.agent.schedule import OF_LINKS, Change, Lease, Schedule, without_nodes
+from faults.agent.storage.operations import check_operations
 from faults.agent.tcp_resets import read_pairs, reset
 
 _TICK_S = 0.1
@@ -185,11 +186,12 @@ class Timeline:
         events = raw.get("events") or ()
         self.require_nodes(name for part in (status, state.get("clocks") or {}) for name in part)
         self._known_anywhere(cuts.names())
-        for one in status.values():
+        for name, one in status.items():
+            check_operations(self._nodes[name], one.get("disk", ()))
             signal_number(one.get("signal", "kill"))
             if one["is"] not in (DOWN, PAUSED):
                 raise ValueError(f"a node's status must be {DOWN!r} or {PAUSED!r}, not {one['is']!r}")
-        wiped = {name for name, one in status.items() if one.get("wipe")}
+        wiped = {name for name, one in status.items() if one.get("wipe") or one.get("disk")}
         self._check_versions(state.get("versions") or {})
         for event in events:
             if event["do"] == "reset":
@@ -291,7 +293,11 @@ class Timeline:
             said, version = status.get(name, {}), versions.get(name)
             other = None if version == self._nodes[name].spec.version else version
             wanted[name] = DesiredState(
-                said.get("is", RUNNING), said.get("signal", "kill"), bool(said.get("wipe")), other
+                said.get("is", RUNNING),
+                said.get("signal", "kill"),
+                bool(said.get("wipe")),
+                other,
+                said.get("disk", ()),
             )
         return wanted
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import asdict, dataclass
 from enum import IntEnum
 from typing import Any
 
@@ -18,6 +18,16 @@ class Status(IntEnum):
     DOWN = 2
 
 
+@dataclass(frozen=True, order=True)
+class DiskOperation:
+    """An operation on the data directory of a node that is down. See *Storage* in the agent protocol."""
+
+    do: str
+    files: str = "*"
+    count: int = 0
+    seed: int = 0
+
+
 @dataclass(frozen=True)
 class NodeStatus(OnNodes, key="status"):
     """A status, with the terminating signal (``kill``, ``term``, …) and whether to wipe the disk."""
@@ -25,25 +35,28 @@ class NodeStatus(OnNodes, key="status"):
     status: Status = Status.RUNNING
     signal: str = "kill"
     wipe: bool = False
+    disk: frozenset[DiskOperation] = frozenset()
 
     def __or__(self, other: NodeStatus) -> NodeStatus:
         """Take the more severe status. If both are equal, prefer SIGKILL and wiping."""
         if self.status != other.status:
             return max(self, other, key=lambda s: s.status)
         signal = "kill" if "kill" in (self.signal, other.signal) else min(self.signal, other.signal)
-        return NodeStatus(self.status, signal, self.wipe or other.wipe)
+        return NodeStatus(self.status, signal, self.wipe or other.wipe, self.disk | other.disk)
 
     def called(self) -> str:
         """Return ``down``, ``paused``, or an empty string for a running node."""
         return "" if self.status is Status.RUNNING else self.status.name.lower()
 
     def describe(self) -> dict[str, Any]:
-        """Return ``{"is": "down" or "paused", "signal", "wipe"}``, or ``{}`` for a running node."""
+        """Return ``{"is": "down" or "paused", "signal", "wipe"}`` and any ``disk``, or ``{}`` if running."""
         if self.status is Status.RUNNING:
             return {}
-        return {"is": self.status.name.lower(), "signal": self.signal, "wipe": self.wipe}
+        disk = {"disk": [asdict(one) for one in sorted(self.disk)]} if self.disk else {}
+        return {"is": self.status.name.lower(), "signal": self.signal, "wipe": self.wipe, **disk}
 
     @classmethod
     def read(cls, told: Mapping[str, Any]) -> NodeStatus:
         """Parse the output of ``describe``. Journals may omit ``signal`` and ``wipe``."""
-        return cls(Status[told["is"].upper()], told.get("signal", "kill"), told.get("wipe", False))
+        disk = frozenset(DiskOperation(**one) for one in told.get("disk", ()))
+        return cls(Status[told["is"].upper()], told.get("signal", "kill"), told.get("wipe", False), disk)

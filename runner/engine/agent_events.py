@@ -18,7 +18,7 @@ from runner.records.events.writing import relay
 
 UNEXPECTED = "the agent ended unexpectedly; see logs/agent.log in the run directory"
 JOURNALLED_EVENTS = (
-    *("started", "exited", "crashed", "down", "paused", "resumed", "place", "reset", "wiped"),
+    *("started", "exited", "crashed", "down", "paused", "resumed", "place", "reset", "wiped", "storage"),
     *("clock", "clocks", "lapsed", "blind", "lease", "problem", "port_beat", "programs"),
 )
 LONGEST_WAIT_S = 360.0

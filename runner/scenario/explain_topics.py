@@ -137,6 +137,7 @@ FAULTS: Mapping[str, str] = {
     "link": "{at: 10s, for: 20s, link: {of: n1, delay: 100ms, jitter: 10ms, loss: 2%}}",
     "partition": "{at: 10s, for: 20s, partition: {sides: {small: 30%, big: rest}}, name: split}",
     "pause": "{at: 10s, for: 20s, pause: {pick: 20%}}",
+    "power_loss": "{at: 10s, for: 5s, power_loss: {pick: minority}}",
     "reset": "{at: 10s, reset: {between: [n1, nodes]}}",
     "restart": "{at: 10s, restart: nodes, roll: 10s}",
     "start": "{at: 10s, start: joiners}",

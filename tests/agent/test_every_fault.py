@@ -151,12 +151,14 @@ CASES: Mapping[str, Sequence[Case]] = {
 }  # fmt: skip
 
 
+STORAGE = {"power_loss"}
+"""Faults that need nodes that write data. The tests in ``storage/`` inject them."""
 BESIDE = {"activity"}
 """Nothing that an agent is told of: it runs beside the network."""
 
 
 def test_every_fault_has_an_entry_with_all_its_fields() -> None:
-    assert CASES.keys() | BESIDE == catalogue().keys()
+    assert CASES.keys() | STORAGE | BESIDE == catalogue().keys()
     for kind in CASES:
         fault = catalogue()[kind]
         given = {name for case in CASES[kind] for name in case.fields(random.Random(1))}

@@ -52,7 +52,7 @@ class Drawn:
 
 def draw(stage: Stage, rng: random.Random) -> list[Drawn]:
     """Faults that can hold together, of kinds and at times drawn."""
-    kinds = [k for k, fault in catalogue().items() if not fault.momentary and not fault.timed]
+    kinds = [k for k, fault in catalogue().items() if k in CASES and not fault.momentary and not fault.timed]
     found: list[Drawn] = []
     for _ in range(rng.randint(2, MOST)):
         kind = rng.choice(kinds)

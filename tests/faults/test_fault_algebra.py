@@ -31,6 +31,7 @@ WRITTEN = [
     ("cut", {"from": ["n1", "n2"], "to": "n3", "ports": 7000}),
     ("kill", {"pick": "minority", "signal": "term"}),
     ("kill", {"of": "n1", "wipe": True}),
+    ("power_loss", {"pick": 3}),
     ("pause", {"pick": 3}),
     ("clock", {"offset": "-2s..+2s"}),
     ("clock", {"of": ["n1", "n2"], "drift": "+500ppm"}),

@@ -14,6 +14,7 @@ CLONE_NEWUSER = 0x1000_0000
 CLONE_NEWPID = 0x2000_0000
 CLONE_NEWNET = 0x4000_0000
 MS_NOSUID, MS_NODEV, MS_NOEXEC, MS_REC, MS_PRIVATE = 2, 4, 8, 0x4000, 0x40000
+MS_BIND = 0x1000
 PR_SET_PDEATHSIG = 1
 _FSCONFIG, _FSPICK = 431, 433
 _PIDFD_SEND_SIGNAL, _PIDFD_OPEN = 424, 434
@@ -44,6 +45,20 @@ def mount(source: str, target: str, kind: str, flags: int, data: str = "") -> No
     options = data.encode() or None
     arguments = (source.encode(), target.encode(), kind.encode(), ctypes.c_ulong(flags), options)
     _check(_libc.mount(*arguments), f"mount {target}")
+
+
+def unmount(target: str) -> None:
+    """Call umount(2)."""
+    _check(_libc.umount(os.fsencode(target)), f"umount {target}")
+
+
+def syncfs(folder: str) -> None:
+    """Flush the file system that contains ``folder``."""
+    handle = os.open(folder, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
+    try:
+        _check(_libc.syncfs(handle), f"syncfs {folder}")
+    finally:
+        os.close(handle)
 
 
 def reconfigure(target: str, *, flag: str | None = None, **values: str) -> None:

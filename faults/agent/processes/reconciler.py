@@ -33,6 +33,7 @@ from faults.agent.processes.members import ExcludedProcesses, Member, all_proces
 from faults.agent.processes.pause_records import PausedProcesses
 from faults.agent.processes.signal_tasks import PauseTask, ResumeTask, Task, TerminateTask
 from faults.agent.processes.start_queue import ForkServer, ProcessHolder, Starter
+from faults.agent.storage.operations import DiskOperations
 from faults.agent.undo import UndoLog
 
 _FIRST_LOOK_S, _LAST_LOOK_S = 0.001, 0.05
@@ -69,6 +70,7 @@ class Nodes:
         self.peers: dict[str, NodeLocation] = {}
         """Nodes on other hosts. Only their addresses and ports are known."""
         self.volumes = Volumes()
+        self.storage = DiskOperations(loop, emit, self.volumes)
         self.started: Callable[[str], None] = _ignore_follow
         """A hook that applies the active conditions to a newly started node."""
         self.disks = DiskWiper(emit, self.members)
@@ -113,6 +115,10 @@ class Nodes:
             tell(name, None, None)
         elif node.pid is not None or node.starting or node.awaited:
             tell(name, node.pid, f"{name} is already running")
+        elif self.storage.is_busy(name):
+            self.storage.when_idle(
+                name, lambda: self.start(name, why, done) if node.begun else tell(name, None, None)
+            )
         elif node.spec.back:
             run_restart_command(self._loop, node, partial(self._ready, why, tell, node))
         else:
@@ -122,6 +128,7 @@ class Nodes:
                 if why == "first":
                     self.volumes.mount(name, node.spec.data, node.spec.disk)
                     write_files(node.spec.data, node.spec.files)
+                    self.volumes.sync(name)
                     self.disks.record_initial_files(node)
             except OSError as problem:
                 tell(name, None, f"a file of {name} could not be written: {problem}")
@@ -244,6 +251,9 @@ class Nodes:
             if new == old:
                 continue
             node.want = new
+            self.storage.request(node, [one for one in new.disk if one not in old.disk])
+            if old.status == DOWN and node.task is None:
+                self.storage.perform(node)
             if new.status == old.status == DOWN and new.wipe and not old.wipe and node.task is None:
                 self._begin(node, self._going_down(node, since))  # a pending task would do the wipe
                 continue
@@ -284,8 +294,9 @@ class Nodes:
         )
 
     def _gone_down(self, node: Node, wiped: bool, task: Task) -> None:
+        self.storage.perform(node)
         if wiped or node.want.wipe:
-            self.disks.wipe(node)
+            self.storage.when_idle(node.name, partial(self.disks.wipe, node))
         node.down_told = True
         self._emit("down", node=node.name, gone=task.pids, leaked_s=task.leaked_s)
         if node.want.status != DOWN:
@@ -368,8 +379,9 @@ class Nodes:
                 self._begin(node, TerminateTask(since, gone, number, now() + _ESCALATE_S, latest))
 
     def _gone_for(self, why: str, node: Node, wipes: bool, task: Task) -> None:
+        self.storage.perform(node)
         if wipes:
-            self.disks.wipe(node)
+            self.storage.when_idle(node.name, partial(self.disks.wipe, node))
             if node.place.found and self.members([node])[node.name]:
                 # The supervisor restarted the node before the wipe finished. Kill that process too: it may
                 # have read the old data or lost files while running.

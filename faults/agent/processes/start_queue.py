@@ -217,6 +217,8 @@ def _restore_files(spec: Spec) -> None:
     """Restore the set-up files in a wiped data directory. Raises OSError."""
     if spec.kept and spec.data:
         copy(spec.kept, spec.data)
+        if spec.disk:
+            syscalls.syncfs(spec.data)  # set-up files must survive a power loss
 
 
 def _noop() -> None:

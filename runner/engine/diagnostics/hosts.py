@@ -10,7 +10,12 @@ from typing import Any
 from runner.networks import drivers
 from runner.networks.base import NetworkError
 from runner.networks.capability import Capability
-from runner.plan.validate.host_requirements import REQUIREMENT_NAMES, RequiredBy, missing_capabilities
+from runner.plan.validate.host_requirements import (
+    LOCAL_ONLY,
+    REQUIREMENT_NAMES,
+    RequiredBy,
+    missing_capabilities,
+)
 from runner.scenario.model import Network
 
 
@@ -35,7 +40,9 @@ def check_hosts(network: Network) -> Iterator[Capability]:
     for host, can in able.items():
         problems = [
             str(p)
-            for p in missing_capabilities({need: RequiredBy("") for need in REQUIREMENT_NAMES}, can, host)
+            for p in missing_capabilities(
+                {need: RequiredBy("") for need in REQUIREMENT_NAMES if need not in LOCAL_ONLY}, can, host
+            )
         ]
         yield Capability(f"host {host}", not problems, False, "; ".join(problems) or "supports every fault")
 

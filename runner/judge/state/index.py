@@ -34,7 +34,15 @@ from runner.records.events.evidence import (
     SweepEvent,
     UsageCheckEvent,
 )
-from runner.records.events.nodes import LeaseEvent, LifeEvent, LinkEvent, PlaceEvent, ProblemEvent, WipedEvent
+from runner.records.events.nodes import (
+    LeaseEvent,
+    LifeEvent,
+    LinkEvent,
+    PlaceEvent,
+    ProblemEvent,
+    StorageEvent,
+    WipedEvent,
+)
 from runner.records.events.observations import SampleEvent
 from runner.records.events.run import (
     AnewEvent,
@@ -63,7 +71,7 @@ HANDLED = {
     *("run", "steady", "anew", "step", "model", "beat", "port_beat"),
     *("sweep", "sample", "processes", "streams", "clock", "clock_check", "links_check"),
     *("usage_check", "dns_check", "reset", "reset_check", "activity", "probe", "workload"),
-    *("load", "found", "read", "sought", "load_control", "place", "wiped"),
+    *("load", "found", "read", "sought", "load_control", "place", "wiped", "storage"),
     *("lapsed", "link", "blind", "problem", "trigger", "lease", "heal"),
     *("healed", "end"),
 }
@@ -112,6 +120,8 @@ class JournalIndex(Timeline):
     logs: LogIndex = field(default_factory=LogIndex)
     processes: ProcessIndex = field(default_factory=ProcessIndex)
     places: list[PlaceEvent] = field(default_factory=list)
+    storage: list[StorageEvent] = field(default_factory=list)
+    """The outcomes of storage faults."""
     wipes: list[WipedEvent] = field(default_factory=list)
     """Observations of the disks that were to be wiped."""
     lapses: list[LapsedEvent] = field(default_factory=list)
@@ -322,6 +332,9 @@ class JournalIndex(Timeline):
     def _place(self, event: PlaceEvent) -> None:
         self.places.append(event)
         self.unfollowed.record(event)
+
+    def _storage(self, event: StorageEvent) -> None:
+        self.storage.append(event)
 
     def _wiped(self, event: WipedEvent) -> None:
         self.wipes.append(event)

@@ -17,6 +17,7 @@ from runner.plan.changes import active_units, change_times, model_at
 from runner.plan.membership import healthy_model
 from runner.plan.model import Plan, PlannedTrial, PlanProblem, TrialIndex
 from runner.plan.ports import port_errors
+from runner.plan.validate.host_requirements import LOCAL_ONLY
 from runner.plan.validate.restartability import unrestartable_nodes
 
 
@@ -29,6 +30,7 @@ def plan_errors(plan: Plan) -> list[PlanProblem]:
         _unknown_versions,
         _ports,
         _unsupported_links,
+        _unsupported_storage,
         unrestartable_nodes,
         _blast_radius_exceeded,
         _no_quorum,
@@ -129,6 +131,18 @@ def _unsupported_links(plan: Plan) -> Iterator[PlanProblem]:
     for condition, step, line in asked:
         for text in unable(plan.scenario.network, condition):
             yield PlanProblem(text, step, line)
+
+
+def _unsupported_storage(plan: Plan) -> Iterator[PlanProblem]:
+    """Report storage faults on nodes whose data the run did not create."""
+    driver = plan.scenario.network.driver
+    for step in plan.scenario.timeline:
+        if driver != "local" and step.fault.claims() & LOCAL_ONLY:
+            text = (
+                f"'{step.fault.kind}' touches only data that the run created, so it does not support"
+                f" 'driver: {driver}': use 'driver: local', or 'kill' instead"
+            )
+            yield PlanProblem(text, step.name, step.line)
 
 
 def _blast_radius_exceeded(plan: Plan) -> Iterator[PlanProblem]:

@@ -20,6 +20,7 @@ REQUIREMENT_BY_CLAIM = {
     "down": "keep_down",
     "dns": "dns",
     "reset": "reset",
+    "power_loss": "power_loss",
 }
 """Claim → requirement. For ``starve``, the requirement depends on the resource instead."""
 
@@ -72,6 +73,9 @@ _REQUIREMENTS: Mapping[str, _Requirement] = {
         (("diag_destroy",),),
         "this requires a kernel with CONFIG_INET_DIAG_DESTROY, and CAP_NET_ADMIN",
     ),
+    "power_loss": _Requirement(
+        "simulate power loss", (("loop_device",),), "run as root, with loop devices and e2fsprogs"
+    ),
     "keep_down": _Requirement(
         "keep a node down",
         (("keep_down",),),
@@ -81,6 +85,8 @@ _REQUIREMENTS: Mapping[str, _Requirement] = {
 }
 REQUIREMENT_NAMES = tuple(_REQUIREMENTS)
 """The names of all requirements."""
+LOCAL_ONLY = frozenset({"power_loss"})
+"""The claims and requirements of faults that only ``driver: local`` supports."""
 
 
 def required_capabilities(plan: Plan) -> dict[str, RequiredBy]:
@@ -95,17 +101,17 @@ def required_capabilities(plan: Plan) -> dict[str, RequiredBy]:
 
 
 def faulted_disks(plan: Plan) -> dict[str, bool]:
-    """Map each node whose disk a step fills or throttles to whether it is throttled.
+    """Map each node whose disk a step fills, throttles or powers off to whether it needs a block device.
 
     An open step may target any node.
     """
     found: dict[str, bool] = {}
     for step in plan.scenario.timeline:
-        if isinstance(step.fault, Starve) and step.fault.disk is not None:
+        if needs := {"disk_full", "disk_rate", "power_loss"}.intersection(_fault_requirements(step.fault)):
             hit = {name for t in plan.trials if t.step == step.name for name in t.chosen.targets}
             hit |= {n.name for n in plan.nodes} if step.name in plan.open_steps else set()
             for name in hit:
-                found[name] = found.get(name, False) or step.fault.disk != FULL
+                found[name] = found.get(name, False) or needs != {"disk_full"}
     return found
 
 

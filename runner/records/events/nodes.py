@@ -75,6 +75,18 @@ class WipedEvent(FromHost):
     why: str
 
 
+class StorageEvent(FromHost):
+    """The outcome of a storage fault on one node."""
+
+    event: NotRequired[Literal["storage"]]
+    node: str
+    what: str
+    verified: bool | None
+    why: str
+    file: NotRequired[str]
+    offsets: NotRequired[Sequence[int]]
+
+
 class ReadyEvent(Stamped):
     """A node's readiness check passed or timed out."""
 

@@ -27,6 +27,7 @@ JournalEvent = (
     | nodes.PausedEvent
     | nodes.ResumedEvent
     | nodes.WipedEvent
+    | nodes.StorageEvent
     | nodes.ReadyEvent
     | nodes.PlaceEvent
     | nodes.WatchedEvent

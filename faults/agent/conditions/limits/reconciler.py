@@ -241,7 +241,7 @@ class LimitsReconciler:
         if self._timer:
             self._timer.cancel()
             self._timer = None
-        for problem in self._nodes.volumes.keep():
+        for problem in self._nodes.storage.close():
             self._emit("problem", text=problem)
 
     def wanted(self, name: str) -> Mapping[str, Any] | None:

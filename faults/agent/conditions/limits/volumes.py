@@ -1,8 +1,9 @@
 """Private file systems for lab nodes' data folders, so that a disk fault affects only one node.
 
 A volume is mounted over the folder, in the agent's mount namespace, before the node starts. It is a tmpfs if
-it only needs to be filled, which needs no privileges, or ext4 on a loop device if it is to be throttled,
-which needs root. The loop device is auto-cleared and its image is unlinked, so nothing outlives the agent.
+it only needs to be filled, which needs no privileges, or ext4 on a loop device if it is to be throttled or to
+lose power, which needs root. An ext4 volume shows the node only a subdirectory, which hides the canary files.
+The loop device is auto-cleared and its image is unlinked, so nothing outlives the agent.
 The folder's contents are copied in at the start and back out at the end.
 """
 
@@ -16,13 +17,17 @@ from collections.abc import Mapping
 from typing import Any
 
 from faults.agent.data_folder import copy, wipe
-from faults.agent.kernel.syscalls import MS_NODEV, MS_NOSUID, mount
+from faults.agent.kernel.syscalls import MS_BIND, MS_NODEV, MS_NOSUID, mount, syncfs
 
 _LOOP_CONFIGURE, _LOOP_GET_FREE = 0x4C0A, 0x4C82
 _AUTOCLEAR = 4
 _CONFIG = struct.Struct("=II 5Q 4I 64s 64s 32s 2Q 8Q")
 _TRIES = 20
 _LEAST = 1 << 20
+_EXT4_OPTIONS = "commit=600,noauto_da_alloc,noinit_itable"
+"""Keep ext4 from flushing early what a program has not synced."""
+_DATA = "data"
+SYNCED_CANARY, CANARY_TEXT = "synced", b"seatrial canary\n"
 
 
 class Volume:
@@ -34,22 +39,31 @@ class Volume:
         self.on = "ext4" if slow else "tmpfs"
         os.makedirs(folder, exist_ok=True)
         self._beneath = os.open(folder, os.O_PATH | os.O_DIRECTORY | os.O_CLOEXEC)
-        quiet = MS_NOSUID | MS_NODEV
+        self.device = _loop_device(name, folder, size) if slow else None
+        """The descriptor of the loop device. While it is open, the device cannot be reassigned."""
         if slow:
-            device = _loop_device(name, folder, size)
-            try:
-                mount(f"/proc/self/fd/{device}", folder, "ext4", quiet)
-            finally:
-                os.close(device)
+            self.mount_root()
+            os.mkdir(os.path.join(folder, _DATA))
+            with open(os.path.join(folder, SYNCED_CANARY), "wb", buffering=0) as canary:
+                canary.write(CANARY_TEXT)
+                os.fsync(canary.fileno())
+            self.mount_data()
             os.chmod(folder, os.stat(self._beneath).st_mode & 0o7777)
-            os.rmdir(os.path.join(folder, "lost+found"))
         else:
             mode = f"mode={os.stat(self._beneath).st_mode & 0o7777:o}"
-            mount("seatrial", folder, "tmpfs", quiet, f"size={size},{mode}")
+            mount("seatrial", folder, "tmpfs", MS_NOSUID | MS_NODEV, f"size={size},{mode}")
             # A tmpfs cannot be shrunk to size 0, so keep one block in use.
             self._something = os.open(folder, os.O_TMPFILE | os.O_WRONLY | os.O_CLOEXEC, 0o600)
             os.write(self._something, b"1")
         copy(self.beneath, folder)
+
+    def mount_root(self) -> None:
+        """Mount the whole ext4 file system over the folder. Raises OSError."""
+        mount(f"/proc/self/fd/{self.device}", self.folder, "ext4", MS_NOSUID | MS_NODEV, _EXT4_OPTIONS)
+
+    def mount_data(self) -> None:
+        """Mount the node's subdirectory over the file system's root. Raises OSError."""
+        mount(os.path.join(self.folder, _DATA), self.folder, "none", MS_BIND)
 
     @property
     def beneath(self) -> str:
@@ -58,6 +72,8 @@ class Volume:
 
     def keep(self) -> None:
         """Replace the hidden folder's contents with those of the volume. Raises OSError."""
+        if os.stat(self.folder).st_dev == os.stat(self._beneath).st_dev:
+            raise OSError(errno.ENODEV, "the volume is not mounted")
         wipe(f"{self.beneath}/.")
         copy(self.folder, self.beneath)
 
@@ -79,6 +95,11 @@ class Volumes:
         if disk is not None and data is not None and name not in self._all:
             self._all[name] = Volume(name, data, int(disk["bytes"]), bool(disk.get("slow")))
 
+    def sync(self, name: str) -> None:
+        """Make the agent's own changes to a node's volume, if any, survive a power loss. Raises OSError."""
+        if name in self._all:
+            syncfs(self._all[name].folder)
+
     def keep(self) -> list[str]:
         """Copy the contents of all volumes to the folders that they hide; return any errors."""
         problems = []
@@ -93,7 +114,7 @@ class Volumes:
 
 
 def read_disk(raw: Any) -> dict[str, Any] | None:
-    """Parse a NODE's ``disk``: ``bytes``, and ``slow`` to allow throttling. Raises ValueError."""
+    """Parse a NODE's ``disk``: ``bytes``, and ``slow`` for a block device. Raises ValueError."""
     if raw is None:
         return None
     size = raw.get("bytes") if isinstance(raw, dict) else None
@@ -134,7 +155,7 @@ def _format(image: int) -> None:
             words, pass_fds=[image], env={"PATH": search}, capture_output=True, text=True, check=False
         )
     except FileNotFoundError:
-        raise OSError(errno.ENOENT, "a slow disk needs mkfs.ext4 (package e2fsprogs)") from None
+        raise OSError(errno.ENOENT, "this disk fault needs mkfs.ext4 (package e2fsprogs)") from None
     if done.returncode:
         raise OSError(errno.EIO, f"mkfs.ext4: {done.stderr.strip()}")
 

@@ -32,6 +32,7 @@ ABLE = {
     "cgroup_memory": True,
     "cgroup_io": True,
     "ballast": True,
+    "loop_device": True,
     "diag_destroy": True,
 }
 ONE_OF_EACH = [
@@ -40,6 +41,7 @@ ONE_OF_EACH = [
     ("eclipse", {"of": "n1", "peers": "n2"}, {"cut"}),
     ("cut", {"from": "n1", "to": "n2"}, {"cut"}),
     ("kill", "n1", {"keep_down"}),
+    ("power_loss", "n1", {"keep_down", "power_loss"}),
     ("pause", "n1", set()),
     ("clock", {"offset": "+30s"}, {"clock"}),
     ("link", {"delay": "40ms"}, {"shape"}),

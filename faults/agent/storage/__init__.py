@@ -1,0 +1,1 @@
+"""Operations on the data directories of local nodes that are down."""

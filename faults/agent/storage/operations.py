@@ -1,0 +1,137 @@
+"""The queue of operations on each node's data directory.
+
+An operation can take seconds, so it runs in a child process. The node does not start until it has finished.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+from collections.abc import Callable, Iterable, Mapping
+from functools import partial
+from typing import Any, NamedTuple
+
+from faults.agent.conditions.limits.volumes import Volumes
+from faults.agent.disk_wipe import misplaced_data
+from faults.agent.event_loop import Loop
+from faults.agent.node_state import Emit, Node
+from faults.agent.processes.spawn import result_of
+from faults.agent.storage.power import cut_power
+
+Operation = Mapping[str, Any]
+
+POWER_LOSS = "power_loss"
+_ORDER = (POWER_LOSS,)
+"""All operations, in the order in which simultaneous ones are performed."""
+
+
+class _Job(NamedTuple):
+    pid: int
+    pipe: int
+    what: str
+    doubt: tuple[bool | None, str] | None
+    waiting: list[Callable[[], None]]
+
+
+def check_operations(node: Node, operations: Iterable[Operation]) -> None:
+    """Raise ValueError or KeyError unless the operations can be performed on this node."""
+    for one in operations:
+        if one["do"] not in _ORDER:
+            raise ValueError(f"unknown disk operation {one['do']!r}")
+        if node.place.found or not node.spec.data:
+            raise ValueError(f"{node.name} has no data folder that this run created")
+        if one["do"] == POWER_LOSS and not (node.spec.disk or {}).get("slow"):
+            raise ValueError(f"{node.name} cannot lose power: its data folder is not on a loop device")
+
+
+class DiskOperations:
+    """Performs disk operations and reports each outcome in a ``storage`` event."""
+
+    def __init__(self, loop: Loop, emit: Emit, volumes: Volumes) -> None:
+        self._loop = loop
+        self._emit = emit
+        self._volumes = volumes
+        self._requested: dict[str, list[Operation]] = {}
+        self._jobs: dict[str, _Job] = {}
+
+    def request(self, node: Node, operations: Iterable[Operation]) -> None:
+        """Store operations until the node's processes are gone."""
+        self._requested.setdefault(node.name, []).extend(operations)
+
+    def perform(self, node: Node) -> None:
+        """Begin the requested operations. The node must have no processes."""
+        for one in sorted(self._requested.pop(node.name, ()), key=lambda one: _ORDER.index(one["do"])):
+            self.when_idle(node.name, partial(self._begin, node, one))
+
+    def is_busy(self, name: str) -> bool:
+        """Return whether an operation on the node's data is in progress."""
+        return name in self._jobs
+
+    def when_idle(self, name: str, then: Callable[[], None]) -> None:
+        """Call ``then`` after the node's operations, or now if none is in progress."""
+        if name in self._jobs:
+            self._jobs[name].waiting.append(then)
+        else:
+            then()
+
+    def close(self) -> list[str]:
+        """Wait for operations in progress, then copy the data out of the volumes; return any errors."""
+        for name, job in list(self._jobs.items()):
+            job.waiting.clear()
+            self._finish(name)
+        return self._volumes.keep()
+
+    def _begin(self, node: Node, operation: Operation) -> None:
+        what = operation["do"]
+        try:
+            doubt = misplaced_data(node) if what == POWER_LOSS else None
+            pid, pipe = _in_child(partial(self._execute, node, operation))
+        except OSError as problem:
+            self._emit("storage", node=node.name, what=what, verified=False, why=str(problem))
+            return
+        self._jobs[node.name] = _Job(pid, pipe, what, doubt, [])
+        self._loop.when_readable(pipe, partial(self._finish, node.name))
+
+    def _execute(self, node: Node, operation: Operation) -> dict[str, Any]:
+        if not node.started_at:
+            return {"verified": None, "why": "the node has never been started"}
+        return cut_power(self._volumes[node.name])
+
+    def _finish(self, name: str) -> None:
+        job = self._jobs.pop(name)
+        self._loop.forget(job.pipe)
+        output = result_of(job.pipe)
+        os.close(job.pipe)
+        failed = os.waitpid(job.pid, 0)[1]
+        outcome: dict[str, Any] = {"verified": False, "why": "the operation was interrupted"}
+        if output and not failed:
+            outcome = json.loads(output)
+        if outcome["verified"] and job.doubt:
+            outcome["verified"], outcome["why"] = job.doubt
+        self._emit("storage", node=name, what=job.what, **outcome)
+        for then in job.waiting:
+            self.when_idle(name, then)
+
+
+def _in_child(work: Callable[[], dict[str, Any]]) -> tuple[int, int]:
+    """Fork a process for ``work``; return its PID and the pipe that yields the outcome as JSON."""
+    reader, writer = os.pipe2(os.O_CLOEXEC)
+    try:
+        pid = os.fork()
+    except OSError:
+        os.close(reader)
+        os.close(writer)
+        raise
+    if pid:
+        os.close(writer)
+        return pid, reader
+    try:
+        try:
+            outcome = work()
+        except OSError as problem:
+            outcome = {"verified": False, "why": str(problem)}
+        with open(writer, "w") as pipe:
+            json.dump(outcome, pipe)
+        os._exit(0)
+    finally:
+        os._exit(1)  # never continue as a second agent

@@ -1,0 +1,82 @@
+"""Power loss: shut down a node's ext4 volume without flushing it, then mount it again.
+
+The node's processes are already dead, so they never see an I/O error. The synced canary dates from the
+volume's creation: an fsync now would commit the ext4 journal, and with it the node's unsynced renames.
+"""
+
+from __future__ import annotations
+
+import errno
+import fcntl
+import os
+import stat
+import struct
+import time
+from typing import Any
+
+from faults.agent.conditions.limits.volumes import CANARY_TEXT, SYNCED_CANARY, Volume
+from faults.agent.kernel.syscalls import unmount
+
+_EXT4_IOC_SHUTDOWN, _NO_LOG_FLUSH = 0x8004587D, 2
+_LOOP_MAJOR = 7
+_BUSY_S = 3.0
+"""How long to wait for another process, such as an observer command, to leave the volume."""
+
+
+def unsupported_reason() -> str:
+    """Return why this process cannot mount loop devices, or an empty string."""
+    try:
+        with open("/proc/self/uid_map") as file:
+            initial_namespace = file.read().split() == ["0", "0", "4294967295"]
+    except OSError:
+        initial_namespace = True  # the kernel has no user namespaces
+    if os.geteuid() != 0 or not initial_namespace:
+        return "not running as root"
+    return "" if os.access("/dev/loop-control", os.W_OK) else "/dev/loop-control is not writable"
+
+
+def cut_power(volume: Volume) -> dict[str, Any]:
+    """Discard the volume's unsynced changes and return the fields of a ``storage`` event. Raises OSError."""
+    unsynced = os.path.join(volume.folder, f"unsynced-{time.monotonic_ns()}")
+    require_own_device(os.stat(volume.folder), volume.device)
+    _unmount(volume.folder)  # uncovers the root; fails harmlessly if the data is still in use
+    with open(unsynced, "wb", buffering=0) as canary:
+        canary.write(CANARY_TEXT)
+        # The ioctl stops whichever file system the descriptor is on.
+        require_own_device(os.fstat(canary.fileno()), volume.device)
+        fcntl.ioctl(canary.fileno(), _EXT4_IOC_SHUTDOWN, struct.pack("I", _NO_LOG_FLUSH))
+    _unmount(volume.folder)
+    volume.mount_root()
+    kept, leaked = _survived(os.path.join(volume.folder, SYNCED_CANARY)), _survived(unsynced)
+    volume.mount_data()
+    fate = {True: "survived", False: "was lost"}
+    why = f"the synced canary {fate[kept]} and the unsynced canary {fate[leaked]}"
+    return {"verified": kept and not leaked, "why": why}
+
+
+def require_own_device(file: os.stat_result, device: int | None) -> None:
+    """Raise OSError unless a file is on the loop device that the agent holds open as ``device``."""
+    if device is not None:
+        own = os.fstat(device)
+        if stat.S_ISBLK(own.st_mode) and os.major(own.st_rdev) == _LOOP_MAJOR and file.st_dev == own.st_rdev:
+            return
+    raise OSError(errno.EXDEV, "the data folder is not on a loop device that this run created")
+
+
+def _unmount(folder: str) -> None:
+    deadline = time.monotonic() + _BUSY_S
+    while True:
+        try:
+            return unmount(folder)
+        except OSError as problem:
+            if problem.errno != errno.EBUSY or time.monotonic() > deadline:
+                raise
+        time.sleep(0.01)
+
+
+def _survived(canary: str) -> bool:
+    try:
+        with open(canary, "rb") as file:
+            return file.read() == CANARY_TEXT
+    except FileNotFoundError:
+        return False

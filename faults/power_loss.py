@@ -1,0 +1,24 @@
+"""Power loss: processes are killed, and unsynced data is discarded."""
+
+from __future__ import annotations
+
+from faults.conditions.status import DiskOperation
+from faults.fault import Fault, Hit
+from faults.fields import Targets
+from faults.model import NetworkModel, NodeStatus, Status
+
+
+class PowerLoss(Fault, Targets, kind="power_loss", short="of"):
+    """Kills the targets and discards their unsynced writes, then restarts them when the step ends.
+
+    Unlike ``kill``, this loses the page cache of the data folder. It requires ``driver: local`` and root.
+    """
+
+    def effect(self, model: NetworkModel, hit: Hit) -> NetworkModel:
+        """Mark the targets as down and without power."""
+        status = NodeStatus(Status.DOWN, disk=frozenset({DiskOperation("power_loss")}))
+        return model.with_status(hit.targets(), status)
+
+    def claims(self) -> frozenset[str]:
+        """Require evidence that the processes have exited and that only synced data survived."""
+        return frozenset({"down", "power_loss"})

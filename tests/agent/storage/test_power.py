@@ -1,0 +1,78 @@
+"""Power loss through a real agent, as the node itself sees it."""
+
+import os
+import sys
+from pathlib import Path
+
+import pytest
+
+from faults.agent.storage.power import require_own_device
+from tests.builders.agent_client import Refused, node
+from tests.builders.agent_lab import wait_for
+
+pytestmark = [pytest.mark.lab, pytest.mark.root]
+
+DISK = {"bytes": 64 << 20, "slow": True}
+OFF = {"status": {"a": {"is": "down", "disk": [{"do": "power_loss"}]}}}
+WRITER = """
+import os, sys, time
+os.chdir(sys.argv[1])
+found = {name: open(name).read() for name in sorted(os.listdir())}
+wal = os.open("wal", os.O_WRONLY | os.O_CREAT | os.O_APPEND)
+os.write(wal, b"S")
+os.fsync(wal)
+os.write(wal, b"u")
+with open("unsynced", "w") as file:
+    file.write("u")
+print(found, flush=True)
+time.sleep(1000)
+"""
+
+
+def start(agent, folder: Path, program: str = WRITER, **fields) -> Path:
+    data, log = str(folder / "data"), folder / "log"
+    fields = {"data": data, "log": str(log), "disk": DISK, "files": {"key": "k"}, **fields}
+    agent.ask("create", nodes=[node("a", sys.executable, "-Sc", program, data, **fields)])
+    assert agent.ask("start", nodes=["a"])["errors"] == {}
+    line(log, 1)
+    return log
+
+
+def line(log: Path, number: int) -> str:
+    assert wait_for(lambda: log.read_text().count("\n") >= number, 30)
+    return log.read_text().splitlines()[number - 1]
+
+
+def test_only_synced_data_and_set_up_files_survive_even_if_power_returns_at_once(agent, tmp_path):
+    log = start(agent, tmp_path)
+    for cut in (1, 2):
+        agent.change(2 * cut, OFF)
+        agent.change(2 * cut + 1)
+        assert agent.event("storage")["verified"] is True
+        assert line(log, cut + 1) == str({"key": "k", "wal": "S" * cut})
+
+
+def test_a_killed_node_keeps_its_page_cache_until_it_loses_power(agent, tmp_path):
+    log = start(agent, tmp_path)
+    agent.change(1, events=[{"do": "restart", "nodes": ["a"]}])
+    assert "'wal': 'Su'" in line(log, 2)
+    agent.change(2, {"status": {"a": {"is": "down"}}})
+    agent.event("down")
+    agent.change(3, OFF)
+    agent.change(4)
+    assert "'wal': 'SuS'" in line(log, 3)
+
+
+@pytest.mark.parametrize(("opens", "verified"), [("0", None), ("open(sys.argv[1] + '.db', 'w')", False)])
+def test_a_node_without_data_on_the_volume_is_not_verified(agent, tmp_path, opens, verified):
+    start(agent, tmp_path, f"import sys, time; f = {opens}; print(flush=True); time.sleep(1000)")
+    agent.change(1, OFF)
+    assert agent.event("storage")["verified"] is verified
+
+
+def test_a_plain_folder_cannot_lose_power(agent, tmp_path):
+    log = start(agent, tmp_path, disk=None)
+    with pytest.raises(Refused, match="not on a loop device"):
+        agent.change(1, OFF)
+    with log.open() as file, pytest.raises(OSError, match="not on a loop device"):
+        require_own_device(os.stat(tmp_path), file.fileno())
