@@ -75,7 +75,7 @@ class DiskWiper:
 
 
 def misplaced_data(node: Node) -> tuple[bool | None, str] | None:
-    """Return (False or None, reason) if a fault on the data directory misses, or may miss, the node's data."""
+    """Return (False or None, reason) if a fault on the data directory may miss the node's data."""
     data = node.spec.data
     node.wrote = node.wrote or any(file not in node.placed for file in _files(data))
     if node.elsewhere:

@@ -20,6 +20,7 @@ def matcher(patterns: Iterable[str]) -> re.Pattern[str]:
 FULL_ONLY = (
     # Further scenarios of networks that have a whole trial in .ci/run.
     *variants("networks/test_cometbft.py::test_shipped", "f f-plus-one clock split wiped"),
+    *variants("networks/test_etcd.py::test_power_loss", "default no-fsync"),
     *variants("networks/test_etcd.py::test_shipped", "halves f f-plus-one clock"),
     "networks/test_cometbft.py::test_every_fact_of_the_preset",
     "networks/test_reported_peers.py::test_peer_lists_follow",

@@ -14,6 +14,7 @@ _BY_FILE = {
     "attach/split.yaml": "system/test_attach.py::test_the_example_is_attached_to",
     "cometbft/halves.yaml": "networks/test_cometbft.py::test_halves_a_crash",
     "docker/crash.yaml": "system/test_docker.py::test_the_shipped_scenario",
+    "etcd/power-loss.yaml": "networks/test_etcd.py::test_power_loss",
     "etcd/leader.yaml": "networks/test_etcd.py::test_a_new_leader",
     "gates/launch.yaml": "system/test_examples.py::test_the_launch_gate",
     "geth/f.yaml": "networks/test_geth.py::test_a_signer_is_killed",

@@ -35,6 +35,16 @@ def test_shipped(trial, name):
     assert ended.code == 0, str(ended)
 
 
+@pytest.mark.root
+@pytest.mark.parametrize(("flag", "code"), [("", 0), ("--unsafe-no-fsync", 1)], ids=["default", "no-fsync"])
+def test_power_loss(trial, tmp_path, flag, code):
+    here = shutil.copytree(SCENARIOS, tmp_path / "etcd")
+    member = here / "member.sh"
+    member.write_text(f"{member.read_text().rstrip()} {flag}\n")
+    ended = trial(here / "power-loss.yaml", "--json").end(180)
+    assert ended.code == code, str(ended)
+
+
 def test_a_leader_that_no_longer_exists_does_not_count(trial, tmp_path):
     here = shutil.copytree(SCENARIOS, tmp_path / "etcd")
     (here / "gone.yaml").write_text("""
