@@ -15,6 +15,7 @@ from typing import Any, ClassVar
 from pydantic import model_validator
 
 from faults.fields import Targets, Values
+from faults.graph_targets import selector_graphs
 from faults.model import NetworkModel
 from faults.node_pool import ChoiceError, NodeInfo, Pool, Undecided, in_order
 from faults.registry import LazyRegistry
@@ -132,6 +133,10 @@ class Fault(Values):
         if not isinstance(self, Targets):
             raise NotImplementedError(f"fault {self.kind} must implement choose() or inherit from Targets")
         return Chosen(select(self, pool))
+
+    def graphs_needed(self) -> frozenset[str]:
+        """Return the names of the live graphs that ``choose`` reads."""
+        return frozenset(selector_graphs([self, *vars(self).values()]))
 
     def units(self, chosen: Chosen) -> Sequence[Unit]:
         """Return the units that are activated and healed individually, in order. Default: the targets."""

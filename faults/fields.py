@@ -400,6 +400,41 @@ class Values(BaseModel):
     )
 
 
+GRAPH_MEASURES = ("degree", "betweenness", "cut_vertex")
+DEFAULT_GRAPH = "overlay"
+_GRAPH_CRITERION = rf"({'|'.join(GRAPH_MEASURES)})(?: in (\S+))?"
+
+
+def graph_criterion(by: str | None) -> tuple[str, str] | None:
+    """Return the measure and the graph that a value of ``by`` names, or None if it needs no graph."""
+    found = re.fullmatch(_GRAPH_CRITERION, by) if by else None
+    return (found[1], found[2] or DEFAULT_GRAPH) if found else None
+
+
+def _parse_criterion(value: Any) -> str:
+    if isinstance(value, str) and (value == "stake" or graph_criterion(value)):
+        return value
+    raise problem(
+        "criterion",
+        "{v} is not one of stake, degree, betweenness, cut_vertex; to name a graph, write 'degree in mesh'",
+        v=format_value(value),
+    )
+
+
+CriterionField = Annotated[
+    str,
+    BeforeValidator(_parse_criterion),
+    WithJsonSchema(
+        {
+            "anyOf": [
+                {"type": "string", "enum": ["stake", *GRAPH_MEASURES]},
+                {"type": "string", "pattern": f"^{_GRAPH_CRITERION}$"},
+            ]
+        }
+    ),
+]
+
+
 class Targets(Values):
     """Selects the nodes that a fault or predicate applies to.
 
@@ -423,8 +458,11 @@ class Targets(Values):
     """Excludes these nodes. It accepts the same names as ``of``."""
     pick: AmountField | None = None
     """Number of matching nodes to choose at random, determined by the seed. Default: all."""
-    by: Literal["stake"] | None = None
-    """Measures percentages and keywords such as ``minority`` by stake instead of by node count."""
+    by: CriterionField | None = None
+    """With ``stake``, measures percentages and keywords such as ``minority`` by stake, not by node count.
+    With ``degree`` or ``betweenness``, ``pick`` takes the most central nodes of the live peer graph.
+    ``cut_vertex`` keeps only nodes whose loss splits that graph. ``degree in mesh`` names another graph.
+    """
 
 
 def has_selector(targets: Targets) -> bool:

@@ -3,9 +3,14 @@
 from __future__ import annotations
 
 import random
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Any
+
+Adjacency = Mapping[str, frozenset[str]]
+"""The neighbors of each running node."""
+GraphReader = Callable[[str], Adjacency]
+"""Returns the current graph with the given name. Raises ChoiceError if the graph is unknown."""
 
 
 @dataclass(frozen=True)
@@ -38,6 +43,7 @@ class Pool:
     - ``left``: the absent nodes that have left. None if unknown, as during static validation.
     - ``units``: the length of each protocol unit in seconds.
     - ``lasting_s``: the step's duration (None: until the end of the run).
+    - ``graphs``: the live peer graphs. None until the step starts.
     """
 
     nodes: tuple[NodeInfo, ...]
@@ -50,6 +56,7 @@ class Pool:
     left: frozenset[str] | None = None
     units: Mapping[str, float] = field(default_factory=dict)
     lasting_s: float | None = None
+    graphs: GraphReader | None = None
 
     @property
     def names(self) -> tuple[str, ...]:
@@ -67,7 +74,7 @@ class ChoiceError(ValueError):
 
 
 class Undecided(Exception):
-    """The selection needs runtime facts (``where``) and is deferred until the step starts."""
+    """The selection needs facts (``where``) or a live graph, and is deferred until the step starts."""
 
 
 def in_order(names: Iterable[str], pool: Pool) -> tuple[str, ...]:

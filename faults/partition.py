@@ -20,11 +20,22 @@ from pydantic.json_schema import JsonSchemaValue
 from pydantic_core import CoreSchema
 
 from faults.fault import ChoiceError, Chosen, Fault, Hit, Pool, in_order
-from faults.fields import AMOUNT, NAME, Amount, SetField, Targets, as_targets, parse_amount, problem
+from faults.fields import (
+    AMOUNT,
+    DEFAULT_GRAPH,
+    NAME,
+    Amount,
+    SetField,
+    Targets,
+    as_targets,
+    parse_amount,
+    problem,
+)
+from faults.graph_targets import minimum_cut
 from faults.model import NetworkModel
 from faults.select import amount_to_count, by_stake, describe, select, split_proportionally
 
-Shape = Literal["halves", "thirds", "minority", "bridge", "majorities_ring", "random", "zones"]
+Shape = Literal["halves", "thirds", "minority", "bridge", "majorities_ring", "random", "zones", "min_cut"]
 LETTERS = "abcdefghijklmnopqrstuvwxyz"
 BRIDGE = "bridge"
 RING = "ring"
@@ -91,7 +102,8 @@ class Partition(Fault, Targets, kind="partition", short="shape"):
     The shapes ``halves`` and ``random`` (random sizes) have the sides ``a`` and ``b``, and ``thirds`` adds
     ``c``. ``minority`` has ``small`` (just under half) and ``big``. ``zones`` has one side per zone, named
     after the zone. ``bridge`` has ``a``, ``b``, and the side ``bridge``, which reaches both. In
-    ``majorities_ring``, every node reaches a different majority.
+    ``majorities_ring``, every node reaches a different majority. ``min_cut`` has ``small`` and ``big``, and
+    cuts the fewest edges that split the live peer graph.
     """
 
     shape: Shape | None = None
@@ -107,6 +119,8 @@ class Partition(Fault, Targets, kind="partition", short="shape"):
     connected to every side (``bridge``, which ``majorities_ring`` always uses). Unselected helpers always
     reach every side.
     """
+    graph: str | None = None
+    """Graph that the shape ``min_cut`` splits. Default: ``overlay``."""
 
     @model_validator(mode="after")
     def _one_form(self) -> Partition:
@@ -114,6 +128,8 @@ class Partition(Fault, Targets, kind="partition", short="shape"):
             raise ValueError("a partition needs exactly one of 'shape' (halves, thirds, …) and 'sides'")
         if self.over is not None and self.shape != "bridge":
             raise ValueError("'over' selects the bridge nodes and requires 'shape: bridge'")
+        if self.graph is not None and self.shape != "min_cut":
+            raise ValueError("'graph' names the graph to split and requires 'shape: min_cut'")
         if self.sides is not None:
             rests = [
                 name for name, side in self.sides.items() if isinstance(side, Amount) and side.kind == "rest"
@@ -150,6 +166,11 @@ class Partition(Fault, Targets, kind="partition", short="shape"):
             ordered[BRIDGE] = in_order(bridge, pool)
         return Chosen(in_order((n for name in sides for n in ordered[name]), pool), ordered)
 
+    def graphs_needed(self) -> frozenset[str]:
+        """Include the graph that ``min_cut`` splits."""
+        needed = super().graphs_needed()
+        return needed | {self.graph or DEFAULT_GRAPH} if self.shape == "min_cut" else needed
+
     def _bridge(self, base: Sequence[str], pool: Pool) -> tuple[str, ...]:
         if self.over is not None:
             return select(self.over, pool, avoid_busy=False)
@@ -162,6 +183,9 @@ class Partition(Fault, Targets, kind="partition", short="shape"):
             return {"small": small, "big": [n for n in base if n not in small]}
         if self.shape == "zones":
             return _zones(base, pool)
+        if self.shape == "min_cut":
+            small, big = minimum_cut(base, self.graph or DEFAULT_GRAPH, pool)
+            return {"small": small, "big": big}
         if self.shape == "random":
             order = list(base)
             pool.rng.shuffle(order)
@@ -274,9 +298,12 @@ class Partition(Fault, Targets, kind="partition", short="shape"):
             return None
         named: Sequence[str] = list(self.sides or ())
         if self.shape is not None:
-            named = {"thirds": "abc", "minority": ["small", "big"], "majorities_ring": [RING]}.get(
-                self.shape, "ab"
-            )
+            named = {
+                "thirds": "abc",
+                "minority": ["small", "big"],
+                "min_cut": ["small", "big"],
+                "majorities_ring": [RING],
+            }.get(self.shape, "ab")
         return frozenset(named) | {BRIDGE}
 
     def claims(self) -> frozenset[str]:

@@ -14,7 +14,8 @@ from fractions import Fraction
 from typing import Any
 
 from faults.bounds import Incomparable, compare, is_point
-from faults.fields import Amount, Bound, Targets
+from faults.fields import Amount, Bound, Targets, graph_criterion
+from faults.graph_targets import rank
 from faults.node_pool import ChoiceError, NodeInfo, Pool, Undecided
 from faults.node_references import resolve_node_reference
 
@@ -23,8 +24,11 @@ def select(wanted: Targets, pool: Pool, *, avoid_busy: bool = True) -> tuple[str
     """Return the selected names in network order. The result is never empty.
 
     Pass ``avoid_busy=False`` for sets that may overlap other steps' targets (``peers``, a side). Raises
-    ChoiceError (no match, too few nodes, an unknown name) and Undecided (``where`` without facts).
+    ChoiceError (no match, too few nodes, an unknown name) and Undecided (facts or a graph are needed).
     """
+    criterion = graph_criterion(wanted.by)
+    if criterion and criterion[0] != "cut_vertex" and wanted.pick is None:
+        raise ChoiceError(f"'by: {wanted.by}' ranks the nodes: add 'pick' to set how many to target")
     named, of = _resolve_names(wanted.of or ("nodes",), pool)
     nodes = [n for n in pool.nodes if n.name in of and _matches(n, wanted)]
     if wanted.where is not None:
@@ -48,7 +52,7 @@ def select(wanted: Targets, pool: Pool, *, avoid_busy: bool = True) -> tuple[str
             raise ChoiceError(
                 f"{describe(wanted)}: an overlapping step of the same kind already targets all matching nodes"
             )
-        return tuple(n.name for n in left)
+        return tuple(_take(wanted, left, None, pool))
     return _pick(wanted, nodes, named, busy, pool)
 
 
@@ -76,7 +80,9 @@ def _pick(
                 f"{describe(wanted)}: only {len(candidates)} of {len(nodes)} nodes are not already targeted "
                 "by an overlapping step of the same kind"
             )
-        chosen = [n.name for n in candidates[:count]]
+        # An invalid count is reported below, without waiting for a graph.
+        invalid = count == 0 or count == len(nodes) > 1
+        chosen = [n.name for n in candidates[:count]] if invalid else _take(wanted, candidates, count, pool)
     if not chosen:
         raise ChoiceError(f"{describe(wanted)}: {wanted.pick} of {len(nodes)} nodes rounds to zero nodes")
     if len(chosen) == len(nodes) > 1:
@@ -85,6 +91,21 @@ def _pick(
         )
     kept = set(chosen)
     return tuple(n.name for n in nodes if n.name in kept)
+
+
+def _take(wanted: Targets, candidates: Sequence[NodeInfo], count: int | None, pool: Pool) -> list[str]:
+    """Return the first ``count`` candidates (None: all), after ranking them if ``by`` names a graph."""
+    names = [n.name for n in candidates]
+    if criterion := graph_criterion(wanted.by):
+        measure, graph = criterion
+        names = rank(names, measure, graph, pool)
+        if len(names) < (count or 1):
+            kind = "cut vertices" if measure == "cut_vertex" else "running nodes"
+            raise ChoiceError(
+                f"{describe(wanted)}: too few matching {kind} in the graph '{graph}': "
+                f"{len(names)} found, {count or 1} needed"
+            )
+    return names[:count]
 
 
 def amount_to_count(amount: Amount, size: int, quorum: float = 2 / 3) -> int:

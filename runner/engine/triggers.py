@@ -7,9 +7,10 @@ hosts apply it together.
 from __future__ import annotations
 
 from collections.abc import Callable, Collection
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from faults.fields import Targets, has_selector
+from faults.node_pool import ChoiceError
 from runner.engine.clock import RunClock
 from runner.engine.recovery_wait import RecoveryWait, earlier_faults
 from runner.engine.scheduler import LEAD_S
@@ -23,6 +24,8 @@ from runner.scenario.windows import wait_deadline
 
 REDRAW_S = 0.6
 """Targets are redrawn at the last sample before an occurrence, so that it starts on time."""
+GRAPH_WAIT_S = 10.0
+"""Maximum delay of a step whose targets depend on a graph that is unknown."""
 SETTLE_S = 1.0
 """Minimum delay before a roll's next batch is decided, so that stale responses have expired."""
 
@@ -51,6 +54,7 @@ class Triggers:
         self._abort_since: dict[int, float] = {}
         self._given_up: dict[str, str] = {}
         self._recoveries: dict[str, RecoveryWait] = {}
+        self._graph_unknown_since: dict[str, float] = {}
         self._recovered_at: dict[str, float] = {}
 
     def abandon_reason(self, step: str) -> str:
@@ -62,6 +66,7 @@ class Triggers:
         self._given_up = {k: v for k, v in self._given_up.items() if k not in steps}
         for step in steps:
             self._recoveries.pop(step, None)
+            self._graph_unknown_since.pop(step, None)
             self._recovered_at.pop(step, None)
 
     def evaluate(self, plan: Plan) -> TriggerOutcome:
@@ -104,11 +109,15 @@ class Triggers:
                 return plan, unmet
             opens = max(opens, self._recovered_at[step.name])
         if step.when is None or redrawn:
+            if self._awaits_graph(step, now):
+                return plan, ""
             return self._activate(plan, step, max(now + LEAD_S, opens))
         if now < opens:
             return plan, ""
         finding = self._watch.evaluate(step.when, since=opens)
         if finding.answer is Answer.HELD:
+            if self._awaits_graph(step, now):
+                return plan, ""
             self._write("trigger", step=step.name, when=finding.reason, met=True)
             return self._activate(plan, step, now + LEAD_S)
         if now > wait_deadline(step.within, plan.scenario.network.units, opens):
@@ -134,9 +143,28 @@ class Triggers:
             self._write("trigger", step=step, when=missed or "the network has recovered", met=recovered)
         return missed and f"'{step}' was never started: {missed}"
 
+    def _awaits_graph(self, step: Step, now: float) -> bool:
+        """Return whether a due step should wait, because a graph that selects its targets is unknown."""
+        try:
+            for name in step.fault.graphs_needed():
+                self._watch.graph(name)
+        except ChoiceError:
+            return now < self._graph_unknown_since.setdefault(step.name, now) + GRAPH_WAIT_S
+        self._graph_unknown_since.pop(step.name, None)
+        return False
+
     def _activate(self, plan: Plan, step: Step, at_s: float) -> tuple[Plan, str]:
         try:
-            return planning.activate(plan, step.name, at_s, facts=self._watch.facts()), ""
+            made = planning.activate(
+                plan, step.name, at_s, facts=self._watch.facts(), graphs=self._watch.graph
+            )
+            if step.fault.graphs_needed() and (earliest := self._clock.timeline() + LEAD_S) > at_s:
+                # Analyzing a large graph uses up the lead time. Start later, so the fault keeps its duration.
+                chosen = {t.name: t.chosen for t in made.trials if t.step == step.name}
+                made = planning.activate(
+                    replace(plan, choices={**plan.choices, **chosen}), step.name, earliest
+                )
+            return made, ""
         except PlanError as error:
             return plan, f"a step could not be scheduled: {error}"
 

@@ -11,16 +11,20 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any, Literal
 
+from faults.node_pool import Adjacency, ChoiceError
 from runner.judge.expressions import evaluate, facts_needing_interval, patterns
 from runner.judge.hold import Hold
 from runner.judge.judge import view_of
 from runner.judge.state.history import History
 from runner.judge.state.occurrences import Event, Occurrence
 from runner.judge.window_bounds import EDGE_S
+from runner.observers.peer_lists import OBSERVED_GRAPHS
+from runner.predicates.graph import adjacency
 from runner.predicates.node_bounds import comparable
 from runner.predicates.observations import no_response
 from runner.predicates.predicate import Answer, Finding
-from runner.predicates.share import grouped
+from runner.predicates.reported import missing_lists
+from runner.predicates.share import grouped, names
 from runner.predicates.snapshot import Snapshot
 from runner.scenario.model import Expectation, Scenario, That
 from runner.scenario.windows import BEFORE_WITHIN_S, WindowTimes, window_times, within_and_hold
@@ -124,6 +128,20 @@ class LiveJudge:
         zero = self.history.zero or 0.0
         view = view_of(self.history, now, phase="trigger", since=zero, begun=zero, units=self._units)
         return {n: comparable(view, n) for n, v in now.nodes.items() if v.answers}
+
+    def graph(self, name: str) -> Adjacency:
+        """Return the latest graph of the running nodes. Raises ChoiceError if any part is unknown."""
+        now, zero = self.history.snapshot, self.history.zero or 0.0
+        unknown = f"cannot select targets: the graph '{name}' is unknown"
+        if now is None:
+            raise ChoiceError(f"{unknown}: nothing was observed yet")
+        view = view_of(self.history, now, phase="trigger", since=zero, begun=zero, units=self._units)
+        if name not in OBSERVED_GRAPHS and (missing := missing_lists(view, name)):
+            raise ChoiceError(f"{unknown}: there is no current peer list of {names(list(missing))}")
+        found = adjacency(view, name)
+        if found is None:
+            raise ChoiceError(f"{unknown}: it was not observed")
+        return found
 
     def patterns(self) -> dict[str, str]:
         """Map each declared log pattern to the regular expression to watch for."""

@@ -15,6 +15,7 @@ from types import MappingProxyType
 from typing import Any
 
 from faults.fault import ChoiceError, Chosen, NodeInfo, Pool, Undecided
+from faults.node_pool import GraphReader
 from runner.networks.baseline_links import LinksError, baseline_rules
 from runner.plan import spans, times
 from runner.plan.dependencies import step_dependencies
@@ -43,25 +44,27 @@ def make(
     except LinksError as wrong:
         raise PlanError([PlanProblem(f"links: {wrong}")]) from None
     first = Plan(scenario, tuple(nodes), seed, (), normal=normal, choices=dict(choices or {}))
-    plan, problems = _solve(first, {})
+    plan, problems = _solve(first, {}, {})
     problems += errors.plan_errors(plan)
     if problems:
         raise PlanError(sorted(problems, key=lambda p: (p.line, p.step)))
     return replace(plan, warnings=tuple(warnings.plan_warnings(plan)))
 
 
-def activate(plan: Plan, step_name: str, at_s: float, *, facts: Facts | None = None) -> Plan:
+def activate(
+    plan: Plan, step_name: str, at_s: float, *, facts: Facts | None = None, graphs: GraphReader | None = None
+) -> Plan:
     """Start an open step at ``at_s`` and plan its trials and any dependent steps this resolves.
 
     With ``redraw``, the step stays open for each later occurrence that depends on facts. ``facts`` (node →
-    fact → value) are used to evaluate ``where``. Raises PlanError if no node matches or a limit would be
-    exceeded, and KeyError if the step is not open.
+    fact → value) are used to evaluate ``where``, and ``graphs`` to select by the live graph. Raises
+    PlanError if no node matches or a limit would be exceeded, and KeyError if the step is not open.
     """
     if step_name not in plan.open_steps:
         raise KeyError(step_name)
     name = plan.next_draws[step_name].name if step_name in plan.next_draws else step_name
     decided = replace(plan, activated={**plan.activated, name: spans.round_time(at_s)})
-    return again(decided, {name: facts or {}})
+    return again(decided, {name: facts or {}}, {name: graphs} if graphs else {})
 
 
 def finish(plan: Plan, trial_name: str, at_s: float) -> Plan:
@@ -127,6 +130,8 @@ def why_open(plan: Plan, step_name: str) -> str:
         return str(waits)
     except times.TimeError:
         pass
+    if step.fault.graphs_needed():
+        return "the live peer graph, to select its targets"
     return "node facts, to select its targets"
 
 
@@ -134,13 +139,17 @@ def _trial(plan: Plan, name: str) -> PlannedTrial:
     return {t.name: t for t in plan.trials}[name]
 
 
-def again(plan: Plan, facts: Mapping[str, Facts] = MappingProxyType({})) -> Plan:
+def again(
+    plan: Plan,
+    facts: Mapping[str, Facts] = MappingProxyType({}),
+    graphs: Mapping[str, GraphReader] = MappingProxyType({}),
+) -> Plan:
     """Replan, for example after a scenario edit, keeping earlier decisions and chosen targets.
 
-    ``facts`` are used to evaluate the steps' ``where``. Raises PlanError.
+    ``facts`` and ``graphs`` hold the observations for target selection, by step. Raises PlanError.
     """
     kept = {**plan.choices, **{t.name: t.chosen for t in plan.trials}}
-    made, problems = _solve(replace(plan, choices=kept), facts)
+    made, problems = _solve(replace(plan, choices=kept), facts, graphs)
     problems += errors.plan_errors(made)
     if problems:
         raise PlanError(problems)
@@ -148,8 +157,10 @@ def again(plan: Plan, facts: Mapping[str, Facts] = MappingProxyType({})) -> Plan
     return replace(made, warnings=plan.warnings + late)
 
 
-def _solve(plan: Plan, facts: Mapping[str, Facts]) -> tuple[Plan, list[PlanProblem]]:
-    book = _PlannerState(plan, facts)
+def _solve(
+    plan: Plan, facts: Mapping[str, Facts], graphs: Mapping[str, GraphReader]
+) -> tuple[Plan, list[PlanProblem]]:
+    book = _PlannerState(plan, facts, graphs)
     waiting = [s for s in plan.scenario.timeline if s.name not in plan.withdrawn]
     size_limits.check_occurrences(waiting, book.units)
     problems: list[PlanProblem] = []
@@ -178,6 +189,7 @@ class _PlannerState:
 
     plan: Plan
     facts: Mapping[str, Facts]
+    graphs: Mapping[str, GraphReader]
     trials: list[PlannedTrial] = field(default_factory=list)
     index: TrialIndex = field(default_factory=TrialIndex)
     timed: list[PlannedTrial] = field(default_factory=list)
@@ -271,11 +283,13 @@ def _choose(
     open_ended = step.roll is not None or lasting is None
     heal = times.seconds(step.heal.over, book.units) if step.heal else 0.0
     end = float("inf") if open_ended else at_s + (lasting or 0.0) + heal
+    draw = name if number and step.repeat and step.repeat.redraw else step.name
     pool = Pool(
         nodes=plan.nodes,
         rng=random.Random(f"{plan.seed}/{step.name}/{number}"),
         quorum=plan.scenario.network.quorum,
-        facts=book.facts.get(name if number and step.repeat and step.repeat.redraw else step.name, {}),
+        facts=book.facts.get(draw, {}),
+        graphs=book.graphs.get(draw),
         hits=StepTargets(plan.steps, book.index, step.name, at_s),
         busy=book.busy(step, at_s, end),
         absent=(absent_nodes(plan.scenario, book.index, at_s) - up) | gone,

@@ -15,7 +15,8 @@ from pydantic import BaseModel
 
 from faults.chaostoolkit_fields import describe_activity, local_paths
 from faults.fault import Fault
-from faults.fields import Bound, Duration, Moment, Targets
+from faults.fields import Bound, Duration, Moment, Targets, graph_criterion
+from faults.partition import Partition
 from runner.networks.inventory.host import Host
 from runner.predicates.predicate import Predicate
 from runner.scenario.model import ForeignProgram, Is, That
@@ -102,8 +103,10 @@ def collect(model: BaseModel, raw: Any, loc: Loc, context: Context) -> None:
             _names(value, written, where, context)
         elif name in _FACT_FIELDS and isinstance(value, str) and isinstance(model, Predicate):
             context.mention("fact", value, where)
-        elif name == "graph" and isinstance(value, str) and isinstance(model, Predicate | Is):
+        elif name == "graph" and isinstance(value, str) and isinstance(model, Predicate | Is | Partition):
             context.mention("graph", value, where)
+        elif name == "by" and isinstance(model, Targets) and (criterion := graph_criterion(value)):
+            context.mention("graph", criterion[1], where)
         else:
             _value(value, written, where, context)
 

@@ -1,0 +1,97 @@
+"""Target selection on the live peer graph: centrality, cut vertices and minimum cuts.
+
+Results depend only on the graph and the step's seeded generator, which breaks ties.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from typing import TYPE_CHECKING
+
+from faults.fields import Targets, graph_criterion
+from faults.node_pool import Adjacency, ChoiceError, Pool, Undecided
+
+if TYPE_CHECKING:
+    import rustworkx as rx
+
+
+def selector_graphs(value: object) -> Iterator[str]:
+    """Yield the graphs named by ``by`` in a node selector, or in a collection of selectors."""
+    if isinstance(value, Targets):
+        if criterion := graph_criterion(value.by):
+            yield criterion[1]
+    elif isinstance(value, Mapping | tuple | list):
+        for item in value.values() if isinstance(value, Mapping) else value:
+            yield from selector_graphs(item)
+
+
+def rank(names: Sequence[str], measure: str, graph: str, pool: Pool) -> list[str]:
+    """Sort the running nodes among ``names`` by a measure, highest first. Ties keep their order.
+
+    The measure is taken on the whole graph, and ``cut_vertex`` keeps only cut vertices. Raises ChoiceError
+    and Undecided.
+    """
+    scores = _scores(_read_graph(graph, pool), measure)
+    return sorted((name for name in names if name in scores), key=lambda name: -scores[name])
+
+
+def minimum_cut(names: Sequence[str], graph: str, pool: Pool) -> tuple[list[str], list[str]]:
+    """Split the running nodes among ``names`` across the fewest edges; return the smaller side first.
+
+    Raises ChoiceError and Undecided.
+    """
+    adjacency = _read_graph(graph, pool)
+    import rustworkx as rx
+
+    order = [name for name in names if name in adjacency]
+    pool.rng.shuffle(order)
+    compiled = _compile(adjacency, order)
+    cut = rx.stoer_wagner_min_cut(compiled)
+    if cut is None:
+        raise ChoiceError(f"'min_cut' needs at least 2 running nodes, not {len(order)}")
+    if not rx.is_connected(compiled):
+        raise ChoiceError(
+            f"'min_cut' would cut no edge, because the graph '{graph}' of the selected nodes is already "
+            "split: start the step when it is connected, or select one component with 'of'"
+        )
+    side = {order[index] for index in cut[1]}
+    small, big = sorted(([n for n in order if n in side], [n for n in order if n not in side]), key=len)
+    return small, big
+
+
+def _read_graph(graph: str, pool: Pool) -> Adjacency:
+    if pool.graphs is None:
+        raise Undecided(f"the graph '{graph}'")
+    adjacency = pool.graphs(graph)
+    if not any(adjacency.values()):
+        raise ChoiceError(
+            f"the graph '{graph}' has no edges to select targets by: expect 'connected' in 'before: faults'"
+        )
+    return adjacency
+
+
+def _scores(adjacency: Adjacency, measure: str) -> Mapping[str, float]:
+    if measure == "degree":
+        return {name: len(peers) for name, peers in adjacency.items()}
+    import rustworkx as rx
+
+    order = sorted(adjacency)
+    compiled = _compile(adjacency, order)
+    if measure == "cut_vertex":
+        return {order[index]: 1 for index in rx.articulation_points(compiled)}
+    # Use one thread and round, so that the order of floating-point sums cannot break a tie.
+    scores = rx.graph_betweenness_centrality(compiled, parallel_threshold=len(order) + 1)
+    return {order[index]: round(score, 12) for index, score in scores.items()}
+
+
+def _compile(adjacency: Adjacency, order: Sequence[str]) -> rx.PyGraph[str, None]:
+    """Build the subgraph induced by ``order``, with the positions as indexes."""
+    import rustworkx as rx
+
+    index = {name: i for i, name in enumerate(order)}
+    compiled: rx.PyGraph[str, None] = rx.PyGraph()
+    compiled.add_nodes_from(order)
+    compiled.extend_from_edge_list(
+        sorted((i, index[b]) for a, i in index.items() for b in adjacency[a] if index.get(b, -1) > i)
+    )
+    return compiled
