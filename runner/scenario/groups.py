@@ -14,7 +14,7 @@ from typing import Annotated, Any, Literal
 
 from pydantic import Field, model_validator
 
-from faults.fields import Duration, DurationField, NamesField, Values, format_value
+from faults.fields import Duration, DurationField, NamesField, Values, format_value, graph_criterion
 from runner.limits import MAX_NODES
 from runner.networks.description import Argument, NodeList, PortField, Version
 from runner.networks.drivers import DRIVERS, driver_keys
@@ -257,6 +257,11 @@ def _check_program(fields: GroupFields, raw: Mapping[str, Any], loc: Loc, contex
                 bad(key, f"'{key}' requires 'use: devnet'")
     if fields.layer is not None and (fields.layer.is_protocol or not 0.05 <= fields.layer.seconds() <= 3600):
         bad("layer", f"'layer' (the block interval) must be 50ms to 1h, not {fields.layer}")
+    for name, one in (fields.lists or {}).items():
+        if one is not None and (one.where is not None or graph_criterion(one.by)):
+            key = "by" if one.where is None else "where"
+            text = f"'{key}' needs observations, but lists are built before the nodes start: name the nodes"
+            context.report.add((*loc, "lists", name, key), text, key=True)
     for name in fields.files or {}:
         if PurePosixPath(name).is_absolute() or ".." in PurePosixPath(name).parts:
             context.report.add(

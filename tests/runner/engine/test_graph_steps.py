@@ -20,6 +20,8 @@ def observe_star(run, hub_at):
         if event == "sample":
             hub = hub_at(run.clock.timeline() if run.clock.zero else 0.0)
             fields["sockets"] = hub and {"edges": [e for e in fields["sockets"]["edges"] if hub in e]}
+            if hub is None:
+                fields["unread_s"] = 2.0
         tell(event, **fields)
 
     run.hosts.tell = with_star
