@@ -1,6 +1,6 @@
 seatrial: 1
 name: spacemesh-halves
-about: Replay a recording of four real nodes that were partitioned into halves for 90 s. The halves verify conflicting histories, and one history is later replaced.
+about: Replay a recording of four real nodes that were partitioned into halves for 90 s. The halves apply conflicting histories, and one history is later replaced.
 # 'within' plus 'hold' must end within 280 s of the heal: the recording then goes on to a clock skew on n2.
 parameters: {recording: recording, layer: 12s, within: 21 layers, from: 100, begin: 192, heal: 282}
 network: network.yaml
@@ -8,7 +8,7 @@ timeline:
   - {at: 0s, activity: {provider: {type: process, path: python3, arguments: [./player.py, wait, '${begin}'], timeout: 600}}, name: health}
   - {at: end of health, activity: {provider: {type: process, path: python3, arguments: [./player.py, wait, '${heal}'], timeout: 600}}, name: split}
 expect:
-  - {before: faults, that: [synced, {agree: verified}]}
-  - {after: split, within: $within, hold: 2 layers, that: [{agree: verified}, {progress: {fact: height, interval: 1 layer}}]}
-  - {always: {no_conflict: verified}}
-  - {always: {never_back: verified}}
+  - {before: faults, that: [synced, {agree: head}]}
+  - {after: split, within: $within, hold: 2 layers, that: [{agree: head}, {progress: {fact: height, interval: 1 layer}}]}
+  - {always: {no_conflict: head}}
+  - {always: {never_back: head}}

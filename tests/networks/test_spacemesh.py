@@ -6,7 +6,7 @@ import tarfile
 
 import pytest
 
-from runner.observers.http_json import http
+from runner.observers.facts import read
 from runner.scenario.observe import preset
 from tests.networks.conftest import verdicts
 from tests.networks.preset_facts import promised
@@ -75,30 +75,56 @@ def test_a_recording_is_judged_as_the_network_would_be(played, made_up):
         "always 2": "violated",
     }
     assert "at height 10: n1, n3" in found["always"][1]
-    assert re.search(r"n2, n4: verified replaced b(\d+) by a\1 at height \1", found["always 2"][1])
+    assert re.search(r"n2, n4: head replaced b(\d+) by a\1 at height \1", found["always 2"][1])
 
 
 def test_what_real_nodes_did(played):
     ended = played(RECORDING, layer="3s")
     found = verdicts(ended)
-    assert "conflict in verified at height 17: n1, n3" in found["always"][1]
-    assert "n1 verified replaced QQJHnHx5 by UtttkZXt at height 22" in found["always 2"][1]
+    assert "conflict in head at height 17: n1, n3" in found["always"][1]
+    assert "n1 head replaced 4102479c by 52db6d91 at height 22" in found["always 2"][1]
     assert found["after split"][0] == "held"
     after = next(e for e in ended.verdict["expectations"] if e["name"] == "after split")
     # It took 236 s. On a busy machine the activity marks the partition's end too late, never too early.
     assert after["recovery_s"] * 4 < 245
 
 
+def recorded(name):
+    with tarfile.open(RECORDING / "recorded.tar.xz") as archive:
+        return [json.loads(line) for line in archive.extractfile(f"{name}.jsonl")]
+
+
+def preset_facts(sample):
+    status, layers, derived = preset("spacemesh").asks
+    facts = read(sample["v2"], status.facts).facts | read({"layers": sample["layers"]}, layers.facts).facts
+    return facts | read(facts, derived.facts).facts
+
+
 @pytest.mark.quick
 def test_every_fact_of_the_preset_follows_the_network():
-    with tarfile.open(RECORDING / "recorded.tar.xz") as archive:
-        lines = archive.extractfile(archive.getmember("run1-n2.jsonl")).read().splitlines()
     said = {}
-    for sample in map(json.loads, lines):
-        answers = {"NodeService/Status": sample["v2"], "LayerService/List": {"layers": sample["layers"]}}
-        for ask in preset("spacemesh").asks:
-            answer = next(body for name, body in answers.items() if ask.http.endswith(name))
-            for name, value in http(ask.http, 9094, ask.facts).reading(json.dumps(answer)).facts.items():
-                said.setdefault(name, set()).add(str(value))
+    for sample in recorded("run1-n2"):
+        for name, value in preset_facts(sample).items():
+            said.setdefault(name, set()).add(str(value))
     assert {name for name in promised("spacemesh") if len(said[name]) > 1} == promised("spacemesh")
     assert said["synced"] == {"True", "False"}
+
+
+@pytest.mark.quick
+def test_there_is_no_chain_before_the_first_real_layer():
+    early = [preset_facts(one) for one in recorded("run1-n1") if one["v2"].get("appliedLayer") == 9]
+    assert {facts["layer"] for facts in early} >= set(range(10))
+    for facts in early:
+        assert facts["synced"] is False
+        assert not facts.keys() & {"height", "head", "verified", "state"}
+
+
+@pytest.mark.quick
+@pytest.mark.parametrize("node", ["n1", "n2", "n3", "n4"])
+def test_the_head_advances_when_the_verified_status_is_stuck(node):
+    last = [one for one in recorded(f"run2-{node}") if one["v2"].get("appliedLayer") == 51][1]
+    facts = preset_facts(last)
+    number, digest = facts["head"]
+    assert number == facts["height"] == last["v2"]["appliedLayer"]
+    assert digest[:10] == next(one["consensusHash"] for one in last["layers"] if one["number"] == number)
+    assert facts["verified"] == facts["head"]

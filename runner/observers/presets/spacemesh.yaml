@@ -1,7 +1,7 @@
 about: >-
   go-spacemesh 1.7, through its JSON gateway (api.grpc-json-listener). 'height' is the last applied layer, and 'layer'
-  is the current layer by the node's clock. 'verified' is a layer with its cumulative state hash; Spacemesh may still
-  replace verified layers after a partition.
+  is the current layer by the node's clock. 'head' (also named 'verified') has the consensus hash and 'state' the state
+  hash, both in hexadecimal; neither is final. Until the first real layer, 'synced' is false and there is no 'height'.
 source: https://docs.spacemesh.io and the definitions in https://github.com/spacemeshos/api (spacemesh.v2alpha1)
 tried: recorded
 observe:
@@ -9,14 +9,25 @@ observe:
     post: {}
     ports: {json: 9094}
     facts:
-      height: appliedLayer
-      layer: currentLayer
-      synced: status == 'SYNC_STATUS_SYNCED'
+      applied: appliedLayer
+      reports_synced: status == 'SYNC_STATUS_SYNCED'
       # Protobuf JSON omits zero values.
+      layer: status && (currentLayer || '0')
       peers: status && (connectedPeers || '0')
   - http: /spacemesh.v2alpha1.LayerService/List
     post: {limit: 50, sortOrder: DESC}
     every: 1s
     ports: {json: 9094}
     facts:
-      verified: {each: "layers[?status == 'LAYER_STATUS_VERIFIED' && cumulativeStateHash]", point: [number, cumulativeStateHash]}
+      # The genesis layer has the placeholder hash rxNJ…. The status is ignored, because VERIFIED can stop advancing.
+      started: "layers && !starts_with((layers[?cumulativeStateHash] | [0].cumulativeStateHash) || '', 'rxNJufX5oaag')"
+      head:
+        each: "layers[?cumulativeStateHash && !starts_with(cumulativeStateHash, 'rxNJufX5oaag')]"
+        point: [number, base64_to_hex(cumulativeStateHash)]
+      verified:
+        each: "layers[?cumulativeStateHash && !starts_with(cumulativeStateHash, 'rxNJufX5oaag')]"
+        point: [number, base64_to_hex(cumulativeStateHash)]
+      state: {each: "layers[?stateHash]", point: [number, base64_to_hex(stateHash)]}
+  - facts:
+      height: (started == `true` && applied) || null
+      synced: started == `true` && reports_synced
