@@ -16,6 +16,7 @@ from runner.predicates.logic import applicable, conjunction, negation
 from runner.predicates.predicate import Answer, Finding
 from runner.predicates.probe import Probe
 from runner.predicates.progress import Progress, Stalled
+from runner.predicates.propagates import Propagates
 from runner.predicates.reported import graph_needs
 from runner.predicates.view import View
 from runner.predicates.where import over_selections
@@ -136,7 +137,7 @@ def patterns(scenario: Scenario) -> dict[str, str]:
         leaf.predicate.pattern: leaf.predicate.expression
         for that in expressions(scenario)
         for leaf in leaves(that)
-        if isinstance(leaf, Named) and isinstance(leaf.predicate, Log)
+        if isinstance(leaf, Named) and isinstance(leaf.predicate, Log | Propagates)
     }
 
 

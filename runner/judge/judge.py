@@ -14,6 +14,7 @@ from runner.judge.fault_verification import Proof, prove
 from runner.judge.hints import wall_clock_hint
 from runner.judge.outcome import UNVERIFIED, conclude, remedies
 from runner.judge.peer_comparison import PeerComparisons
+from runner.judge.propagation import propagation_stats
 from runner.judge.sample_results import Resolution
 from runner.judge.state.history import History
 from runner.judge.state.index import JournalIndex
@@ -109,6 +110,7 @@ def judge(scenario: Scenario, events: Iterable[Event]) -> Verdict:
         bool(account.header.get("undisturbed")),
         workload=workload_stats(account),
         reported_peers=peers.results(),
+        propagation=propagation_stats(scenario, account, history, units),
         remedies=remedies(account, expectations, faults, untold) if verdict == "inconclusive" else (),
     )
 

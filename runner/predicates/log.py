@@ -31,11 +31,16 @@ _LOSSES = {
     "unsearchable": Gap(
         "its log had a line too long for this expression", "use 'text', or a simpler regular expression"
     ),
+    "flood": Gap(
+        "its message IDs were too many or too long",
+        "match only a sample of the IDs, such as those ending in 0",
+    ),
     "unreachable": Gap("its host did not deliver the log", "check the connection to the host and run again"),
 }
 
 
-def _expression(value: Any) -> Any:
+def regular_expression(value: Any) -> Any:
+    """Validate a field that holds a regular expression."""
     if isinstance(value, str):
         try:
             re.compile(value)
@@ -54,7 +59,9 @@ class Log(NodePredicate, name="log", short="text"):
     cumulative: ClassVar[bool] = True
     text: Annotated[str, Field(min_length=1, max_length=500)] | None = None
     """Literal text to search for. Set either ``text`` or ``match``."""
-    match: Annotated[str, BeforeValidator(_expression), Field(min_length=1, max_length=500)] | None = None
+    match: Annotated[str, BeforeValidator(regular_expression), Field(min_length=1, max_length=500)] | None = (
+        None
+    )
     """Regular expression to search for, in Python syntax."""
     share: ShareField = "any"
     """How many targets must log a matching line."""
@@ -81,7 +88,7 @@ class Log(NodePredicate, name="log", short="text"):
         nodes: dict[str, NodeEvidence] = {}
         matches, gaps = [], []
         for node in view.targets(self):
-            found = self._search(view, node, since) or self._gap(view, node, since)
+            found = self._search(view, node, since) or log_gap(view, node, self.pattern, since)
             if isinstance(found, Line):
                 nodes[node] = Observed.MATCH, f"logged it at {view.at(found.end)}"
                 matches.append((found.end, f"{node} logged {found.text!r} at {view.at(found.end)}"))
@@ -125,26 +132,27 @@ class Log(NodePredicate, name="log", short="text"):
             "move the window's edge away from this line with 'within' or 'for'",
         )
 
-    def _gap(self, view: View, node: str, since: float) -> Gap | None:
-        """Return the reason why a matching line could have been missed."""
-        logs = view.memory.logs
-        if node in view.memory.unfollowed:
-            return Gap(_NOT_READ.text, "make sure that an agent can start on the node's new host")
-        if logs.patterns is None:
-            return _NOT_READ if node in logs.unread else None
-        if self.pattern not in logs.patterns:
-            return Gap(f"its log was not searched for {self.pattern!r}", "run the scenario with this pattern")
-        if node not in logs.read_until:
-            return _NOT_READ
-        for loss in _losses(view, node, since):
-            if loss.cause != "copied" and loss.pattern in (None, self.pattern):
-                gap = _LOSSES.get(loss.cause, _LOSSES["unreadable"])
-                return Gap(f"{gap.text} {_between(view, loss)}", gap.remedy)
-        needed = view.until if logs.complete and view.until < inf else view.now.t - REPORT_LAG_S
-        if logs.read_until[node] >= needed:
-            return None
-        remedy = "lower the node's log level, and check that its log and its host stay accessible"
-        return Gap(f"its log was only read up to {view.at(logs.read_until[node])}", remedy)
+
+def log_gap(view: View, node: str, pattern: str, since: float) -> Gap | None:
+    """Return the reason why a matching line could have been missed."""
+    logs = view.memory.logs
+    if node in view.memory.unfollowed:
+        return Gap(_NOT_READ.text, "make sure that an agent can start on the node's new host")
+    if logs.patterns is None:
+        return _NOT_READ if node in logs.unread else None
+    if pattern not in logs.patterns:
+        return Gap(f"its log was not searched for {pattern!r}", "run the scenario with this pattern")
+    if node not in logs.read_until:
+        return _NOT_READ
+    for loss in _losses(view, node, since):
+        if loss.cause != "copied" and loss.pattern in (None, pattern):
+            gap = _LOSSES.get(loss.cause, _LOSSES["unreadable"])
+            return Gap(f"{gap.text} {_between(view, loss)}", gap.remedy)
+    needed = view.until if logs.complete and view.until < inf else view.now.t - REPORT_LAG_S
+    if logs.read_until[node] >= needed:
+        return None
+    remedy = "lower the node's log level, and check that its log and its host stay accessible"
+    return Gap(f"its log was only read up to {view.at(logs.read_until[node])}", remedy)
 
 
 def _between(view: View, span: Line | Loss) -> str:

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 from bisect import bisect_left, insort
+from collections import defaultdict
 from collections.abc import Iterator
 from typing import NamedTuple
 
+from runner.predicates.arrivals import Arrivals
 from runner.records.events.observations import LogEvent
 from runner.records.events.union import JournalEvent
 
@@ -41,6 +43,8 @@ class LogIndex:
         self.losses: dict[str, list[Loss]] = {}
         self.complete = False
         """Whether the run has ended, so that no more reports will come."""
+        self.arrivals: dict[str, Arrivals] = defaultdict(Arrivals)
+        """The messages of each pattern that captures IDs."""
         self._lines: dict[tuple[str, str], list[Line]] = {}
         self._widest_s = 0.0
 
@@ -67,6 +71,9 @@ class LogIndex:
 
     def _add(self, event: LogEvent, end: float) -> None:
         start, count = float(event.get("from", end)), int(event.get("count", 1))
+        if "ids" in event:
+            self.arrivals[event["pattern"]].record(event["node"], event["ids"], start, end)
+            return
         spans = [] if count == 2 else [(start, end)]
         if count > 1:  # a batch dates its first and its last line; the others lie between
             spans += [(start, start + float(event["first_s"])), (end - float(event["last_s"]), end)]

@@ -9,6 +9,7 @@ from dataclasses import asdict, dataclass, field
 from typing import Any, Literal
 
 from runner.records.peer_comparison import PeerComparison
+from runner.records.propagation import Propagation
 
 SCHEMA = 0
 
@@ -202,13 +203,15 @@ class Verdict:
     """How to close the gaps of an inconclusive run; only written for such a run."""
     reported_peers: Mapping[str, PeerComparison] = field(default_factory=dict)
     """Each reported graph, compared with the observed traffic; only written if a node reported one."""
+    propagation: Mapping[str, Propagation] = field(default_factory=dict)
+    """The figures for each pattern of ``propagates``; only written if the scenario has one."""
 
     def to_json(self) -> dict[str, Any]:
         """Return the verdict as plain data, with keys in the documented order."""
         plain = _rounded(asdict(self))
         for load in plain["workload"].values():
             load.update({key: load[older] for key, older in _WORKLOAD_KEYS.items()})
-        for optional in ("undisturbed", "workload", "remedies", "reported_peers"):
+        for optional in ("undisturbed", "workload", "remedies", "reported_peers", "propagation"):
             if not plain[optional]:
                 del plain[optional]
         order = ("seatrial", "schema", "run", "scenario", "seed", "verdict", "exit_code", "reasons")

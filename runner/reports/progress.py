@@ -343,6 +343,8 @@ class ProgressReporter:
         return [self._line(f"{crash.node} {verb} ({crash.how})", tone)]
 
     def _on_log(self, event: Event) -> list[ProgressLine]:
+        if "ids" in event:  # receipts for propagation figures, not notable lines
+            return []
         node, pattern = key = event.get("node"), event.get("pattern")
         self._matches[key] += 1
         if self._matches[key] == SHOWN_MATCHES + 1:

@@ -23,6 +23,7 @@ from runner.reports.formatting import (
     wrap,
 )
 from runner.reports.peer_summary import format_peer_comparison
+from runner.reports.propagation_summary import propagation_note, propagation_rows
 from runner.reports.workload_summary import format_availability, format_counts
 
 Verdict = Mapping[str, Any]
@@ -233,6 +234,10 @@ def _footer(verdict: Verdict, directory: str, width: int, paint: Paint) -> list[
         lines.append(f"  … and {count(len(loads) - MAX_WORKLOADS, 'more workload')} (verdict.json)")
     for graph, found in list((verdict.get("reported_peers") or {}).items())[:MAX_GRAPHS]:
         lines += [f"  {part}" for part in wrap(format_peer_comparison(graph, found), width - 2, lines=2)]
+    for pattern, found in list((verdict.get("propagation") or {}).items())[:MAX_GRAPHS]:
+        title = f"propagation of '{clean(pattern)}' ({propagation_note(found)}):"
+        lines += [f"  {part}" for part in wrap(title, width - 2, lines=3)]
+        lines += ["".join(f"{cell:>11}" for cell in row) for row in propagation_rows(found)]
     run = clean(directory)
     lines.append(f"  run: {truncate(run, width - 7)}")
     more = "  files: report.html, verdict.json, journal.jsonl, logs/"

@@ -156,6 +156,7 @@ PREDICATES: Mapping[str, str] = {
     "matches_model": "{during: split, within: 2s, that: matches_model}",
     "never_back": "{always: {never_back: finalized}}",
     "no_conflict": "{always: {no_conflict: finalized}}",
+    "propagates": "{always: {propagates: {match: 'received ([0-9a-f]+)', latency: 1s}}}",
     "no_crash": "{always: no_crash}",
     "no_cut_vertex": "{before: faults, that: no_cut_vertex}",
     "no_stale_read": "{always: no_stale_read}",

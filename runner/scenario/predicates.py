@@ -213,7 +213,7 @@ def _named(name: str, raw: Any, loc: Loc, context: Context, *, text: str) -> Tha
     if made.uses_workload:
         position = (*loc, "load") if isinstance(raw, dict) and "load" in raw else loc
         context.of_loads.append((cast("WorkloadPredicate", made), position))
-    if name == "log":
+    if name in ("log", "propagates"):
         context.free_text((*loc, "match") if isinstance(raw, dict) else loc)
         context.free_text((*loc, "text"))
     return Named(made, text)

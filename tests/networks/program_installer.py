@@ -9,6 +9,7 @@ Needs nothing but Python.
 from __future__ import annotations
 
 import fcntl
+import hashlib
 import json
 import os
 import shutil
@@ -20,6 +21,8 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from runner.networks.program_lookup import cache_directory, path
+
+ROOT = Path(__file__).resolve().parents[2]
 
 
 class InstallError(Exception):
@@ -60,6 +63,21 @@ class GoProgram:
         link.unlink(missing_ok=True)
         link.symlink_to(made.name)
         link.rename(cache_directory() / name)
+
+
+@dataclass(frozen=True)
+class OwnGoProgram(GoProgram):
+    """A Go program whose source is the folder ``package`` of this repository."""
+
+    @classmethod
+    def of(cls, package: str, takes: str) -> OwnGoProgram:
+        """Use the hash of the source as the version, so that a change causes a new build."""
+        source = b"".join((ROOT / package / name).read_bytes() for name in ("main.go", "go.mod"))
+        return cls(package, hashlib.sha256(source).hexdigest()[:12], takes)
+
+    def command(self, folder: Path, name: str) -> list[str]:
+        """Return the command that builds the program into a folder."""
+        return ["go", "build", "-C", str(ROOT / self.package), "-buildvcs=false", "-o", str(folder / name)]
 
 
 @dataclass(frozen=True)
@@ -146,6 +164,7 @@ PROGRAMS: Mapping[str, GoProgram | PackagedProgram | CondaProgram] = {
         "three minutes",
         ("-ldflags=-checklinkname=0",),
     ),
+    "gossip-node": OwnGoProgram.of("scenarios/libp2p/node", "two minutes"),
     "kwok": GoProgram("sigs.k8s.io/kwok/cmd/kwok", "v0.7.0", "five minutes"),
     "otelcol": Collector(
         "go.opentelemetry.io/collector/cmd/builder",

@@ -75,7 +75,9 @@ def test_example_hints_install_the_tested_programs_without_the_checkout():
     assert {"cometbft", "etcd"} <= set(hints)
     for name, hint in hints.items():
         program = program_installer.PROGRAMS[name]
-        if isinstance(program, program_installer.GoProgram):
+        if isinstance(program, program_installer.OwnGoProgram):
+            assert hint == f"go build -C {program.package} -o ~/.cache/seatrial/programs/{name}"
+        elif isinstance(program, program_installer.GoProgram):
             assert hint.endswith(" ".join(program.command(found.cache_directory(), name)))
         else:
             assert hint == f"sudo apt-get install {program.package}"

@@ -121,6 +121,7 @@ GENERATORS = (
     Generator("probe", "process", _pick(PROBE), False, False),
     _bound("restarts", "process", "== 0", "<= 1"),
     Generator("log", "log", _pick({"text": "ERR wrong app hash"}, {"match": "ERR .* hash$"})),
+    Generator("propagates", "log", _pick({"match": r"received (\w+)", "latency": "1s"})),
     Generator("serves", "store", _pick(latency=(None, "2s")), share=False, phases=_LATER),
     Generator("no_stale_read", "store", _pick(), False, False, ("during", "always")),
     Generator("nothing_lost", "store", _pick(), False, False, ("always",)),

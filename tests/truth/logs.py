@@ -14,7 +14,7 @@ from runner.judge.expressions import patterns
 from runner.scenario.model import Scenario
 from tests.truth.scenarios import driver_of
 from tests.truth.visibility import Visibility
-from tests.truth.world import Script, time_of
+from tests.truth.world import Script, World, time_of
 
 CHATTER = "INF executed block, app hash is fine\n"
 LINES = {
@@ -41,12 +41,16 @@ def read_logs(scenario: Scenario, script: Script, visibility: Visibility) -> lis
         files = {name: Path(folder, f"{name}.log") for name in script.nodes}
         for file in files.values():
             file.write_text(CHATTER * 3)
-        tail.follow(files, {name: {"match": regex} for name, regex in patterns(scenario).items()})
+        tail.follow(files, logs._patterns)
+        world = World(script) if any("ids" in pattern for pattern in logs._patterns.values()) else None
         for tick in range(script.last + 2):
             outages = {o.kind for o in visibility.outages if o.start <= tick < o.end}
             now = time_of(tick) - 0.05
-            if "stalled reader" not in outages and any(d.start == tick for d in script.defects):
+            if "stalled reader" not in outages and (world or any(d.start == tick for d in script.defects)):
                 tail.poll()
+            for name in world.receivers(tick) if world else ():
+                with files[name].open("a") as log:
+                    log.write(f"INF received m{tick}\n")
             _write(files, script, visibility, tick)
             now = time_of(tick)
             if not outages & {"stalled reader", "backlog"}:

@@ -126,6 +126,13 @@ class World:
         fault = self.script.fault
         return fault.kind == "partition" and fault.affects(a, tick) != fault.affects(b, tick)
 
+    def receivers(self, tick: int) -> set[str]:
+        """Return the nodes that log the message of a tick: those that run and have no active defect."""
+        deaf = {name for d in self.script.defects if d.start <= tick < d.end for name in d.nodes}
+        return {
+            name for name, node in self.states[min(tick, self.script.last)].items() if not node.stopped
+        } - deaf
+
     def links(self, graph: str, tick: int) -> frozenset[Link]:
         """Return the edges of ``reach``, ``sockets``, ``overlay`` or ``mesh``, which the nodes report."""
         if graph == "sockets" and self.script.udp:

@@ -6,6 +6,7 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
 from runner.networks.base import Driver
+from runner.predicates.arrivals import ID_PATTERN_PREFIX
 from runner.records.events.base import since
 from runner.records.events.writing import Write, relay
 
@@ -36,6 +37,9 @@ class LogFollower:
         self._driver, self._names, self._write, self._time_of = driver, names, write, time_of
         self._judged = bool(patterns)
         self._patterns: dict[str, Any] = {name: {"match": regex} for name, regex in patterns.items()}
+        for name in patterns:
+            if name.startswith(ID_PATTERN_PREFIX):
+                self._patterns[name]["ids"] = True
         self._patterns |= {name: {"match": regex, "facts": True} for name, regex in (facts or {}).items()}
         self._attached = any(group.find for group in driver.network.groups)
         """Whether the nodes were already running; their earlier lines are then skipped."""
@@ -83,7 +87,7 @@ class LogFollower:
             for node in (n for n, (reporter, _) in self._reports.items() if reporter == host):
                 self._unreported(node, t)
         else:
-            keys = ("node", "pattern", "text", "count", "first_s", "last_s", "cause")
+            keys = ("node", "pattern", "text", "count", "ids", "first_s", "last_s", "cause")
             fields = {key: event[key] for key in keys if key in event}
             fields["from"] = round(min(t, max(0.0, self._time_of(event["from"]))), 6)
             relay(self._write, "log" if kind == "line" else kind, t=t, **fields)

@@ -71,6 +71,7 @@ class LogEvent(Stamped, MaybeSince):
     pattern: str
     text: str
     count: NotRequired[int]
+    ids: NotRequired[list[str]]
     first_s: NotRequired[float]
     last_s: NotRequired[float]
 

@@ -14,6 +14,7 @@ from runner.reports.html.time_series import record
 from runner.reports.html.timeline import BEFORE_S, Scale, rows
 from runner.reports.html.workload_charts import COLUMNS, HEIGHT, workload_lanes, workload_row
 from runner.reports.peer_summary import format_peer_comparison
+from runner.reports.propagation_summary import propagation_note, propagation_rows
 from runner.reports.run_summary import coverage_text, evidence_cells, format_recovery
 from runner.scenario.model import Scenario
 
@@ -58,6 +59,8 @@ def render_run_report(
         recovery_ticks=ticks,
         recovery={k: format_recovery(recovery.get(k)) for k in ("faulted", "bystanders")},
         faults=[_fault(f) for f in verdict.get("faults", ())],
+        propagation_rows=propagation_rows,
+        propagation_note=propagation_note,
         peer_summary=format_peer_comparison,
         duration=format_duration,
         folder=folder,

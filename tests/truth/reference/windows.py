@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator
 from itertools import combinations
 
 from tests.truth.expectations import Check, is_cumulative
-from tests.truth.reference import chains, graphs, liveness, nodes, workloads
+from tests.truth.reference import chains, graphs, liveness, nodes, propagation, workloads
 from tests.truth.reference.logic import (
     BORDERLINE,
     FALSE,
@@ -27,7 +27,7 @@ SEMANTICS = {
     "facts": (nodes,),
     "graph": (graphs,),
     "process": (nodes,),
-    "log": (nodes,),
+    "log": (nodes, propagation),
     "store": (workloads,),
     "ledger": (workloads,),
 }

@@ -47,12 +47,15 @@ class Block(NamedTuple):
 
 
 class Pattern:
-    """A compiled pattern. ``facts``: its groups are facts, so only the latest values matter."""
+    """A compiled pattern.
 
-    def __init__(self, source: str, *, facts: bool = False) -> None:
-        self.facts = facts
+    With ``facts``, only the latest values of its groups matter. With ``ids``, every value of its group does.
+    """
+
+    def __init__(self, source: str, *, facts: bool = False, ids: bool = False) -> None:
+        self.facts, self.ids = facts, ids
         self.regex = re.compile(source)
-        if not facts:  # a leading .* matches the same lines, in quadratic time
+        if not (facts or ids):  # a leading .* matches the same lines, in quadratic time
             self.regex = re.compile(_LEADING_WILDCARD.sub(r"\1", source))
         self._any_line = None if _SINGLE_LINE_ONLY.search(source) else re.compile(self.regex.pattern, re.M)
         self.literal = re.sub(r"\\(\W)", r"\1", source) if _LITERAL.fullmatch(source) else None
@@ -82,7 +85,7 @@ def compile_patterns(described: Mapping[str, Any]) -> dict[str, Pattern]:
             pattern = {"match": pattern}
         try:
             source = re.escape(str(pattern["text"])) if "text" in pattern else str(pattern["match"])
-            out[name] = Pattern(source, facts=bool(pattern.get("facts")))
+            out[name] = Pattern(source, facts=bool(pattern.get("facts")), ids=bool(pattern.get("ids")))
         except (KeyError, TypeError):
             raise Refused(f"pattern {name}: give a 'text' or a 'match'") from None
         except re.error as error:

@@ -12,6 +12,9 @@ from faults.agent.monitor.logs.line_matching import Interval, Pattern
 BURST = 10
 """Lines of one node and pattern that are reported one by one, before batching starts."""
 _BATCH_S = 1.0
+MAX_IDS = 1000
+"""Message IDs of one node and pattern between two flushes, which are a second apart."""
+MAX_ID_LENGTH = 256
 
 
 @dataclass
@@ -28,12 +31,16 @@ class Matches:
     def __init__(self, emit: Callable[[dict[str, Any]], None]) -> None:
         self._emit = emit
         self._sent: Counter[tuple[str, str]] = Counter()
+        self._ids: Counter[tuple[str, str]] = Counter()
         self._batches: dict[tuple[str, str], _Batch] = {}
         self._facts: dict[tuple[str, str, tuple[bool, ...]], tuple[str, Interval]] = {}
         self._gaps: dict[tuple[str, str, str | None], Interval] = {}
 
     def add(self, node: str, name: str, pattern: Pattern, lines: Sequence[str], written: Interval) -> None:
         """Report or batch the lines that match one pattern."""
+        if pattern.ids:
+            self._add_ids(node, name, pattern, lines, written)
+            return
         if pattern.facts:
             for match in filter(None, map(pattern.regex.search, lines)):
                 groups = node, name, tuple(group is None for group in match.groups())
@@ -55,6 +62,16 @@ class Matches:
         batch.first, batch.last = min(batch.first, written), max(batch.last, written)
         batch.count += len(lines) - len(single)
 
+    def _add_ids(
+        self, node: str, name: str, pattern: Pattern, lines: Sequence[str], written: Interval
+    ) -> None:
+        ids = list(dict.fromkeys(found for line in lines for found in pattern.regex.findall(line) if found))
+        self._ids[node, name] += len(ids)
+        if self._ids[node, name] > MAX_IDS or any(len(found) > MAX_ID_LENGTH for found in ids):
+            self.gap(node, written, "flood", name)
+        elif ids:
+            self._line(node, name, "", written, ids=ids)
+
     def gap(self, node: str, written: Interval, cause: str, pattern: str | None = None) -> None:
         """Record that lines may have been missed, for one pattern or for all."""
         known = self._gaps.get((node, cause, pattern), written)
@@ -69,6 +86,7 @@ class Matches:
     def flush(self) -> None:
         """Send everything that was held back."""
         self.flush_facts()
+        self._ids.clear()
         self._sent -= Counter(self._sent.keys() - self._batches.keys())
         for key in list(self._batches):
             self._send_batch(key)
@@ -83,6 +101,6 @@ class Matches:
         widths = {"first_s": round(first.end - first.start, 6), "last_s": round(last.end - last.start, 6)}
         self._line(key[0], key[1], batch.text, Interval(first.start, last.end), count=batch.count, **widths)
 
-    def _line(self, node: str, name: str, text: str, written: Interval, **batch: float) -> None:
+    def _line(self, node: str, name: str, text: str, written: Interval, **batch: object) -> None:
         when = {"from": written.start, "at": written.end}
         self._emit({"event": "line", **when, "node": node, "pattern": name, "text": text, **batch})

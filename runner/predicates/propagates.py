@@ -1,0 +1,114 @@
+"""The ``propagates`` predicate."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from typing import Annotated, Self
+
+from pydantic import BeforeValidator, Field, model_validator
+
+from faults.fields import Duration, DurationField, problem
+from runner.predicates.arrivals import ID_PATTERN_PREFIX, Message
+from runner.predicates.evidence import Coverage, Evidence, Gap
+from runner.predicates.log import RESOLUTION_S, log_gap, regular_expression
+from runner.predicates.node_predicate import NodePredicate
+from runner.predicates.share import ShareField, names, parse_share
+from runner.predicates.view import View
+
+_NO_MESSAGES = (
+    "check that 'match' fits the nodes' log lines, send messages with a workload, or raise 'interval'"
+)
+_IMPRECISE = "lower the nodes' log level, so that their logs are read without delay"
+
+
+class Propagates(NodePredicate, name="propagates", short="match"):
+    """Checks propagation: each message or block reaches the targets within ``latency`` of its first sighting.
+
+    A node has received a message when it logs a line that matches ``match``. The verdict also reports the
+    delivery rate and the propagation times before, during and after the faults.
+    """
+
+    match: Annotated[str, BeforeValidator(regular_expression), Field(min_length=1, max_length=500)]
+    """Regular expression whose only group captures the message ID or block hash."""
+    latency: DurationField = Duration(2, "s")
+    """Maximum time from the first node that logs a message to each target."""
+    interval: DurationField = Duration(5, "s")
+    """Longest expected time between two messages. A longer silence is a coverage gap."""
+    share: ShareField = "all"
+    """How many of the running targets must receive each message in time."""
+
+    @model_validator(mode="after")
+    def _one_group(self) -> Self:
+        if re.compile(self.match).groups != 1:
+            raise problem("propagates", r"'match' needs exactly one group for the ID, as in 'received (\w+)'")
+        return self
+
+    @property
+    def pattern(self) -> str:
+        """The pattern's name in the journal's ``log`` events."""
+        return ID_PATTERN_PREFIX + self.match
+
+    @property
+    def expression(self) -> str:
+        """The regular expression to watch logs for."""
+        return self.match
+
+    def examine(self, view: View) -> Evidence:
+        """Check the messages whose deadline has just passed, or else the latest one before them."""
+        due, interval_s = view.now.t - self.latency.seconds(view.units), self.interval.seconds(view.units)
+        opened = 0.0 if view.phase == "before" else view.span_start  # the hold may be shorter than latency
+        recent = due - 2 * view.sample_s
+        since = max(opened, min(recent, due - interval_s))
+        candidates = view.memory.logs.arrivals[self.pattern].between(since, due)
+        messages = [message for message in candidates if message.latest > recent] or candidates[-1:]
+        if not (targets := view.judged(self)):
+            return Evidence(nodes={})
+        if not messages:
+            gap = Gap(f"no node logged a new message that matches {self.match!r}", _NO_MESSAGES)
+            return Evidence(pending=gap) if due - opened < interval_s else Evidence(gaps=(gap,))
+        # Any node may be the origin of a message that reached no other node.
+        present, begin = replace(view, until=view.now.t), min(message.earliest for message in messages)
+        watched = dict.fromkeys((*targets, *view.running()))
+        unread = {node: gap for node in watched if (gap := log_gap(present, node, self.pattern, begin))}
+        gaps = [Gap(f"{node}: {gap.text}", gap.remedy) for node, gap in unread.items()]
+        if view.memory.logs.arrivals[self.pattern].undated(recent, due):
+            gaps.append(Gap("the logs were read too late to time the messages", _IMPRECISE))
+        deliveries = 0
+        for message in messages:
+            receivers = [n for n in targets if not view.memory.was_down(n, message.latest)]
+            timely, late = self._classify(view, message, receivers, unread)
+            counts = range(timely, len(receivers) - len(late) + 1)
+            results = {parse_share(self.share).accepts(count, len(receivers)) for count in counts}
+            if receivers and results == {False}:
+                return Evidence(
+                    counterexample=f"{message.id!r} from {view.at(message.latest)} reached {timely} of "
+                    f"{len(receivers)} nodes within {self.latency}"
+                    + (f", but not {names(late)}" if late else "")
+                )
+            if len(results) > 1:
+                gaps.append(Gap(f"the arrival times of {message.id!r} are too imprecise", _IMPRECISE))
+            deliveries += len(receivers)
+        if not deliveries:
+            return Evidence(pending=Gap("no message has been due since the targets started", _NO_MESSAGES))
+        return Evidence(
+            summary=f"messages arrive within {self.latency}",
+            coverage=(Coverage("deliveries checked per sample", deliveries),),
+            gaps=tuple(gaps),
+        )
+
+    def _classify(
+        self, view: View, message: Message, receivers: Sequence[str], unread: Mapping[str, Gap]
+    ) -> tuple[int, list[str]]:
+        """Return the number of nodes that certainly received a message in time, and those that did not."""
+        latency_s, timely, late = self.latency.seconds(view.units), 0, []
+        deadline = message.latest + latency_s
+        for node in receivers:
+            arrival = message.arrivals.get(node)
+            if arrival is None or arrival[0] > deadline:
+                if node not in unread and view.memory.logs.read_until.get(node, 0) >= deadline:
+                    late.append(node)
+            elif arrival[1] - message.earliest <= latency_s + 2 * RESOLUTION_S:
+                timely += 1
+        return timely, late

@@ -1,0 +1,25 @@
+"""Formats a verdict's propagation figures as a table, for the terminal and the HTML report."""
+
+from __future__ import annotations
+
+from runner.records.propagation import Propagation
+
+HEADINGS = ("phase", "messages", "delivered", "to 50%", "to 90%", "to all")
+
+
+def propagation_rows(found: Propagation) -> list[tuple[str, ...]]:
+    """Return the headings and one row per phase."""
+    rows: list[tuple[str, ...]] = [HEADINGS]
+    for name, phase in found["phases"].items():
+        permille = 1000 * phase["deliveries"] // phase["expected_deliveries"]  # a loss never rounds to 100%
+        times = (phase["reach_50_s"], phase["reach_90_s"], phase["reach_100_s"])
+        cells = ("never" if seconds is None else f"{seconds:.2f} s" for seconds in times)
+        rows.append((name, str(phase["messages"]), f"{permille / 10:g}%", *cells))
+    return rows
+
+
+def propagation_note(found: Propagation) -> str:
+    """State the resolution, and the nodes that the figures leave out."""
+    omitted = len(found["incomplete_logs"])
+    note = f"median times to reach a share of the nodes, ±{found['resolution_s']:.2f} s"
+    return note + (f"; nodes left out because of incomplete logs: {omitted}" if omitted else "")

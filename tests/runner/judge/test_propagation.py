@@ -1,0 +1,55 @@
+"""``propagates`` and the propagation figures, on a partition from 10 s to 20 s."""
+
+import pytest
+
+from runner.judge.judge import judge
+from runner.reports.propagation_summary import propagation_rows
+from tests.builders.journals import Journal, World, expect, names, scenario
+
+NODES = names(2)
+PATTERN = "propagates: got (.+)"
+
+
+def judged(delay, *, read=NODES, sent=range(30), read_at=lambda t: t, **fields):
+    """n1 sends a message every second, and n2 logs it after ``delay(t)``, or never if that is None."""
+    world = World(list(NODES))
+    world.reach = lambda t: {"blocks": [["n1"], ["n2"]], "cut": [[0, 1], [1, 0]] if 10 <= t < 20 else []}
+    header, *events, end = Journal(world, until=30).split(10, 20, [["n1"], ["n2"]]).events()
+    for t in sent:
+        for node, after in (("n1", 0), ("n2", delay(t))):
+            if after is not None and node in read:
+                when = {"from": t + after + 0.2, "t": read_at(t) + after + 0.25}
+                events.append({"event": "log", **when, "node": node, "pattern": PATTERN, "ids": [f"m{t}"]})
+    events.append({"event": "log_read", "t": 31, "nodes": dict.fromkeys(read, 1), "behind": {}})
+    check = expect("always", {"propagates": {"match": "got (.+)", **fields}})
+    return judge(scenario(check), [{**header, "log_patterns": [PATTERN]}, *events, end])
+
+
+@pytest.mark.parametrize(
+    ("delay", "options", "expected"),
+    [
+        pytest.param(lambda t: 1, {}, "held", id="timely"),
+        pytest.param(lambda t: None if t == 22 else 0, {}, "violated", id="one message is lost"),
+        pytest.param(lambda t: 3, {}, "violated", id="late"),
+        pytest.param(lambda t: None, {"share": "50%"}, "held", id="share"),
+        pytest.param(lambda t: 0, {"read": ["n1"]}, "unknown", id="a log is not read"),
+        pytest.param(lambda t: 0, {"sent": ()}, "unknown", id="the pattern never matches"),
+        pytest.param(lambda t: 0, {"sent": range(15)}, "unknown", id="messages stop"),
+        pytest.param(
+            lambda t: None if t > 22 else 0,
+            {"read_at": lambda t: 30 if t > 22 else t},
+            "unknown",
+            id="read late",
+        ),
+    ],
+)
+def test_verdict(delay, options, expected):
+    assert judged(delay, **options).expectations[0].verdict == expected
+
+
+def test_figures_per_phase():
+    verdict = judged(lambda t: 0.5 if t < 10 else None if t < 18 else 1).to_json()
+    _, before, during, after = propagation_rows(verdict["propagation"]["got (.+)"])
+    assert before[2:] == ("100%", "0.00 s", "0.50 s", "0.50 s")
+    assert during == ("during", "10", "60%", "0.00 s", "never", "never")
+    assert after[2:] == ("100%", "0.00 s", "1.00 s", "1.00 s")
