@@ -17,7 +17,7 @@ POLL_MORE = "poll more often ('every' in 'observe'), or lengthen 'within'"
 
 
 def resolve_deadline(window: Window, track: Track) -> Resolution:
-    """Resolve one track of the window."""
+    """Decide whether one condition of an ``after`` expectation recovered by its deadline."""
     frame = window.frame
     marks = _dated(track.marks, frame)
     span = frame.opens, max([window.end, *(mark.t for mark in marks[-1:])])
@@ -44,7 +44,7 @@ def resolve_deadline(window: Window, track: Track) -> Resolution:
 
 
 def relapse(window: Window, track: Track, marks: Sequence[SampleResult], start: float) -> Resolution | None:
-    """Apply the rule that recovery lasts; return None if it does, or if another fault has begun."""
+    """Check for a relapse after recovery; return None if there is none or another fault has begun."""
     frame = window.frame
     met = f"met {start - frame.opens:.1f} s after {_origin(frame)}"
     if lost := _lost(window, track, marks):
@@ -63,7 +63,7 @@ def relapse(window: Window, track: Track, marks: Sequence[SampleResult], start: 
 
 
 def _tail(marks: Sequence[SampleResult]) -> list[SampleResult]:
-    """Return the marks since the condition was last met."""
+    """Return the sample results since the condition was last met."""
     return [*takewhile(lambda mark: mark.answer is not Answer.HELD, reversed(marks))][::-1]
 
 

@@ -1,4 +1,4 @@
-"""The early result of an ``after`` window that is still open but whose hold is complete."""
+"""Early result of an ``after`` expectation that has held long enough before its window closes."""
 
 from __future__ import annotations
 

@@ -71,7 +71,7 @@ def _filtered(leaf: Is | Named) -> list[Targets]:
 
 
 def conjuncts(that: That) -> Iterator[That]:
-    """Yield the parts that must each hold."""
+    """Yield the subexpressions of a conjunction, all of which must hold."""
     if isinstance(that, All):
         for part in that.parts:
             yield from conjuncts(part)
@@ -87,7 +87,7 @@ def is_cumulative(that: That) -> bool:
 
 
 def awaits_witness(that: That, *, negated: bool = False) -> bool:
-    """Return whether a cumulative expression asks for an event, so that it can still come true."""
+    """Return whether an expression requires an event to occur, so that it can still become true."""
     if isinstance(that, All):
         return any(awaits_witness(part, negated=negated) for part in that.parts)
     if isinstance(that, Not):

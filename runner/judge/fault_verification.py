@@ -36,7 +36,7 @@ class Proof:
 
     @property
     def effective_at(self) -> float | None:
-        """The time at which the fault was first fully active; the commanded time if not measured."""
+        """The time at which the fault was first fully active; the injection time if not measured."""
         found = [i.effective for i in self.intervals if i.effective is not None]
         return found[0] if found else (self.intervals[0].commanded if self.intervals else None)
 
@@ -145,7 +145,7 @@ def _unreachable_reason(account: JournalIndex, trial: Occurrence, t: float) -> s
 
 
 def _clip(account: JournalIndex, interval: Interval) -> Interval:
-    """Truncate an interval at the final heal, which may have come early."""
+    """Truncate a fault's active interval at the run's final heal, which may have come early."""
     end = account.healing if interval.end is None else min(interval.end, account.closed)
     return Interval(interval.start, end, interval.units)
 
@@ -179,7 +179,7 @@ def _injection_errors(account: JournalIndex, actual: list[Interval]) -> dict[str
 
 
 def _claims(trial: Occurrence, interval: Interval | VerifiedInterval) -> list[str]:
-    """Return the claims that apply to an interval.
+    """Return the effects of a fault that must be verified in one of its active intervals.
 
     If a fault has both instantaneous and lasting claims, each applies only to its own kind of interval.
     """

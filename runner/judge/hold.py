@@ -20,7 +20,7 @@ class Hold:
     _needs_rise: bool = False
 
     def feed(self, t: float, found: Finding) -> None:
-        """Take the next result."""
+        """Process the condition's result at the next sample."""
         if self.complete or found.neutral:
             return
         if found.answer is not Answer.HELD:
@@ -34,22 +34,22 @@ class Hold:
 
     @property
     def is_open(self) -> bool:
-        """Whether a hold has begun in time and needs more samples."""
+        """Whether the condition was met by the deadline but has not yet lasted for the required time."""
         return self.start is not None and not self.complete
 
     @property
     def awaits_progress(self) -> bool:
-        """Whether the hold is open and asks for progress, so that it may outlast its window."""
+        """Whether an unconfirmed recovery requires progress, so that it may outlast its window."""
         return self.is_open and self._needs_rise
 
 
 def is_confirmed(found: Finding, start: float) -> bool:
-    """Return whether the progress that the condition asks for, if any, occurred inside the hold."""
+    """Return whether the required progress, if any, occurred while the condition was being met."""
     return found.confirmed is None or found.confirmed >= start - EPSILON
 
 
 def first_hold(marks: Iterable[SampleResult], length_s: float, limit: float) -> Hold:
-    """Find the first complete hold."""
+    """Find the first period in which the condition was met continuously for the required time."""
     hold = Hold(length_s, limit)
     for mark in marks:
         hold.feed(mark.t, mark.finding)

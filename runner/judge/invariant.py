@@ -15,7 +15,7 @@ from runner.scenario.model import Named
 
 
 def resolve_invariant(window: Window, track: Track) -> Resolution:
-    """Resolve one track of the window."""
+    """Decide whether one condition held throughout its evaluation window."""
     if track.cumulative:
         return _cumulative(window, track)
     frame = window.frame

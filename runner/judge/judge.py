@@ -34,7 +34,7 @@ from runner.scenario.model import Expectation, Scenario
 
 @dataclass
 class Case:
-    """An expectation on one occurrence, with the windows that time its recovery stages."""
+    """An expectation applied to one fault occurrence, with the windows that time its recovery stages."""
 
     window: Window
     name: str
@@ -190,7 +190,7 @@ def _replay(
     waited_for: Sequence[WatchedCondition],
     units: Mapping[str, float],
 ) -> None:
-    """Feed every window and every condition with the samples that count for it."""
+    """Replay the journal, passing each expectation window and stop condition its relevant samples."""
     windows = [w for case in cases for w in case.windows() if w.frame.spans]
 
     def view(window: Window, now: Snapshot, until: float) -> View:

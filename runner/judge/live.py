@@ -253,7 +253,7 @@ class LiveJudge:
                 self._before[expectation.name].feed(snapshot.t, found)
 
     def _evaluate_after(self, snapshot: Snapshot) -> None:
-        """Follow the ``after`` windows that are open."""
+        """Update the ``after`` expectations whose recovery windows are open with the latest sample."""
         for expectation in self._scenario.expect:
             if expectation.phase != "after":
                 continue
@@ -269,7 +269,7 @@ class LiveJudge:
 
     @property
     def awaits_progress(self) -> bool:
-        """Whether a hold that began in time needs further blocks, so that the run must go on."""
+        """Whether the run must continue because a timely recovery needs more blocks to be confirmed."""
         return any(
             hold.is_open and last.confirmed is not None and not last.neutral
             for hold, last in self._holds.values()

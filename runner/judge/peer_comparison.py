@@ -17,14 +17,17 @@ MAX_LISTED = 100
 
 
 class PeerComparisons:
-    """Follows every reported graph from the steady state on."""
+    """Comparison of the nodes' peer lists with their observed connections, from the steady state on."""
 
     def __init__(self, history: History) -> None:
         self._history = history
         self._graphs: dict[str, _Comparison] = {}
 
     def feed(self, now: Snapshot) -> None:
-        """Compare one sample. A gap in the overlay is skipped, and widens the resolution."""
+        """Compare peer lists with observed connections in one sample.
+
+        A sample without connection data is skipped, which lowers the time resolution.
+        """
         zero = self._history.zero
         if zero is None:
             return
@@ -36,7 +39,7 @@ class PeerComparisons:
                 self._graphs[name].feed(now.t - zero, graph.lists, near, now)
 
     def results(self) -> dict[str, PeerComparison]:
-        """Return the comparison of each graph that a node reported."""
+        """Return, for each kind of peer list that nodes reported, how it compares with their connections."""
         members, visibility = self._history.roster.members, self._history.memory.visibility
         return {
             name: graph.result(members, visibility.poll_interval_s(list_fact(name)))
@@ -89,7 +92,7 @@ class _Comparison:
         self._open[node].pop(peer)["outcome"] = outcome
 
     def result(self, members: tuple[str, ...], poll_s: float) -> PeerComparison:
-        """Summarize the intervals, ignoring short ones that the age of a list can explain."""
+        """Summarize the mismatch periods, ignoring short ones that a stale peer list can explain."""
         shortest_s = max(RESOLUTION_S, 2 * poll_s)
         long = [one for one in self._intervals if one["duration_s"] > shortest_s]
         losses: defaultdict[str, list[StalePeer]] = defaultdict(list)

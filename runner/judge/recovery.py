@@ -91,7 +91,11 @@ def _invariant(marks: NodeResults, result: Resolution) -> NodeVerdict:
 
 
 def _recovery(frame: Frame, marks: NodeResults, result: Resolution) -> NodeVerdict:
-    """Find when a node recovered: the start of its period in the expectation's hold, else of its own hold."""
+    """Find when a node recovered.
+
+    This is the start of its passing period during the whole expectation's recovery, or else of its own first
+    passing period that lasted long enough.
+    """
     periods = _known_periods(marks, frame.sample_s)
     met = [(start, end) for start, end, answer in periods if answer is Answer.HELD]
     if result.start is not None:

@@ -22,7 +22,7 @@ class SampleResult(NamedTuple):
 
     @property
     def answer(self) -> Answer:
-        """The finding's result."""
+        """The expression's result at this sample."""
         return self.finding.answer
 
     @property
@@ -32,7 +32,7 @@ class SampleResult(NamedTuple):
 
 
 class Resolution(NamedTuple):
-    """The result of a window. ``start`` is when its hold began, on the run's clock."""
+    """The result of an evaluation window. ``start`` is the run-clock time of a lasting recovery."""
 
     answer: Answer
     reason: str
@@ -45,12 +45,15 @@ class Resolution(NamedTuple):
 
 
 def unknown(reason: str, remedy: str) -> Resolution:
-    """Return an unknown result, which always names its gap and how to close it."""
+    """Return an unknown result that names the missing observation and a remedy."""
     return Resolution(Answer.UNKNOWN, reason, remedy=remedy)
 
 
 def append(marks: list[SampleResult], t: float, found: Finding) -> None:
-    """Add a result. Once a silence has outlasted the tolerance, its result applies from its start."""
+    """Add a sample result, backdating it if a node has been unresponsive for longer than tolerated.
+
+    The result then applies from the time at which the node stopped responding.
+    """
     if found.nodes:
         found = found._replace(nodes={})
     if found.silent_since is not None and found.answer is not Answer.UNKNOWN:
@@ -64,14 +67,18 @@ def append(marks: list[SampleResult], t: float, found: Finding) -> None:
 def runs(
     marks: Sequence[SampleResult], belongs: Callable[[SampleResult], bool]
 ) -> Iterator[list[SampleResult]]:
-    """Yield each sequence of consecutive marks that meet a condition."""
+    """Yield each sequence of consecutive sample results that meet a condition."""
     return (list(run) for meets, run in groupby(marks, belongs) if meets)
 
 
 def without_excused_gaps(
     marks: Sequence[SampleResult], spans: Sequence[Span], missing: float, sample_s: float
 ) -> list[SampleResult]:
-    """Drop gaps that are shorter than the resolution, and all gaps if ``missing`` covers the longer ones."""
+    """Drop tolerated observation gaps from the sample results.
+
+    Gaps shorter than the time resolution are always dropped; longer ones if the expectation's ``missing``
+    allowance covers them.
+    """
     kept: list[SampleResult] = []
     gaps_s = 0.0
     for opens, closes in spans:

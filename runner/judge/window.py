@@ -62,7 +62,7 @@ class Frame:
 
     @property
     def least_hold_s(self) -> float:
-        """The shortest complete hold. Its last sample may be slightly early, because samples jitter."""
+        """The shortest time a recovery must last, allowing for sampling jitter in its last sample."""
         return self.hold_s - self.sample_s / 4
 
     def onset(self, t: float) -> float | None:
@@ -70,7 +70,7 @@ class Frame:
         return max((a for a in self.onsets if a <= t), default=self.onsets[0] if self.onsets else None)
 
     def reopened(self, t: float) -> float | None:
-        """Return the start of the span that contains ``t``; None in the first span."""
+        """Return the start of the window's interval that contains ``t``; None in the first interval."""
         return max((start for start, _ in self.spans[1:] if start <= t + EPSILON), default=None)
 
 
@@ -89,7 +89,7 @@ class Track:
 
     @property
     def awaits_witness(self) -> bool:
-        """Whether the expression asks for an event that may still come."""
+        """Whether the expression requires an event that may still occur."""
         return awaits_witness(self.that)
 
     @property
@@ -102,7 +102,10 @@ class Track:
         return has_where(self.that)
 
     def needs_sample(self, view: View) -> bool:
-        """Return whether a cumulative track needs a sample: to date a violation, or to follow ``where``."""
+        """Return whether an expression over the whole window must be evaluated at this sample.
+
+        That is needed to date a violation, or to follow the nodes that ``where`` selects.
+        """
         return self._has_where or (self.first_violated is None and not is_clean(self.that, view))
 
     def evaluate(self, view: View) -> Finding:
@@ -119,7 +122,9 @@ class Window:
     """One expectation on one occurrence of a fault, fed with its samples in order."""
 
     def __init__(self, expectation: Expectation, frame: Frame, *, timing_only: bool = False) -> None:
-        """With ``timing_only``, nodes are not recorded and the window ends with its first hold."""
+        """Create the window. ``timing_only`` skips per-node results and stops at the first lasting
+        recovery.
+        """
         self.expectation, self.frame, self.phase = expectation, frame, expectation.phase
         throughout = self.phase in ("during", "always")
         self.members = [Track(p, throughout and is_cumulative(p)) for p in conjuncts(expectation.that)]
@@ -138,15 +143,15 @@ class Window:
         self._last_sample: float | None = None
 
     def tracks(self) -> list[Track]:
-        """Return the tracks that must all hold, the conjunction first."""
+        """Return the result series of all conditions that must hold, with their conjunction first."""
         return [self.joint, *self.members] if len(self._sampled) > 1 else self.members
 
     def is_over(self, t: float) -> bool:
-        """Return whether the window has closed by ``t``. A hold that awaits progress keeps it open."""
+        """Return whether the window has closed by ``t``. A recovery that awaits progress keeps it open."""
         return t > self.end + EPSILON and not (self.hold.awaits_progress and t <= self.frame.run_end)
 
     def wants(self, t: float) -> bool:
-        """Return whether a sample taken at ``t`` counts."""
+        """Return whether a sample taken at ``t`` belongs to this evaluation window."""
         if self._timing_only and self.hold.complete:
             return False
         if t > self.end + EPSILON:
@@ -155,7 +160,7 @@ class Window:
         return any(start - EPSILON <= t <= end + EPSILON for start, end in self.frame.spans)
 
     def feed(self, view: View) -> None:
-        """Evaluate a sample that counts."""
+        """Evaluate the expectation on a sample that belongs to this window."""
         t = view.now.t
         is_open = not self.is_over(t)
         if is_open:

@@ -1,4 +1,4 @@
-"""The result of a window from the results of its tracks."""
+"""The result of an expectation's window, combined from the results of its conditions."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from runner.predicates.predicate import Answer
 
 
 def resolve(window: Window) -> Resolution:
-    """Resolve a window that has received all its samples."""
+    """Compute the result of an expectation's window that has received all its samples."""
     frame = window.frame
     if frame.why_unknown:
         return unknown(frame.why_unknown, frame.remedy)
@@ -37,5 +37,5 @@ def resolve(window: Window) -> Resolution:
 
 
 def worst(results: Sequence[Resolution]) -> Resolution:
-    """Apply the rule that a list is never better than its worst member."""
+    """Combine the results of a list of conditions by taking the worst one."""
     return min(results, key=lambda result: SEVERITY[result.answer])

@@ -35,7 +35,7 @@ def with_steps(
 
     Start times relative to the steady state count from ``since_s`` instead. ``seed`` replaces the plan's seed
     for selecting the new targets. ``unlimited`` permanently lifts the blast radius and quorum limits. Raises
-    NoStep and PlanError.
+    InvalidStep and PlanError.
     """
     scenario = scenario_with_steps(plan, steps, since_s)
     if unlimited:
@@ -65,7 +65,7 @@ def _delay(at: Any, by_s: float, units: Mapping[str, float]) -> Any:
 
 
 def load_document(document: Mapping[str, Any], what: str) -> Scenario:
-    """Load a scenario from plain data. Raises NoStep listing all problems."""
+    """Load a scenario from plain data. Raises InvalidStep listing all problems."""
     loaded = load(document, file=what)
     if loaded.scenario is None:
         raise InvalidStep(_join_messages(loaded.problems))
@@ -75,7 +75,7 @@ def load_document(document: Mapping[str, Any], what: str) -> Scenario:
 def with_expectations(
     scenario: Scenario, more: Sequence[Mapping[str, Any]], *, skipped: bool = False
 ) -> Scenario:
-    """Return the scenario with additional expectations. Raises NoStep.
+    """Return the scenario with additional expectations. Raises InvalidStep.
 
     ``skipped`` drops the scenario's own expectations, except those with ``before``.
     """
@@ -161,7 +161,7 @@ def prune_finished(plan: Plan, until_s: float) -> Plan:
 
 
 def _is_past(trial: PlannedTrial, at_s: float) -> bool:
-    """Return whether a trial has ended by ``at_s`` and has no lasting effect."""
+    """Return whether a fault occurrence has ended by ``at_s`` and has no lasting effect."""
     leaves = (
         trial.fault.stays or "started" in trial.fault.claims() or any(s.end_s is None for s in trial.spans)
     )

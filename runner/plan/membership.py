@@ -38,10 +38,10 @@ def departed_nodes(trials: Sequence[PlannedTrial], at_s: float) -> frozenset[str
 
 
 def resolve_takeovers(trials: Sequence[PlannedTrial]) -> tuple[PlannedTrial, ...]:
-    """Interrupt effects that outlast their trial when a later trial of that kind takes the unit.
+    """Suspend a fault's lasting effect while a later fault of the same kind targets the same node.
 
-    The earlier effect resumes when the later trial releases the unit. A zero-length span (a node joining)
-    ends it permanently.
+    This concerns effects that outlast their step. The earlier effect resumes when the later fault ends. An
+    instantaneous event (a node joining) ends it permanently.
     """
     outlasted = {t.kind for t in trials if _outlasts(t)}
     if not outlasted:
@@ -58,14 +58,14 @@ def resolve_takeovers(trials: Sequence[PlannedTrial]) -> tuple[PlannedTrial, ...
 
 
 def _outlasts(trial: PlannedTrial) -> bool:
-    """Return whether an effect continues after the trial ends, until another trial ends it."""
+    """Return whether a fault's effect continues after its step ends, until a later step ends it."""
     return not trial.permanent and any(s.end_s is None for s in trial.spans)
 
 
 def _split_spans(
     trial: PlannedTrial, taken: Mapping[tuple[str, Unit], Sequence[tuple[float, float, PlannedTrial]]]
 ) -> tuple[Span, ...]:
-    """Return the trial's spans, split where later trials take over its units.
+    """Split a fault's active intervals where later faults of its kind target the same nodes or links.
 
     ``taken`` maps (fault kind, unit) to sorted (start, end, trial) entries. An end of -1 means permanent.
     """
@@ -96,7 +96,7 @@ def _split_spans(
 
 
 def unit_names(units: frozenset[Unit] | None, chosen: Chosen) -> tuple[str, ...]:
-    """Return the targets included in ``units``, for faults whose units are nodes."""
+    """Return the fault's target nodes that are listed in ``units``, for faults that act on nodes."""
     return chosen.targets if units is None else tuple(t for t in chosen.targets if t in units)
 
 
@@ -107,5 +107,5 @@ def healthy_model(plan: Plan, at_s: float) -> NetworkModel:
 
 
 def event_of(trial: PlannedTrial, span: Span) -> dict[str, Any] | None:
-    """Return the event to send to the agent when a zero-length span is due, if any."""
+    """Return the agent event for an instantaneous fault, such as a restart, if it has one."""
     return trial.fault.event(replace(trial.chosen, targets=unit_names(span.units, trial.chosen)))

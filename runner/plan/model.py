@@ -53,12 +53,12 @@ class PlannedTrial:
 
     @property
     def permanent(self) -> bool:
-        """Whether the trial lasts until the end of the run (``for: rest``)."""
+        """Whether the fault occurrence lasts until the end of the run (``for: rest``)."""
         return self.end_s is None
 
     @property
     def last_s(self) -> float:
-        """The last time at which the trial can have an effect; infinite if unknown."""
+        """The last time at which the fault occurrence can have an effect; infinite if unknown."""
         ends = [self.start_s, self.end_s, *(s.end_s for s in self.spans)]
         return max(math.inf if e is None else e for e in ends) if not self.pending else math.inf
 
@@ -72,7 +72,7 @@ class NextDraw:
 
 
 class TrialIndex:
-    """An index of trials by step and by time, which keeps planning from taking quadratic time."""
+    """An index of fault occurrences by step and time, which avoids quadratic planning time."""
 
     def __init__(self, trials: Iterable[PlannedTrial] = ()) -> None:
         self._by_step: dict[str, list[PlannedTrial]] = {}
@@ -85,7 +85,7 @@ class TrialIndex:
             self.add(trial)
 
     def add(self, trial: PlannedTrial) -> None:
-        """Add a trial to the index."""
+        """Add a fault occurrence to the index."""
         self._by_step.setdefault(trial.step, []).append(trial)
         self._times.add(trial.start_s, trial.last_s, trial)
         if "started" in trial.fault.claims():
@@ -95,11 +95,11 @@ class TrialIndex:
                         self.up_from[node] = min(span.start_s, self.up_from.get(node, math.inf))
 
     def by_name(self, name: str) -> list[PlannedTrial]:
-        """Return all trials of the named step, or the single trial with this name."""
+        """Return all fault occurrences of the named step, or the single occurrence with this name."""
         return [t for t in self._by_step.get(name.partition(".")[0], ()) if name in (t.step, t.name)]
 
     def within(self, first_s: float, last_s: float) -> list[PlannedTrial]:
-        """Return the trials that may have an effect during this interval, in insertion order."""
+        """Return the fault occurrences that may have an effect during this interval, in insertion order."""
         return self._times.within(first_s, last_s)
 
 

@@ -85,7 +85,7 @@ def finish(plan: Plan, trial_name: str, at_s: float) -> Plan:
 
 
 def activate_batch(plan: Plan, trial_name: str, at_s: float) -> Plan:
-    """Start the next batch of a trial with ``roll: {next: …}`` at ``at_s``.
+    """Start the next batch of nodes of a rolling fault (``roll: {next: …}``) at ``at_s``.
 
     Raises KeyError if no batch is pending.
     """
@@ -96,7 +96,7 @@ def activate_batch(plan: Plan, trial_name: str, at_s: float) -> Plan:
 
 
 def opens_at(plan: Plan, step_name: str, genesis_s: float | None = None) -> float | None:
-    """Return the earliest time, in seconds, to resolve an open step, or None if not yet known.
+    """Return the earliest time, in seconds, to decide an unscheduled step; None if not yet known.
 
     With ``when``, this is the time at which evaluation of the trigger begins (``at``, or the steady state).
     Otherwise it is the step's start. ``next epoch`` and ``epoch 3`` require ``genesis_s``, the start of
@@ -117,7 +117,7 @@ def opens_at(plan: Plan, step_name: str, genesis_s: float | None = None) -> floa
 
 
 def why_open(plan: Plan, step_name: str) -> str:
-    """Describe what an open step is waiting for."""
+    """Describe what a step that has no start time yet is waiting for."""
     step = plan.steps[step_name]
     if step.after_recovery:
         return "recovery from the steps above it"
@@ -197,7 +197,7 @@ class _PlannerState:
     span_count: int = 0
 
     def add_trials(self, trials: Sequence[PlannedTrial]) -> None:
-        """Record the trials of a step."""
+        """Record the planned fault occurrences of a step."""
         self.trials.extend(trials)
         self.timed.extend(t for t in trials if t.fault.timed)
         for trial in trials:
@@ -220,7 +220,7 @@ class _PlannerState:
 
 
 def _trials(step: Step, book: _PlannerState) -> list[PlannedTrial]:
-    """Plan the trials of a step. Raises Undecided, ChoiceError and TimeError."""
+    """Plan the fault occurrences of a step. Raises Undecided, ChoiceError and TimeError."""
     start = _start(step, book)
     times_, every = 1, 0.0
     if step.repeat is not None:
@@ -273,7 +273,7 @@ def _start(step: Step, book: _PlannerState) -> float:
 def _choose(
     step: Step, name: str, number: int, at_s: float, book: _PlannerState, former: Sequence[PlannedTrial]
 ) -> Chosen:
-    """Select a trial's targets. ``former`` holds the earlier trials of the same step."""
+    """Select a fault occurrence's target nodes. ``former`` holds the step's earlier occurrences."""
     plan = book.plan
     own = TrialIndex(former if "started" in step.fault.claims() else ()).up_from
     up = {node for node, since in own.items() if since <= at_s}
@@ -307,7 +307,7 @@ def _choose(
 
 
 def _with_draws(step: Step, reused: Chosen, pool: Pool) -> Chosen:
-    """Regenerate from the seed the per-target random values that a reused choice lacks."""
+    """Complete targets reused from an earlier run with per-node random values derived from the seed."""
     try:
         drawn = step.fault.choose(pool)
     except (ChoiceError, Undecided):

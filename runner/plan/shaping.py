@@ -123,7 +123,7 @@ def _max_delay_s(plan: Plan) -> float:
 
 
 def all_cut(plan: Plan, trial: PlannedTrial, at: float) -> bool:
-    """Return whether other faults cut every link that this trial shapes at time ``at``."""
+    """Return whether other faults cut every link that this fault degrades at time ``at``."""
     model, alone = model_at(plan, at), model_at(plan, at, among=[trial])
     mine = NetworkModel(alone.nodes, rules=alone.rules[len(healthy_model(plan, at).rules) :])
     blocks, shaped = mine.on_links(LinkCondition)

@@ -1,4 +1,4 @@
-"""Scheduling of a trial's units: plain, gradual, rolling, flapping or self-scheduled.
+"""Scheduling of a fault's nodes or links: all at once, gradual, rolling, flapping or churning.
 
 Targets are selected elsewhere.
 """
@@ -21,7 +21,7 @@ Further units are batched, because a kernel update for each of 100,000 links wou
 
 @dataclass(frozen=True)
 class UnitSpread:
-    """A gradual onset or heal: units change in ``order`` over ``over_s`` seconds."""
+    """A gradual fault onset or heal: nodes or links change in ``order`` over ``over_s`` seconds."""
 
     over_s: float
     order: tuple[Unit, ...]
@@ -29,7 +29,7 @@ class UnitSpread:
 
 @dataclass(frozen=True)
 class Timing:
-    """A trial's timing, in seconds.
+    """A fault occurrence's timing, in seconds.
 
     ``lasting_s`` is None if the trial lasts until the end of the run. ``stop_s`` is the start of an early
     heal.
@@ -53,7 +53,7 @@ class Timing:
 
 @dataclass(frozen=True)
 class SpanSchedule:
-    """A trial's spans, end time, heal start time and pending batches."""
+    """A fault occurrence's active intervals, end time, heal start time and pending rolling batches."""
 
     spans: tuple[Span, ...]
     end_s: float | None
@@ -67,7 +67,7 @@ def round_time(seconds: float) -> float:
 
 
 def order_units(units: Sequence[Unit], order: str, rng: random.Random) -> tuple[Unit, ...]:
-    """Order the units for an onset or heal: random, listed or reverse."""
+    """Order a fault's nodes or links for a gradual onset or heal: random, listed or reverse."""
     listed = list(units)
     if order == "random":
         rng.shuffle(listed)
@@ -77,7 +77,7 @@ def order_units(units: Sequence[Unit], order: str, rng: random.Random) -> tuple[
 
 
 def schedule_spans(timing: Timing, units: Sequence[Unit]) -> SpanSchedule:
-    """Compute a trial's spans on the timeline."""
+    """Compute the timeline intervals in which a fault occurrence applies to its nodes or links."""
     laid = _schedule(timing, units)
     if not timing.stays:
         return laid
@@ -104,7 +104,7 @@ def schedule_own_spans(timing: Timing, moments: Sequence[tuple[Unit, float, floa
 
 
 def _clamp_offset(at: float | None, lasting: float | None, planned: float | None) -> float | None:
-    """Adjust an offset for a trial that may have ended early. Return None if it is dropped."""
+    """Adjust a time offset within a fault that may have been healed early; None if it is dropped."""
     if at is None or lasting is None or at <= lasting:
         return at
     return lasting if planned is not None and at >= planned else None
@@ -124,7 +124,7 @@ def _schedule(timing: Timing, units: Sequence[Unit]) -> SpanSchedule:
 
 
 def _actual_duration(timing: Timing) -> float | None:
-    """Return the trial's duration, taking an early heal into account."""
+    """Return the fault occurrence's duration, taking an early heal into account."""
     if timing.stop_s is None:
         return timing.lasting_s
     stopped = max(0.0, timing.stop_s - timing.start_s)
@@ -159,7 +159,7 @@ def _instants(spread: UnitSpread | None, units: Sequence[Unit], start: float) ->
 
 
 def _merge_spans(hits: Sequence[tuple[float, float | None, Unit]]) -> tuple[Span, ...]:
-    """Merge units with the same start and end into one span, and sort the spans by time."""
+    """Group nodes or links that are faulted over the same interval, and sort the intervals by time."""
     together: dict[tuple[float, float | None], set[Unit]] = {}
     for start, end, unit in hits:
         together.setdefault((start, end), set()).add(unit)

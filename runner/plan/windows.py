@@ -32,7 +32,7 @@ class PlannedWindow:
 
 
 def trial_windows(plan: Plan, expectation: Expectation) -> list[PlannedWindow]:
-    """Return an expectation's windows, one per trial. Open steps have no windows yet."""
+    """Return an expectation's evaluation windows, one per fault occurrence that is already scheduled."""
 
     def window(trial: str, begins_s: float, ends_s: float | None) -> PlannedWindow:
         found = window_times(expectation, plan.scenario.network.units, begins_s, ends_s)

@@ -81,7 +81,7 @@ def _exchange(
 
 
 class ControlSession:
-    """A client session on a kept network. Raises ControlError.
+    """A client session on a network that stays running between commands. Raises ControlError.
 
     Steps injected with its ``whose`` are cancelled when the client leaves or its process exits.
     """
@@ -97,7 +97,7 @@ class ControlSession:
             raise
 
     def leave(self) -> Mapping[str, Any]:
-        """Cancel the session's steps; the reply lists the ``healed`` trials. Raises ControlError."""
+        """Cancel the session's steps; the reply lists the ``healed`` faults. Raises ControlError."""
         with self._link:
             return _exchange(self._link, self._run, None, TIMEOUT_S)
 

@@ -113,7 +113,7 @@ def port_claim(account: JournalIndex, trial: Occurrence, interval: Interval) -> 
 
 
 def _probes(account: JournalIndex, trial: Occurrence, middle: float) -> Iterator[PortHeartbeats]:
-    """Yield the probes that involve the occurrence and whose port is blocked at ``middle``."""
+    """Yield the port probes between the fault's nodes whose port is blocked at the time ``middle``."""
     for (a, b, port, way), told in account.port_beats.items():
         if {a, b} & trial.touched and _is_closed(account, (a, b), port, middle):
             name = f"{a}→{b}"
@@ -213,7 +213,7 @@ class PortMeasurement(StreamMeasurement):
     of = PortCut.key
 
     def probes(self, plan: Plan, models: Sequence[NetworkModel]) -> list[Probe]:
-        """Choose seeded node pairs per pair of blocks, for each port that either node has."""
+        """Choose the node pairs and ports to probe, by seed, for each pair of node groups."""
         if not any("port_cut" in trial.fault.claims() for trial in plan.trials):
             return []
         for each in (PAIRS_PER_LINK, 1):

@@ -111,7 +111,7 @@ def _measurements(
 
 
 def _expected(account: JournalIndex, node: str, t: float) -> tuple[list[float], float]:
-    """Return the offsets that the model allows at ``t`` and their drift over ``AGE_S``, in ns."""
+    """Return the clock offsets that the fault model allows at ``t``, and their drift in ``AGE_S``, in ns."""
     data = account.line.state(t).get("clocks", {}).get(node)
     if not data:
         return [0.0], 0.0

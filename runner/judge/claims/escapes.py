@@ -21,7 +21,7 @@ SCAN_S = 0.25
 
 
 def escaped(account: JournalIndex, trial: Occurrence, interval: Interval) -> list[tuple[str, float, float]]:
-    """Return the escapes in the interval as (node, start, end), in run-clock seconds."""
+    """Return the periods in which a node evaded an active fault, as (node, start, end) in seconds."""
     found = []
     held = any(c in claims() and claims()[c].lapses for c in trial.claims)
     end = float("inf") if interval.end is None else interval.end
@@ -34,7 +34,7 @@ def escaped(account: JournalIndex, trial: Occurrence, interval: Interval) -> lis
 
 
 def escaped_at(account: JournalIndex, t: float) -> frozenset[str]:
-    """Return the nodes that had escaped the faults within one scan duration of ``t``."""
+    """Return the nodes to which active faults did not apply during a reachability scan around ``t``."""
     return frozenset(
         str(e["node"])
         for e in account.places
@@ -46,7 +46,7 @@ def escaped_at(account: JournalIndex, t: float) -> frozenset[str]:
 def escape_evidence(
     account: JournalIndex, trial: Occurrence, intervals: Iterable[Interval]
 ) -> tuple[Evidence, ...]:
-    """Return one piece of evidence for each escape while the fault should have been active."""
+    """Return one piece of evidence for each period in which a node evaded the active fault."""
     found: dict[tuple[str, float], Evidence] = {}
     for interval in intervals:
         for node, since, until in escaped(account, trial, interval):

@@ -51,12 +51,12 @@ class Heartbeats:
         return state
 
     def first(self, through: bool, start: float, end: float) -> float | None:
-        """Return the time of the first transition to the state ``through`` in the range."""
+        """Return when heartbeats first began to pass (``through``) or to be dropped in the time range."""
         found = [s for s, t in self.told if t is through and start - TOLERANCE_S <= s <= end]
         return found[0] if found else None
 
     def spans(self, through: bool) -> Iterator[tuple[float, float]]:
-        """Yield the time ranges spent in the state ``through``."""
+        """Yield the time ranges in which heartbeats passed (``through``) or were dropped."""
         last = (self.account.last_t, None)
         for (since, fared), (until, _) in pairwise([*self.told, last]):
             if fared is through:
@@ -102,7 +102,7 @@ Kind = TypeVar("Kind", bound=Heartbeats)
 
 
 def _merge_spans(spans: Iterator[tuple[float, float]]) -> list[tuple[float, float]]:
-    """Merge spans separated only by tolerances: the pair stayed cut across that change."""
+    """Merge periods in which a node pair was cut if only the timing tolerance separates them."""
     out: list[tuple[float, float]] = []
     for a, b in spans:
         if out and a - out[-1][1] <= 2 * TOLERANCE_S + 0.1:
@@ -113,7 +113,10 @@ def _merge_spans(spans: Iterator[tuple[float, float]]) -> list[tuple[float, floa
 
 
 def cut_by(cut: Sequence[Kind], start: float, end: float) -> list[Kind]:
-    """Exclude pairs that other faults also cut before and after, unless no pair would remain."""
+    """Keep the node pairs that only this fault cuts, or all pairs if there are none.
+
+    A pair is excluded if other faults also cut it before and after this fault.
+    """
     own = [w for w in cut if not (w.is_cut(start - 0.01) and w.is_cut(end + 2 * TOLERANCE_S))]
     return own or list(cut)
 

@@ -121,9 +121,9 @@ def _cut(account: JournalIndex, check: _Check) -> bool:
 def _cases(
     account: JournalIndex, trial: Occurrence, check: _Check, interval: Interval, end: float
 ) -> Iterator[MeasuredPair]:
-    """Yield the measured pairs that the occurrence changes.
+    """Yield the measured node pairs whose link conditions the fault occurrence changes.
 
-    If any pairs involve the interval's units, consider only those.
+    If any pairs involve the nodes faulted in this interval, consider only those.
     """
     found = []
     for pair, figures in check.figures():
@@ -141,7 +141,7 @@ def _cases(
 
 
 def _without(account: JournalIndex, check: _Check, pair: Pair, start: float) -> LinkCondition:
-    """Return the pair's condition without this fault: as journaled, else as before the fault."""
+    """Return a node pair's link condition without this fault: as journaled, else as before the fault."""
     noted = (check.event.get("without") or {}).get(" ".join(pair))
     if noted is not None:
         return LinkCondition(**{k: v for k, v in noted.items() if k in SHAPES})
@@ -365,7 +365,7 @@ class LinkMeasurement(Measurement):
         room: float,
         without: Mapping[Pair, LinkCondition],
     ) -> bool:
-        """Request measurements within ``room`` seconds. Return whether all pairs fit."""
+        """Request link measurements that take at most ``room`` seconds. Return whether all node pairs fit."""
         asked = requests(conditions, room, self._run.fleet.host_of)
         for one in asked:
             self._run.ask(

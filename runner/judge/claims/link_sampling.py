@@ -51,10 +51,12 @@ def own_effect(trial: PlannedTrial, names: Iterable[str], t: float) -> NetworkMo
 def chosen_pairs(
     own: NetworkModel, total: NetworkModel, seed: int, together: Callable[[str, str], bool]
 ) -> list[Pair]:
-    """Choose seeded node pairs for each pair of ``total``'s blocks whose links ``own`` changes.
+    """Choose, by seed, the node pairs on which to measure a link fault.
 
-    Take two pairs per link. Above ``MAX_PAIRS``, take one per link, and then only a sample of the links.
-    Only nodes that are ``together`` (on one host) can be measured.
+    ``own`` is the fault's effect and ``total`` the combined link conditions, defined between groups of nodes.
+
+    Take two pairs per link. Above ``MAX_PAIRS``, take one per link, and then only a sample of the links. Only
+    nodes that are ``together`` (on one host) can be measured.
     """
     order = {n: i for i, n in enumerate(total.nodes)}
     blocks, shaped = total.on_links(LinkCondition)
@@ -101,7 +103,10 @@ class Request:
 def requests(
     conditions: Mapping[Pair, LinkCondition], room_s: float, host_of: Callable[[str], str]
 ) -> list[Request]:
-    """Plan one request per host and bandwidth limit, omitting those that exceed ``room_s``."""
+    """Plan one link measurement per host and bandwidth limit.
+
+    Measurements that would take longer than the available time, ``room_s`` seconds, are omitted.
+    """
     alike: dict[tuple[str, float | None], list[Pair]] = {}
     for pair, condition in conditions.items():
         alike.setdefault((host_of(pair[1]), condition.rate_bit_s), []).append(pair)
@@ -118,7 +123,7 @@ def requests(
 
 
 def _trains_s(pairs: int, rate: float, wait_s: float) -> float:
-    """Return the duration of the packet trains for this number of pairs."""
+    """Return the seconds that the bandwidth test's packet bursts take for this number of node pairs."""
     length = min(max(TRAIN_S, TRAIN_BITS / rate), TRAIN_MAX_S)
     return math.ceil(pairs / max(1, TRAIN_TOTAL_BIT_S // rate)) * (length + wait_s + 0.3)
 
@@ -155,7 +160,7 @@ def _slack(link: LinkCondition) -> float:
 
 
 def _loss_run(link: LinkCondition) -> int:
-    """Return the run of losses that is too long to be random. Corrupt datagrams count as lost."""
+    """Return how many consecutive lost packets rule out random loss. Corrupt datagrams count as lost."""
     lost = 1 - (1 - link.loss) * (1 - link.corrupt)
     row = 1 if lost <= 0 else MAX_LOSS_RUN if lost >= 1 else math.ceil(math.log(FALSE_ALARM) / math.log(lost))
     return min(max(row, QUEUE_LOSS_RUN if link.rate_bit_s else 1), MAX_LOSS_RUN)

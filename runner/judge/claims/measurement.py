@@ -60,7 +60,7 @@ class Schedule(Protocol):
         """
 
     def ahead(self, at_s: float, job: Job) -> None:
-        """Schedule a job that survives phase changes."""
+        """Schedule a measurement job that is not cancelled when the active faults change."""
 
     def ask(self, do: str, then: Callable[[Any], None], *, otherwise: Job = ..., **fields: Any) -> None:
         """Query hosts in the background. Call ``then`` with the response, or else ``otherwise``."""
@@ -71,7 +71,7 @@ class Schedule(Protocol):
 
 @dataclass(frozen=True)
 class Phase:
-    """The period between two changes. All times are timeline seconds."""
+    """The period between two changes of the active faults. All times are timeline seconds."""
 
     plan: Plan
     change: PlannedChange
@@ -102,7 +102,10 @@ class Phase:
 
     @property
     def present(self) -> Sequence[PlannedTrial]:
-        """The occurrences that may be active at the start. For others, ``state_of`` has no faults."""
+        """The fault occurrences that may be active at the start of this phase.
+
+        For any other occurrence, ``state_of`` returns a fault-free state.
+        """
         return self.plan.index.within(self.change.at_s, self.change.at_s)
 
     def state_of(self, trial: PlannedTrial) -> dict[str, Any]:
@@ -130,7 +133,7 @@ class Measurement:
         return ()
 
     def before(self, plan: Plan, trials: Sequence[PlannedTrial], room_s: float) -> None:
-        """Measure baselines for these occurrences in the ``room_s`` before the next change."""
+        """Measure pre-fault baselines in the ``room_s`` seconds that remain before the next fault change."""
 
     def begun(self, phase: Phase) -> None:
         """Schedule the measurements for a phase that has just started."""

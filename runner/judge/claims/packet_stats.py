@@ -97,7 +97,7 @@ class MeasuredPair:
 
     @property
     def parts(self) -> list[str]:
-        """The parameters in which ``asked`` and ``other`` differ."""
+        """The link parameters in which the expected condition and the alternative to rule out differ."""
         found = {**self.asked.describe(), **self.other.describe()}
         return [p for p in found if getattr(self.asked, p) != getattr(self.other, p)]
 
@@ -192,7 +192,7 @@ def _count(part: str, case: MeasuredPair) -> tuple[int, int]:
 
 
 def _range(part: str, c: LinkCondition, case: MeasuredPair) -> tuple[float, float]:
-    """Return the range of fractions expected under a condition, whose parameters can interact."""
+    """Return the expected range of the fraction of affected packets; link impairments can interact."""
     if part == "loss":
         most = 1 - (1 - c.loss) * (1 - HEADER_FRACTION * c.corrupt)
         base = case.base

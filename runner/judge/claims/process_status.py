@@ -30,7 +30,7 @@ RESTART_S = 30.0
 
 
 def process_claim(claim: ProcessClaim) -> Callable[[JournalIndex, Occurrence, Interval], ClaimResult]:
-    """Return the verification function for one claim about processes."""
+    """Return the function that verifies one effect of a fault on processes, such as a kill or pause."""
 
     def lasting(account: JournalIndex, trial: Occurrence, interval: Interval) -> ClaimResult:
         return _lasting(account, trial, interval, claim)
@@ -293,7 +293,7 @@ def _resumed_at(
 def _restored_early(
     account: JournalIndex, node: str, claim: ProcessClaim, start: float, free: float | None
 ) -> float | None:
-    """Return ``free`` if the node was already running new processes by then, otherwise None.
+    """Return the scheduled heal time ``free`` if the node had restarted by then, otherwise None.
 
     This happens when an expired lease restores the node before the scheduled heal.
     """

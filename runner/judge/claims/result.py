@@ -38,7 +38,7 @@ def all_healed(lefts: Sequence[tuple[bool | None, str]]) -> tuple[bool | None, s
 
 
 def as_commanded(account: JournalIndex, interval: Interval, end: float, measured: ClaimResult) -> ClaimResult:
-    """Timestamp a proved effect and heal with the kernel changes, the most precise times known."""
+    """Date a verified fault and its heal by the kernel changes, the most precise times known."""
     begun, ended = account.line.near(interval.start), account.line.near(end)
     return replace(
         measured,

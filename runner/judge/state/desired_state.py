@@ -13,7 +13,7 @@ from runner.records.events.run import ModelEvent
 
 @dataclass(frozen=True)
 class AppliedState:
-    """A commanded state, requested for ``asked`` and applied between ``at`` and ``done``."""
+    """A network state sent to the agents: scheduled for ``asked``, applied between ``at`` and ``done``."""
 
     at: float
     done: float
@@ -81,7 +81,7 @@ class ModelTimeline:
         return found
 
     def near(self, asked: float, slack: float = 0.05) -> AppliedState | None:
-        """Return the change requested closest to ``asked``, within ``slack`` seconds."""
+        """Return the network change scheduled closest to the time ``asked``, within ``slack`` seconds."""
         found = [c for c in self.changes if abs(c.asked - asked) <= slack]
         return min(found, key=lambda c: abs(c.asked - asked)) if found else None
 

@@ -12,7 +12,7 @@ from runner.records.events.run import RunEvent
 
 
 def excused_intervals(line: ModelTimeline, header: RunEvent) -> dict[str, list[Span]]:
-    """Return each node's excused intervals, including the grace, in order of their start."""
+    """Return the sorted intervals in which each node need not serve, including the grace period."""
     stakes = {node["name"]: float(node.get("stake", 1.0)) for node in header.get("nodes", ())}
     needed = float(header.get("quorum") or 2 / 3) * sum(stakes.values()) * (1 + 1e-9)
     found: dict[str, list[Span]] = {}

@@ -250,7 +250,7 @@ class History(Timeline):
         return replace(seen, nodes=nodes, overlay=None, sockets=None, reach=None)
 
     def _escaped(self, start: float, end: float) -> frozenset[str]:
-        """Return the nodes that had escaped the faults at some time in the range."""
+        """Return the nodes to which active faults temporarily did not apply in the time range."""
         return frozenset(
             str(e["node"])
             for e in self._account.places
@@ -294,7 +294,7 @@ class History(Timeline):
         return {f: found for f in facts if f not in self._paced and (found := self.memory.interval(f))}
 
     def hold_s(self) -> float:
-        """Return the default hold time.
+        """Return the default time for which a condition must stay met to count as recovered.
 
         Use the value learned in the steady state, otherwise the larger of 3 s and 3 block intervals.
         """

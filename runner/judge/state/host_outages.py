@@ -72,7 +72,7 @@ class UnlocatedNodes:
         self._of: dict[str, tuple[float, str, str]] = {}
 
     def record(self, event: ProblemEvent | PlaceEvent) -> None:
-        """Track a node on a ``problem`` marked ``unseen``, until a ``place`` event locates it."""
+        """Mark a node as missing on an ``unseen`` problem event, and as found on a ``place`` event."""
         node = event.get("node")
         if event["event"] == "problem":
             if node and event.get("unseen"):

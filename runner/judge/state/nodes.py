@@ -310,7 +310,7 @@ class NodeTracker:
                 self._starting.pop(node, None)
 
     def _age(self, t: float, node: str, shown: float, clocks: Clocks) -> float:
-        """Return the seconds by which a response's clock offset ``shown`` lags the model."""
+        """Return the age of a response in seconds, estimated from the clock offset that it shows."""
         of = [state.get(node) for state in clocks] if clocks else ()
         if not of or not any(of):
             return self._usual.setdefault(node, shown) - shown
@@ -321,7 +321,7 @@ class NodeTracker:
         return wanted + self._usual.get(node, 0.0) - shown
 
     def _horizon(self, t: float) -> float:
-        """Return the time of the latest change that a sample may already show."""
+        """Return the time of the latest fault change whose effect a sample may already show."""
         return t if t <= self._zero else t + BEFORE_S
 
     def _commanded_status(self, t: float) -> dict[str, str]:

@@ -1,6 +1,4 @@
-"""Folds the journal events of a workload's lookups: ``load_control``, ``read``, ``record_found`` and
-``sought``.
-"""
+"""Replay of a workload's read events: ``load_control``, ``read``, ``found`` and ``sought``."""
 
 from __future__ import annotations
 
@@ -20,7 +18,7 @@ _STALE_BUCKET_S = 0.1
 
 
 def control(loads: WorkloadHistories, event: LoadControlEvent) -> None:
-    """Record the result of a control. The control of ``send`` marks the end of the warm-up."""
+    """Record the result of a workload's self-test. The test of ``send`` ends the warm-up."""
     load = loads[event["load"]]
     if event["request"] == "send":
         load.ready = float(event["t"])
@@ -59,7 +57,7 @@ def _read_times(stream: Stream, first: int, last: int, t: float) -> Iterator[tup
 
 
 def record_found(loads: WorkloadHistories, event: FoundEvent) -> None:
-    """Record the keys that ``find`` returned at one node."""
+    """Record the written keys that the workload's read-back (``find``) returned at one node."""
     load, t = loads[event["load"]], float(event["t"])
     reading = load.read.setdefault(event["node"], NodeReadBack())
     load.controls["find"].finds_written |= bool(event.get("of"))
@@ -88,7 +86,10 @@ def record_found(loads: WorkloadHistories, event: FoundEvent) -> None:
 
 
 def _note_waits(load: WorkloadHistory, reading: NodeReadBack, event: FoundEvent) -> None:
-    """Count the heights that new keys took to appear. Without an audit, this is also their inclusion time."""
+    """Count the blocks that new keys took to appear.
+
+    Without a final read-back, this is also their inclusion time.
+    """
     t = float(event["t"])
     for stream, first, last in _ranges(load, event.get("of"), t):
         known = reading.found.get(stream.number, ())

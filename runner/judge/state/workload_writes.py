@@ -1,4 +1,4 @@
-"""Folds the journal events of a workload's writes: ``workload`` and ``load``."""
+"""Replay of a workload's write events, ``workload`` and ``load``, from the journal."""
 
 from __future__ import annotations
 
@@ -145,7 +145,7 @@ def finalize(
 
 
 def excuse(loads: WorkloadHistories, line: ModelTimeline, header: RunEvent) -> None:
-    """Note when nodes need not answer reads."""
+    """Record the intervals in which nodes need not serve reads."""
     if any(load.reads.readers for load in loads.values()):
         loads.excused = excused_intervals(line, header)
 

@@ -11,7 +11,7 @@ from runner.plan.model import Plan, PlannedTrial, PlanProblem
 
 
 def unrestartable_nodes(plan: Plan) -> Iterator[PlanProblem]:
-    """Report trials that stop nodes which cannot be restarted, with node names and a remedy."""
+    """Report faults that stop nodes which cannot be restarted, with node names and a remedy."""
     kept = {n.name for n in plan.nodes if not n.comes_back}
     for trial in plan.trials if kept else ():
         down = sorted(kept & {n for span in trial.spans for n in _down(plan, trial, span.start_s)})

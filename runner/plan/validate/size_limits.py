@@ -18,7 +18,7 @@ MAX_SPANS = 100_000
 
 
 def check_occurrences(steps: Sequence[Step], units: Mapping[str, float]) -> None:
-    """Raise PlanError at the step that takes the timeline over the limit. Expands nothing."""
+    """Raise PlanError at the step that exceeds the limit on fault occurrences, without planning them."""
     total = 0
     for step in steps:
         total += (step.repeat.times if step.repeat else 1) * _flaps(step, units)

@@ -9,7 +9,7 @@ from runner.plan.model import Plan
 
 
 def unknown_disks(plan: Plan) -> Iterator[str]:
-    """Warn about trials that wipe nodes of an existing network with no ``data`` directory set."""
+    """Warn about faults that wipe nodes of an existing network with no ``data`` directory set."""
     network = plan.scenario.network
     keys = driver_keys(network.driver)
     if keys.starts_nodes:
