@@ -71,7 +71,7 @@ class Propagates(NodePredicate, name="propagates", short="match"):
         # Any node may be the origin of a message that reached no other node.
         present, begin = replace(view, until=view.now.t), min(message.earliest for message in messages)
         watched = dict.fromkeys((*targets, *view.running()))
-        unread = {node: gap for node in watched if (gap := log_gap(present, node, self.pattern, begin))}
+        unread = {node: why for node in watched if (why := log_gap(present, node, self.pattern, begin))}
         gaps = [Gap(f"{node}: {gap.text}", gap.remedy) for node, gap in unread.items()]
         if view.memory.logs.arrivals[self.pattern].undated(recent, due):
             gaps.append(Gap("the logs were read too late to time the messages", _IMPRECISE))
