@@ -233,6 +233,13 @@ def parse_bound(value: Any) -> Bound:
             return Bound(m[1], m[2], _bound_value(m[3].strip()))  # type: ignore[arg-type]
         if re.fullmatch(r"[a-z][a-z0-9_]*", value):
             return Bound(value)
+        if m := re.fullmatch(r"([a-z][a-z0-9_]*) *= *([^\s<>=!].*)", value):
+            raise problem(
+                "bound",
+                "{v} is not a valid comparison: test equality with '==', as in {fixed}",
+                v=format_value(value),
+                fixed=format_value(f"{m[1]} == {m[2]}"),
+            )
     raise problem(
         "bound",
         "{v} is not a valid comparison: write 'height >= 100', 'finality_age > 10m' or the name of a "

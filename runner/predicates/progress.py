@@ -193,9 +193,12 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
         # Repeated rises under the fault bridge a window that is too short to contain another one.
         bridged = view.phase == "during" and rose.repeated
         if view.phase in ("during", "always") and rose.last <= view.since and not bridged:
-            return Observed.PENDING, f"{self.fact} has not risen in the window, which is too short to tell"
+            return (
+                Observed.PENDING,
+                f"{self.fact} has not risen in the window, which is too short to prove a stall",
+            )
         if rose.by <= 0 or (speed and rose.seen_s < timing.stall_s - view.sample_s):
-            return Observed.PENDING, f"{text}, which is too short to tell"
+            return Observed.PENDING, f"{text}, too short a time to judge progress"
         if not speed:
             return Observed.MATCH, text
         wanted = speed * rose.seen_s
@@ -315,4 +318,7 @@ class Stalled(IntervalPredicate, name="stalled", short="fact"):
         paused_s = view.now.t - max(since, series.times[0] if self.gain else series.unchanged_since())
         if paused_s >= timing.stall_s - view.sample_s:
             return Observed.MATCH, text
-        return Observed.PENDING, f"{self.fact} has not risen for {paused_s:.1f} s, which is too short to tell"
+        return (
+            Observed.PENDING,
+            f"{self.fact} has not risen for {paused_s:.1f} s, which is too short to prove a stall",
+        )

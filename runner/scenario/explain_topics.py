@@ -111,8 +111,9 @@ VALUES: Mapping[str, tuple[str, tuple[str, ...]]] = {
         ("{before: faults, that: [connected, {agree: head}], within: 60s, hold: 3s}",),
     ),
     "leak": (
-        "In a run's summary, the delay between the command to inject a fault and its full effect. The "
-        "fault does not count as active during that delay.",
+        "The delay between the command to inject a fault and its full effect, or the time for which a "
+        "restarted node escaped the fault, if longer. A run's summary shows it as 'injection lag', and "
+        "verdict.json as ``leaked_s``.",
         (),
     ),
     "not": (

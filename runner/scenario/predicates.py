@@ -26,7 +26,7 @@ if TYPE_CHECKING:
 MAX_LEAVES = 1000
 MAX_LEVELS = 40
 _BARE = re.compile(r"[a-z][a-z0-9_-]*\Z")
-_COMPARES = re.compile(r".*(?:[<>]=?|[=!]=)")
+_COMPARES = re.compile(r".*[<>=]")
 
 
 def read_condition(raw: Any, loc: Loc, context: Context) -> That | None:

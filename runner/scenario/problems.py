@@ -95,11 +95,11 @@ def misspelt(key: str, written: Iterable[str], known: Iterable[str]) -> bool:
     return any(w not in names and difflib.get_close_matches(w, names, 1, 0.6) == [key] for w in written)
 
 
-def nearest_or_all(word: str, known: Iterable[str]) -> str:
-    """Suggest the closest valid name. If none is close, list the names when there are at most 12."""
+def nearest_or_all(word: str, known: Iterable[str], *, limit: int = 12) -> str:
+    """Suggest the closest valid name. If none is close, list the names when there are at most ``limit``."""
     names = list(known)
     hint = spelling_hint(word, names)
-    if not hint and 0 < len(names) <= 12:
+    if not hint and 0 < len(names) <= limit:
         return f" (available: {', '.join(names)})"
     return hint
 

@@ -33,6 +33,7 @@ expect:
   - {always: [{no_conflict: finalized}, {never_back: finalized}]}
 
 # Safety limits: the maximum duration, and the most nodes faulted at once (blast radius).
+# A partition counts the nodes outside its largest side: a 5/4 split hits 4 of 9 nodes.
 limits: {time: 5m, hit: 60%}
 """
 

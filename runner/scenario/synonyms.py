@@ -10,6 +10,7 @@ _TERMS = {
     "dns": ("dns failure",),
     "expect": ("expectation", "assertion", "invariant"),
     "kill": ("crash", "sigkill", "sigterm", "pod kill"),
+    "leak": ("injection lag", "inject lag"),
     "limits": ("blast radius",),
     "link": ("latency", "bandwidth", "packet loss", "netem", "throttle"),
     "no_conflict": ("safety",),
@@ -20,6 +21,7 @@ _TERMS = {
     "restart": ("reboot",),
     "serves": ("availability",),
     "starve": ("oom", "stress", "disk full", "cgroup"),
+    "timeline": ("nemesis", "fault schedule"),
 }
 SYNONYMS = {term: topic for topic, terms in _TERMS.items() for term in terms}
 

@@ -118,7 +118,8 @@ class Checker:
             )
         for key in self.data:
             if key not in TOP_KEYS:
-                self.report.add((key,), f"unknown key '{key}'{nearest_or_all(key, TOP_KEYS)}", key=True)
+                hint = nearest_or_all(key, TOP_KEYS, limit=len(TOP_KEYS))
+                self.report.add((key,), f"unknown key '{key}'{hint}", key=True)
         self.context.free_text(("about",))
         plain = {k: v for k, v in self.data.items() if k in TopFields.model_fields}
         return validate_model(TopFields, plain, (), self.report)

@@ -201,7 +201,8 @@ class ChainReader:
                     _record(self._finds, (yield from self._parse(height, reply)))
                 self._finds.height = self._confirmed = height
         if not self._sightings:
-            raise _Unreadable(f"there was no block {self._first} yet" + (self._why and f": {self._why}"))
+            problem = f"the node returned no block at or above height {self._first}, where read-back starts"
+            raise _Unreadable(problem + (self._why and f": {self._why}"))
 
     def _try_audit(self, wanted: Mapping[int, Sequence[range]], *, last: bool) -> Steps[None]:
         """Read the chain again; keep the result if it has every key or the deadline has passed."""

@@ -216,13 +216,13 @@ def _bracket(bar: list[str], window: PlannedWindow, scale: _Scale) -> None:
 
 def _phases(plan: Plan, width: int) -> Iterator[str]:
     rows = list(_merge_phases(phases(plan), plan))
-    yield f"  {'from':>9} {'to':>9}  {'parts':<6}{'sizes':<16}{'quorum':<16}conditions; faults"
+    yield f"  {'from':>9} {'to':>9}  {'components':<12}{'sizes':<12}{'quorum':<14}conditions; faults"
     for phase, unwell in rows[:MAX_PHASES]:
         end = "end" if phase.end_s is None else descriptions.format_time(phase.end_s)
         head = (
-            f"  {descriptions.format_time(phase.start_s):>9} {end:>9}  {len(phase.components):<6}"
-            f"{_truncate(descriptions.format_sizes(phase.components), 15):<16}"
-            f"{_truncate(_quorum(phase, plan), 15):<16}"
+            f"  {descriptions.format_time(phase.start_s):>9} {end:>9}  {len(phase.components):<12}"
+            f"{_truncate(descriptions.format_sizes(phase.components), 11):<12}"
+            f"{_truncate(_quorum(phase, plan), 13):<14}"
         )
         said = "; ".join([*unwell, ", ".join(phase.active)] if phase.active else unwell)
         yield from textwrap.wrap(
@@ -263,7 +263,7 @@ def _quorum(phase: PlannedPhase, plan: Plan) -> str:
     stake = {n.name: n.stake for n in plan.nodes}
     total = sum(stake[n] for n in phase.model.nodes)
     if not phase.quorate:
-        return f"none of {total:g}"
+        return "no quorum"
     return f"{sum(stake[n] for n in phase.quorate[0]):g} of {total:g}"
 
 

@@ -243,7 +243,7 @@ def _unsatisfiable(plan: Plan, predicted: Sequence[PlannedPhase]) -> Iterator[st
                 # For `after`, the hold period may lie anywhere in the window. Otherwise every sample must
                 # hold.
                 if whys and (expectation.phase != "after" or len(whys) == len(inside)):
-                    yield f"{expectation.name}: {_phase(expectation, window)} {whys[0]}"
+                    yield f"{_subject(expectation, window)} {whys[0]}"
 
 
 def _phases_in(window: PlannedWindow, predicted: Sequence[PlannedPhase]) -> Sequence[PlannedPhase]:
@@ -255,10 +255,12 @@ def _phases_in(window: PlannedWindow, predicted: Sequence[PlannedPhase]) -> Sequ
     return predicted[first:last]
 
 
-def _phase(expectation: Expectation, window: PlannedWindow) -> str:
-    if expectation.phase == "always":
-        return "always"
-    return f"{expectation.phase} '{window.trial or expectation.of}'"
+def _subject(expectation: Expectation, window: PlannedWindow) -> str:
+    """Name an expectation, adding its window unless the name already states it."""
+    phase = expectation.phase
+    when = phase if phase == "always" else f"{phase} {window.trial or expectation.of}"
+    stated = f"{expectation.name} ".startswith(f"{when} ")
+    return f"{expectation.name}:" if stated else f"{expectation.name} ({when}):"
 
 
 def _leaves(that: That) -> Iterator[Is | Named]:

@@ -144,7 +144,10 @@ def test_heights_in_hexadecimal(lab, eye):
     ("path", "why"),
     [
         ("/status/503/$height", "status 503"),
-        ("/status/500/$height", "there was no block 0 yet: status 500"),
+        (
+            "/status/500/$height",
+            "the node returned no block at or above height 0, where read-back starts: status 500",
+        ),
         ("/reset/$height", "reset"),
     ],
 )

@@ -222,7 +222,10 @@ def new_pid_namespace() -> Iterator[None]:
             yield
         finally:
             if _libc.setns(home, _NEW_PIDS):
-                raise OSError(ctypes.get_errno(), "the monitor process cannot leave a PID namespace")
+                raise OSError(
+                    ctypes.get_errno(),
+                    "cannot restore the agent's PID namespace after starting a command (setns failed)",
+                )
     finally:
         os.close(home)
 

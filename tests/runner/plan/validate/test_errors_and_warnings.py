@@ -213,7 +213,7 @@ def test_times_long_enough_are_not_told():
         ),
         (
             expect("always", "", CONNECTED),
-            "always expects 'connected', but the network is split into 2 components",
+            "always: expects 'connected', but the network is split into 2 components",
         ),
     ],
 )
