@@ -42,7 +42,7 @@ def test_every_relayed_or_judged_event_has_a_type():
 
 def test_the_documentation_lists_every_event():
     page = (ROOT / "docs/contributing/journal.md").read_text()
-    table = page[page.index("| event |") :].partition("\n\n")[0]
+    table = "".join(re.findall(r"^\| event \|.*\n((?:\|.*\n)+)", page, re.M))
     assert {kind for row in table.splitlines() for kind in re.findall(r"`(\w+)`", row.split("|")[1])} == set(
         TYPES
     )
