@@ -40,7 +40,7 @@ class History:
 
     @property
     def problems(self) -> list[str]:
-        """Why some trial is not accounted for."""
+        """The reasons why some started trials have no trustworthy result."""
         return [*self.damage, *(entry.problem for entry in self.entries.values() if entry.problem)]
 
     @property
@@ -50,7 +50,7 @@ class History:
 
     @property
     def results(self) -> list[Result]:
-        """All other trials, in the order of starting.
+        """The results of all trials that were not interrupted, in start order.
 
         A trial that finds an existing network unhealthy blames its predecessor there, unless that one was
         broken off. Without a predecessor it is an ordinary inconclusive trial.
@@ -131,7 +131,7 @@ def _mismatch(attempt: Attempt, ending: TrialExit, result: Result) -> str:
 
 
 def _on_its_network(attempt: Attempt, result: Result) -> Result:
-    """Apply what a failure to reach the steady state means on the trial's network."""
+    """Reclassify a trial that never reached the steady state, according to the network it ran on."""
     if attempt.imported:
         return replace(result, unwell=attempt.imported[0], left_unwell=attempt.imported[1])
     if result.failed_start and attempt.after_reset:

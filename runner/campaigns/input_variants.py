@@ -17,7 +17,10 @@ class Variant:
     _cells: dict[Hashable, Identity] = field(default_factory=dict)
 
     def admit(self, cell: Hashable, identity: Identity) -> list[str]:
-        """Add a run, or return why it does not belong. Runs of one ``cell`` must agree in every input."""
+        """Add a run to this group of runs with equal inputs, or return why it does not belong.
+
+        Runs of one parameter combination (``cell``) must agree in every input.
+        """
         identity = replace(identity, settings={k: v for k, v in identity.settings.items() if k != "seed"})
         known = self._cells.get(cell, identity)
         first = next((one for one in self._cells.values() if one.programs), None)
@@ -31,7 +34,7 @@ class Variant:
 
 
 def assign(variants: list[Variant], cell: Hashable, identity: Identity) -> int:
-    """Add a run to the first variant that admits it, or to a new one, and return that variant's index."""
+    """Add a run to the first group with matching inputs, or to a new one; return the group's index."""
     changes: list[str] = []
     for index, variant in enumerate(variants):
         if not (found := variant.admit(cell, identity)):

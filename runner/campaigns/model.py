@@ -35,7 +35,7 @@ class Series:
 
     @property
     def network_key(self) -> str:
-        """A short form of ``shares`` for records, without host names."""
+        """A short identifier of the existing network that the trials share, without host names."""
         return self.shares and hashlib.sha256(self.shares.encode()).hexdigest()[:12]
 
 

@@ -1,4 +1,4 @@
-"""What must hold before a campaign adds trials to its folder: exclusive access and unchanged inputs."""
+"""Preconditions for resuming a campaign: exclusive access to its folder and unchanged inputs."""
 
 from __future__ import annotations
 
@@ -37,22 +37,25 @@ class Sources:
         self._image = {_IMAGE: gate.image} if gate.image else {}
 
     def hashes(self) -> dict[str, str]:
-        """Return their hashes now."""
+        """Return the current hashes of the campaign's input files."""
         return {path: digest(path) for path in self._files} | self._image
 
     def changed(self, before: Mapping[str, str]) -> list[str]:
-        """Return those that differ from recorded hashes."""
+        """Return the campaign inputs that differ from their recorded hashes."""
         now = self.hashes()
         return [name for name in {**before, **now} if before and before.get(name) != now.get(name)]
 
 
 def first_sources(records: Iterable[trial_records.Attempt]) -> Mapping[str, str]:
-    """Return the hashes with which a campaign began."""
+    """Return the input file hashes that were recorded when a campaign began."""
     return next((record.sources for record in records if record.sources), {})
 
 
 def changes(gate: Gate, campaign: Path, listed: Sequence[Result] = ()) -> list[str]:
-    """Describe the inputs that changed since the trials in a folder ran; ``listed`` as for its history."""
+    """Describe the inputs that changed since the trials in a folder ran.
+
+    ``listed`` replaces the trial records that folders of earlier versions lack.
+    """
     history = read_history(campaign, listed=listed)
     found = Sources(gate).changed(first_sources(entry.attempt for entry in history.entries.values()))
     results = history.results

@@ -251,5 +251,5 @@ def _leaves(value: Any, at: str = "") -> Iterator[tuple[str, str]]:
 
 
 def fingerprint(conditions: Mapping[str, str]) -> str:
-    """Return a short hash of the conditions."""
+    """Return a short hash of a run's scenario settings."""
     return hashlib.sha256(json.dumps(sorted(conditions.items())).encode()).hexdigest()[:7]

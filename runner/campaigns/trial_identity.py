@@ -106,7 +106,7 @@ def of_scenario(scenario: Scenario) -> Identity:
 
 
 def with_outputs(identity: Identity, trials: Sequence[Identity]) -> Identity:
-    """Mark the files of an identity that other trials of its scenario have shown to be output."""
+    """Mark referenced files as outputs if other trials of the scenario were seen to write them."""
     if identity.files is None:
         return identity
     return replace(identity, files=_with_outputs(identity.files, [t.files for t in trials if t.files]))
@@ -128,7 +128,7 @@ def _with_outputs(
 
 
 def differences(before: Identity, after: Identity, *, ignore_release: bool = False) -> list[str]:
-    """Describe each input that differs; with ``ignore_release``, only those of the test."""
+    """Describe each input that differs between trials. ``ignore_release`` skips the software under test."""
     found = [
         *_diff_programs(before.programs, after.programs),
         *_diff_settings(before.settings, after.settings),
@@ -198,7 +198,7 @@ def _diff_files(
 
 
 def _is_input(versions: Sequence[InputFile]) -> bool:
-    """Return whether a difference counts, given a file's records in one or both of two trials."""
+    """Return whether a file counts as an input, given its records in one or both of two trials."""
     if len(versions) == 1 and versions[0].kind == "member":
         return False  # the folder's hash covers added and removed files
     if not any(file.is_output for file in versions):

@@ -71,7 +71,10 @@ def fault_verification(verdict: Verdict) -> Answer:
 
 
 def expectation_label(expectation: Mapping[str, Any] | None) -> str:
-    """Return a short label for an expectation; None stands for the ``proved`` probe."""
+    """Return a short label for an expectation.
+
+    None stands for the check that all faults took effect and were healed.
+    """
     if expectation is None:
         return "fault verification"
     if "name" in expectation:

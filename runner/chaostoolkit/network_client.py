@@ -92,7 +92,7 @@ class LiveNetwork:
 
     @property
     def begun(self) -> bool:
-        """Whether the method has begun."""
+        """Whether the experiment's method (its list of activities) has begun."""
         return self._since_s is not None
 
     def ask(self, do: str, *, within_s: float | None = None, **fields: Any) -> Mapping[str, Any]:

@@ -97,7 +97,7 @@ class InputHashes:
         directory.write(directory.inputs, json.dumps(data, indent=2) + "\n")
 
     def after_setup(self) -> None:
-        """Hash again what set-up steps have built: the nodes run the result."""
+        """Hash the input files again after set-up steps, which may have built the nodes' programs."""
         if self._scenario.network.setup:
             self.files = self._read()
 

@@ -1,4 +1,4 @@
-"""Builds the journal's ``run`` and ``step`` events and the reply to ``fault_started_reply``."""
+"""Builds the journal's ``run`` and ``step`` events and the reply to the ``begun`` control request."""
 
 from __future__ import annotations
 

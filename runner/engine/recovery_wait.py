@@ -14,7 +14,7 @@ LATE_WINDOW_S = 5.0
 
 
 def earlier_faults(plan: Plan, step: str) -> tuple[float, float] | None:
-    """Return the first start and the last end of the steps above ``step``; None while one is undecided."""
+    """Return the first start and last end of the steps listed before ``step``; None if not all known."""
     above = set(takewhile(lambda name: name != step, plan.steps))
     trials = [t for t in plan.trials if t.step in above]
     if above.intersection(plan.open_steps) or any(t.pending or t.awaited for t in trials):

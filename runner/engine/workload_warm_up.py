@@ -1,4 +1,4 @@
-"""Tracks whether a workload is ready: its clients respond and its controls have finished. Pure."""
+"""Tracks whether a workload is ready: its clients respond and its self-tests have finished. Pure."""
 
 from __future__ import annotations
 
@@ -16,7 +16,10 @@ READ_CONTROL_S = 10.0
 
 
 class WarmUp:
-    """Every wait is bounded. Afterwards the run goes on, and the verdict reports the missing evidence."""
+    """The warm-up state of a workload: client start-up and read-back self-tests.
+
+    Every wait has a timeout, after which the run continues and the verdict reports the missing evidence.
+    """
 
     def __init__(
         self, at: float, senders: Iterable[str], controls: Mapping[str, Iterable[str]], within_s: float
@@ -31,11 +34,11 @@ class WarmUp:
 
     @property
     def needs_keys(self) -> bool:
-        """Whether a control by key is unfinished, so that hosts without a writer need acknowledged keys."""
+        """Whether a key lookup self-test is unfinished, so hosts without a writer need acknowledged keys."""
         return any(nodes for nodes in self._unrejected.values()) or bool(self._unfound)
 
     def handle_event(self, event: Mapping[str, Any]) -> None:
-        """Take an event of the workload."""
+        """Update the warm-up state from a workload event."""
         if event["event"] == "load" and self.ready is None:
             for node, news in event["nodes"].items():
                 self._acknowledged |= bool(news.get("acked"))
@@ -58,7 +61,7 @@ class WarmUp:
         return ""
 
     def awaited_control(self, now: float) -> str:
-        """Describe the unfinished control; empty if there is none or the wait is over."""
+        """Describe the workload's unfinished self-test; empty if there is none or the wait timed out."""
         if self.ready is None or not self._acknowledged:
             return ""
         for lookup, nodes in self._unrejected.items():

@@ -98,7 +98,7 @@ class WorkloadController:
                 self._heights[name] = height
 
     def _relay(self) -> None:
-        """Pass acknowledged keys to the readers and controls on other hosts."""
+        """Pass acknowledged keys to the readers and read-back self-tests on other hosts."""
         latest, self._latest = self._latest, {}
         for name, writers in latest.items():
             sending = self._sending[name]
@@ -199,7 +199,7 @@ class WorkloadController:
         return {id(s): s for s in self._sending.values()}.values()
 
     def _hand_over(self, sending: RunningWorkload, node: str) -> None:
-        """End a node's stream after ``HAND_OVER_S`` and start a replacement from that point."""
+        """Move a node's request stream: end it after ``HAND_OVER_S`` and start a replacement from there."""
         of = {
             node: sending.number(node, self._live.clock.now() + HAND_OVER_S) if node in sending.senders else 0
         }

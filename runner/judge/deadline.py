@@ -81,7 +81,11 @@ def _lost(window: Window, track: Track, marks: Sequence[SampleResult]) -> list[S
 
 
 def _dated(marks: Sequence[SampleResult], frame: Frame) -> list[SampleResult]:
-    """Apply event time: a failure extends past its poll, or back over a wait, only up to another failure."""
+    """Correct sample results for the time at which their facts were polled.
+
+    A failure from an outdated poll becomes unknown unless another failure follows it. A result that was still
+    pending takes on the failure that follows it.
+    """
     dated: list[SampleResult] = []
     failure: Finding | None = None
     for t, found in reversed(marks):

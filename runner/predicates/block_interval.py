@@ -19,7 +19,7 @@ INTERVALS = 3
 
 
 class Interval(NamedTuple):
-    """The usual time between two rises, and the usual time per unit of the fact."""
+    """The usual time between two increases of a fact such as height, and the time per unit gained."""
 
     rise_s: float
     unit_s: float
@@ -27,7 +27,7 @@ class Interval(NamedTuple):
 
 @dataclass
 class IntervalEstimator:
-    """The rises of the greatest value that any node reported."""
+    """Estimates the block interval from increases of the greatest value that any node reported."""
 
     top: float | None = None
     rises: deque[tuple[float, float]] = field(default_factory=lambda: deque(maxlen=KEPT))
@@ -47,17 +47,17 @@ class IntervalEstimator:
             self.rises.append((t, rose))
 
     def is_established(self, now: float) -> bool:
-        """Return whether there is an estimate, and the time since the last rise does not contradict it."""
+        """Return whether a block interval estimate exists and the time since the last block fits it."""
         found = self.interval()
         return found is not None and now - self.rises[-1][0] <= INTERVALS * found.rise_s
 
     def freeze(self, now: float) -> None:
-        """Fix the estimate, if it is established, so that faults cannot change it."""
+        """Freeze the block interval estimate, if it is reliable, so that faults cannot change it."""
         if self.learned is None and self.is_established(now):
             self.learned = self.interval()
 
     def interval(self) -> Interval | None:
-        """Estimate the interval; return None if too few rises were seen."""
+        """Estimate the block interval; return None if too few increases were seen."""
         if self.learned is not None:
             return self.learned
         if len(self.rises) <= MIN_GAPS or self.rises[-1][0] - self.rises[0][0] < MIN_SPAN_S:

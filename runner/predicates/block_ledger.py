@@ -62,7 +62,7 @@ class Ledger:
     _known_sides: dict[tuple[int, int, str], int] = field(default_factory=dict)
 
     def flush(self) -> None:
-        """Bring ``latest`` and ``chain`` up to date."""
+        """Apply pending block reports to the per-node views ``latest`` and ``chain``."""
         for nodes, told in self._fresh:
             for node in nodes:
                 latest, chain = self.latest[node], self.chain[node]
@@ -72,7 +72,7 @@ class Ledger:
         self._fresh.clear()
 
     def record(self, t: float, node: str, points: list[Point], tip: Point | None) -> Replaced | None:
-        """Record a node's new points, including ``tip``. Return the blocks replaced, if any."""
+        """Record a node's new blocks, including ``tip``. Return the blocks replaced, if any."""
         self.flush()
         before = self.tip.get(node)
         self._sides.pop(node, None)
@@ -118,7 +118,7 @@ class Ledger:
         return len(points) == 1 or len(dict(points)) == len(points)
 
     def _extending_nodes(self, nodes: Sequence[str], lowest: int, tip: Point) -> Sequence[str]:
-        """Return the nodes whose chains the points from height ``lowest`` certainly extend."""
+        """Return the nodes whose chains the blocks from height ``lowest`` certainly extend."""
         tips = set(map(self.tip.get, nodes))
         on = all(before is not None and before[0] < lowest for before in tips)
         said = self.said.get(tip[0])
@@ -165,12 +165,12 @@ class Ledger:
         return self._known_sides.setdefault((side, height, digest), len(self._known_sides) + 1)
 
     def _take_side(self, nodes: Iterable[str], height: int, digest: str) -> None:
-        """Update the side ids of nodes that reported a hash at a forked height."""
+        """Record which side of a fork the nodes that reported this hash are on."""
         sides = self._sides
         sides.update({n: self._next_side(sides[n], height, digest) for n in nodes if n in sides})
 
     def _extend(self, t: float, nodes: Sequence[str], points: list[Point], tip: Point) -> None:
-        """Record points that only extend the nodes' chains, replacing and invalidating nothing."""
+        """Record blocks that only extend the nodes' chains, replacing and invalidating nothing."""
         now = dict.fromkeys(nodes, t)
         for height, digest in points:
             said = self.said.setdefault(height, {})
@@ -201,7 +201,7 @@ class Ledger:
         return by
 
     def _add(self, t: float, node: str, points: Iterable[Point]) -> list[tuple[int, str, str]]:
-        """Record a node's points. Return the replaced blocks as (height, old hash, new hash)."""
+        """Record a node's blocks. Return the replaced blocks as (height, old hash, new hash)."""
         replaced = []
         own = self.latest.get(node)
         if own is None:
@@ -371,5 +371,5 @@ class Ledger:
 
 
 def point_of(value: Sequence[Any]) -> Point:
-    """Parse a journaled point. The hash is interned because most nodes report the same ones."""
+    """Parse a journaled (height, hash) pair. The hash is interned because most nodes report the same ones."""
     return int(value[0]), intern(str(value[1]))

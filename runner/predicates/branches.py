@@ -76,7 +76,7 @@ def _visit(
 
 
 def possible_fork_depths(ledger: Ledger, among: Collection[str], reported_by: float) -> dict[str, Depth]:
-    """Return each node's bounds on a fork with the branches that were already reported by a time."""
+    """Return bounds on each node's fork depth, from the chain branches reported up to a given time."""
     bases = {n: b.base for n, b in unlinked_branches(ledger, among).items() if b.since <= reported_by}
     if not bases:
         return {}

@@ -31,7 +31,7 @@ MAX_UNSHARED_HEIGHTS = 5
 
 
 def no_points(fact: str) -> Evidence:
-    """Return the evidence for a fact that no node reported as a point."""
+    """Return the evidence for a fact that no node reported as a (height, hash) pair."""
     return Evidence(
         gaps=(
             Gap(

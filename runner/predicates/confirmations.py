@@ -19,7 +19,7 @@ class Confirmations:
         """Start of a fault → the last confirmation examined, and the result so far."""
 
     def add(self, t: float, point: Point) -> None:
-        """Record a confirmation."""
+        """Record that a block was read again and found unchanged."""
         self._times.pop(point, None)
         self._times[point] = t
 

@@ -66,7 +66,7 @@ class Coverage:
 
 @dataclass(frozen=True, kw_only=True)
 class Evidence:
-    """Everything that a predicate found at one instant. Evidence that covers nothing is unknown."""
+    """A predicate's observations at one instant. If nothing was examined, the result is unknown."""
 
     summary: str = ""
     """The reason to report if the predicate holds."""
@@ -97,7 +97,7 @@ class Evidence:
 
 
 class Needs(NamedTuple):
-    """The observations that a predicate's node outcomes depend on. Outcomes without them become gaps."""
+    """The observations that a predicate needs. A node that lacks them has an unknown result."""
 
     facts: tuple[str, ...] = ()
     kind: Literal["current", "history", "witness", "response"] = "current"

@@ -277,7 +277,7 @@ class FactHistory:
 
 @dataclass
 class Pairs:
-    """Points built from two facts: a counter, and the value reported with it."""
+    """Pairs of a counter and the value reported with it, compared like block heights and hashes."""
 
     ledger: Ledger = field(default_factory=Ledger)
     until: dict[str, float] = field(default_factory=dict)

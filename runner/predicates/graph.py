@@ -124,7 +124,7 @@ class GraphPredicate(NodePredicate):
     """
 
     def examine_graph(self, view: View) -> Evidence:
-        """Collect the evidence from the known edges."""
+        """Evaluate the predicate on the known edges of the connection graph."""
         raise NotImplementedError(self.name)
 
     def examine(self, view: View) -> Evidence:

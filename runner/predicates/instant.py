@@ -1,4 +1,4 @@
-"""One instant of a window: the part of a view that the coverage rules need."""
+"""The network state at one sample, as needed to decide whether observations are sufficient."""
 
 from __future__ import annotations
 

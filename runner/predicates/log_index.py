@@ -49,7 +49,7 @@ class LogIndex:
         self._widest_s = 0.0
 
     def record(self, event: JournalEvent) -> None:
-        """Record one of ``LOG_EVENTS``."""
+        """Index one journal event about a node's log (see ``LOG_EVENTS``)."""
         t = float(event["t"])
         if event["event"] == "log":
             self._add(event, t)

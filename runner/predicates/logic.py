@@ -42,7 +42,7 @@ def conjunction(parts: Sequence[Finding]) -> Finding:
 
 
 def applicable(parts: Sequence[Finding]) -> Sequence[Finding]:
-    """Leave out findings without a running target, unless there are no others."""
+    """Drop the results of conditions that have no running target node, unless no others exist."""
     return [part for part in parts if part.early or not part.neutral] or parts
 
 

@@ -33,7 +33,7 @@ def examine_fact(view: View, node: str, bound: Bound) -> tuple[NodeEvidence, flo
 
 
 def _examine_observed(view: View, node: str, bound: Bound) -> tuple[tuple[NodeEvidence, float], Any]:
-    """Compare the value that follows from the observed nodes; return the comparison and that value."""
+    """Compare a bound with the value derived from observed nodes only; return the outcome and value."""
     if (
         bound.fact in DEPTHS
         and view.fact(node, bound.fact) is None
@@ -60,7 +60,10 @@ def _depth(view: View, node: str, fact: str) -> Depth | None:
 
 
 def _examine_depth(view: View, bound: Bound, depth: Depth) -> tuple[NodeEvidence, float]:
-    """Compare an interval with a bound. The outcome stands only if it is the same for the whole interval."""
+    """Compare a range of possible reorg or fork depths with a bound.
+
+    The outcome is known only if it is the same for the whole range.
+    """
     found = examine_value(view, bound, depth.least)
     others = (
         v for v in (bound.value, depth.most) if isinstance(v, int | float) and depth.least < v <= depth.most

@@ -18,7 +18,7 @@ DERIVED_FROM = {"lag": "height", "finality_age": "finalized", "fork_depth": "hea
 
 
 def source_of(view: Instant, fact: str) -> str:
-    """Return the reported fact behind a fact."""
+    """Return the node-reported fact from which a computed fact is derived."""
     return fact if fact in view.memory.known else DERIVED_FROM.get(fact, fact)
 
 
@@ -40,7 +40,7 @@ def no_response(node: NodeView) -> NodeEvidence:
 
 
 def outdated(view: Instant, facts: Sequence[str]) -> dict[str, NodeEvidence]:
-    """Apply the event-time rule: return the nodes whose last poll is too old or preceded the window."""
+    """Return the nodes whose last poll is too old or preceded the evaluation window."""
     visibility = view.memory.visibility
     found: dict[str, NodeEvidence] = {}
     for fact in (source_of(view, name) for name in facts):
@@ -94,7 +94,7 @@ def is_never_observed(view: Instant, node: str, fact: str) -> bool:
 
 
 def incomplete_history(view: Instant, node: str, fact: str) -> NodeEvidence | None:
-    """Apply the coverage rule to a claim about the whole window; return None if the node is covered."""
+    """Describe a gap in a node's observations during the window; return None if there is none."""
     if view.is_running(node) and is_never_observed(view, node, fact):
         return Observed.GAP, f"did not report {fact} at any time in the window"
     gaps = history_gaps(view, node, fact)
@@ -107,7 +107,7 @@ def incomplete_history(view: Instant, node: str, fact: str) -> NodeEvidence | No
 
 
 def failed_audit(view: Instant, node: str, fact: str) -> NodeEvidence | None:
-    """Apply the final-audit rule; return None unless a running node's blocks could not be read again."""
+    """Report a running node whose blocks could not be re-read at the end of the run; otherwise None."""
     why = view.memory.audit_failures.get((fact, node))
     if why is None or not view.is_running(node):
         return None

@@ -71,7 +71,7 @@ class PrefixIntact(NodePredicate, name="prefix_intact"):
         return next((float(h) for t, h in earlier if t <= view.begun and not isinstance(h, str)), None)
 
     def _refute(self, view: View, ledger: Ledger, node: str) -> NodeEvidence | None:
-        """Return a counterexample, or the lack of the fact; None if there is neither."""
+        """Return evidence that a node lost a finalized block or does not report any; otherwise None."""
         own, before = (view.memory.number(self.fact, node, t) for t in (view.now.t, view.begun))
         if own is None:
             return view.lacks(node, self.fact)
@@ -88,7 +88,7 @@ class PrefixIntact(NodePredicate, name="prefix_intact"):
 
     @staticmethod
     def _earliest(view: View, node: str) -> float:
-        """Return the time from which a confirmation counts."""
+        """Return the earliest time at which re-reading a pre-fault block proves it intact."""
         restarts = view.memory.restarts.get(node)
         return max(view.span_start, restarts[-1]) if restarts else view.span_start
 
@@ -105,7 +105,7 @@ class PrefixIntact(NodePredicate, name="prefix_intact"):
         return until >= max(self._earliest(view, node), view.now.t - VALID_SAMPLES * view.sample_s)
 
     def _unconfirmed(self, view: View, ledger: Ledger, node: str, confirmed: set[str]) -> NodeEvidence | None:
-        """Examine a node whose anchor was not read again; return None if the node is exempt."""
+        """Examine a node whose last pre-fault block was not read again; return None if the node is exempt."""
         anchor, (height, digest) = self._anchor(view, node), ledger.tip.get(node, (-1, ""))
         if anchor is not None and height < anchor:  # a wiped node has to catch up only by a deadline
             behind = f"{self.fact} is at {height}, at {anchor:g} before"

@@ -50,7 +50,7 @@ class ProcessIndex:
         self._complete = False
 
     def record(self, event: JournalEvent) -> None:
-        """Record one of ``PROCESS_EVENTS``."""
+        """Index one journal event about a node's processes (see ``PROCESS_EVENTS``)."""
         t = float(event["t"])
         if event["event"] == "exited" or event["event"] == "crashed":
             self._exit(event, t)

@@ -39,12 +39,12 @@ class Rise(NamedTuple):
     """Whether the fact changed more than once in the whole time that counts."""
 
     def describe(self, fact: str) -> str:
-        """Describe the rise."""
+        """Describe how much the fact increased at the node."""
         return f"{fact} {f'rose by {self.by:g}' if self.by > 0 else 'did not rise'} in {self.seen_s:.1f} s"
 
 
 def rise(series: Series[float] | None, now: float, base: float, start: float = -inf) -> Rise | None:
-    """Measure the rise from ``base`` to ``now``; return None if the node does not report the fact now.
+    """Measure a fact's increase from ``base`` to ``now``; None if the node does not report it now.
 
     Changes count as repeated from ``start`` on.
     """
@@ -82,7 +82,7 @@ class IntervalPredicate(NodePredicate):
         return Timing(every, max(MIN_STALL_S, INTERVALS * every))
 
     def lacks(self, view: View, node: str) -> NodeEvidence:
-        """Describe a node that reports no number."""
+        """Describe a node that reports no numeric value for the fact."""
         return view.lacks(node, f"{self.fact} as a number or a point")
 
 
@@ -104,7 +104,7 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
         return self
 
     def is_cumulative(self) -> bool:
-        """Return True with ``gain``, which the end of the window decides."""
+        """Return True if a total increase (``gain``) is required, which is decided at the window's end."""
         return self.gain is not None
 
     def needs(self) -> Needs:
@@ -112,7 +112,7 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
         return Needs((self.fact,), "current" if self.gain is None else "witness")
 
     def examine(self, view: View) -> Evidence:
-        """Measure the rise at each target."""
+        """Measure how much the fact increased at each target node."""
         timing = self.timing(view)
         speed = self.rate * self._usual_speed(view, timing) if self.rate else 0.0
         rises = self._rises(view, timing, speed)
@@ -132,7 +132,7 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
         )
 
     def _rises(self, view: View, timing: Timing, speed: float) -> dict[str, Rise | None]:
-        """Measure the targets, except those that restarted too recently where no deadline applies."""
+        """Measure the fact's increase per target. Without a deadline, skip recently restarted nodes."""
         now, series = view.now.t, view.memory.series(self.fact)
         patience_s = self._max_pause_s(view, timing, speed)
         # A rise before the fault is no progress during it, and a rise before its end is no recovery.
@@ -218,7 +218,7 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
         return paused_s >= limit_s - (view.sample_s / 2 if rose.by <= 0 else 0.0)
 
     def _undated_gains(self, view: View, nodes: dict[str, NodeEvidence]) -> dict[str, NodeEvidence]:
-        """Find the nodes that reach the gain only with a rise that may have preceded the window."""
+        """Find the nodes that reach the required increase only by progress that may precede the window."""
         series, base = view.memory.series(self.fact), view.effect(first=True)
         return {
             node: (Observed.GAP, f"was not observed when the window opened, and {text}")
@@ -229,7 +229,7 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
         }
 
     def _confirmed(self, view: View, rises: dict[str, Rise | None], timing: Timing) -> float | None:
-        """Return the latest start of a hold inside which enough targets have kept rising."""
+        """Return the latest time since which enough targets have shown continued progress."""
         needed = parse_share(self.share).least(len(rises))
         if view.phase != "after" or self.gain is not None or not 0 < needed <= len(rises):
             return None
@@ -237,7 +237,7 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
         return latest[needed - 1] - DUE * (timing.interval_s or MIN_STALL_S)
 
     def _usual_speed(self, view: View, timing: Timing) -> float:
-        """Return the median speed of the nodes before the first fault, per second; 0 if it is unknown."""
+        """Return the fact's median increase per second before the first fault; 0 if it is unknown."""
         memory = view.memory
         if self.fact in memory.rates:
             return memory.rates[self.fact]
@@ -260,7 +260,7 @@ def _only_fell(series: Series[float], since: float) -> bool:
 
 
 def _speed(series: Series[float], since: float, until: float) -> float:
-    """Measure the speed from rise to rise, without the start-up; return 0 with fewer than three rises."""
+    """Measure the fact's rate of increase, excluding start-up; 0 with fewer than three increases."""
     span = slice(max(2, bisect_right(series.times, since)), bisect_right(series.times, until))
     seen = [(t, v) for t, v in zip(series.times[span], series.values[span], strict=True) if v is not None]
     return (seen[-1][1] - seen[0][1]) / (seen[-1][0] - seen[0][0]) if len(seen) > 2 else 0.0
@@ -281,7 +281,7 @@ class Stalled(IntervalPredicate, name="stalled", short="fact"):
         return Needs((self.fact,), when_idle="holds")
 
     def examine(self, view: View) -> Evidence:
-        """Compare the rise at each target with the allowed gain."""
+        """Compare the fact's increase at each target with the increase that still counts as stalled."""
         timing, series = self.timing(view), view.memory.series(self.fact)
         whole = view.phase in ("during", "always")
         nodes: dict[str, NodeEvidence] = {}

@@ -53,7 +53,7 @@ def _readers_of(load: WorkloadHistory, writer: str) -> int:
 
 
 def _unread_pairs(load: WorkloadHistory, view: View) -> Iterator[Gap]:
-    """Yield each interval in which a pair had its turn twice, but the reader never responded."""
+    """Yield each interval in which two reads of a writer's keys were due but the reader never responded."""
     reads = load.reads
     for writer, stream in load.streams.items():
         needed = 2 * ceil(_readers_of(load, writer) / reads.fanout)
@@ -74,7 +74,10 @@ def _unread_pairs(load: WorkloadHistory, view: View) -> Iterator[Gap]:
 
 
 def _silences(load: WorkloadHistory, view: View, writer: str, reader: str) -> Iterator[Span]:
-    """Yield the intervals, longer than the resolution, in which a pair was neither read nor excused."""
+    """Yield the long intervals in which an available reader read none of a writer's keys.
+
+    Intervals no longer than the time resolution are ignored.
+    """
     times = load.reads.answered.get(reader, {}).get(writer)
     for start, end in subtract((view.since, view.now.t), view.memory.loads.excused.get(reader, ())):
         for a, b in pairwise([start, *(times.times(start, end) if times else ()), end]):

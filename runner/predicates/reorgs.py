@@ -21,7 +21,7 @@ SEARCH_SAMPLES = 20
 
 
 class Depth(NamedTuple):
-    """Bounds on a number of heights. ``searching``: queries that narrow the bounds are still under way."""
+    """Bounds on a reorg or fork depth. ``searching``: queries that narrow them are still under way."""
 
     least: int = 0
     most: int = 0

@@ -54,7 +54,7 @@ def within_coverage(
     local: bool = False,
     stable: Observed | None = None,
 ) -> Evidence:
-    """Replace the outcomes that a missing peer list could change with gaps.
+    """Mark node results as unknown if a missing peer list could change them.
 
     ``local``: an outcome depends only on the node's own edges. ``stable``: the outcome that more edges cannot
     change.

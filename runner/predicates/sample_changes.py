@@ -21,7 +21,7 @@ Parts = list[Sequence[str]]
 
 @dataclass(frozen=True)
 class PointGroup:
-    """Nodes that report the same tip and the same additional points for a point-valued fact."""
+    """Nodes that report the same chain tip and the same additional blocks for a fact."""
 
     name: str
     tip: Point | None
@@ -29,7 +29,7 @@ class PointGroup:
     nodes: Sequence[str]
 
     def points(self) -> list[Point]:
-        """Return all points, with the tip last."""
+        """Return all reported (height, hash) pairs, with the tip last."""
         told = [p for p in map(point_of, self.more) if p != self.tip]
         return [*told, self.tip] if self.tip else told
 
@@ -68,7 +68,7 @@ class SampleChanges:
             yield from ((name, node, text) for node, text in every)
 
     def points(self) -> Iterator[PointGroup]:
-        """Yield each group of nodes with the same report for a point-valued fact."""
+        """Yield each group of nodes with the same report for a (height, hash) fact."""
         for (name, *_), (tip, more, parts) in self._points.items():
             yield PointGroup(name, tip, more, self._joined(parts))
 

@@ -55,7 +55,7 @@ def decide(evidence: Evidence, view: View, needs: Needs) -> Finding:
 
 
 def coverage_gap(evidence: Evidence) -> Gap | None:
-    """Apply the positive-evidence rule: return the first reason why the evidence is not enough to pass."""
+    """Return the first reason why the observations are insufficient for the predicate to pass."""
     if evidence.gaps:
         return evidence.gaps[0]
     for coverage in evidence.coverage:
@@ -66,7 +66,7 @@ def coverage_gap(evidence: Evidence) -> Gap | None:
 
 
 def _admissible(nodes: Mapping[str, NodeEvidence], view: View, needs: Needs) -> Mapping[str, NodeEvidence]:
-    """Replace the outcomes that do not rest on the observations that the predicate needs."""
+    """Replace node results for which the predicate's required observations are missing."""
     if not needs.facts and needs.kind != "response":
         return nodes
     lacking = {n: why for n, why in observations.unobserved(view, needs.facts).items() if n in nodes}
@@ -90,12 +90,12 @@ def _uncovered(view: View, node: str, needs: Needs, lacking: NodeEvidence | None
 
 
 def possible_results(share: Share, matching: int, unknown: int, total: int) -> set[bool]:
-    """Apply the three-valued rule: return the share's results with unknown nodes counted both ways."""
+    """Return the possible results of a ``share`` requirement, with unknown nodes passing or failing."""
     return {share.accepts(matching + more, total) for more in range(unknown + 1)}
 
 
 def is_overdue(view: View, silent_since: float) -> bool:
-    """Apply the silence rule: return whether a silence is too long to be excused as a short gap."""
+    """Return whether a node has been unresponsive for too long to be excused as a sampling gap."""
     return exceeds_resolution(view.now.t + view.sample_s - silent_since, view.sample_s)
 
 
@@ -178,7 +178,7 @@ def _slow_polls(view: View, facts: Sequence[str]) -> tuple[str, ...]:
 
 
 def _despite_lost_host(found: Finding, view: View, needs: Needs) -> Finding:
-    """Withdraw a result that the loss of a host would produce by itself."""
+    """Make a result unknown if the loss of a host would produce it even on a correct network."""
     idle = {"fails": Answer.VIOLATED, "holds": Answer.HELD}.get(needs.when_idle)
     if found.answer is not idle and found.silent_since is None:
         return found

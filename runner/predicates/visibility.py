@@ -55,7 +55,7 @@ class Visibility:
             self.polls[polled][node] = [poll]
 
     def polled(self, t: float, node: str, requested: Mapping[str, float | None]) -> None:
-        """Record the request times of facts that arrived at ``t``; None: every sample has them again."""
+        """Record when the facts that arrived at ``t`` were polled; None means with every sample."""
         for fact, at in requested.items():
             of = self.polls.setdefault(fact, {})
             if self._lone_polls.get(node, {}).pop(fact, None):

@@ -1,4 +1,4 @@
-"""Three-valued ``where``: a result stands only if it does not depend on nodes whose selection is unknown."""
+"""Node filters (``where``) with missing data: a result is unknown if it depends on uncertain matches."""
 
 from __future__ import annotations
 

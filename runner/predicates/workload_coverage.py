@@ -1,5 +1,4 @@
-"""The soundness rules that all workload predicates share: controls, the final audit, and requests during
-faults.
+"""Evidence rules for workload predicates: self-tests, final read-back, and load during faults.
 
 Each rule takes a predicate's evidence and returns it with coverage, gaps and caveats added.
 """
@@ -47,8 +46,10 @@ def extended(
 
 
 def require_controls(evidence: Evidence, load: WorkloadHistory, lookup: str) -> Evidence:
-    """Believe "missing" only if the lookup has found a written key, and "found" only if it has rejected a key
-    that was never sent.
+    """Require that a workload's key lookup passed its self-tests.
+
+    A missing key counts only if the lookup has found a written key. A found key counts only if the lookup has
+    rejected a key that was never sent.
     """
     controls = load.controls[lookup]
     if not controls.finds_written:

@@ -1,8 +1,8 @@
 """Groups whose nodes a driver discovers, such as containers and pods.
 
-This module has the rules common to all drivers; ``networks.written`` has the driver-specific fields. A group
-has no members before discovery. The discovered nodes are inserted under ``found`` and the group is parsed
-again.
+This module has the rules common to all drivers; ``runner.networks.config`` has the driver-specific fields. A
+group has no members before discovery. The discovered nodes are inserted under ``found`` and the group is
+parsed again.
 """
 
 from __future__ import annotations

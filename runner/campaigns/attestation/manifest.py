@@ -111,7 +111,7 @@ class FolderContent:
 
 
 def scan_folder(path: Path, known: Manifest | None = None) -> FolderContent:
-    """Hash the files that evidence covers, by the schema of ``known`` if given. Raises EvidenceError."""
+    """Hash the files that a manifest covers, by the schema of ``known`` if given. Raises EvidenceError."""
     found = FolderContent(path)
     if not path.is_dir():
         raise ManifestError(f"{path}: there is no such folder")
@@ -203,7 +203,7 @@ def read_bounded(file: Path) -> bytes | None:
 
 
 def is_intact(file: Path) -> bool:
-    """Return whether evidence of the file's run or gate covers the file as it is now."""
+    """Return whether the file's current content matches the manifest of its run or gate."""
     file = file.absolute()
     for folder in file.parents[:3:2]:
         with suppress(ManifestError, KeyError):
@@ -233,7 +233,7 @@ def _is_inside(name: str) -> bool:
 
 
 def _is_core(name: str) -> bool:
-    """Return whether every schema covers a path."""
+    """Return whether a path is hashed under every version of the manifest schema."""
     *run, file = name.split("/")
     if not run:
         return file in (*GATE_FILES, *RUN_FILES)

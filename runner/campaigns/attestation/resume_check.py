@@ -1,7 +1,7 @@
-"""Check a gate's existing evidence before a resume replaces it.
+"""Check a gate's existing manifest before a resume replaces it.
 
-A resume adds trials and rewrites the reports, so the evidence is outdated until it ends. Only what a resume
-leaves alone is compared.
+A resume adds trials and rewrites the reports, so the manifest is outdated until it ends. Only files that a
+resume does not modify are compared.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from runner.campaigns.gate import folder, state
 
 
 def alterations(path: Path) -> list[str]:
-    """Describe the results that differ from the folder's evidence, if it has any."""
+    """Describe the result files that differ from the folder's manifest, if it has one."""
     if not any(os.path.lexists(path / name) for name in (manifest.FILE, manifest.SIGNATURE)):
         return []
     try:

@@ -55,7 +55,7 @@ def compare_files(evidence: Manifest, found: FolderContent) -> Iterator[Finding]
 
 
 def verify_results(found: FolderContent, changed: Collection[str], notes: list[str]) -> Iterator[Finding]:
-    """Yield what does not follow from the journals, for runs with a verdict and no ``changed`` input.
+    """Yield the stored results that contradict their journals, skipping runs with ``changed`` inputs.
 
     A run of an earlier version was judged by other rules. Unless it is violated by today's, a difference is
     only added to ``notes``.

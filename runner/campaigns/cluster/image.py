@@ -39,7 +39,7 @@ def distributions() -> dict[str, metadata.Distribution]:
 
 
 def contents() -> dict[str, Path]:
-    """Return path in the image → local file."""
+    """Map each path in the container image to the local file that provides it."""
     code = Path(runner.__file__).resolve().parents[1]
     own = [p for part in ("runner", "faults") for p in sorted((code / part).rglob("*")) if p.is_file()]
     files = {str(p.relative_to(code)): p for p in own if p.suffix != ".pyc"}

@@ -1,4 +1,4 @@
-"""Find and read the earlier gate that ``slower`` compares with, and foresee why it cannot."""
+"""Find, read and check the earlier gate that is the baseline for recovery-time regressions."""
 
 from __future__ import annotations
 
@@ -91,7 +91,7 @@ def check_configured_baseline(gate: Gate) -> list[str]:
 
 
 def warnings(gate: Gate, baseline: Baseline | None) -> list[str]:
-    """Return what can be foreseen about ``slower`` before any trial has run."""
+    """Return warnings about the recovery-time regression rule (``slower``) before any trial has run."""
     if gate.rules.slower is None:
         return []
     if baseline is None:

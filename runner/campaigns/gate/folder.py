@@ -1,4 +1,4 @@
-"""The folder of a gate, and its ``gate.json``: the decision for programs, and a cache of ``state``."""
+"""A gate's folder and its ``gate.json``: the machine-readable decision and a cache of its state."""
 
 from __future__ import annotations
 
@@ -80,7 +80,7 @@ class GateFolder:
 
 
 def definition(gate: Gate) -> dict[str, Any]:
-    """Return what a decision needs of the gate file, as plain data."""
+    """Return the parts of the gate file that the launch decision depends on, as plain data."""
     return {
         "schema": SCHEMA,
         "gate": gate.name,
@@ -95,7 +95,7 @@ def definition(gate: Gate) -> dict[str, Any]:
 
 
 def gate_of(data: Mapping[str, Any]) -> Gate:
-    """Read a definition, or the same keys of a ``gate.json``, within ``open_json``."""
+    """Build a gate from its stored definition or ``gate.json``. Call this inside ``open_json``."""
     series = tuple(
         Series(
             str(s["name"]),

@@ -1,4 +1,4 @@
-"""What one trial shows about the predicates of a gate's ``never`` rule."""
+"""Evaluation of one trial against a gate's ``never`` rule: predicates that no trial may violate."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ def parts_of(that: That) -> list[Named]:
 
 
 def windowed_predicates(scenario: Scenario) -> set[str]:
-    """Return the predicates that ``never`` can check only within the windows of their expectations."""
+    """Return the predicates of a gate's ``never`` rule that are checked for only part of a trial."""
     return checked_predicates(scenario) - _always(scenario) - {name for name, _ in _as_invariants(scenario)}
 
 
@@ -55,9 +55,9 @@ def _as_invariants(scenario: Scenario) -> Iterator[tuple[str, Expectation]]:
 def examine(
     run: RunDirectory, verdict: Verdict, never: Sequence[str], *, complete: bool
 ) -> tuple[tuple[str, ...], tuple[str, ...]]:
-    """Return the predicates that the trial violated, and those that it cannot vouch for.
+    """Return the predicates that the trial violated, and those that it could not confirm.
 
-    Only a ``complete`` trial, which ran to the end of its plan, vouches for a predicate that it checks.
+    Only a ``complete`` trial, which ran to the end of its plan, confirms a predicate that it checks.
     """
     if not never:
         return (), ()

@@ -51,7 +51,7 @@ def is_gate(path: Path) -> bool:
 
 
 def decision_of(gate: Gate, history: History, baseline: Baseline | None) -> Decision:
-    """Decide on a history. Running, resuming, ``report``, ``summary`` and ``verify`` all come here."""
+    """Derive a gate's decision from its trial history, for runs, resumes, reports and verification."""
     return decide(gate, history.results, baseline, problems=history.problems, interrupted=history.interrupted)
 
 

@@ -90,7 +90,7 @@ def recoveries_of(results: Sequence[Result]) -> dict[str, list[float]]:
 
 
 def identity_of(results: Sequence[Result]) -> Identity:
-    """Return the first of the most complete identities among the conclusive trials."""
+    """Return the most completely recorded inputs (scenario, files, programs) of a conclusive trial."""
     found = [r.identity for r in results if r.counts and not r.failed_start]
     first = max(found, key=lambda i: (bool(i.programs), i.files is not None), default=Identity())
     return with_outputs(first, [r.identity for r in results if r.counts or r.began])

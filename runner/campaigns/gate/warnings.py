@@ -25,7 +25,10 @@ def partly_checked(predicate: str, series: Iterable[Series]) -> list[str]:
 
 
 def warnings(gate: Gate, scenarios: Mapping[str, Scenario], *, has_network: bool) -> Iterator[str]:
-    """Yield the warnings; ``scenarios`` by series. ``has_network``: the file has a ``network`` key."""
+    """Yield a gate file's warnings.
+
+    ``scenarios`` is keyed by series. ``has_network`` is whether the file has a ``network`` key.
+    """
     if has_network and not any(s.network for s in gate.series):
         yield "'network' is not used: each scenario names its own (--network FILE replaces them all)"
     if gate.reset and not any(s.shares for s in gate.series):

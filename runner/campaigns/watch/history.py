@@ -77,7 +77,7 @@ class History:
             raise HistoryError(f"{self.file}: cannot be written: {error.strerror}") from None
 
     def unlisted(self) -> list[Path]:
-        """Return the run folders that have no line, oldest first."""
+        """Return the run folders that are missing from the history file, oldest first."""
         listed = {past.result.run for past in self.past}
         return sorted(path for path in self.trials.glob("*/") if path.name not in listed)
 

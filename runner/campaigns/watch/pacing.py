@@ -25,7 +25,7 @@ HEAL_S = 30.0
 
 @dataclass(frozen=True)
 class Pace:
-    """``every_s`` is the pause between the end of a trial and the next."""
+    """The pacing of continuous trials. ``every_s`` is the pause between consecutive trials."""
 
     every_s: float
     quiet: QuietHours = QuietHours()
@@ -41,7 +41,7 @@ class Pace:
         return UNHEALTHY_NETWORK if past and past[-1].result.unwell else "pause"
 
     def _earliest(self, past: Sequence[HistoryEntry], now: datetime) -> datetime:
-        """Return the end of the pause, or now if the clock was set back by more than the pause."""
+        """Return when the pause between trials ends, or now if the clock was set back by more than that."""
         pause = self._pause(past[-1]) if past else timedelta()
         return max(now, past[-1].ended + pause) if past and past[-1].ended <= now + pause else now
 

@@ -54,7 +54,7 @@ class ForkServer:
     _rest: bytes = b""
 
     def ask(self, message: Any) -> None:
-        """Forward a request."""
+        """Forward an activity request to the fork server."""
         if message["do"] == "run":
             self.owed.add(message["id"])
         with suppress(BrokenPipeError):  # the server just exited, which ``read_responses`` will detect

@@ -220,7 +220,7 @@ def _toolkit(one: _Import) -> None:
 
 
 def _control(one: _Import, raw: Any, number: int) -> bool:
-    """Return whether to keep a control; Seatrial's own control is not needed."""
+    """Return whether to import a Chaos Toolkit control; Seatrial's own control is not needed."""
     if seatrial_activities.func_of(raw) == "controls":
         return False
     called = raw.get("name") if isinstance(raw, Mapping) else None

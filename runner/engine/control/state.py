@@ -17,7 +17,7 @@ class RequestRefused(Exception):
 
 
 class RunControl:
-    """``led`` marks an externally controlled run. Deferred replies are available in any run."""
+    """Start permission and deferred replies for a run. ``led`` marks an externally controlled run."""
 
     def __init__(self, *, led: bool) -> None:
         self.led = led
@@ -45,7 +45,7 @@ class RunControl:
         return self._begins_at is None or now < self._begins_at + STEADY_AGAIN_TIMEOUT_S
 
     def defer_reply(self, answered: Callable[[], bool]) -> None:
-        """Call ``answered`` now, and then repeatedly until it returns True."""
+        """Defer a control reply: poll the callback ``answered``, starting now, until it returns True."""
         if not answered():
             self._waiting.append(answered)
 

@@ -36,7 +36,7 @@ def _python() -> Capability:
 
 
 def run_probes() -> tuple[Mapping[str, Any], str]:
-    """Run ``probes`` in a subprocess; return its results, and its error if it produced none."""
+    """Run ``kernel_probes`` in a subprocess; return its results, and its error if it produced none."""
     argv = [sys.executable, "-m", "runner.engine.diagnostics.kernel_probes"]
 
     root = str(Path(runner.__file__).resolve().parent.parent)

@@ -27,7 +27,7 @@ class _Anchor:
 
 
 class Anchors:
-    """The anchors of one fact at one node. ``watched`` anchors are checked repeatedly, others once."""
+    """One node's pre-fault blocks (anchors), to be read again: repeatedly if ``watched``, else once."""
 
     def __init__(self, *, watched: bool) -> None:
         self._watched = watched
@@ -45,19 +45,19 @@ class Anchors:
         self._reschedule()
 
     def fault_ended(self, name: str, t: float) -> None:
-        """Schedule a check of a fault's anchor."""
+        """Schedule a re-read of the block that was saved before this fault."""
         if anchor := self._anchors.get(name):
             anchor.due, anchor.attempts, anchor.fault_active = t, MAX_ATTEMPTS, False
             self._reschedule()
 
     def restarted(self, t: float) -> None:
-        """Schedule a check of every anchor."""
+        """Schedule a re-read of every saved pre-fault block after the node restarted."""
         for anchor in self._anchors.values():
             anchor.due, anchor.attempts = t, MAX_ATTEMPTS
         self._reschedule()
 
     def check(self, points: Iterable[Point], sent: float) -> list[Point]:
-        """Compare a response's points with the anchors that are due; return the unchanged anchors."""
+        """Compare a response's blocks with the pre-fault blocks due for a check; return those unchanged."""
         hashes, confirmed = dict(points), []
         for anchor in self._anchors.values():
             height, digest = anchor.point
@@ -69,20 +69,20 @@ class Anchors:
         return confirmed
 
     def urgent_height(self, tip: int, t: float) -> int | None:
-        """Choose an anchor that the node has reached and that is unchecked since a fault or a restart."""
+        """Choose a pre-fault block that the node has reached but not confirmed since a fault or restart."""
         if self.due > t:
             return None
         return self._choose([a for a in self._anchors.values() if a.attempts and a.point[0] <= tip], t)
 
     def routine_height(self, tip: int, t: float) -> int | None:
-        """Choose a watched anchor that is due, each in turn."""
+        """Choose, round-robin, the next pre-fault block that is due for a periodic re-read."""
         if not self._watched:
             return None
         due = [a for a in self._anchors.values() if a.point[0] <= tip and a.due <= t + REPEAT_S / 2]
         return self._choose(due, t)
 
     def heights(self) -> list[int]:
-        """Return the anchors' heights, oldest first."""
+        """Return the heights of the saved pre-fault blocks, oldest first."""
         return list(dict.fromkeys(anchor.point[0] for anchor in self._anchors.values()))
 
     @staticmethod

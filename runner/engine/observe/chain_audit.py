@@ -28,7 +28,10 @@ Fetch = Callable[[list[dict[str, Any]], float], Mapping[str, Mapping[str, Any]] 
 def audit(
     records: Mapping[str, NodeRecord], requests: Mapping[str, Mapping[str, Any]], fetch: Fetch
 ) -> dict[str, dict[str, NodeAudit]]:
-    """Audit the nodes and return fact → node → result. ``requests`` has each query's request by its key."""
+    """Re-read blocks from the nodes at the end of the run, and return fact → node → result.
+
+    ``requests`` has each query's request by its key.
+    """
     by_fact: dict[str, dict[str, NodeChain]] = {}
     for node, record in records.items():
         for fact, chain in record.chains.items():
@@ -49,7 +52,10 @@ def audit(
 
 
 def shared_heights(chains: Sequence[NodeChain]) -> list[int]:
-    """Choose the heights for all nodes: the highest that all, half and two of them have, then a spread."""
+    """Choose the block heights to re-read from all nodes.
+
+    These are the highest heights that all, half and two of the nodes have, then a spread of others.
+    """
     tips = sorted(chain.reached for chain in chains if chain.reached is not None)
     if not tips:
         return []

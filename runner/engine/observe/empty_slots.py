@@ -26,7 +26,7 @@ Lookup = Literal["found", "absent", "failed"]
 
 
 class EmptySlots:
-    """Verifies one missing height at a time, for one fact at one node."""
+    """Verifies that a height without a block is an empty slot, for one fact at one node."""
 
     def __init__(self) -> None:
         self._tips: deque[int] = deque(maxlen=TIPS_KEPT)
@@ -48,7 +48,7 @@ class EmptySlots:
         return copy
 
     def next_height(self) -> int | None:
-        """Return the height that the next control must query, if any."""
+        """Return the next height to query in order to confirm that a slot is empty, if any."""
         return self._controls[0][1][0] if self._controls else None
 
     def add_result(self, height: int, result: Lookup) -> int | None:

@@ -73,7 +73,7 @@ class Measurements:
         self._background.deliver_results()
 
     def forget(self, trials: Collection[str]) -> None:
-        """Discard the state of these trials."""
+        """Discard the measurement state of these fault occurrences."""
         self._foreseen -= set(trials)
         for kind in self._kinds:
             kind.forget(trials)

@@ -12,7 +12,10 @@ DRAIN_WITHIN_S = 10.0
 
 
 def confirm_coverage(live: EventLoop, logs: LogFollower, until: float) -> None:
-    """Journal the coverage up to ``until``. A request that fails leaves a gap, which the verdict reports."""
+    """Journal that logs and process exits were monitored up to the time ``until``.
+
+    A failed request leaves a gap, which the verdict reports.
+    """
     if live.agent_lost or live.stop.urgent or live.clock.zero is None or not live.driver.link.reachable:
         return
     with suppress(LinkError):

@@ -64,7 +64,10 @@ class CommonHeights:
 
 
 class HeightSchedule:
-    """Shares each query by height, one request a round, between controls, anchors and common heights."""
+    """Chooses the one block height that each query may request per sampling round.
+
+    Empty-slot checks, re-reads of pre-fault blocks and cross-node comparisons compete for that request.
+    """
 
     def __init__(self, records: Mapping[str, NodeRecord]) -> None:
         self._records = records

@@ -70,14 +70,14 @@ class LogFollower:
         self._followed, self._unread = files, unread
 
     def drain(self, until: float) -> bool:
-        """Read for one step; return whether all lines written before ``until`` are read. Raises LinkError."""
+        """Read more of the logs; return whether all lines before ``until`` are read. Raises LinkError."""
         if not (self._followed and self._judged):
             return True
         reply = self._driver.link.request("logs", eye=True, within_s=_REPLY_WITHIN_S, limit_s=DRAIN_STEP_S)
         return self._time_of(reply["at"]) >= until
 
     def handle_event(self, event: Mapping[str, Any]) -> None:
-        """Journal an agent's ``line``, ``log_gap`` or ``log_read`` event, or the gap behind a ``lost``."""
+        """Journal an agent's ``line``, ``log_gap`` or ``log_read`` event, or a log gap due to lost events."""
         if not self._judged:
             return
         kind, t, host = event["event"], self._time_of(event["at"]), event.get("host", "")

@@ -1,4 +1,4 @@
-"""One point fact of one node: its tip, its anchors, and which height to query next. Pure."""
+"""One node's chain: its tip, its saved pre-fault blocks, and the next height to query. Pure."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from runner.predicates.snapshot import EMPTY, Point
 
 
 class NodeChain:
-    """Follows the responses of a node's ``queries``."""
+    """Tracks a node's chain from the responses to its block queries."""
 
     def __init__(self, fact: str, queries: Sequence[QueryState], watched: WatchedFacts) -> None:
         self.fact = fact
@@ -41,17 +41,17 @@ class NodeChain:
         self._point: Sequence[Any] | None = None
 
     def anchor(self, name: str, t: float) -> None:
-        """Keep the last known block as the anchor of a fault that starts at ``t``."""
+        """Save the last known block before a fault that starts at ``t``, to read it again later."""
         if self._anchored and self._point is not None:
             self.anchors.add(name, (self._point[0], self._point[1]), t)
 
     def restarted(self, t: float) -> None:
-        """Forget what only held for the previous process, and schedule a check of the anchors."""
+        """Discard the previous process's state, and schedule a re-read of the pre-fault blocks."""
         self.anchors.restarted(t)
         self.slots, self.tip, self.reached = EmptySlots(), None, None
 
     def update(self, facts: Mapping[str, Any], t: float) -> None:
-        """Take the node's present facts, and correct the points of its response by height."""
+        """Update the chain from the node's current facts, and correct the blocks it returned by height."""
         point = facts.get(self.fact)
         if isinstance(point, list):
             self._point = point
@@ -85,7 +85,7 @@ class NodeChain:
         return sorted(found)
 
     def reread_height(self, t: float) -> int | None:
-        """Choose a known block to read again. Former tips and watched anchors take turns."""
+        """Choose a known block to read again, alternating between former tips and pre-fault blocks."""
         if self.tip is None:
             return None
         height = self.anchors.urgent_height(self.tip, t)

@@ -130,7 +130,7 @@ class ReachabilityMonitor:
         self._expect_silence(resend=anew)
 
     def _expect_silence(self, *, resend: bool = False) -> None:
-        """Send the agents the heartbeats that are cut now.
+        """Notify the agents of the heartbeats that the active partitions should drop.
 
         If a link is lossy at any time in the plan, only a long run of lost heartbeats is reported. A shorter
         cut of that link would otherwise look as if packets had passed.
@@ -148,7 +148,7 @@ class ReachabilityMonitor:
                 self._silent = cut
 
     def forget(self, trials: Collection[str]) -> None:
-        """Discard these trials' state, so that trials that reuse their names are measured again."""
+        """Discard these fault occurrences' state, so that later ones with the same names are measured."""
         self._measurements.forget(trials)
 
     def on_heartbeat(self, event: Mapping[str, Any]) -> None:
@@ -183,6 +183,6 @@ class ReachabilityMonitor:
         return self._measurements.busy
 
     def scan(self) -> None:
-        """Probe every ordered pair once."""
+        """Probe the reachability of every ordered pair of nodes once."""
         swept = self._link.request("sweep", eye=True, within_s=30)
         self._write("sweep", reach=swept["reach"], at=self._clock.from_monotonic(swept["at"]))

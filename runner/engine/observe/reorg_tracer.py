@@ -29,7 +29,7 @@ class ReorgTracer:
         self._attempts = (-1, 0)
 
     def saw_tip(self, tip: Point, t: float) -> None:
-        """Take the node's tip."""
+        """Record the node's current chain tip."""
         if tip == self._tip:
             return
         if self._tip is not None and self._tip[0] != tip[0]:
@@ -44,7 +44,7 @@ class ReorgTracer:
             del self._blocks[next(iter(self._blocks))]
 
     def check(self, points: Iterable[Point], sent: float) -> list[Point]:
-        """Take the blocks of a response; return those that were awaited and are unchanged."""
+        """Process the blocks of a response; return those that were being re-read and are unchanged."""
         confirmed = []
         for height, digest in sorted(points, reverse=True):
             suspect = height in self._suspects and sent >= self._searched_from

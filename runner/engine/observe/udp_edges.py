@@ -52,7 +52,7 @@ class UdpEdges:
         tcp_edges: Iterable[Sequence[Any]],
         usable: Callable[[str, str], bool],
     ) -> None:
-        """Take a sample's ``udp``. ``usable`` is false for pairs that a fault separates at this time."""
+        """Update the edges from a sample's UDP traffic. ``usable`` is false for partitioned node pairs."""
         self._receivers.update(senders)
         self.edges, self.status = set(), None
         if self._uses_tcp(t, tcp_edges) or not self._receivers:
@@ -93,7 +93,7 @@ class UdpEdges:
         return self._is_tcp_network or (connected and not self._had_edge)
 
     def _find_edges(self, t: float) -> list[str]:
-        """Fill ``edges``, and describe a pair that may or may not still be connected."""
+        """Derive the UDP connections in ``edges``, and describe a node pair whose connection is uncertain."""
         silent = []
         for (a, b), forward in self._traffic.items():
             backward = self._traffic.get((b, a))
