@@ -108,7 +108,7 @@ def explore(
 
     The scenario's 'before', 'after' and 'always' expectations are checked. Progress goes to standard error.
     """
-    from runner.campaigns.explore.inputs import load_space, parse_reset
+    from runner.campaigns.explore.inputs import load_space, parse_reset, why_no_disk_faults
     from runner.campaigns.explore.search import Interrupted, Search, SearchError
     from runner.campaigns.explore.tally import read_tally
     from runner.campaigns.gate.folder import GateFolder, GateFolderError
@@ -145,6 +145,8 @@ def explore(
         per_network=per_network or (1 if shared or scenario.limits.time else PER_NETWORK),
         keep_going=keep_going,
     )
+    if not faults and (why := why_no_disk_faults(scenario.network)):
+        search.coverage.skipped.append(f"power loss and full disks: {why}")
     try:
         with open_exports(export) as exports:
             search.processes = lambda: Processes(event_callback(exports), side_by_side=search.parallel > 1)

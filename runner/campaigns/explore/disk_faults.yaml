@@ -1,2 +1,3 @@
-# Added to the default search space for 'driver: local'.
+# Added to the default search space if the run can give its nodes their own volumes.
 - {for: {any: [5s, 3s]}, starve: {pick: 1, disk: full}}
+- {for: {any: [2s, 1s, 5s]}, power_loss: {any: [{pick: 1}, {of: nodes}]}}

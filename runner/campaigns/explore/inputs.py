@@ -8,6 +8,7 @@ from itertools import islice, product
 from pathlib import Path
 from typing import Any
 
+from faults.agent.storage import power
 from runner import input_files
 from runner.campaigns import network_reset
 from runner.campaigns.errors import SetupError
@@ -23,7 +24,7 @@ from runner.campaigns.model import Reset
 from runner.engine.recovery_wait import LATE_WINDOW_S
 from runner.judge.expressions import required_facts
 from runner.scenario import yaml_parser as text
-from runner.scenario.model import Scenario
+from runner.scenario.model import Network, Scenario
 from runner.scenario.windows import within_and_hold
 
 MAX_VARIANTS = 50
@@ -36,13 +37,22 @@ def load_space(faults: Path | None, steps: int, scenario: Scenario) -> SearchSpa
     if faults:
         templates = _read_steps(faults, scenario)
     else:
-        files = ["faults.yaml", *(["disk_faults.yaml"] if network.driver == "local" else [])]
+        files = ["faults.yaml", *(["disk_faults.yaml"] if not why_no_disk_faults(network) else [])]
         templates = [step for file in files for step in _read_steps(Path(__file__).parent / file)]
         templates += upgrades(network)
     defaults = frozenset(() if faults else range(len(templates)))
     return SearchSpace(
         templates, steps, election_s=_election_s(scenario), units=network.units, defaults=defaults
     )
+
+
+def why_no_disk_faults(network: Network) -> str:
+    """Return why the default space has no power loss and no full disk, or "" if it has them."""
+    if network.driver != "local":
+        return "they require 'driver: local'"
+    if any(group.use == "devnet" for group in network.groups):
+        return "the built-in network never syncs its files"
+    return power.unsupported_reason()
 
 
 def _election_s(scenario: Scenario) -> float | None:

@@ -6,7 +6,14 @@ from collections import Counter
 from dataclasses import dataclass
 from pathlib import Path
 
+from runner.campaigns.explore.trials import stored_verdict
+from runner.campaigns.gate.folder import TRIALS
 from runner.campaigns.history import read_history
+from runner.records.exit_codes import INCONCLUSIVE
+from runner.records.verdict import Verdict
+
+MIN_VERIFIED = 0.8
+"""One unverified fault among dozens makes a trial inconclusive, but the network still survived the others."""
 
 
 @dataclass(frozen=True)
@@ -20,17 +27,31 @@ class SearchTally:
         return ", ".join(f"{count} {name}" for name, count in self.outcomes.items() if count) or "no trials"
 
 
+def survived_most_faults(verdict: Verdict | None) -> bool:
+    """Return whether every expectation held, and a few unverified faults are the trial's only gap."""
+    if verdict is None or verdict.exit_code != INCONCLUSIVE:
+        return False
+    verified = sum(bool(f.effective and (f.healed or f.permanent)) for f in verdict.faults)
+    return (
+        {e.verdict for e in verdict.expectations} == {"held"}
+        and len(verdict.reasons) == len(verdict.faults) - verified  # one reason per unverified fault
+        and verified >= MIN_VERIFIED * len(verdict.faults)
+    )
+
+
 def read_tally(folder: Path) -> SearchTally:
     """Count the trials in a search's folder."""
     history = read_history(folder)
     results = history.results
     outcomes = {o: sum(r.outcome == o for r in results) for o in ("held", "violated", "inconclusive")}
     reasons = Counter("".join(r.reasons[:1]) for r in results if not r.counts)
+    complete = (r for r in results if not r.counts and r.ended in ("plan", "decided"))
+    survived = sum(survived_most_faults(stored_verdict(folder / TRIALS / r.run)) for r in complete)
     doubt = ""
     if history.problems:
         doubt = history.problems[0]
-    elif outcomes["inconclusive"] > outcomes["held"]:
+    elif outcomes["inconclusive"] - survived > outcomes["held"] + survived:
         doubt = f"most trials were inconclusive: {reasons.most_common(1)[0][0]}"
-    elif not outcomes["held"]:
+    elif not outcomes["held"] + survived:
         doubt = "no trial finished; raise --budget"
     return SearchTally({**outcomes, "cancelled": len(history.interrupted)}, doubt)

@@ -180,7 +180,7 @@ class TrialRunner:
 
     def _accept(self, schedule: Schedule, result: Result, ended: ProcessExit[int]) -> Trial:
         """Take a result into the search. Raises SearchError if the search cannot continue after it."""
-        verdict = _read_verdict(self.folder / TRIALS / result.run)
+        verdict = stored_verdict(self.folder / TRIALS / result.run)
         faults = _started_faults(verdict)
         if result.counts:
             if self._inputs and (changed := conflicts(self._inputs, result.identity)):
@@ -211,7 +211,8 @@ class TrialRunner:
         }
 
 
-def _read_verdict(run: Path) -> Verdict | None:
+def stored_verdict(run: Path) -> Verdict | None:
+    """Return a trial's verdict, or None if it is missing or damaged."""
     try:
         return Verdict.from_json(read_json(RunDirectory(run).verdict))
     except (OSError, ValueError):

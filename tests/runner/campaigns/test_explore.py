@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 import yaml
 
+from faults.agent.storage import power
 from runner.campaigns import explore
 from runner.campaigns.errors import SetupError
 from runner.campaigns.explore.documents import finding_text, plan_timeline
@@ -29,10 +30,12 @@ from runner.campaigns.explore.search_space import (
     upgrades,
 )
 from runner.campaigns.explore.shrink import shrink_schedule
+from runner.campaigns.explore.tally import survived_most_faults
 from runner.campaigns.explore.trials import Trial
 from runner.campaigns.model import GateTrial, Reset, Result
 from runner.campaigns.trial_processes import ProcessExit
 from runner.plan.validate.host_requirements import missing_capabilities, required_capabilities
+from runner.records.verdict import ExpectationVerdict, FaultVerdict, Verdict
 from runner.scenario import load
 
 FILE = "scenarios/devnet/explore.yaml"
@@ -249,9 +252,12 @@ def test_every_node_becomes_a_victim_before_the_space_is_exhausted():
     assert sorted(plan.trials[0].chosen.targets for plan in plans) == [("n1",), ("n2",), ("n3",)]
 
 
-def test_warm_trials_aim_at_leaders_and_postpone_wipes():
+@pytest.mark.parametrize("unsupported", ["", "it requires root"])
+def test_warm_trials_aim_at_leaders_and_postpone_wipes(monkeypatch, unsupported):
+    monkeypatch.setattr(power, "unsupported_reason", lambda: unsupported)
     scenario = load(Path("scenarios/etcd/load.yaml")).scenario
     space = load_space(None, 3, scenario)
+    assert ("power_loss" in kinds(space.templates)) == (not unsupported)
     trials = list(queued(scenario, space, 30).trials(10, 1))
     assert sum(len(rounds_of(trial)) for trial in trials) == 30
     timelines = [space.timeline(trial) for trial in trials]
@@ -352,3 +358,15 @@ def test_a_named_victim_is_also_tried_as_the_leader():
         {"of": "kill-1"},
     ]
     assert replace(space, election_s=None).aimed_at_leader(steps) == steps
+
+
+@pytest.mark.parametrize(
+    ("verified", "expectation", "reasons", "counts"),
+    [(9, "held", 1, True), (2, "held", 1, False), (9, "unknown", 1, False), (9, "held", 2, False)],
+)
+def test_one_unverified_fault_does_not_void_a_long_trial(verified, expectation, reasons, counts):
+    unverified = FaultVerdict("lag", "link", ("n1",))
+    faults = (unverified, *[replace(unverified, effective=True, healed=True)] * verified)
+    expectations = (ExpectationVerdict("after faults", "after", expectation, ""),)
+    verdict = Verdict("", "", {}, 1, "inconclusive", 3, ("gap",) * reasons, expectations, faults)
+    assert survived_most_faults(verdict) == counts
