@@ -342,7 +342,7 @@ class LocalDriver:
             "spawner",
             name="devnet",
             argv=[sys.executable, "-s", "-m", "runner.devnet.spawner"],
-            env={**_base_environment(), "PYTHONPATH": str(AGENT.parents[2])},
+            env={**_base_environment(), "PYTHONPATH": str(Path(runner.__file__).resolve().parents[1])},
             cwd="/",
             log=str(self._run / "logs" / "spawner.log"),
         )
