@@ -137,8 +137,8 @@ def _faults(rows: Sequence[Mapping[str, Any]], width: int, room: int, paint: Pai
     if not rows:
         return []
     labels = [clean(fault_label(r)) for r in rows]
-    wide = min(max(len("fault"), *map(len, labels)), width - 54)
-    heading = f"  {'fault':<{wide}}  {'targets':>8}  {'active':<13} {'healed':<14} {'leak':>6}"
+    wide = min(max(len("fault"), *map(len, labels)), width - 56)
+    heading = f"  {'fault':<{wide}}  {'targets':>8}  {'active':<13} {'healed':<14} injection lag"
     lines = ["", paint(heading, "dim")]
     order = sorted(
         range(len(rows)),
@@ -187,7 +187,7 @@ def _fault(row: Mapping[str, Any], label: str, wide: int, paint: Paint) -> str:
     times = f" ×{len(spans)}" if len(spans) > 1 else ""
     return (
         f"  {label:<{wide}}  {hit:>8}  {paint(f'{force[0]:<13}', force[1])} "
-        f"{paint(f'{gone[0] + times:<14}', gone[1])} {format_duration(max(leaks, default=None)):>6}"
+        f"{paint(f'{gone[0] + times:<14}', gone[1])} {format_duration(max(leaks, default=None)):>13}"
     )
 
 
@@ -221,8 +221,10 @@ def format_recovery(value: Any) -> str:
 def _footer(verdict: Verdict, directory: str, width: int, paint: Paint) -> list[str]:
     recovery = verdict.get("recovery") or {}
     lines = [""]
-    if any(recovery.get(k) is not None for k in ("faulted", "bystanders")):
-        words = ", ".join(f"{k} {format_recovery(recovery.get(k))}" for k in ("faulted", "bystanders"))
+    groups = {"faulted nodes": recovery.get("faulted"), "other nodes": recovery.get("bystanders")}
+    measured = {label: text for label, value in groups.items() if (text := format_recovery(value)) != "–"}
+    if measured:
+        words = ", ".join(f"{label} {text}" for label, text in measured.items())
         lines += [
             f"  {part}" for part in wrap(f"recovery: {words}{_resolution(verdict)}", width - 2, lines=2)
         ]

@@ -236,16 +236,20 @@ def text(described: Mapping[str, Any]) -> str:
         return _topics_text(described)
     if described["kind"] == "preset":
         return f"# 'observe: {described['topic']}' runs these queries.\n{described['text']}"
-    lines = [f"{described['topic']} ({described['kind']})", "", described["about"]]
+    kind = "section" if described["kind"] == "part" else described["kind"]
+    lines = [f"{described['topic']} ({kind})", "", described["about"]]
     if described.get("examples"):
         lines.append("")
     for example in described.get("examples", ()):
         lines.append(f"  {example}")
     if described.get("fields"):
-        lines += ["", "Fields:", *_field_lines(described["fields"], described.get("short"))]
+        lines += ["", "Fields:", *_field_lines(described["fields"])]
     if described.get("targets"):
-        short = " (short form: of)" if described.get("short") == "of" else ""
-        lines += ["", f"Targets: {' '.join(described['targets'])}{short}; see 'targets'"]
+        keys = ", ".join(described["targets"])
+        lines += ["", f"Fields that select nodes: {keys} (see 'seatrial explain targets')"]
+    if short := described.get("short"):
+        topic = described["topic"]
+        lines += ["", f"Short form: '{topic}: VALUE' means '{topic}: {{{short}: VALUE}}'."]
     if described.get("example"):
         lines += ["", "Example:", f"  - {described['example']}"]
     if described.get("regions"):
@@ -263,13 +267,13 @@ def text(described: Mapping[str, Any]) -> str:
     return "\n".join(lines) + "\n"
 
 
-def _field_lines(fields: list[dict[str, Any]], short: str | None) -> list[str]:
+def _field_lines(fields: list[dict[str, Any]]) -> list[str]:
     width = max(len(field["name"]) for field in fields)
     lines = []
     for field in fields:
         default = field["default_text"] and f"default {field['default_text']}"
-        notes = ["required" if field["required"] else default, "short form" if field["name"] == short else ""]
-        summary = "; ".join(filter(None, [field["takes"], *notes])).replace("``", "")
+        note = "required" if field["required"] else default
+        summary = "; ".join(filter(None, [field["takes"], note])).replace("``", "")
         lines += [f"  {field['name']:<{width}}  {summary}", f"  {'':<{width}}  {field['about']}"]
     return lines
 
@@ -277,7 +281,7 @@ def _field_lines(fields: list[dict[str, Any]], short: str | None) -> list[str]:
 def _topics_text(described: Mapping[str, Any]) -> str:
     lines = []
     for kind, names in described.items():
-        lines.append(f"{kind}:")
+        lines.append("sections:" if kind == "parts" else f"{kind}:")
         width = max(map(len, names), default=0)
         lines += [f"  {name:<{width}}  {about}" for name, about in names.items()]
     return "\n".join(lines) + "\n"

@@ -269,7 +269,7 @@ def test_recovery_figures_name_the_nodes_that_did_not_recover():
         None,
         ["n3"],
     )
-    assert "recovery: faulted n3 not recovered" in summary(verdict.to_json(), directory="run")
+    assert "recovery: faulted nodes n3 not recovered" in summary(verdict.to_json(), directory="run")
 
 
 def test_recovery_figures_agree_with_a_collective_condition():
