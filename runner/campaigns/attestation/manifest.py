@@ -1,4 +1,4 @@
-"""The manifest of a gate or run (``manifest.json``): SHA-256 hashes of its inputs and results.
+"""The manifest of a gate or run (``evidence.json``): SHA-256 hashes of its inputs and results.
 
 ``scan_folder`` derives the content from the folder alone, and a stored manifest is only compared with that.
 No path is opened because a manifest lists it, and symlinks are not followed.
@@ -80,7 +80,7 @@ class GateFile(_Part):
 
 
 class Manifest(_Part):
-    """The content of ``manifest.json``. ``files``: path in the folder → SHA-256."""
+    """The content of ``evidence.json``. ``files``: path in the folder → SHA-256."""
 
     schema_: Literal[0, 1] = Field(0, alias="schema")
     seatrial: str
