@@ -87,7 +87,7 @@ class LiveRun:
         self.clock = clock or RunClock()
         self.record = JournalRecorder(directory)
         until_s = None if led else last_fault_end_s(plan)
-        network = replace(self._scenario.network, disks=faulted_disks(plan), lasts_s=until_s)
+        network = replace(self._scenario.network, disks=faulted_disks(plan), lasts_s=until_s, seed=plan.seed)
         self.driver = driver_of(network, folder=self._scenario.folder)
         self.watch = LiveJudge(self._scenario)
         self.observation = Observation(self._scenario, self._names)

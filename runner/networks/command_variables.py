@@ -79,6 +79,14 @@ def expand_lists(
     }
 
 
+def expand_neighbours(
+    each: str, neighbours: Mapping[str, Sequence[str]], everyone: Mapping[str, Mapping[str, str]]
+) -> dict[str, str]:
+    """Return every node's ``$neighbours``: the template ``each`` for each neighbour, comma-separated."""
+    items = {name: substitute(each, everyone[name], everyone) for name in neighbours}
+    return {name: ",".join(items[peer] for peer in neighbours.get(name, ())) for name in everyone}
+
+
 def _suggestion(word: str, known: Sequence[str] | Mapping[str, str]) -> str:
     hit = difflib.get_close_matches(word, list(known), 1, 0.6)
     return f"; did you mean '${hit[0]}'?" if hit else ""

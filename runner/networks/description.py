@@ -14,6 +14,7 @@ from pydantic import Field, model_validator
 
 from faults.fields import Duration, DurationField, NamesField, SetField, Targets, Values, problem
 from faults.traffic_shaping import SHAPE_KEYS, Shape, check_shape
+from runner.networks.topology import Topology
 
 SYSTEM_NAMESPACE_PREFIX = "kube-"
 """The prefix of Kubernetes system namespaces, which faults never target."""
@@ -258,3 +259,6 @@ class Network:
     """
     udp: UdpPeering | None = None
     """None: UDP traffic forms edges only if the nodes do not peer over TCP."""
+    topology: Topology | None = field(default=None, kw_only=True)
+    seed: int = field(default=0, kw_only=True)
+    """The run's seed, which determines a random topology; set by the engine."""

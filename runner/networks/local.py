@@ -18,11 +18,11 @@ from pathlib import Path
 from typing import Any, ClassVar
 
 import runner
-from faults.fault import NodeInfo, Pool
+from faults.fault import ChoiceError, NodeInfo, Pool
 from faults.fields import Targets
 from faults.select import select
 from runner import input_files
-from runner.networks import command_variables, fingerprints, program_lookup
+from runner.networks import command_variables, fingerprints, program_lookup, topology
 from runner.networks.agents import state_directories
 from runner.networks.agents.fleet import Fleet
 from runner.networks.agents.link import AgentLink, LinkError, OnEvent
@@ -56,6 +56,7 @@ class LocalDriver:
         self._state: Path | None = None
         """The directory of undo records for changes that would outlive the agent."""
         self._setting_up: SetupRunner
+        self._neighbours: Mapping[str, Sequence[str]] = {}
 
     def open(self, folder: Path, *, run: str, lease_s: float, on_event: OnEvent) -> None:
         """Start the agent, the namespaces and the links; no process of the network runs yet."""
@@ -64,6 +65,7 @@ class LocalDriver:
         self._run, self._on_event = folder.resolve(), on_event
         for part in ("data", "logs"):
             (self._run / part).mkdir(exist_ok=True)
+        self._build_topology()
         complaints = self._run / "logs" / "agent.log"
         self._state = state_directories.lab_folder(run)
         records = [] if self._state is None else ["--state", str(self._state)]
@@ -192,6 +194,16 @@ class LocalDriver:
 
     # -- node descriptions
 
+    def _build_topology(self) -> None:
+        """Choose each node's neighbours, and record the edges in the run directory."""
+        if self.network.topology is None:
+            return
+        try:
+            self._neighbours = topology.neighbours(self.network.topology, self.nodes, self.network.seed)
+            (self._run / "topology.txt").write_text(topology.edge_list(self._neighbours))
+        except (ChoiceError, OSError) as error:
+            raise NetworkError(f"topology: {error}") from None
+
     def _select(self, targets: Targets) -> Sequence[str]:
         return select(targets, Pool(tuple(self.nodes), random.Random(0)))
 
@@ -221,6 +233,16 @@ class LocalDriver:
                 lists = {}
             for name in group.members:
                 everyone[name] |= lists
+        if self.network.topology is not None:
+            each = self.network.topology.each
+            try:
+                for name, text in command_variables.expand_neighbours(
+                    each, self._neighbours, everyone
+                ).items():
+                    everyone[name][topology.VARIABLE] = text
+            except command_variables.UnknownVariable:
+                if not early:
+                    raise
         return everyone
 
     def _argv(self, node: NodeInfo) -> list[str]:
@@ -311,6 +333,8 @@ class LocalDriver:
         builtin = [n for n in self.nodes if group_of(self.network, n.name).use == "devnet"]
         boot = group_of(self.network, builtin[0].name)
         peers = [n for n in builtin if n.name in boot.members] if len(self.network.groups) > 1 else builtin
+        if node.name in self._neighbours:
+            peers = [n for n in builtin if n.name in self._neighbours[node.name]]
         layer = group.options.get("layer")
         return {
             "name": node.name,

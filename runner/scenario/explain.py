@@ -23,6 +23,7 @@ from runner.networks.inventory.config import ConsulService, TerraformState
 from runner.networks.inventory.host import Host
 from runner.networks.kubernetes.config import PodFind
 from runner.networks.regions import region_sets
+from runner.networks.topology import Topology
 from runner.predicates.bounds import GRAPH_FACTS
 from runner.predicates.node_bounds import COMPUTED_FACTS
 from runner.scenario.attach_fields import FindFields
@@ -78,6 +79,7 @@ _ALL: Mapping[str, type[BaseModel]] = {
     "scenario": ScenarioFields,
     "send": SendFields,
     "setup": Setup,
+    "topology": Topology,
     "step": StepFields,
     "targets": Targets,
     "terraform": TerraformState,

@@ -6,7 +6,7 @@ Drivers start and manage the network itself.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Annotated, Any
 
 from pydantic import Field
@@ -26,8 +26,9 @@ from runner.scenario.parse_context import Context
 from runner.scenario.problems import Loc, misspelt, nearest_or_all, spelling_hint
 from runner.scenario.pydantic_errors import validate_model
 from runner.scenario.setup_steps import read_setup
+from runner.scenario.topology import read_topology
 
-NETWORK_KEYS = ("driver", "nodes", "setup", "observe", "units", "quorum", "links", "udp")
+NETWORK_KEYS = ("driver", "nodes", "setup", "observe", "units", "quorum", "links", "topology", "udp")
 DEFAULT_LAYER_S = 1.0
 KERNEL_FACTS = frozenset({*GRAPH_FACTS, "degree", "restarts"})
 """Facts that are available without querying the nodes."""
@@ -97,6 +98,8 @@ def read_network(raw: Any, loc: Loc, context: Context) -> ParsedNetwork:
         network = Network(
             driver or "", made, setup, observe, units, quorum, links, place=place, surveyed=complete, udp=udp
         )
+    if (topology := read_topology(raw, loc, network, context)) and network:
+        network = replace(network, topology=topology)
     return ParsedNetwork(
         network, groups, complete, units, facts if driver in DRIVERS else None, quorum, links
     )

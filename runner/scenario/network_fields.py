@@ -16,6 +16,7 @@ from faults.fields import DurationField, Values, as_list
 from runner.networks.config import DiscoveredGroup
 from runner.networks.description import UdpPeering
 from runner.networks.drivers import DRIVERS, driver_keys, group_of
+from runner.networks.topology import Topology, TopologyShape
 from runner.scenario.docstrings import field_descriptions
 from runner.scenario.groups import GroupFields
 from runner.scenario.model import Links, Setup
@@ -58,6 +59,8 @@ class _Common(Values):
     """Presets or queries that poll the nodes for facts."""
     units: dict[Annotated[str, Field(pattern=r"^[a-z][a-z_]+$")], DurationField] | None = None
     """Protocol time units for durations and start times, such as ``{epoch: 30s}``."""
+    topology: TopologyShape | Topology | None = None
+    """Initial peer graph of nodes that Seatrial starts. Commands receive it as ``$neighbours``."""
     udp: UdpPeering | None = None
     """UDP traffic that counts as peering. Default: all of it, unless the nodes have TCP connections."""
     quorum: Literal["2/3", "1/2"] = "2/3"

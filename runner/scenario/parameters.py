@@ -11,6 +11,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from runner.limits import MAX_NODES
+from runner.networks import topology
 from runner.scenario.chaostoolkit_settings import is_toolkit_syntax, variables
 from runner.scenario.problems import Loc, Report, nearest_or_all
 from runner.workload.config import REQUEST_VARIABLES
@@ -19,7 +20,7 @@ from runner.yaml_size import MAX_EXPANDED_BYTES
 NODE_VARIABLES = ("name", "address", "index", "offset", "zone", "stake", "data", "run")
 _REFERENCE = re.compile(r"\$(?:(\$)|(\{)|([a-z][a-z0-9_-]*)(?:\.[a-z][a-z0-9_]*)?)?")
 _COMMANDS = frozenset(
-    {"run", "env", "files", "lists", "ready", "versions", "setup", "observe"}
+    {"run", "env", "files", "lists", "ready", "versions", "setup", "observe", "each"}
     | {"find", "addresses", "data", "log", "send", "read"}
 )
 _PER_NODE_SECTIONS = ("network", "workload")
@@ -150,6 +151,8 @@ def names_in_commands(network: Any) -> set[str]:
     names = set(NODE_VARIABLES)
     if not isinstance(network, dict):
         return names
+    if network.get("topology") is not None:
+        names.add(topology.VARIABLE)
     for step in ensure_list(network.get("setup")):
         if isinstance(step, dict) and isinstance(step.get("save"), str):
             names.add(step["save"])

@@ -1,0 +1,129 @@
+"""Initial topologies: the neighbours that each node is given when Seatrial starts it. Pure."""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Mapping, Sequence
+from typing import TYPE_CHECKING, Annotated, Literal
+
+from pydantic import Field, model_validator
+
+from faults.fault import ChoiceError, NodeInfo, Pool
+from faults.fields import NamesField, Targets, Values
+from faults.select import select
+
+if TYPE_CHECKING:
+    import networkx as nx
+
+VARIABLE = "neighbours"
+MAX_DEGREE = 100
+ATTEMPTS = 100
+TopologyShape = Literal["ring", "star", "random_regular", "small_world", "scale_free"]
+
+
+class Topology(Values):
+    """Sets the initial peer graph. Each node's command receives its peers as ``$neighbours``.
+
+    Set one of ``shape``, ``file`` and ``edges``. ``topology: ring`` is short for ``{shape: ring}``.
+    """
+
+    shape: TopologyShape | None = None
+    """Connected graph to generate from the run's seed. The first node is the centre of a ``star``."""
+    degree: Annotated[int, Field(ge=2, le=MAX_DEGREE)] | None = None
+    """Neighbours per node; an average in ``small_world`` and ``scale_free``. Default: 4, or 2 in a ring."""
+    rewire: Annotated[float, Field(ge=0, le=1)] | None = None
+    """Probability of rewiring each edge of ``small_world``. Default: 0.1."""
+    file: Annotated[str, Field(min_length=1)] | None = None
+    """Path of a GraphML file or an edge list."""
+    edges: dict[str, list[str]] | None = None
+    """Undirected edges by node, such as ``{n1: [n2, n3]}``."""
+    of: NamesField | None = None
+    """Nodes or groups in the graph. Other nodes have no neighbours. Default: all nodes except helpers."""
+    each: Annotated[str, Field(min_length=1)] = "$address"
+    """Template of one item of the comma-separated ``$neighbours``. Its variables refer to the neighbour."""
+    dial: Literal["both", "earlier"] = "both"
+    """With ``earlier``, a node receives only the neighbours declared before it: each edge is dialled once."""
+
+    @model_validator(mode="after")
+    def _one_source(self) -> Topology:
+        if sum(source is not None for source in (self.shape, self.file, self.edges)) != 1:
+            raise ValueError("a topology needs exactly one of 'shape', 'file' and 'edges'")
+        if self.degree is not None and self.shape in (None, "star"):
+            raise ValueError("'degree' does not apply to a star, 'file' or 'edges': remove it")
+        if self.rewire is not None and self.shape != "small_world":
+            raise ValueError("'rewire' requires 'shape: small_world'")
+        if _degree(self) % 2 and self.shape != "random_regular":
+            raise ValueError(f"the 'degree' of {self.shape} must be even, not {self.degree}")
+        return self
+
+
+def vertices(topology: Topology, nodes: Sequence[NodeInfo]) -> tuple[str, ...]:
+    """Return the nodes in the graph. Raises ChoiceError if the shape does not fit their number."""
+    names = select(Targets(of=topology.of), Pool(tuple(nodes), random.Random(0)))
+    count, degree = len(names), _degree(topology)
+    if topology.shape not in (None, "star") and degree >= count:
+        raise ChoiceError(
+            f"{topology.shape} with 'degree: {degree}' needs at least {degree + 1} nodes, not {count}"
+        )
+    if count * degree % 2:
+        raise ChoiceError(f"no graph of {count} nodes has degree {degree}: make one of the numbers even")
+    return names
+
+
+def neighbours(topology: Topology, nodes: Sequence[NodeInfo], seed: int) -> Mapping[str, Sequence[str]]:
+    """Return the neighbours to give each node of the graph, in the network's order. Raises ChoiceError."""
+    import networkx as nx
+
+    names = vertices(topology, nodes)
+    if topology.edges is None:
+        graph = _connected_graph(topology, len(names), random.Random(f"{seed}/topology"))
+    else:
+        index = {name: i for i, name in enumerate(names)}
+        graph = nx.empty_graph(len(names))
+        graph.add_edges_from((index[a], index[b]) for a, peers in topology.edges.items() for b in peers)
+    return {
+        name: [names[j] for j in sorted(graph[i]) if j < i or (j > i and topology.dial == "both")]
+        for i, name in enumerate(names)
+    }
+
+
+def edge_list(peers: Mapping[str, Sequence[str]]) -> str:
+    """Format the result of ``neighbours`` as an edge list that ``file`` accepts."""
+    index = {name: i for i, name in enumerate(peers)}
+    return "".join(f"{a} {b}\n" for b in peers for a in peers[b] if index[a] < index[b])
+
+
+def _degree(topology: Topology) -> int:
+    return topology.degree or (2 if topology.shape == "ring" else 4)
+
+
+def _connected_graph(topology: Topology, count: int, rng: random.Random) -> nx.Graph[int]:
+    import networkx as nx
+
+    for _ in range(ATTEMPTS):
+        if nx.is_connected(graph := _generate(topology, count, rng)):
+            return graph
+    raise ChoiceError(f"{ATTEMPTS} random {topology.shape} graphs were all disconnected: increase 'degree'")
+
+
+def _generate(topology: Topology, count: int, rng: random.Random) -> nx.Graph[int]:
+    import networkx as nx
+
+    degree, seed = _degree(topology), rng.getrandbits(64)
+    graph: nx.Graph[int]
+    if topology.shape == "ring":
+        graph = nx.circulant_graph(count, range(1, degree // 2 + 1))
+    elif topology.shape == "star":
+        graph = nx.star_graph(count - 1)
+    elif topology.shape == "small_world":
+        rewire = 0.1 if topology.rewire is None else topology.rewire
+        graph = nx.watts_strogatz_graph(count, degree, rewire, seed)
+    elif topology.shape == "scale_free":
+        graph = nx.barabasi_albert_graph(count, degree // 2, seed)
+    elif degree == 2:  # the only connected 2-regular graph is a cycle, which is rarely drawn
+        graph = nx.cycle_graph(rng.sample(range(count), count))
+    elif degree > count // 2:  # the generator almost always has to restart on dense graphs
+        graph = nx.complement(nx.random_regular_graph(count - 1 - degree, count, seed))
+    else:
+        graph = nx.random_regular_graph(degree, count, seed)
+    return graph
