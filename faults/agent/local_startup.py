@@ -77,7 +77,7 @@ def boot(agent: Callable[[bool], int], folder: StateFolder | None = None) -> NoR
 
 
 def _lock_folder(folder: StateFolder) -> Lock:
-    """Lock the state directory. Raises FolderHeld.
+    """Lock the state directory. Raises FolderLocked.
 
     Retry, because a concurrent ``heal`` may hold the lock briefly or remove the empty directory.
     """
@@ -115,7 +115,7 @@ def _undo(folder: StateFolder, lock: Lock) -> None:
 
 
 def _enter() -> bool:
-    """Create the namespaces and return whether a user namespace was needed. Raises Forbidden."""
+    """Create the namespaces and return whether a user namespace was needed. Raises NamespacesForbidden."""
     uid, gid = os.geteuid(), os.getegid()
     if uid == 0:
         try:

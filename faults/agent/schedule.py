@@ -54,7 +54,7 @@ class Schedule:
         """The started changes of the current generation, by key."""
 
     def replace(self, generation: int, changes: Sequence[Change]) -> None:
-        """Replace all pending changes. Raises Stale unless the generation is newer.
+        """Replace all pending changes. Raises StaleGeneration unless the generation is newer.
 
         A CPU-starved sender may resend a change that has already started. Such a change is skipped unless a
         new change precedes it.
@@ -68,7 +68,7 @@ class Schedule:
             self._begun[done.key] = done
 
     def check(self, generation: int) -> None:
-        """Raise Stale unless the generation is newer than the current generation."""
+        """Raise StaleGeneration unless the generation is newer than the current generation."""
         if generation <= self.generation:
             raise StaleGeneration(f"schedule generation {generation} is not newer than {self.generation}")
 

@@ -87,7 +87,7 @@ class Timeline:
     def reconcile(self, generation: int, changes: Iterable[Mapping[str, Any]]) -> None:
         """Replace the pending changes with these changes (STATEs and EVENTs of the protocol).
 
-        Raises Stale, LookupError or ValueError, in which case nothing is replaced.
+        Raises StaleGeneration, LookupError or ValueError, in which case nothing is replaced.
         """
         self._schedule.check(generation)
         read = [self._read(generation, c) for c in changes]

@@ -172,7 +172,7 @@ def _errors_as_json(file: Path, *, json: bool) -> Iterator[None]:
 
 
 def _run(gate: Gate, course: CampaignScheduler, folder: GateFolder) -> dict[str, Any]:
-    """Run the trials, store the decision, and return the content of ``gate.json``."""
+    """Run a gate's trials, store its decision, and return the content of ``gate.json``."""
     from runner.campaigns.gate import state
     from runner.campaigns.gate.folder import GateFolderError, to_json
     from runner.networks.base import NetworkError
@@ -198,7 +198,7 @@ def _run(gate: Gate, course: CampaignScheduler, folder: GateFolder) -> dict[str,
 def _pod_pool_factory(
     read: LoadedGate, *, context: str, image: str, parallel: int
 ) -> tuple[PoolFactory, str]:
-    """Return what runs trials in a cluster, and its image. Raises SetupError if they cannot run there."""
+    """Return a worker pod pool factory and its image. Raises SetupError if trials cannot run in pods."""
     from runner.campaigns.cluster import pod_pool
     from runner.networks.base import NetworkError
 
@@ -231,7 +231,7 @@ def _finish(
     json: bool,
     color: bool,
 ) -> None:
-    """Write the reports and the evidence, print the decision, and exit with its code."""
+    """Write the reports and the manifest, print the decision, and exit with its code."""
     from runner.reports import gate as report
     from runner.reports.junit import gate_junit
 

@@ -40,7 +40,10 @@ def _root() -> str:
 
 
 def _load_own_packages(root: str) -> None:
-    """Load the shadowed packages from ``root``, and prepend it to PYTHONPATH for subprocesses."""
+    """Import Seatrial's ``runner`` and ``faults`` from ``root``, bypassing other packages of those names.
+
+    ``root`` is also prepended to PYTHONPATH for subprocesses.
+    """
     from importlib.util import module_from_spec
 
     for name in _PACKAGES:

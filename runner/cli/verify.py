@@ -105,7 +105,7 @@ def _signer(folder: Path, raw: bytes, signers: Path | None) -> tuple[Signer | No
 
 
 def _uncovered(names: list[str]) -> list[str]:
-    """Name the files without a hash, with one pattern for those that recur in each trial."""
+    """List the files that the manifest does not hash, with one pattern for those in every trial."""
     patterns = (re.sub(r"logs/.+", "logs/", re.sub(r"^trials/[^/]+/", "trials/*/", name)) for name in names)
     return [f"not covered by the manifest: {', '.join(dict.fromkeys(patterns))}"] if names else []
 

@@ -91,7 +91,7 @@ class Consensus(Transactions):
         return self.config.start_of(layer) > now.wall + self.config.tolerance_s
 
     def may_vote(self, target: Block, source: Block) -> bool:
-        """Return whether rule 2 allows this vote, given the node's earlier votes."""
+        """Return whether a vote is safe: its layer is new and its source is no older than the last one's."""
         return target.layer > self.voted and source.layer >= self.voted_source
 
     def candidates(self) -> list[Block]:
@@ -169,7 +169,7 @@ class Consensus(Transactions):
     # -- acks and votes --
 
     def ack(self, phase: float) -> None:
-        """Ack the head if it is from this layer and higher-ranked proposers have had their turn."""
+        """Cast a non-binding vote for this layer's head once higher-ranked proposers have had their turn."""
         head = self.ledger.head
         if self.acked == self.layer or head.layer != self.layer:
             return
@@ -251,7 +251,10 @@ class Consensus(Transactions):
         link.known[known] = (link.known.get(known, (0, 0))[0] | got, 0)
 
     def certify(self, link: Vote, *, store: bool = True) -> None:
-        """Apply rule 3 if the link has a quorum, deferring it while its blocks are unknown."""
+        """Justify a vote's target block, and maybe finalize its source, once the vote has a quorum.
+
+        This is deferred while the blocks are unknown.
+        """
         if not self.has_quorum(link.bits):
             return
         ledger = self.ledger
@@ -307,7 +310,7 @@ class Consensus(Transactions):
         self.vote()
 
     def turn(self, layer: int) -> None:
-        """Switch to another layer and prune old state. The clock may have jumped backward."""
+        """Switch to another layer (time slot) and prune old state. The clock may have jumped backward."""
         if layer < self.layer - 1:
             gone = self.ledger.forget_after(layer + 1)
             self.out.append(

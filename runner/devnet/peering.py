@@ -93,7 +93,7 @@ class Peering:
 
     @cached_property
     def preferences(self) -> dict[str, tuple[int, int]]:
-        """``preference`` of every other node."""
+        """The sort key of every other node as a potential peer; lower is better."""
         return {name: self.preference(name) for name in self.config.names if name != self.config.name}
 
     def wanted(self) -> list[str]:

@@ -23,7 +23,7 @@ class PreflightError(Exception):
 
 
 def check_hosts(plan: Plan, scheduler: Scheduler, hosts: Mapping[str, Any]) -> None:
-    """Check the plan against ``hosts`` (name → capabilities). Raises Impossible, LinkError."""
+    """Check the plan against ``hosts`` (name → capabilities). Raises PreflightError, LinkError."""
     wanted = required_capabilities(plan)
     named = hosts if len(hosts) > 1 else {"this machine": next(iter(hosts.values()))}
     lacking = [p for name, can in named.items() for p in missing_capabilities(wanted, can, name)]

@@ -71,7 +71,7 @@ class Silences:
         """Alertmanager's time at local clock zero. Its clock decides expiry, even if skewed."""
 
     def send(self, events: Sequence[Event]) -> float | None:
-        """Update the silence from the events and renew it when due. Raises Later, Refused."""
+        """Update the silence from the events and renew it when due. Raises RetryableError, PermanentError."""
         if events is not self._given:
             self._given = events
             for event in events:
@@ -83,13 +83,13 @@ class Silences:
         return self._renewed_at + RENEW_S - self._clock() if self._on else None
 
     def close(self) -> None:
-        """Leave the silence active for the recovery period. Raises Later, Refused."""
+        """Leave the silence active for the recovery period. Raises RetryableError, PermanentError."""
         if self._on:
             self._end(list(self._on))
         self._reconcile()
 
     def _handle_notice(self, notice: Notice) -> None:
-        """Update the desired state from one notice."""
+        """Update the desired Alertmanager silence from one notification about a run."""
         key = (notice.run, str(notice.about.get("trial", "")))
         match notice.event:
             case "run-began":
@@ -119,7 +119,7 @@ class Silences:
         self._recovered_at, self._fits = self._clock() + self._recover_s, False
 
     def _reconcile(self) -> None:
-        """Reconcile the silence with the desired state. Raises Later, Refused."""
+        """Reconcile the silence with the desired state. Raises RetryableError, PermanentError."""
         if self._fits:
             return
         try:

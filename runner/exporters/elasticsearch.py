@@ -60,7 +60,9 @@ class Elasticsearch:
         """The reason that the server rejected the index template."""
 
     def send(self, events: Sequence[Event]) -> None:
-        """Send the batch's documents that are not yet accepted. Raises Later, Refused, OSError."""
+        """Send the batch's documents that are not yet accepted. Raises RetryableError, PermanentError,
+        OSError.
+        """
         if events is not self._made:
             made = (d for event in events for d in self._documents.of(event))
             self._left = [(d["event"]["id"], line(d)) for d in made]

@@ -25,7 +25,7 @@ class EventPipeWriter:
         self._left = b""
 
     def send(self, events: Sequence[Event]) -> None:
-        """Write events. Raises Refused if the parent has closed the pipe."""
+        """Write events. Raises PermanentError if the parent has closed the pipe."""
         if events is not self._given:
             self._given = events
             self._left = b"".join(json.dumps(e, default=str).encode() + b"\n" for e in events)

@@ -43,10 +43,10 @@ class Exporter(Protocol):
     def send(self, events: Sequence[Event]) -> float | None:
         """Send a batch of events in order.
 
-        Raise Refused for a permanent failure. Raise Later or OSError to be retried with the same batch
-        object. Optionally return the seconds after which to be called with an empty batch if no event
-        arrives.
+        Raise PermanentError for a permanent failure. Raise RetryableError or OSError to be retried with the
+        same batch object. Optionally return the seconds after which to be called with an empty batch if no
+        event arrives.
         """
 
     def close(self) -> None:
-        """Flush and release the target. Raise Refused, or Later to be retried."""
+        """Flush and release the target. Raise PermanentError, or RetryableError to be retried."""

@@ -59,7 +59,8 @@ def send_request(
 ) -> bytes:
     """Send a request and return the redacted response body.
 
-    Raises Later for a connection error or a status in ``busy``, and Declined for other error statuses.
+    Raises RetryableError for a connection error or a status in ``busy``, and HttpStatusError for other error
+    statuses.
     """
     return request_with_headers(method, url, body, headers, busy=busy)[0]
 

@@ -49,7 +49,7 @@ class Otlp:
         self._refused: list[str] = []
 
     def send(self, events: Sequence[Event]) -> float | None:
-        """Send the current metrics and the events' logs and spans. Raises Later, Refused."""
+        """Send the current metrics and the events' logs and spans. Raises RetryableError, PermanentError."""
         if events is not self._fed:
             self._fed = events
             for event in events:
@@ -60,7 +60,7 @@ class Otlp:
         return RESEND_INTERVAL_S
 
     def close(self) -> None:
-        """Finish and send the traces of runs without a verdict. Raises Later, Refused."""
+        """Finish and send the traces of runs without a verdict. Raises RetryableError, PermanentError."""
         for trace in self._traces.values():
             trace.finish()
             self._drain_trace(trace)
@@ -97,7 +97,7 @@ class Otlp:
             raise PermanentError(refused[0])
 
     def _post(self, signal: str, message: otlp_json.Message) -> None:
-        """Post a message unless its signal is disabled or unsupported. Raises Later."""
+        """Post a message unless its signal is disabled or unsupported. Raises RetryableError."""
         if signal in self._unwanted or (signal in self._lacks and self._takes):
             return
         try:

@@ -50,7 +50,7 @@ class Webhook:
         self._busy_until, self._why = 0.0, ""
 
     def send(self, events: Sequence[Event]) -> float | None:
-        """Post the events' notices, or defer them if rate-limited. Raises Later, Refused."""
+        """Post the events' notices, or defer them if rate-limited. Raises RetryableError, PermanentError."""
         if events is not self._given:
             self._untold += [n for event in events for n in self._notices.of(event)]
             self._given = events
@@ -60,7 +60,7 @@ class Webhook:
         return None
 
     def close(self) -> None:
-        """Post all pending notices. Raises Later, Refused."""
+        """Post all pending notices. Raises RetryableError, PermanentError."""
         self._left += self._bodies(self._untold)
         self._untold = []
         while self._left:

@@ -39,7 +39,7 @@ def node_variables(
 
 
 def substitute(text: str, values: Mapping[str, str], others: Mapping[str, Mapping[str, str]]) -> str:
-    """Expand the variables in ``text``. Raises UnknownName.
+    """Expand the variables in ``text``. Raises UnknownVariable.
 
     ``others`` maps every node to its variables.
     """
@@ -62,7 +62,7 @@ def substitute(text: str, values: Mapping[str, str], others: Mapping[str, Mappin
 def substitute_all(
     words: Sequence[str], values: Mapping[str, str], others: Mapping[str, Mapping[str, str]]
 ) -> list[str]:
-    """Expand the variables in each argument. Raises UnknownName."""
+    """Expand the variables in each argument. Raises UnknownVariable."""
     return [substitute(word, values, others) for word in words]
 
 

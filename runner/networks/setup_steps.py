@@ -63,7 +63,7 @@ class SetupRunner:
         return {**self._shared, **self._saved[node]}
 
     def before_start(self, meanwhile: Meanwhile) -> None:
-        """Run the steps that precede the first start. Raises NetworkError, LinkError, UnknownName."""
+        """Run the steps that precede the first start. Raises NetworkError, LinkError, UnknownVariable."""
         for step in self._network.setup:
             if step.after is None:
                 self._run_step(step, self._targets(step), meanwhile)
@@ -89,7 +89,7 @@ class SetupRunner:
     def after_start(self, report: Report, meanwhile: Meanwhile) -> None:
         """Run the ``after: start`` steps, skipping nodes whose start is deferred.
 
-        Raises NetworkError, LinkError, UnknownName.
+        Raises NetworkError, LinkError, UnknownVariable.
         """
         steps = [s for s in self._network.setup if s.after is not None]
         if steps:

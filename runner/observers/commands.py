@@ -26,7 +26,7 @@ def command(name: str, facts: Mapping[str, Any], request: Mapping[str, Any]) -> 
 
 
 def parse_output(text: str) -> Any:
-    """Parse a program's output as JSON or key-value lines. Raises Senseless if it is empty."""
+    """Parse a program's output as JSON or key-value lines. Raises InvalidResponse if it is empty."""
     text = text.removeprefix("\ufeff").strip()
     if not text:
         raise InvalidResponse("the observer command printed nothing")

@@ -15,7 +15,7 @@ _SHOWN = 60
 
 
 def parse_json(body: str) -> Any:
-    """Parse a response body as JSON. Raises Senseless with a description of any other content."""
+    """Parse a response body as JSON. Raises InvalidResponse with a description of any other content."""
     text = body.removeprefix("\ufeff").strip(" \t\r\n")
     if not text:
         raise InvalidResponse("its response is empty")

@@ -79,7 +79,7 @@ class Observer:
         """Parse a response into a reading of bounded size, omitting facts with invalid values.
 
         ``asked`` is the queried height. If the facts and points equal those of ``before``, its objects are
-        reused. Raises only Senseless, whatever the node sends.
+        reused. Raises only InvalidResponse, whatever the node sends.
         """
         try:
             at = None if asked is None else self.read_at
@@ -120,7 +120,7 @@ _presets: dict[str, Observer] = {}
 
 
 def _bounded(value: Any) -> Any:
-    """Limit a fact's size for the journal. Raises Senseless for an invalid type or number."""
+    """Limit a fact's size for the journal. Raises InvalidResponse for an invalid type or number."""
     if isinstance(value, str):
         return value if len(value) > MAX_TEXT_LENGTH and fact_sets.members(value) else _truncate(value)
     if isinstance(value, _NUMBERS):  # includes bool

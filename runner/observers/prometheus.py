@@ -25,7 +25,7 @@ class InvalidSelector(ValueError):
 
 
 def parse_selector(text: str) -> tuple[str, Labels, str | None]:
-    """Parse a selector into metric name, labels and the label to read, if any. Raises NoSeries."""
+    """Parse a selector into metric name, labels and the label to read, if any. Raises InvalidSelector."""
     found = _SERIES.fullmatch(text.strip())
     labels = None if found is None else _labels(found[2] or "")
     if found is None or labels is None:
@@ -89,7 +89,7 @@ def _format_labels(fits: list[tuple[Labels, str]]) -> str:
 
 
 def _number(text: str) -> float | int:
-    """Parse a sample value. Raises Senseless."""
+    """Parse a sample value. Raises InvalidResponse."""
     try:
         value = float(text)
     except ValueError:

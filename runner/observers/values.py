@@ -30,7 +30,7 @@ def to_scalar(value: Any, *, fractions: bool = True) -> Any:
     """Convert a response value to a number, boolean or string. Lists and mappings give their length.
 
     ``fractions`` controls whether a string such as ``1.10`` is a number; disable it for versions. Raises
-    Unreadable.
+    InvalidValue.
     """
     if isinstance(value, str):
         return _of_text(value, fractions)
@@ -54,7 +54,7 @@ def _of_text(text: str, fractions: bool) -> Any:
 
 
 def parse_height(value: Any) -> int:
-    """Parse a block height. Raises Unreadable."""
+    """Parse a block height. Raises InvalidValue."""
     number = to_scalar(value)
     if isinstance(number, float) and number.is_integer():
         number = int(number)
@@ -66,7 +66,7 @@ def parse_height(value: Any) -> int:
 def parse_timestamp(value: Any) -> float | None:
     """Convert an RFC 3339 timestamp or a Unix time (s, ms, µs or ns) to Unix seconds.
 
-    Returns None for a number too small to be a timestamp. Raises Unreadable for other values, and for zero
+    Returns None for a number too small to be a timestamp. Raises InvalidValue for other values, and for zero
     dates such as 0001-01-01, which programs use to mean "never".
     """
     number = to_scalar(value)

@@ -88,7 +88,7 @@ class ByFact(dict[str, Value]):
         self._about = about
 
     def get(self, fact: str, default: Any = None) -> Any:
-        """Return a fact's history, or ``default``. Raise NotKept if the fact is not retained."""
+        """Return a fact's history, or ``default``. Raise HistoryNotRetained if the fact is not retained."""
         if self._about is not None and fact not in self._about:
             raise HistoryNotRetained(f"the history of '{fact}' was not retained")
         return super().get(fact, default)

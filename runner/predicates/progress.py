@@ -229,7 +229,7 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
         }
 
     def _confirmed(self, view: View, rises: dict[str, Rise | None], timing: Timing) -> float | None:
-        """Return the latest time since which enough targets have shown continued progress."""
+        """Return the latest time at which a recovery can start and still include enough targets' progress."""
         needed = parse_share(self.share).least(len(rises))
         if view.phase != "after" or self.gain is not None or not 0 < needed <= len(rises):
             return None

@@ -52,7 +52,7 @@ def open_content(file: Path) -> Iterator[IO[bytes]]:
 
 @contextmanager
 def decompressed(stream: IO[bytes]) -> Iterator[IO[bytes]]:
-    """Decompress an open xz stream. Raises Damaged."""
+    """Decompress an open xz stream. Raises CorruptFileError."""
     lzma = _lzma()
     try:
         with lzma.open(stream) as content:

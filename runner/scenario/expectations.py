@@ -1,6 +1,6 @@
 """Parsing of expectations and abort conditions.
 
-``name_resolution`` and ``times`` check that the referenced steps exist and have a duration.
+``name_resolution`` and ``timing_checks`` check that the referenced steps exist and have a duration.
 """
 
 from __future__ import annotations

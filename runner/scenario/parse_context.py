@@ -1,7 +1,7 @@
 """Collection of a scenario's references to nodes, steps, times, durations and facts.
 
-References are found by field type in any fault, predicate or modifier. ``names`` and ``times`` validate them
-once the whole scenario is parsed.
+References are found by field type in any fault, predicate or modifier. ``name_resolution`` and
+``timing_checks`` validate them once the whole scenario is parsed.
 """
 
 from __future__ import annotations

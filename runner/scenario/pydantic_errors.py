@@ -63,7 +63,7 @@ def validate_model(cls: type[Model], raw: Any, loc: Loc, report: Report, *, what
 
 
 def _own_key(cls: type[BaseModel], raw: Any) -> str | None:
-    """Find the key that would accept a list which was wrongly written as the short form."""
+    """Find the field that would accept a list which was wrongly given in place of a mapping."""
     for key in keys_of(cls) if isinstance(raw, list) and getattr(cls, "short", None) else ():
         with suppress(ValidationError):
             cls.model_validate({key: raw})

@@ -1,6 +1,6 @@
 """Extraction of the step, node and group names that a step or expectation references.
 
-``names`` checks that they exist.
+``name_resolution`` checks that they exist.
 """
 
 from __future__ import annotations

@@ -64,19 +64,19 @@ class TracedNode:
         return found
 
     def attach(self, pid: int) -> None:
-        """Trace all threads of a process and apply the skew. Raises Refusal or Gone."""
+        """Trace all threads of a process and apply the skew. Raises Refusal or ProcessGone."""
         self._seize(pid)
         self._apply_skew(pid)
 
     def update(self, pid: int, line: Line) -> None:
-        """Change the skew of a traced process. Raises Refusal or Gone."""
+        """Change the skew of a traced process. Raises Refusal or ProcessGone."""
         self.line = line
         self._apply_skew(pid)
 
     def restore(self, pid: int) -> None:
         """Remove the patch from a process, which stays traced until the tracer thread exits.
 
-        Raises Refusal or Gone.
+        Raises Refusal or ProcessGone.
         """
         self._seize(pid)
         target = self.processes.get(pid) or Target(pid)

@@ -90,7 +90,8 @@ def _auxv(pid: int) -> bytes:
 class Target:
     """The current address space of process ``pid``. Close it, or use it as a context manager.
 
-    Raises Refusal for a 32-bit process, a missing vDSO or denied access, and Gone if the process has exited.
+    Raises Refusal for a 32-bit process, a missing vDSO or denied access, and ProcessGone if the process has
+    exited.
     """
 
     def __init__(self, pid: int) -> None:
@@ -143,7 +144,7 @@ class Target:
             return b""
 
     def read(self, offset: int, size: int) -> bytes:
-        """Read ``size`` bytes of the vDSO. Raises Gone, or Refusal if the vDSO is unmapped."""
+        """Read ``size`` bytes of the vDSO. Raises ProcessGone, or Refusal if the vDSO is unmapped."""
         data = self.peek(self.base + offset, size)
         if len(data) == size:
             return data
@@ -157,7 +158,7 @@ class Target:
         raise Refusal("it has unmapped or moved its vDSO")
 
     def write(self, offset: int, data: bytes) -> None:
-        """Write into the vDSO. Raises Gone, Refusal."""
+        """Write into the vDSO. Raises ProcessGone, Refusal."""
         try:
             if os.pwrite(self._memory, data, self.base + offset) != len(data):
                 raise ProcessGone

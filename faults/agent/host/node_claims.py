@@ -35,7 +35,7 @@ class Claims:
         self._told: list[Row] = []
 
     def take(self, places: Iterable[NodeLocation]) -> None:
-        """Claim exactly these nodes. On a conflict, restore the previous claims and raise Taken.
+        """Claim exactly these nodes. On a conflict, restore the previous claims and raise ClaimConflict.
 
         Claims are published before checking, so two concurrent daemons cannot both miss a conflict.
         """

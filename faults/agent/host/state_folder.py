@@ -139,7 +139,7 @@ class StateFolder:
         return rows[0]
 
     def lock(self, holder: Mapping[str, Any]) -> Lock:
-        """Lock the folder without blocking. Raises FolderHeld if it is locked, or OSError."""
+        """Lock the folder without blocking. Raises FolderLocked if it is locked, or OSError."""
         try:
             fd = os.open(self.file(LOCK), os.O_RDWR | os.O_CREAT | os.O_NOFOLLOW | os.O_CLOEXEC, 0o600)
         except FileNotFoundError:  # the folder itself is removed

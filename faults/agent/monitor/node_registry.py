@@ -250,7 +250,7 @@ class WatchedNodes:
     def udp(self, node: WatchedNode, port: int, purpose: str) -> socket.socket:
         """Create a UDP socket bound to the node's address and ``node.port(port)``.
 
-        Raises Refused if the port is in use, and Unaddressed if the address is missing.
+        Raises Refused if the port is in use, and AddressUnavailable if the address is missing.
         """
         sock = self.open(node, node.family, socket.SOCK_DGRAM)
         try:

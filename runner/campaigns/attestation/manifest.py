@@ -111,7 +111,7 @@ class FolderContent:
 
 
 def scan_folder(path: Path, known: Manifest | None = None) -> FolderContent:
-    """Hash the files that a manifest covers, by the schema of ``known`` if given. Raises EvidenceError."""
+    """Hash the files that a manifest covers, by the schema of ``known`` if given. Raises ManifestError."""
     found = FolderContent(path)
     if not path.is_dir():
         raise ManifestError(f"{path}: there is no such folder")
@@ -142,7 +142,7 @@ def scan_folder(path: Path, known: Manifest | None = None) -> FolderContent:
 def write_manifest(path: Path, key: Path | None = None) -> None:
     """Write a folder's manifest, and sign it if a key is given.
 
-    A manifest that is still accurate is kept, with its signature. Raises EvidenceError, SignatureError.
+    A manifest that is still accurate is kept, with its signature. Raises ManifestError, SignatureError.
     """
     found = scan_folder(path)
     if odd := [name for name, sha256 in found.files.items() if not sha256]:
@@ -169,7 +169,7 @@ def write_manifest(path: Path, key: Path | None = None) -> None:
 
 
 def read(path: Path) -> tuple[Manifest, bytes]:
-    """Return a folder's manifest, parsed and as raw bytes. Raises EvidenceError."""
+    """Return a folder's manifest, parsed and as raw bytes. Raises ManifestError."""
     file = path / FILE
     raw = read_bounded(file)
     if raw is None:
@@ -191,7 +191,7 @@ def read(path: Path) -> tuple[Manifest, bytes]:
 
 
 def read_bounded(file: Path) -> bytes | None:
-    """Read a regular file, or return None. Raises EvidenceError if it exceeds ``MAX_BYTES``."""
+    """Read a regular file, or return None. Raises ManifestError if it exceeds ``MAX_BYTES``."""
     stream = _open(file)
     if stream is None:
         return None

@@ -47,7 +47,8 @@ def sign(data: bytes, key: Path) -> bytes:
 def check(data: bytes, signature: bytes, signers: Path | None = None) -> Signer:
     """Verify a signature and return the signer, who must be in ``signers`` if that is given.
 
-    Raises NotSigned for a mismatch or a disallowed signer, and SignatureError if verification cannot run.
+    Raises InvalidSignature for a mismatch or a disallowed signer, and SignatureError if verification cannot
+    run.
     """
     if signers is not None and not signers.is_file():
         raise SignatureError(f"{signers}: allowed-signers file not found")

@@ -38,7 +38,7 @@ class ActivityContext:
 
 
 def prepare(folder: str) -> None:
-    """Import chaoslib, and use ``folder`` as working directory and import path. Raises Unfit."""
+    """Import chaoslib, and use ``folder`` as working directory and import path. Raises ActivityError."""
     try:
         from chaoslib import activity, hypothesis, log  # noqa: F401
     except ImportError as error:
@@ -61,7 +61,7 @@ def prepare(folder: str) -> None:
 
 
 def load(wanted: Mapping[str, Any]) -> dict[str, Any]:
-    """Resolve the configuration and secrets of an ``open`` request. Raises Unfit."""
+    """Resolve the configuration and secrets of an ``open`` request. Raises ActivityError."""
     from chaoslib.configuration import load_configuration
     from chaoslib.exceptions import ChaosException
     from chaoslib.secret import load_secrets
@@ -79,7 +79,7 @@ def load(wanted: Mapping[str, Any]) -> dict[str, Any]:
 def resolve_dynamic_configuration(world: ActivityContext) -> dict[str, Any]:
     """Resolve dynamic configuration values by running their probes.
 
-    Raises Unfit if a probe fails; chaoslib would continue without the value.
+    Raises ActivityError if a probe fails; chaoslib would continue without the value.
     """
     from chaoslib.configuration import load_dynamic_configuration
 
@@ -98,7 +98,7 @@ def has_probes(configuration: Mapping[str, Any]) -> bool:
 
 
 def import_modules(place: Mapping[str, Any]) -> None:
-    """Import the modules of an activity or control. Raises Unfit."""
+    """Import the modules of an activity or control. Raises ActivityError."""
     for module in modules(place):
         try:
             importlib.import_module(module)
@@ -111,7 +111,7 @@ def import_modules(place: Mapping[str, Any]) -> None:
 
 
 def find_program(provider: Mapping[str, Any]) -> None:
-    """Check a program expected in the scenario's directory. Raises Unfit naming the directory."""
+    """Check a program expected in the scenario's directory. Raises ActivityError naming the directory."""
     path = provider.get("path")
     if provider.get("type") != "process" or not isinstance(path, str) or shutil.which(path):
         return
@@ -127,7 +127,7 @@ def find_program(provider: Mapping[str, Any]) -> None:
 
 
 def check(activity: Mapping[str, Any]) -> None:
-    """Validate an activity without running it. Raises Unfit."""
+    """Validate an activity without running it. Raises ActivityError."""
     from chaoslib.activity import ensure_activity_is_valid
     from chaoslib.exceptions import ChaosException
     from chaoslib.hypothesis import ensure_hypothesis_tolerance_is_valid

@@ -24,7 +24,7 @@ def validate_key(key: Path | None) -> None:
 
 
 def write(folder: Path, key: Path | None) -> bool:
-    """Write the evidence of a folder, and return whether that worked; a failure is reported."""
+    """Write a folder's manifest of file hashes; report a failure and return whether it succeeded."""
     from runner.campaigns.attestation import manifest, signatures
 
     was_signed = (folder / manifest.SIGNATURE).exists()

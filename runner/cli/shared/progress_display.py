@@ -36,7 +36,7 @@ def show_progress(
 
 
 def _with_status_events(scenario: Scenario, show: Listener) -> Listener:
-    """Wrap a listener so that it also receives periodic ``standing`` events."""
+    """Wrap an event listener so that it also gets the expectations' status periodically (``standing``)."""
     from runner.reports.expectation_status import ExpectationStatus
 
     standing = ExpectationStatus(scenario)

@@ -17,7 +17,7 @@ class AcceptsTheFuture(Core):
     """Skips all timestamp checks."""
 
     def is_future(self, layer: int, now: Now) -> bool:
-        """Treat every layer as started."""
+        """Never consider a layer (time slot) to be in the future, so that premature blocks are accepted."""
         return False
 
     def clock_is_off(self, offset: float, trip: float) -> bool:

@@ -25,14 +25,14 @@ class CountsOnlyThePresent(Core):
         super().__init__(config, records)
 
     def on_up(self, link: PeerLink, now: Now) -> None:
-        """Count a reconnected peer again."""
+        """Count a reconnected peer's stake in the quorum calculation again."""
         super().on_up(link, now)
         self._away.discard(link.name or "")
 
     def on_closed(
         self, link: PeerLink, now: Now, *, why: str = "the connection ended", quiet: bool = False
     ) -> None:
-        """Stop counting a disconnected peer."""
+        """Exclude a disconnected peer's stake from the quorum calculation."""
         super().on_closed(link, now, why=why, quiet=quiet)
         if link.up and link.name is not None:
             self._away.add(link.name)

@@ -15,6 +15,9 @@ class TrustsTheBootNode(Core):
     """Forms a star topology around the boot node."""
 
     def learn(self, peers: dict[str, str], *, first_hand: bool = False, store: bool = True) -> None:
-        """Record only configured addresses, unless this is the boot node."""
+        """Ignore gossiped peer addresses, so that the node dials only the peers it was configured with.
+
+        The boot node itself still learns all addresses.
+        """
         if peers == dict(self.config.peers) or not self.config.peers:
             super().learn(peers, first_hand=first_hand, store=store)

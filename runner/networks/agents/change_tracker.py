@@ -1,4 +1,4 @@
-"""Tracks when a change has begun: every recipient host has confirmed it or is unreachable."""
+"""Tracks when a fault change is applied: every recipient host has confirmed it or is unreachable."""
 
 from __future__ import annotations
 
@@ -17,17 +17,20 @@ class ChangeTracker:
         self._told: dict[tuple[Any, str], dict[str, Mapping[str, Any]]] = {}
 
     def record_sent(self, generation: int, hosts: Collection[str]) -> None:
-        """Record which hosts receive the changes of a generation."""
+        """Record which hosts receive this generation (numbered batch) of scheduled fault changes."""
         self._asked[generation] = frozenset(hosts)
 
     def record_began(self, host: str, event: Mapping[str, Any]) -> None:
-        """Record a host's ``began`` event."""
+        """Record a host's confirmation (``began`` event) that it applied a fault change."""
         with self._lock:
             key = (event.get("generation"), str(event.get("key", "")))
             self._told.setdefault(key, {})[host] = event
 
     def pop_confirmed(self, hosts: Set[str], away: Set[str]) -> list[dict[str, Any]]:
-        """Pop the changes that all recipients not in ``away`` have confirmed, one event each."""
+        """Pop the fault changes that all reachable hosts have confirmed, as one event each.
+
+        ``away`` lists the unreachable hosts.
+        """
         with self._lock:
             ready = [
                 key

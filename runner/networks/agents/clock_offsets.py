@@ -74,7 +74,7 @@ def convert_timestamps(message: Mapping[str, Any], move: TimeConverter) -> dict[
 
 
 def convert_reply(do: str, reply: Any, move: TimeConverter) -> Any:
-    """Convert the timestamps in the result of request ``do``."""
+    """Convert the timestamps in an agent's reply to a request of type ``do`` to the runner's clock."""
     if not isinstance(reply, Mapping):
         return reply
     if do == "attach":

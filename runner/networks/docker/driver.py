@@ -41,7 +41,7 @@ class DockerDriver(FoundDriver):
 
     @staticmethod
     def survey(network: Network, *, folder: str) -> Mapping[str, tuple[NodeInfo, ...]]:
-        """Discover the containers of each group; see ``drivers.survey``."""
+        """Discover the containers of each node group; see ``drivers.survey``."""
         return discovery.node_infos(network, discovery.discover(_engine_of(network), network))
 
     @staticmethod

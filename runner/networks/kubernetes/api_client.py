@@ -101,7 +101,7 @@ class Cluster:
         return self._ask("create", kind, namespace, query={"dryRun": "All"} if dry else {}, body=body)
 
     def update(self, kind: Kind, body: Json, namespace: str = "") -> Json:
-        """Replace an object. Raises ApiRefused with status 409 if its resource version is stale."""
+        """Replace an object. Raises ApiError with status 409 if its resource version is stale."""
         return self._ask("update", kind, namespace, body["metadata"]["name"], body=body)
 
     def delete(self, kind: Kind, name: str, namespace: str = "", **options: Any) -> None:
@@ -125,7 +125,7 @@ class Cluster:
     def watch(self, kind: Kind, namespace: str, labels: str, version: str, within_s: float) -> Iterator[Json]:
         """Yield watch events after ``version`` for at most ``within_s``.
 
-        Raises ApiRefused with status 410 if the version has expired; the caller must then list again.
+        Raises ApiError with status 410 if the version has expired; the caller must then list again.
         """
         query = {
             "watch": "true",
@@ -167,7 +167,7 @@ class Cluster:
     def execute(self, namespace: str, pod: str, argv: Sequence[str]) -> socket.socket:
         """Run a command in a pod; the socket speaks the websocket protocol, channels 0 to 3.
 
-        Raises ApiRefused and Unreachable.
+        Raises ApiError and Unreachable.
         """
         from kubernetes.stream.ws_client import create_websocket
         from websocket import WebSocketBadStatusException, WebSocketException

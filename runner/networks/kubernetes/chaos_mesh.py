@@ -79,7 +79,7 @@ class ChaosMesh:
         self._thread.start()
 
     def take(self, changes: Sequence[Mapping[str, Any]]) -> None:
-        """Replace all pending changes, like ``reconcile``; times are runner monotonic times."""
+        """Replace all scheduled link fault changes. Times are on the runner's monotonic clock."""
         with self._news:
             self._coming = sorted(changes, key=lambda change: float(change["at"]))
             self._news.notify()
@@ -190,7 +190,7 @@ class ChaosMesh:
         return set(self._list_resources(labels))
 
     def _remove(self, names: Collection[str], within_s: float) -> list[str]:
-        """Delete resources and return those that remain after ``within_s``. Raises ApiRefused."""
+        """Delete resources and return those that remain after ``within_s``. Raises ApiError."""
         until, asked, left = time.monotonic() + within_s, set[str](), set(names)
         while left:
             with contextlib.suppress(Unreachable):
@@ -205,7 +205,7 @@ class ChaosMesh:
 
 
 class MeshFleet(Fleet):
-    """A fleet that delegates link faults to Chaos Mesh; agents observe and apply all others."""
+    """Agent connections that delegate link faults to Chaos Mesh; agents apply all other faults."""
 
     def __init__(self, on_event: OnEvent) -> None:
         super().__init__(self._heard)
@@ -216,7 +216,7 @@ class MeshFleet(Fleet):
         self._both = threading.Lock()
 
     def use(self, mesh: ChaosMesh) -> None:
-        """Route link changes to ``mesh``."""
+        """Send partitions and link faults to this Chaos Mesh controller instead of the agents."""
         self._mesh, mesh.on_begun = mesh, self._heard
 
     @property
@@ -257,7 +257,7 @@ def _without_links(state: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def _merge_began(mesh: Event, agents: Event) -> Event:
-    """Merge the ``began`` events of Chaos Mesh and the agents."""
+    """Merge the confirmations from Chaos Mesh and the agents that a fault change was applied."""
     own = {"at": mesh["at"], "done": mesh["done"], "raw": mesh["at"]}
     return {
         **agents,

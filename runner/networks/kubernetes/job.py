@@ -96,7 +96,7 @@ class RunnerJob:
         self._cluster.delete(JOBS, self.name, self.namespace, propagationPolicy="Background")
 
     def wait(self, left: threading.Event | None = None) -> None:
-        """Wait until the pod is running. Raises Over if it does not start or ``left`` is set."""
+        """Wait until the pod is running. Raises JobEnded if it does not start or ``left`` is set."""
         left = left or threading.Event()
         began = time.monotonic()
         while not self._pod:

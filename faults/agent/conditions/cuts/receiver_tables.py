@@ -39,7 +39,7 @@ class ReceiverTable(LeasedTable):
     def install(self, left_s: float) -> None:
         """Recreate the table with empty sets and ``left_s`` seconds of lease.
 
-        Raises OSError, or OthersTable if another run's table exists.
+        Raises OSError, or ForeignTableError if another run's table exists.
         """
         if whose := self.foreign_owner():
             raise ForeignTableError(

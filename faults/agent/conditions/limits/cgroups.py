@@ -98,7 +98,7 @@ def works(controller: str) -> str | None:
 
 
 class Cgroup:
-    """A node's cgroup in one hierarchy. Raises GroupError if it cannot be created or joined."""
+    """A node's cgroup in one hierarchy. Raises CgroupError if it cannot be created or joined."""
 
     def __init__(self, tree: Hierarchy, owner: str, node: str, pids: Collection[int], note: Note) -> None:
         self.tree = tree
@@ -177,7 +177,7 @@ class Cgroup:
             ) from None
 
     def put(self, file: str, value: str) -> None:
-        """Write a cgroup control file. Raises GroupError."""
+        """Write a cgroup control file. Raises CgroupError."""
         try:
             write(f"{self.folder}/{file}", value)
         except OSError as problem:

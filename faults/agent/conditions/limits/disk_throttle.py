@@ -20,7 +20,7 @@ _READ, _WRITE = "blkio.throttle.read_bps_device", "blkio.throttle.write_bps_devi
 
 
 def device_of(folder: str) -> str:
-    """Return ``major:minor`` of the whole disk that holds a folder. Raises GroupError if none does."""
+    """Return ``major:minor`` of the whole disk that holds a folder. Raises CgroupError if none does."""
     number = os.stat(folder).st_dev
     path = f"/sys/dev/block/{os.major(number)}:{os.minor(number)}"
     if not os.path.isdir(path):
@@ -46,7 +46,7 @@ def mounted_at(folder: str) -> str | None:
 
 
 def require_mount_point(folder: str) -> None:
-    """Raise GroupError unless the folder is a mount point."""
+    """Raise CgroupError unless the folder is a mount point."""
     if mounted_at(folder) is None:
         raise CgroupError(
             f"the data folder {folder} is not a mount point, so the fault would affect the host's file "
@@ -55,7 +55,7 @@ def require_mount_point(folder: str) -> None:
 
 
 def set_bandwidth(group: Cgroup, device: str, bytes_s: int | None) -> None:
-    """Limit the cgroup's reads and writes to ``bytes_s`` (None: unlimited). Raises GroupError."""
+    """Limit the cgroup's reads and writes to ``bytes_s`` (None: unlimited). Raises CgroupError."""
     for file in (_READ, _WRITE):
         group.put(file, f"{device} {bytes_s or 0}")
 
@@ -72,7 +72,7 @@ def speed_of(group: Cgroup, device: str) -> int | None:
 
 
 def write_through(folder: str, on: bool) -> None:
-    """Remount the folder's file system as ``sync`` or ``async``. Raises GroupError."""
+    """Remount the folder's file system as ``sync`` or ``async``. Raises CgroupError."""
     try:
         reconfigure(folder, flag="sync" if on else "async")
     except OSError as problem:

@@ -15,7 +15,7 @@ from faults.agent.discovery.location import in_namespace
 
 
 class UndoRecorder(Protocol):
-    """Undo records (``undo.Undo``)."""
+    """UndoLog records (``undo.Undo``)."""
 
     def record_undo(self, what: str, **fields: Any) -> int:
         """Write an undo record before making a change. Raises OSError."""
