@@ -95,6 +95,8 @@ class Spec(NamedTuple):
     kept: str | None = None
     """A copy of the data directory after set-up, which is restored when a wiped node starts."""
     ports: Ports = _NOTHING
+    intercept: bool = False
+    """Whether the node's ``fsync`` and ``rename`` calls pass through the agent."""
 
     def program(self, version: str | None) -> Program:
         """Return the program of a version, or the initial program for None."""
@@ -246,6 +248,7 @@ def read_spec(raw: Mapping[str, Any]) -> Spec:
         disk=read_disk(raw.get("disk")),
         kept=string_field(raw, "kept"),
         ports=read_ports(name, raw.get("ports")),
+        intercept=bool(raw.get("intercept")),
     )
 
 

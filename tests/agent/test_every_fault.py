@@ -151,7 +151,7 @@ CASES: Mapping[str, Sequence[Case]] = {
 }  # fmt: skip
 
 
-STORAGE = {"power_loss"}
+STORAGE = {"power_loss", "crash_point", "fsync"}
 """Faults that need nodes that write data. The tests in ``storage/`` inject them."""
 BESIDE = {"activity"}
 """Nothing that an agent is told of: it runs beside the network."""
@@ -163,6 +163,7 @@ def test_every_fault_has_an_entry_with_all_its_fields() -> None:
         fault = catalogue()[kind]
         given = {name for case in CASES[kind] for name in case.fields(random.Random(1))}
         own = {f.alias or name for name, f in fault.model_fields.items() if name not in Targets.model_fields}
+        own.discard("graph")  # only selects targets; the agent never sees it
         assert own <= given, f"{kind} is never tried with {', '.join(sorted(own - given))}"
 
 

@@ -13,6 +13,7 @@ from faults.conditions.limits import ResourceLimits
 from faults.conditions.links import LinkCondition
 from faults.conditions.ports import PortCut
 from faults.conditions.status import NodeStatus, Status
+from faults.conditions.syscalls import SyscallRule, SyscallRules
 from faults.conditions.versions import Version
 from faults.model import NetworkModel
 from runner.judge.claims.claim import claims, instantaneous_claims
@@ -29,6 +30,7 @@ SAMPLES = (
     DnsFailure(frozenset({"b.example", "a.example"})),
     Version("v2"),
     PortCut.of([26657, "p2p"]),
+    SyscallRules(frozenset({SyscallRule("kill", nth=2)})),
 )
 """One of each kind, with all that it can say of itself."""
 
@@ -64,7 +66,9 @@ def test_what_is_journalled_of_all_kinds_is_as_ever():
         '"clocks": {"n1": {"offset_s": 5.0, "drifts": [[1.0, 100.0]], "strobes": [[2.0, 0.5, 1.0]], '
         '"frozen_since": 9.0}}, "limits": {"n1": {"cpu": 0.2, "disk_full": true}}, '
         '"dns": {"n1": ["a.example", "b.example"]}, "versions": {"n1": "v2"}, '
-        '"port_cuts": {"blocks": [["n1"], ["n2"]], "cut": [[0, 1, ["p2p", 26657]]]}}'
+        '"port_cuts": {"blocks": [["n1"], ["n2"]], "cut": [[0, 1, ["p2p", 26657]]]}, '
+        '"syscalls": {"n1": [{"do": "kill", "call": "fsync", "files": "*", "nth": 2, "delay_s": 0.0, '
+        '"id": 0.0}]}}'
     )
 
 

@@ -32,6 +32,8 @@ WRITTEN = [
     ("kill", {"pick": "minority", "signal": "term"}),
     ("kill", {"of": "n1", "wipe": True}),
     ("power_loss", {"pick": 3}),
+    ("crash_point", {"pick": 3, "nth": 2, "then": "power_loss"}),
+    ("fsync", {"pick": 3, "delay": "20ms"}),
     ("pause", {"pick": 3}),
     ("clock", {"offset": "-2s..+2s"}),
     ("clock", {"of": ["n1", "n2"], "drift": "+500ppm"}),

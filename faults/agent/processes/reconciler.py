@@ -64,6 +64,7 @@ class Nodes:
         self._stops = PausedProcesses(undo)
         self._foreign = foreign
         self._starter = Starter(loop, emit, holder, spawners, self._on_started, self._stops)
+        self.interceptor = self._starter.interceptor
         self._look: Timer | None = None
         self._pause = _FIRST_LOOK_S
         self.all: dict[str, Node] = {}

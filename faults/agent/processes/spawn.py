@@ -64,12 +64,13 @@ def spawn(
     identity: Identity | None = None,
     host: int | None = None,
     first: Callable[[], None] | None = None,
+    intercept: Callable[[], None] | None = None,
 ) -> Child:
     """Fork a session leader that runs ``argv``. Raises OSError if the fork fails.
 
     ``stdio`` may be a pair of descriptors for stdout and stderr. The program inherits descriptor ``keep``.
     ``identity`` sets its user and cgroups, which default to the agent's. ``host`` is a PID whose namespaces
-    it enters. ``first`` runs in the child before the identity changes.
+    it enters. ``first`` and then ``intercept`` run in the child before the identity changes.
     """
     told, tell = os.pipe2(os.O_CLOEXEC)
     waits, gate = os.pipe2(os.O_CLOEXEC) if held else (None, None)
@@ -78,7 +79,7 @@ def spawn(
         os.close(told)
         if gate is not None:
             os.close(gate)
-        _exec_child(argv, env, cwd, stdio, namespace, waits, keep, identity, host, first, tell)
+        _exec_child(argv, env, cwd, stdio, namespace, waits, keep, identity, host, first, intercept, tell)
     os.close(tell)
     if waits is not None:
         os.close(waits)
@@ -96,6 +97,7 @@ def _exec_child(
     identity: Identity | None,
     host: int | None,
     first: Callable[[], None] | None,
+    intercept: Callable[[], None] | None,
     tell: int,
 ) -> NoReturn:
     what = "start"
@@ -120,6 +122,9 @@ def _exec_child(
         if first is not None:
             what = "repeat the set-up of"
             first()
+        if intercept is not None:
+            what = "intercept the system calls of"
+            intercept()
         if identity is not None:
             what = "set the user and cgroups of"
             _assume_identity(identity)

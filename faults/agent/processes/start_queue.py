@@ -21,6 +21,7 @@ from faults.agent.node_state import PAUSED, Emit, Node, Spec
 from faults.agent.processes.members import is_alive
 from faults.agent.processes.pause_records import PausedProcesses
 from faults.agent.processes.spawn import Child, Stdio, result_of, spawn
+from faults.agent.storage.interceptor import Interceptor
 
 _ON_ITS_WAY_S = 0.0005
 
@@ -63,6 +64,7 @@ class Starter:
         self._spawners = spawners
         self._born = born
         self._stops = stops
+        self.interceptor = Interceptor(loop)
         self._queue: deque[tuple[Node, Ready]] = deque()
 
     def start(self, node: Node, ready: Ready) -> None:
@@ -102,6 +104,7 @@ class Starter:
                 held=paused or self._holder.holds(spec.name),
                 identity=node.revival.identity if node.revival else None,
                 first=partial(_restore_files, spec) if node.bare else None,
+                intercept=self.interceptor.installer(spec.name) if spec.intercept else None,
             )
         except OSError as problem:
             ready(node, None, f"{spec.name} cannot be started: {problem.strerror}")

@@ -1,1 +1,1 @@
-"""Operations on the data directories of local nodes that are down."""
+"""Storage faults of local nodes: operations on data directories, and system call interception."""

@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 from math import inf
 
+from faults.conditions.syscalls import SyscallRules
 from faults.model import NodeStatus
 from runner.judge.claims.claim import Claim
-from runner.judge.claims.result import ClaimResult
+from runner.judge.claims.result import ClaimResult, as_commanded
 from runner.judge.state.index import JournalIndex
 from runner.judge.state.occurrences import Interval, Occurrence
 from runner.records.events.nodes import StorageEvent
@@ -42,9 +43,13 @@ def _result(found: Mapping[str, Sequence[StorageEvent]], expected: str, absent: 
     return ClaimResult(effective, None, evidence=evidence, why=doubts[0] if doubts else "")
 
 
+def _times(account: JournalIndex, kind: str, node: str) -> list[float]:
+    return [float(e["t"]) for e in account.life if e["event"] == kind and e["node"] == node]
+
+
 def _downtime(account: JournalIndex, node: str, interval: Interval) -> tuple[float, float]:
     """Return the times of the node's last start before the interval, and its first start after it."""
-    starts = [float(e["t"]) for e in account.life if e["event"] == "started" and e["node"] == node]
+    starts = _times(account, "started", node)
     middle = (interval.start + (account.closed if interval.end is None else interval.end)) / 2
     before = max((t for t in starts if t < middle), default=-inf)
     return before, min((t for t in starts if t >= middle), default=inf)
@@ -58,4 +63,57 @@ def _prove_operation(what: str, account: JournalIndex, trial: Occurrence, interv
     return replace(_result(found, _WHILE_DOWN[what], "the agent reported no outcome"), healed=True)
 
 
-CLAIMS = (*(Claim(what, partial(_prove_operation, what), NodeStatus.key) for what in _WHILE_DOWN),)
+def _while_armed(
+    account: JournalIndex, what: str, node: str, interval: Interval
+) -> tuple[list[StorageEvent], StorageEvent | None]:
+    """Return the events of a system call rule, and the event that reports the rule's removal."""
+    start = change.done if (change := account.line.near(interval.start)) else interval.start
+    removal = next(iter(_events(account, f"{what}_end", node, start, inf)), None)
+    begun = change.at if change else start
+    return _events(account, what, node, begun, removal["t"] if removal else inf), removal
+
+
+def _prove_rule(what: str, account: JournalIndex, trial: Occurrence, interval: Interval) -> ClaimResult:
+    """Verify that a rule affected a call on every target, and that it was removed."""
+    armed = {n: _while_armed(account, what, n, interval) for n in _targets(trial, interval)}
+    missed = next((end["why"] for hits, end in armed.values() if end and not hits), "no call was reported")
+    absent = f"the fault was not triggered ({missed}); check 'files' and 'nth', or lengthen the step"
+    result = _result({n: hits for n, (hits, _) in armed.items()}, "a matching call is intercepted", absent)
+    removed = [float(end["t"]) for _, end in armed.values() if end]
+    result = replace(result, healed=True if len(removed) == len(armed) else None)
+    return as_commanded(account, interval, account.closed if interval.end is None else interval.end, result)
+
+
+def _crashes(account: JournalIndex, trial: Occurrence, interval: Interval) -> Iterator[tuple[str, float, float]]:
+    """Yield each crashed target, the time of its crash, and that of its next start (inf if none)."""
+    for node in _targets(trial, interval):
+        for event in _while_armed(account, "crash_point", node, interval)[0]:
+            starts = (t for t in _times(account, "started", node) if t > event["t"])
+            yield node, float(event["t"]), min(starts, default=inf)
+
+
+def _prove_crash(account: JournalIndex, trial: Occurrence, interval: Interval) -> ClaimResult:
+    """Verify that every target reached the crash point, exited and was restarted."""
+    result = _prove_rule("crash_point", account, trial, interval)
+    for node, crashed, restarted in _crashes(account, trial, interval):
+        if result.effective and not any(crashed <= t <= restarted for t in _times(account, "exited", node)):
+            result = replace(result, effective=None, why=f"{node} was not seen to exit at its crash point")
+        if restarted == inf:
+            result = replace(result, healed=None, why_left=f"{node} was not restarted after its crash")
+        elif result.healed_at is not None:
+            result = replace(result, healed_at=max(result.healed_at, restarted))
+    return result
+
+
+def _prove_crash_power_loss(account: JournalIndex, trial: Occurrence, interval: Interval) -> ClaimResult:
+    """Verify that every crash was followed by a power loss."""
+    found = {n: _events(account, "power_loss", n, a, b) for n, a, b in _crashes(account, trial, interval)}
+    return replace(_result(found, _WHILE_DOWN["power_loss"], "the agent reported no outcome"), healed=True)
+
+
+CLAIMS = (
+    *(Claim(what, partial(_prove_operation, what), NodeStatus.key) for what in _WHILE_DOWN),
+    Claim("fsync", partial(_prove_rule, "fsync"), SyscallRules.key),
+    Claim("crash_point", _prove_crash, SyscallRules.key),
+    Claim("crash_power_loss", _prove_crash_power_loss, SyscallRules.key),
+)

@@ -21,6 +21,9 @@ REQUIREMENT_BY_CLAIM = {
     "dns": "dns",
     "reset": "reset",
     "power_loss": "power_loss",
+    "crash_power_loss": "power_loss",
+    "crash_point": "intercept",
+    "fsync": "intercept",
 }
 """Claim → requirement. For ``starve``, the requirement depends on the resource instead."""
 
@@ -76,6 +79,9 @@ _REQUIREMENTS: Mapping[str, _Requirement] = {
     "power_loss": _Requirement(
         "simulate power loss", (("loop_device",),), "run as root, with loop devices and e2fsprogs"
     ),
+    "intercept": _Requirement(
+        "intercept fsync and rename", (("seccomp",),), "this requires Linux 5.9 on x86_64 or aarch64"
+    ),
     "keep_down": _Requirement(
         "keep a node down",
         (("keep_down",),),
@@ -85,7 +91,7 @@ _REQUIREMENTS: Mapping[str, _Requirement] = {
 }
 REQUIREMENT_NAMES = tuple(_REQUIREMENTS)
 """The names of all requirements."""
-LOCAL_ONLY = frozenset({"power_loss"})
+LOCAL_ONLY = frozenset({"power_loss", "crash_point", "fsync", "intercept"})
 """The claims and requirements of faults that only ``driver: local`` supports."""
 
 
@@ -108,11 +114,21 @@ def faulted_disks(plan: Plan) -> dict[str, bool]:
     found: dict[str, bool] = {}
     for step in plan.scenario.timeline:
         if needs := {"disk_full", "disk_rate", "power_loss"}.intersection(_fault_requirements(step.fault)):
-            hit = {name for t in plan.trials if t.step == step.name for name in t.chosen.targets}
-            hit |= {n.name for n in plan.nodes} if step.name in plan.open_steps else set()
-            for name in hit:
+            for name in _possible_targets(plan, step.name):
                 found[name] = found.get(name, False) or needs != {"disk_full"}
     return found
+
+
+def intercepted_nodes(plan: Plan) -> frozenset[str]:
+    """Return the nodes that must start with system call interception."""
+    steps = [s.name for s in plan.scenario.timeline if "intercept" in _fault_requirements(s.fault)]
+    return frozenset(name for step in steps for name in _possible_targets(plan, step))
+
+
+def _possible_targets(plan: Plan, step: str) -> set[str]:
+    if step in plan.open_steps:
+        return {n.name for n in plan.nodes}
+    return {name for t in plan.trials if t.step == step for name in t.chosen.targets}
 
 
 def last_fault_end_s(plan: Plan) -> float | None:

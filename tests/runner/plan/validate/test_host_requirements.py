@@ -32,6 +32,7 @@ ABLE = {
     "cgroup_memory": True,
     "cgroup_io": True,
     "ballast": True,
+    "seccomp": True,
     "loop_device": True,
     "diag_destroy": True,
 }
@@ -42,6 +43,8 @@ ONE_OF_EACH = [
     ("cut", {"from": "n1", "to": "n2"}, {"cut"}),
     ("kill", "n1", {"keep_down"}),
     ("power_loss", "n1", {"keep_down", "power_loss"}),
+    ("crash_point", {"then": "power_loss"}, {"intercept", "power_loss"}),
+    ("fsync", {"stall": True}, {"intercept"}),
     ("pause", "n1", set()),
     ("clock", {"offset": "+30s"}, {"clock"}),
     ("link", {"delay": "40ms"}, {"shape"}),

@@ -1,0 +1,120 @@
+"""Interception of ``fsync`` and ``rename`` with seccomp user notifications; see seccomp_unotify(2)."""
+
+from __future__ import annotations
+
+import ctypes
+import errno
+import fcntl
+import os
+import re
+import struct
+from typing import NamedTuple
+
+_RECEIVE, _SEND = 0xC0502100, 0xC0182101
+_SET_FILTER, _NEW_LISTENER, _WAIT_KILLABLE, _CONTINUE = 1, 8, 32, 1
+_LOAD, _JUMP_IF_EQUAL, _RETURN = 0x20, 0x15, 0x06
+_ALLOW, _NOTIFY = 0x7FFF0000, 0x7FC00000
+_NOTIFICATION = struct.Struct("=QIIiIQ6Q")
+_AT_FDCWD, _PATH_MAX = -100, 4096
+
+
+class _Abi(NamedTuple):
+    audit: int
+    seccomp: int
+    calls: dict[int, str]
+
+
+_ABIS = {
+    "x86_64": _Abi(
+        0xC000003E, 317, {74: "fsync", 75: "fsync", 82: "rename", 264: "renameat", 316: "renameat"}
+    ),
+    "aarch64": _Abi(0xC00000B7, 277, {82: "fsync", 83: "fsync", 38: "renameat", 276: "renameat"}),
+}
+_MACHINE = os.uname().machine
+
+
+class Call(NamedTuple):
+    """A system call that waits for a reply on ``listener``."""
+
+    listener: int
+    id: int
+    thread: int
+    name: str
+    arguments: tuple[int, ...]
+
+    def reply(self, error: int = 0) -> bool:
+        """Execute the call, or fail it with an errno. Return whether the caller was still waiting."""
+        try:
+            fcntl.ioctl(
+                self.listener, _SEND, struct.pack("=QqiI", self.id, 0, -error, 0 if error else _CONTINUE)
+            )
+        except OSError:
+            return False
+        return True
+
+    def paths(self) -> list[str]:
+        """Return the synced file, or a rename's target and source. Invalid arguments yield nothing."""
+        first, second, third, fourth = self.arguments[:4]
+        try:
+            if self.name == "fsync":
+                return [self._descriptor(first)]
+            if self.name == "rename":
+                return [self._path(_AT_FDCWD, second), self._path(_AT_FDCWD, first)]
+            return [self._path(third, fourth), self._path(first, second)]
+        except (OSError, OverflowError):
+            return []
+
+    def _descriptor(self, argument: int) -> str:
+        number = ctypes.c_int(argument).value
+        return os.readlink(f"/proc/{self.thread}/" + ("cwd" if number == _AT_FDCWD else f"fd/{number}"))
+
+    def _path(self, directory: int, address: int) -> str:
+        with open(f"/proc/{self.thread}/mem", "rb", buffering=0) as memory:
+            path = os.fsdecode(os.pread(memory.fileno(), _PATH_MAX, address).partition(b"\0")[0])
+        if not os.path.isabs(path):
+            path = os.path.join(self._descriptor(directory), path)
+        return os.path.join(os.path.realpath(os.path.dirname(path)), os.path.basename(path))
+
+
+def unsupported_reason() -> str:
+    """Return why system calls cannot be intercepted on this host, or an empty string."""
+    if _MACHINE not in _ABIS:
+        return f"{_MACHINE} is not supported"
+    if [int(part) for part in re.findall(r"\d+", os.uname().release)[:2]] < [5, 9]:
+        return "the kernel is too old"
+    return "" if os.path.exists("/proc/sys/kernel/seccomp") else "the kernel has no seccomp filters"
+
+
+def install() -> int:
+    """Filter this process and its future descendants; return the listener. Raises OSError."""
+    abi = _ABIS[_MACHINE]
+    count = len(abi.calls)
+    program = [
+        (_LOAD, 0, 0, 4),  # the architecture
+        (_JUMP_IF_EQUAL, 0, count + 1, abi.audit),
+        (_LOAD, 0, 0, 0),  # the system call number
+        *((_JUMP_IF_EQUAL, count - i, 0, number) for i, number in enumerate(abi.calls)),
+        (_RETURN, 0, 0, _ALLOW),
+        (_RETURN, 0, 0, _NOTIFY),
+    ]
+    code = ctypes.create_string_buffer(b"".join(struct.pack("HBBI", *one) for one in program))
+    header = struct.pack("HP", len(program), ctypes.addressof(code))
+    libc = ctypes.CDLL(None, use_errno=True)
+    # Signals do not interrupt a real fsync. Linux 5.19 added the flag that preserves this.
+    listener: int = libc.syscall(abi.seccomp, _SET_FILTER, _NEW_LISTENER | _WAIT_KILLABLE, header)
+    if listener < 0 and ctypes.get_errno() == errno.EINVAL:
+        listener = libc.syscall(abi.seccomp, _SET_FILTER, _NEW_LISTENER, header)
+    if listener < 0:
+        raise OSError(ctypes.get_errno(), f"seccomp: {os.strerror(ctypes.get_errno())}")
+    return listener
+
+
+def receive(listener: int) -> Call | None:
+    """Read a call from a readable listener. Return None if the caller has stopped waiting."""
+    buffer = bytearray(_NOTIFICATION.size)
+    try:
+        fcntl.ioctl(listener, _RECEIVE, buffer)
+    except OSError:
+        return None
+    identifier, thread, _, number, _, _, *arguments = _NOTIFICATION.unpack(buffer)
+    return Call(listener, identifier, thread, _ABIS[_MACHINE].calls[number], tuple(arguments))

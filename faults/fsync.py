@@ -1,0 +1,54 @@
+"""Slow, stalled and failing ``fsync``."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from pydantic import model_validator
+
+from faults.conditions.syscalls import SyscallRule, SyscallRules
+from faults.fault import Fault, Hit
+from faults.fields import DurationField, Targets
+from faults.model import NetworkModel
+from faults.storage_fields import FilesField, OrdinalField
+
+
+class Fsync(Fault, Targets, kind="fsync"):
+    """Delays, stalls or fails the targets' ``fsync`` and ``fdatasync`` calls.
+
+    The fault is unverified if a target makes no matching call during the step. It requires ``driver: local``.
+    """
+
+    files: FilesField = "*"
+    """Glob pattern for the file's name, or for its path within the data folder."""
+    nth: OrdinalField = 1
+    """Number of the first matching call to affect, counted from the step's start."""
+    delay: DurationField | None = None
+    """Latency to add to each call."""
+    stall: bool = False
+    """Whether calls block until the step ends."""
+    fail: bool = False
+    """Whether calls fail with ``EIO``."""
+
+    @model_validator(mode="after")
+    def _one_effect(self) -> Fsync:
+        if (self.delay is not None) + self.stall + self.fail != 1:
+            raise ValueError("give exactly one of 'delay', 'stall: true' and 'fail: true'")
+        if self.delay is not None and (self.delay.unit not in ("ms", "s", "m", "h") or self.delay.value <= 0):
+            raise ValueError("'delay' must be a positive time in ms, s, m or h, such as 200ms")
+        return self
+
+    def effect(self, model: NetworkModel, hit: Hit) -> NetworkModel:
+        """Impair the targets' matching calls."""
+        action = "stall" if self.stall else "fail" if self.fail else "delay"
+        delay_s = 0.0 if self.delay is None else self.delay.seconds()
+        rule = SyscallRule(action, "fsync", self.files, self.nth, delay_s, hit.since_s)
+        return model.with_nodes(hit.targets(), SyscallRules(frozenset({rule})))
+
+    def conflict(self, other: Fault, nodes: Iterable[str]) -> str | None:
+        """Reject overlaps, because a call can have only one outcome."""
+        return "a node can have only one fsync fault at a time" if list(nodes) else None
+
+    def claims(self) -> frozenset[str]:
+        """Require evidence that a call was affected."""
+        return frozenset({"fsync"})

@@ -1,0 +1,78 @@
+"""Crash points and fsync faults through a real agent, as the node itself sees them."""
+
+import pytest
+
+from tests.agent.storage.test_power import line, start
+from tests.builders.agent_client import Refused
+
+pytestmark = pytest.mark.lab
+
+COMMITTER = """
+import os, sys, time
+os.chdir(sys.argv[1])
+found = {name: open(name).read() for name in sorted(os.listdir()) if name not in ("key", "other")}
+print(found, flush=True)
+while found or not os.path.exists(sys.argv[1] + ".go"):
+    time.sleep(0.02)
+os.fsync(os.open(sys.argv[1] + ".wal", os.O_WRONLY | os.O_CREAT | os.O_APPEND))
+os.fsync(os.open("other", os.O_WRONLY | os.O_CREAT))
+wal = os.open("a.wal", os.O_WRONLY | os.O_CREAT)
+for digit in "123":
+    os.write(wal, digit.encode())
+    try:
+        os.fdatasync(wal)
+    except OSError as error:
+        print(digit, error.strerror, flush=True)
+os.rename("a.wal", "b")
+os.rename("b", "c", src_dir_fd=os.open(".", os.O_RDONLY))
+print("done", flush=True)
+time.sleep(1000)
+"""
+
+
+def run_under(agent, folder, **rule):
+    disk = {} if rule["do"] == "power_loss" else {"disk": None}
+    log = start(agent, folder, COMMITTER, intercept=True, **disk)
+    agent.change(1, {"syscalls": {"a": [{"files": "*.wal", **rule}]}})
+    (folder / "data.go").touch()
+    return log
+
+
+@pytest.mark.parametrize(
+    ("rule", "file", "left"),
+    [
+        ({"do": "kill", "nth": 2}, "a.wal", {"a.wal": "12"}),
+        pytest.param({"do": "power_loss", "nth": 2}, "a.wal", {"a.wal": "1"}, marks=pytest.mark.root),
+        ({"do": "kill", "call": "rename"}, "a.wal", {"a.wal": "123"}),
+        ({"do": "kill", "call": "rename", "files": "c"}, "c", {"b": "123"}),
+    ],
+)
+def test_a_node_crashes_just_before_the_matching_call(agent, tmp_path, rule, file, left):
+    log = run_under(agent, tmp_path, **rule)
+    assert agent.event("storage", what="crash_point")["file"] == file
+    assert line(log, 2) == str(left)
+
+
+def test_calls_fail_from_the_nth_on(agent, tmp_path):
+    log = run_under(agent, tmp_path, do="fail", nth=2)
+    assert [line(log, n) for n in (2, 3, 4)] == ["2 Input/output error", "3 Input/output error", "done"]
+
+
+@pytest.mark.parametrize("rule", [{"do": "stall"}, {"do": "delay", "delay_s": 1000}])
+def test_healing_releases_a_held_call(agent, tmp_path, rule):
+    log = run_under(agent, tmp_path, **rule)
+    agent.event("storage", what="fsync")
+    assert (tmp_path / "data/a.wal").read_text() == "1"
+    agent.change(2)
+    assert agent.event("storage", what="fsync_end")["why"].startswith("1 fsync")
+    assert line(log, 2) == "done"
+
+
+def test_delayed_calls_complete(agent, tmp_path):
+    assert line(run_under(agent, tmp_path, do="delay", delay_s=0.01), 2) == "done"
+
+
+def test_a_node_without_a_filter_is_refused(agent, tmp_path):
+    start(agent, tmp_path, disk=None)
+    with pytest.raises(Refused, match="interception"):
+        agent.change(1, {"syscalls": {"a": [{"do": "stall"}]}})
