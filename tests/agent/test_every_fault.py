@@ -151,7 +151,7 @@ CASES: Mapping[str, Sequence[Case]] = {
 }  # fmt: skip
 
 
-STORAGE = {"power_loss", "crash_point", "fsync"}
+STORAGE = {"power_loss", "crash_point", "fsync", "backup", "damage"}
 """Faults that need nodes that write data. The tests in ``storage/`` inject them."""
 BESIDE = {"activity"}
 """Nothing that an agent is told of: it runs beside the network."""

@@ -34,6 +34,8 @@ WRITTEN = [
     ("power_loss", {"pick": 3}),
     ("crash_point", {"pick": 3, "nth": 2, "then": "power_loss"}),
     ("fsync", {"pick": 3, "delay": "20ms"}),
+    ("backup", "n1"),
+    ("damage", {"pick": 3, "flip": 2}),
     ("pause", {"pick": 3}),
     ("clock", {"offset": "-2s..+2s"}),
     ("clock", {"of": ["n1", "n2"], "drift": "+500ppm"}),

@@ -21,7 +21,7 @@ from faults.agent.storage.power import cut_power
 Operation = Mapping[str, Any]
 
 POWER_LOSS = "power_loss"
-_ORDER = (POWER_LOSS,)
+_ORDER = (POWER_LOSS, "backup", "restore", "truncate", "flip")
 """All operations, in the order in which simultaneous ones are performed."""
 
 
@@ -38,6 +38,8 @@ def check_operations(node: Node, operations: Iterable[Operation]) -> None:
     for one in operations:
         if one["do"] not in _ORDER:
             raise ValueError(f"unknown disk operation {one['do']!r}")
+        if one["do"] in ("truncate", "flip") and not (isinstance(one["count"], int) and one["count"] > 0):
+            raise ValueError(f"'count' must be a positive integer, not {one['count']!r}")
         if node.place.found or not node.spec.data:
             raise ValueError(f"{node.name} has no data folder that this run created")
         if one["do"] == POWER_LOSS and not (node.spec.disk or {}).get("slow"):
@@ -95,7 +97,20 @@ class DiskOperations:
     def _execute(self, node: Node, operation: Operation) -> dict[str, Any]:
         if not node.started_at:
             return {"verified": None, "why": "the node has never been started"}
-        return cut_power(self._volumes[node.name])
+        what, data = operation["do"], str(node.spec.data)
+        if os.path.islink(data):
+            return {"verified": False, "why": "the data folder is a link to data that the run did not create"}
+        if what == POWER_LOSS:
+            return cut_power(self._volumes[node.name])
+        from faults.agent.storage import damage  # imported lazily to speed up the agent's start
+
+        if what == "backup":
+            return damage.back_up(data)
+        if what == "restore":
+            outcome = damage.restore(data)
+            self._volumes.sync(node.name)
+            return outcome
+        return damage.damage_file(data, what, operation["files"], operation["count"], operation["seed"])
 
     def _finish(self, name: str) -> None:
         job = self._jobs.pop(name)

@@ -18,6 +18,10 @@ from runner.records.verdict import Evidence
 
 _WHILE_DOWN = {
     "power_loss": "only synced data survives",
+    "backup": "the data is copied",
+    "restore": "the data is rolled back",
+    "truncate": "a file is truncated",
+    "flip": "bits are flipped",
 }
 """Disk operation → its expected effect."""
 
@@ -84,7 +88,9 @@ def _prove_rule(what: str, account: JournalIndex, trial: Occurrence, interval: I
     return as_commanded(account, interval, account.closed if interval.end is None else interval.end, result)
 
 
-def _crashes(account: JournalIndex, trial: Occurrence, interval: Interval) -> Iterator[tuple[str, float, float]]:
+def _crashes(
+    account: JournalIndex, trial: Occurrence, interval: Interval
+) -> Iterator[tuple[str, float, float]]:
     """Yield each crashed target, the time of its crash, and that of its next start (inf if none)."""
     for node in _targets(trial, interval):
         for event in _while_armed(account, "crash_point", node, interval)[0]:

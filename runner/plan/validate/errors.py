@@ -31,6 +31,7 @@ def plan_errors(plan: Plan) -> list[PlanProblem]:
         _ports,
         _unsupported_links,
         _unsupported_storage,
+        _unsupported_interception,
         unrestartable_nodes,
         _blast_radius_exceeded,
         _no_quorum,
@@ -143,6 +144,17 @@ def _unsupported_storage(plan: Plan) -> Iterator[PlanProblem]:
                 f" 'driver: {driver}': use 'driver: local', or 'kill' instead"
             )
             yield PlanProblem(text, step.name, step.line)
+
+
+def _unsupported_interception(plan: Plan) -> Iterator[PlanProblem]:
+    """Report crash points and fsync faults on the built-in devnet."""
+    devnet = {
+        name for group in plan.scenario.network.groups if group.use == "devnet" for name in group.members
+    }
+    for trial in plan.trials:
+        if trial.fault.claims() & {"crash_point", "fsync"} and devnet.intersection(trial.chosen.targets):
+            text = f"the devnet never calls fsync, so '{trial.kind}' cannot affect it: use 'restart' instead"
+            yield _problem(plan, trial, text)
 
 
 def _blast_radius_exceeded(plan: Plan) -> Iterator[PlanProblem]:

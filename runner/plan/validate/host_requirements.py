@@ -91,7 +91,9 @@ _REQUIREMENTS: Mapping[str, _Requirement] = {
 }
 REQUIREMENT_NAMES = tuple(_REQUIREMENTS)
 """The names of all requirements."""
-LOCAL_ONLY = frozenset({"power_loss", "crash_point", "fsync", "intercept"})
+LOCAL_ONLY = frozenset(
+    {"power_loss", "crash_point", "fsync", "intercept", "backup", "restore", "truncate", "flip"}
+)
 """The claims and requirements of faults that only ``driver: local`` supports."""
 
 

@@ -1,0 +1,109 @@
+"""File damage. Each operation reads its result back, and returns the fields of a ``storage`` event.
+
+Symbolic and hard links are never written through, because they may lead outside the data directory.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import os
+import random
+import stat
+from collections.abc import Iterator
+from typing import Any
+
+from faults.agent.data_folder import copy, wipe
+from faults.agent.storage.patterns import matching_name
+
+_BLOCK = 1 << 20
+
+
+def damage_file(data: str, how: str, pattern: str, count: int, seed: int) -> dict[str, Any]:
+    """Apply ``truncate`` or ``flip`` to the last modified matching file that has data. Raises OSError."""
+    for path, status in sorted(_regular_files(data), key=lambda file: (-file[1].st_mtime_ns, file[0])):
+        name = matching_name(path, data, pattern)
+        if name is None or status.st_nlink > 1:
+            continue
+        file = os.open(path, os.O_RDWR | os.O_NOFOLLOW)
+        try:
+            if used := _used_bytes(file):
+                outcome = _flip(file, used, count, seed) if how == "flip" else _truncate(file, used, count)
+                os.fsync(file)
+                return {**outcome, "file": name, "why": f"{name}: {outcome['why']}"}
+        finally:
+            os.close(file)
+    return {"verified": None, "why": f"no file with data matches {pattern!r} (links are skipped)"}
+
+
+def back_up(data: str) -> dict[str, Any]:
+    """Replace the node's backup with a copy of its data directory. Raises OSError."""
+    os.makedirs(_backup_of(data), exist_ok=True)
+    return _replace(data, _backup_of(data), "backed up")
+
+
+def restore(data: str) -> dict[str, Any]:
+    """Replace the contents of the data directory with the node's backup. Raises OSError."""
+    if not os.path.isdir(_backup_of(data)):
+        return {"verified": False, "why": "there is no backup: add an earlier 'backup' step for this node"}
+    if _digests(data) == _digests(_backup_of(data)):
+        return {"verified": None, "why": "the data has not changed since the backup"}
+    return _replace(_backup_of(data), data, "restored")
+
+
+def _backup_of(data: str) -> str:
+    return os.path.join(os.path.dirname(data), ".backups", os.path.basename(data))
+
+
+def _replace(source: str, target: str, verb: str) -> dict[str, Any]:
+    wipe(target)
+    copy(source, target)
+    copied = _digests(target)
+    if copied != _digests(source):
+        return {"verified": False, "why": "the copy differs from the original"}
+    return {"verified": True, "why": f"files {verb}: {len(copied)}"}
+
+
+def _truncate(file: int, used: int, count: int) -> dict[str, Any]:
+    size = max(0, used - count)
+    os.ftruncate(file, size)
+    why = f"truncated from {used} to {size} bytes"
+    return {"verified": os.fstat(file).st_size == size, "why": why, "offsets": [size]}
+
+
+def _flip(file: int, used: int, count: int, seed: int) -> dict[str, Any]:
+    rng = random.Random(seed)
+    offsets = sorted(rng.sample(range(used), min(count, used)))
+    flipped = {at: bytes([os.pread(file, 1, at)[0] ^ (1 << rng.randrange(8))]) for at in offsets}
+    for at, byte in flipped.items():
+        os.pwrite(file, byte, at)
+    verified = all(os.pread(file, 1, at) == byte for at, byte in flipped.items())
+    why = f"bits flipped: {len(offsets)}, the first at offset {offsets[0]}"
+    return {"verified": verified, "why": why, "offsets": offsets}
+
+
+def _used_bytes(file: int) -> int:
+    """Return the size without trailing zeros. Damage to a log's preallocated space would test nothing."""
+    for start in reversed(range(0, os.fstat(file).st_size, _BLOCK)):
+        block = os.pread(file, _BLOCK, start)
+        if block != bytes(len(block)):
+            return start + len(block.rstrip(b"\0"))
+    return 0
+
+
+def _regular_files(data: str) -> Iterator[tuple[str, os.stat_result]]:
+    for folder, _, names in os.walk(data):
+        for name in names:
+            path = os.path.join(folder, name)
+            if stat.S_ISREG((status := os.lstat(path)).st_mode):
+                yield path, status
+
+
+def _digests(data: str) -> dict[str, bytes]:
+    found = {}
+    for path, _ in _regular_files(data):
+        digest = hashlib.sha256()
+        with open(path, "rb") as file:
+            while block := file.read(_BLOCK):
+                digest.update(block)
+        found[os.path.relpath(path, data)] = digest.digest()
+    return found

@@ -1,0 +1,60 @@
+"""File damage: a node's files are corrupted or rolled back while it is down."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from pydantic import Field, model_validator
+
+from faults.conditions.status import DiskOperation
+from faults.fault import Chosen, Fault, Hit, Pool
+from faults.fields import Targets
+from faults.model import NetworkModel, NodeStatus, Status
+from faults.storage_fields import FilesField
+
+
+class Damage(Fault, Targets, kind="damage"):
+    """Kills the targets, damages their data, and restarts them when the step ends.
+
+    The damage is permanent, and a correct node may refuse to start. It requires ``driver: local``.
+    """
+
+    files: FilesField = "*"
+    """Glob pattern for a file's name or path in the data folder. The last modified match is damaged."""
+    truncate: int | None = Field(default=None, strict=True, ge=1)
+    """Number of bytes to cut off the file, not counting trailing zeros."""
+    flip: int | None = Field(default=None, strict=True, ge=1, le=1000)
+    """Number of random bits to flip, each in a different byte."""
+    restore: bool = False
+    """Whether to replace the whole data folder with the copy from the latest ``backup`` step."""
+
+    @model_validator(mode="after")
+    def _one_kind(self) -> Damage:
+        if (self.truncate is not None) + (self.flip is not None) + self.restore != 1:
+            raise ValueError("give exactly one of 'truncate', 'flip' and 'restore: true'")
+        if self.restore and self.files != "*":
+            raise ValueError("'restore' replaces the whole data folder: remove 'files'")
+        return self
+
+    @property
+    def _operation(self) -> str:
+        return "restore" if self.restore else "flip" if self.flip else "truncate"
+
+    def choose(self, pool: Pool) -> Chosen:
+        """Select the targets, and the seeds that determine which bits are flipped."""
+        chosen = super().choose(pool)
+        if not self.flip:
+            return chosen
+        return replace(chosen, draws={"seed": {n: float(pool.rng.randrange(10**6)) for n in chosen.targets}})
+
+    def effect(self, model: NetworkModel, hit: Hit) -> NetworkModel:
+        """Mark the targets as down and damaged."""
+        for name in hit.targets():
+            seed = int(hit.chosen.draws.get("seed", {}).get(name, 0))
+            operation = DiskOperation(self._operation, self.files, self.truncate or self.flip or 0, seed)
+            model = model.with_status([name], NodeStatus(Status.DOWN, disk=frozenset({operation})))
+        return model
+
+    def claims(self) -> frozenset[str]:
+        """Require evidence that the processes have exited and that the data has changed."""
+        return frozenset({"down", self._operation})
