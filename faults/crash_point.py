@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Literal
 
+from pydantic import Field, model_validator
+
 from faults.conditions.syscalls import SyscallRule, SyscallRules
 from faults.fault import Fault, Hit
 from faults.fields import Targets
@@ -13,9 +15,9 @@ from faults.storage_fields import FilesField, OrdinalField
 
 
 class CrashPoint(Fault, Targets, kind="crash_point", short="of"):
-    """Crashes each target once, just before a chosen ``fsync`` or ``rename``, and restarts it immediately.
+    """Crashes each target once, at a chosen ``fsync``, ``rename`` or log line, and restarts it immediately.
 
-    The fault is unverified if a target does not reach the call during the step. It requires
+    The fault is unverified if a target does not reach that point during the step. It requires
     ``driver: local``.
     """
 
@@ -23,14 +25,25 @@ class CrashPoint(Fault, Targets, kind="crash_point", short="of"):
     """System call to count, including its variants such as ``fdatasync`` and ``renameat``."""
     files: FilesField = "*"
     """Glob pattern for the file's name, or for its path within the data folder."""
+    log: str | None = Field(default=None, min_length=1, max_length=1000)
+    """Literal text to wait for in a line of the node's output, instead of a system call."""
     nth: OrdinalField = 1
-    """Number of the matching call at which to crash, counted from the step's start."""
+    """Number of the matching call or line at which to crash, counted from the step's start."""
     then: Literal["kill", "power_loss"] = "kill"
     """Kind of crash. ``power_loss`` also discards unsynced writes, and requires root."""
 
+    @model_validator(mode="after")
+    def _one_trigger(self) -> CrashPoint:
+        if self.log is not None and (self.call, self.files) != ("fsync", "*"):
+            raise ValueError("'log' replaces the system call: remove 'call' and 'files'")
+        if self.log is not None and "\n" in self.log:
+            raise ValueError("'log' must be part of a single line: remove the line break")
+        return self
+
     def effect(self, model: NetworkModel, hit: Hit) -> NetworkModel:
         """Arm the crash point on the targets."""
-        rule = SyscallRule(self.then, self.call, self.files, self.nth, id=hit.since_s)
+        call = "log" if self.log else self.call
+        rule = SyscallRule(self.then, call, self.files, self.nth, id=hit.since_s, text=self.log or "")
         return model.with_nodes(hit.targets(), SyscallRules(frozenset({rule})))
 
     def conflict(self, other: Fault, nodes: Iterable[str]) -> str | None:
@@ -39,4 +52,5 @@ class CrashPoint(Fault, Targets, kind="crash_point", short="of"):
 
     def claims(self) -> frozenset[str]:
         """Require evidence of the crash, and of any power loss."""
-        return frozenset({"crash_point"} | ({"crash_power_loss"} if self.then == "power_loss" else set()))
+        crash = "log_crash" if self.log else "crash_point"
+        return frozenset({crash} | ({"crash_power_loss"} if self.then == "power_loss" else set()))

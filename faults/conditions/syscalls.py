@@ -20,6 +20,8 @@ class SyscallRule:
     delay_s: float = 0.0
     id: float = 0.0
     """Distinguishes consecutive equal rules, so that each counts calls from its own start."""
+    text: str = ""
+    """The text to wait for if ``call`` is ``log``, which stands for writing a log line."""
 
 
 @dataclass(frozen=True)

@@ -68,7 +68,7 @@ def test_what_is_journalled_of_all_kinds_is_as_ever():
         '"dns": {"n1": ["a.example", "b.example"]}, "versions": {"n1": "v2"}, '
         '"port_cuts": {"blocks": [["n1"], ["n2"]], "cut": [[0, 1, ["p2p", 26657]]]}, '
         '"syscalls": {"n1": [{"do": "kill", "call": "fsync", "files": "*", "nth": 2, "delay_s": 0.0, '
-        '"id": 0.0}]}}'
+        '"id": 0.0, "text": ""}]}}'
     )
 
 

@@ -19,6 +19,7 @@ PR_SET_PDEATHSIG = 1
 _FSCONFIG, _FSPICK = 431, 433
 _PIDFD_SEND_SIGNAL, _PIDFD_OPEN = 424, 434
 _MFD_CLOEXEC = 1
+_IN_MODIFY = 2
 _AT_FDCWD, _FSPICK_CLOEXEC, _RECONFIGURE = -100, 1, 7
 
 _libc = ctypes.CDLL(None, use_errno=True)
@@ -59,6 +60,25 @@ def syncfs(folder: str) -> None:
         _check(_libc.syncfs(handle), f"syncfs {folder}")
     finally:
         os.close(handle)
+
+
+def inotify_init() -> int:
+    """Return a close-on-exec descriptor of a new inotify instance."""
+    fd: int = _libc.inotify_init1(os.O_CLOEXEC)
+    _check(fd, "inotify_init")
+    return fd
+
+
+def inotify_watch_writes(inotify: int, path: str) -> int:
+    """Watch a file for writes and return the watch's number."""
+    watch: int = _libc.inotify_add_watch(inotify, os.fsencode(path), _IN_MODIFY)
+    _check(watch, f"inotify_add_watch {path}")
+    return watch
+
+
+def inotify_remove(inotify: int, watch: int) -> None:
+    """Remove a watch, if it still exists."""
+    _libc.inotify_rm_watch(inotify, watch)
 
 
 def reconfigure(target: str, *, flag: str | None = None, **values: str) -> None:

@@ -81,8 +81,8 @@ def _prove_rule(what: str, account: JournalIndex, trial: Occurrence, interval: I
     """Verify that a rule affected a call on every target, and that it was removed."""
     armed = {n: _while_armed(account, what, n, interval) for n in _targets(trial, interval)}
     missed = next((end["why"] for hits, end in armed.values() if end and not hits), "no call was reported")
-    absent = f"the fault was not triggered ({missed}); check 'files' and 'nth', or lengthen the step"
-    result = _result({n: hits for n, (hits, _) in armed.items()}, "a matching call is intercepted", absent)
+    absent = f"the fault was not triggered ({missed}); check the pattern and 'nth', or lengthen the step"
+    result = _result({n: hits for n, (hits, _) in armed.items()}, "the fault is triggered", absent)
     removed = [float(end["t"]) for _, end in armed.values() if end]
     result = replace(result, healed=True if len(removed) == len(armed) else None)
     return as_commanded(account, interval, account.closed if interval.end is None else interval.end, result)
@@ -121,5 +121,6 @@ CLAIMS = (
     *(Claim(what, partial(_prove_operation, what), NodeStatus.key) for what in _WHILE_DOWN),
     Claim("fsync", partial(_prove_rule, "fsync"), SyscallRules.key),
     Claim("crash_point", _prove_crash, SyscallRules.key),
+    Claim("log_crash", _prove_crash, SyscallRules.key),
     Claim("crash_power_loss", _prove_crash_power_loss, SyscallRules.key),
 )

@@ -92,7 +92,7 @@ _REQUIREMENTS: Mapping[str, _Requirement] = {
 REQUIREMENT_NAMES = tuple(_REQUIREMENTS)
 """The names of all requirements."""
 LOCAL_ONLY = frozenset(
-    {"power_loss", "crash_point", "fsync", "intercept", "backup", "restore", "truncate", "flip"}
+    {"power_loss", "crash_point", "log_crash", "fsync", "intercept", "backup", "restore", "truncate", "flip"}
 )
 """The claims and requirements of faults that only ``driver: local`` supports."""
 

@@ -76,3 +76,15 @@ def test_a_node_without_a_filter_is_refused(agent, tmp_path):
     start(agent, tmp_path, disk=None)
     with pytest.raises(Refused, match="interception"):
         agent.change(1, {"syscalls": {"a": [{"do": "stall"}]}})
+
+
+def test_a_log_trigger_counts_only_new_lines_even_if_written_in_parts(agent, tmp_path):
+    log = start(agent, tmp_path, "import time; print('saved', flush=True); time.sleep(1000)", disk=None)
+    agent.change(1, {"syscalls": {"a": [{"do": "kill", "call": "log", "text": "saved", "nth": 2}]}})
+    with log.open("ab", buffering=0) as file:
+        file.write(b"saved saved\n" + b"noise\n" * 30_000 + b"sa")
+        assert agent.members("a")
+        assert not [e for e in agent.events if e["event"] == "storage"]
+        file.write(b"ved\n")
+    agent.event("storage", what="crash_point")
+    agent.event("started", why="restart")

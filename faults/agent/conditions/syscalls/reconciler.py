@@ -12,6 +12,7 @@ from faults.agent.conditions.kind import Done, Host
 from faults.agent.event_loop import now
 from faults.agent.kernel.seccomp import Call, unsupported_reason
 from faults.agent.node_state import Node
+from faults.agent.storage.log_watch import LogWatch
 from faults.agent.storage.operations import POWER_LOSS, check_operations
 from faults.agent.storage.patterns import matching_name
 
@@ -26,6 +27,7 @@ class _Rule(NamedTuple):
     nth: int
     delay_s: float
     id: float
+    text: str
 
 
 class SyscallReconciler:
@@ -40,6 +42,7 @@ class SyscallReconciler:
         self._held: dict[Call, tuple[str, _Rule]] = {}
         self._crashed: set[int] = set()
         """Listeners whose processes are being killed. None of their calls may complete."""
+        self._logs = LogWatch(host.loop, self._on_lines)
         host.nodes.interceptor.on_call = self._on_call
         host.nodes.interceptor.on_close = self._on_close
 
@@ -51,11 +54,24 @@ class SyscallReconciler:
         if name not in self._nodes.all:
             raise LookupError(f"there is no node {name!r}")
         node = self._nodes[name]
-        if not (node.spec.intercept and node.spec.data) or node.spec.spawner or node.place.found:
+        if raw.get("call") == "log":
+            if node.place.found or not (node.spec.log and raw.get("text") and raw["do"] in _CRASHES):
+                raise ValueError(f"a log rule needs 'text', a crash, and a local node with a log: {raw!r}")
+        elif not (node.spec.intercept and node.spec.data) or node.spec.spawner or node.place.found:
             raise ValueError(f"{name} was not started with system call interception")
         numbers = int(raw.get("nth", 1)), float(raw.get("delay_s", 0)), float(raw.get("id", 0))
-        rule = _Rule(raw["do"], raw.get("call", "fsync"), str(raw.get("files", "*")), *numbers)
-        if rule.do not in (*_CRASHES, *_EFFECTS) or rule.call not in ("fsync", "rename") or rule.nth < 1:
+        rule = _Rule(
+            raw["do"],
+            raw.get("call", "fsync"),
+            str(raw.get("files", "*")),
+            *numbers,
+            str(raw.get("text", "")),
+        )
+        if (
+            rule.do not in (*_CRASHES, *_EFFECTS)
+            or rule.call not in ("fsync", "rename", "log")
+            or rule.nth < 1
+        ):
             raise ValueError(f"invalid system call rule {raw!r}")
         if rule.do == POWER_LOSS:
             check_operations(node, [raw])
@@ -75,8 +91,27 @@ class SyscallReconciler:
             for rule in counts.keys() - self._counts.get(name, {}).keys():
                 what = "crash_point_end" if rule.do in _CRASHES else "fsync_end"
                 why = f"{counts[rule]} {rule.call} calls matched {rule.files!r}"
+                if rule.call == "log":
+                    why = f"{counts[rule]} log lines contained {rule.text!r}"
                 self._emit("storage", node=name, what=what, verified=True, why=why)
-        done([])
+        done(self._follow_logs())
+
+    def _follow_logs(self) -> list[str]:
+        names = [name for name, rules in self._counts.items() if any(r.call == "log" for r in rules)]
+        try:
+            self._logs.follow({name: str(self._nodes[name].spec.log) for name in names})
+        except OSError as problem:
+            return [f"logs cannot be watched for crash points: {problem}"]
+        return []
+
+    def _on_lines(self, name: str, lines: bytes) -> None:
+        node, counts = self._nodes[name], self._counts.get(name, {})
+        for rule in counts:
+            text = rule.text.encode(errors="replace")
+            if rule.call == "log" and counts[rule] < rule.nth and not node.unwanted and text in lines:
+                counts[rule] += sum(text in line for line in lines.split(b"\n"))
+                if counts[rule] >= rule.nth:
+                    self._crash(node, rule, why=f"crashed after log line {rule.nth} with {rule.text!r}")
 
     def _on_call(self, name: str, call: Call) -> None:
         if call.listener in self._crashed:
@@ -88,21 +123,21 @@ class SyscallReconciler:
                 continue
             counts[rule] += 1
             if rule.do in _CRASHES and counts[rule] == rule.nth:
-                self._crash(node, rule, call, file)
+                self._crashed.add(call.listener)
+                why = f"crashed before {rule.call} call {rule.nth}, on {file}"
+                self._crash(node, rule, why=why, file=file)
                 return
             if rule.do in _EFFECTS and counts[rule] >= rule.nth:
                 self._impair(name, rule, call, file)
                 return
         call.reply()
 
-    def _crash(self, node: Node, rule: _Rule, call: Call, file: str) -> None:
-        self._crashed.add(call.listener)
-        why = f"crashed before {rule.call} call {rule.nth}, on {file}"
-        self._emit("storage", node=node.name, what="crash_point", verified=True, why=why, file=file)
+    def _crash(self, node: Node, rule: _Rule, **details: str) -> None:
         if rule.do == POWER_LOSS:
             self._nodes.disks.record_outside_writes([node])
             self._nodes.storage.request(node, [{"do": POWER_LOSS}])
         self._nodes.restart([node.name], "kill", False, now())
+        self._emit("storage", node=node.name, what="crash_point", verified=True, **details)
 
     def _impair(self, name: str, rule: _Rule, call: Call, file: str) -> None:
         if rule.do != "fail":

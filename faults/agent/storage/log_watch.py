@@ -1,0 +1,64 @@
+"""Immediate delivery of new log lines with inotify, for crash points. The monitor's polling is too slow."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable, Mapping
+from functools import partial
+
+from faults.agent.event_loop import Loop
+from faults.agent.kernel import syscalls
+
+_CHUNK = 1 << 16
+"""The most bytes read per log and loop iteration, and the most kept of an unfinished line."""
+
+
+class LogWatch:
+    """Passes a node's name and its new complete lines to ``on_lines``."""
+
+    def __init__(self, loop: Loop, on_lines: Callable[[str, bytes], None]) -> None:
+        self._loop = loop
+        self._on_lines = on_lines
+        self._inotify: int | None = None
+        self._files: dict[str, tuple[int, int]] = {}
+        """Node → the log's descriptor and its inotify watch."""
+        self._unfinished: dict[str, bytes] = {}
+        self._behind: set[str] = set()
+
+    def follow(self, logs: Mapping[str, str]) -> None:
+        """Watch exactly these logs (node → path), new ones from their current end. Raises OSError."""
+        if self._inotify is None:
+            if not logs:
+                return
+            self._inotify = syscalls.inotify_init()
+            self._loop.when_readable(self._inotify, partial(self._on_change, self._inotify))
+        for name in self._files.keys() - logs.keys():
+            file, watch = self._files.pop(name)
+            syscalls.inotify_remove(self._inotify, watch)
+            os.close(file)
+        for name in logs.keys() - self._files.keys():
+            file = os.open(logs[name], os.O_RDONLY | os.O_CREAT | os.O_CLOEXEC, 0o644)
+            try:
+                self._files[name] = file, syscalls.inotify_watch_writes(self._inotify, logs[name])
+            except OSError:
+                os.close(file)
+                raise
+            os.lseek(file, 0, os.SEEK_END)
+            self._unfinished[name] = b""
+
+    def _on_change(self, inotify: int) -> None:
+        os.read(inotify, _CHUNK)  # reading every log also covers an overflow of the event queue
+        for name in self._files.keys() - self._behind:
+            self._read(name)
+
+    def _read(self, name: str) -> None:
+        self._behind.discard(name)
+        chunk = os.read(self._files[name][0], _CHUNK) if name in self._files else b""
+        if not chunk:
+            return
+        lines, _, rest = (self._unfinished[name] + chunk).rpartition(b"\n")
+        self._unfinished[name] = rest[-_CHUNK:]
+        self._on_lines(name, lines)
+        if len(chunk) == _CHUNK:
+            self._behind.add(name)
+            self._loop.after(0, partial(self._read, name))
