@@ -27,6 +27,7 @@ SMALL = {
     "page": "--nodes 20",
     "partition": "4",
     "pods": "40",
+    "log_trigger": "--nodes 2 --rounds 2",
     "shape": "0.3",
     "sockets": "20",
     "steps": "10",
