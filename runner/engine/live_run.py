@@ -42,7 +42,7 @@ from runner.networks.agents.link import LinkError
 from runner.networks.drivers import driver_of, lease_of
 from runner.plan import edits
 from runner.plan.model import Plan, PlannedTrial
-from runner.plan.validate.host_requirements import faulted_disks, last_fault_end_s
+from runner.plan.validate.host_requirements import faulted_disks, intercepted_nodes, last_fault_end_s
 from runner.records.events.writing import Write
 from runner.records.machine import machine
 from runner.records.run_directory import RunDirectory
@@ -87,7 +87,13 @@ class LiveRun:
         self.clock = clock or RunClock()
         self.record = JournalRecorder(directory)
         until_s = None if led else last_fault_end_s(plan)
-        network = replace(self._scenario.network, disks=faulted_disks(plan), lasts_s=until_s, seed=plan.seed)
+        network = replace(
+            self._scenario.network,
+            disks=faulted_disks(plan),
+            intercepted=intercepted_nodes(plan),
+            lasts_s=until_s,
+            seed=plan.seed,
+        )
         self.driver = driver_of(network, folder=self._scenario.folder)
         self.watch = LiveJudge(self._scenario)
         self.observation = Observation(self._scenario, self._names)

@@ -252,6 +252,8 @@ class Network:
 
     A driver that creates data directories gives each of these nodes a dedicated file system.
     """
+    intercepted: frozenset[str] = field(default=frozenset(), kw_only=True)
+    """The nodes that a crash point or an fsync fault may target; set by the engine."""
     lasts_s: float | None = None
     """The time from the steady state to the end of the last fault, or None if unknown.
 

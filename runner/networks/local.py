@@ -272,6 +272,7 @@ class LocalDriver:
             "files": self._files(node, group) if words else {},
             "config": self._devnet_config(node, group) if group.use == "devnet" and node.address else {},
             "disk": self._disk(node.name),
+            "intercept": node.name in self.network.intercepted,
             "kept": self._setting_up.kept.get(node.name) if words else None,
             "version": group.version,
             "versions": self._versions(node, group) if node.address else {v: {} for v in group.versions},
