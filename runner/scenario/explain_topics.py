@@ -128,11 +128,15 @@ VALUES: Mapping[str, tuple[str, tuple[str, ...]]] = {
 }
 FAULTS: Mapping[str, str] = {
     "activity": "{at: 10s, activity: {provider: {type: process, path: ./drain.sh, timeout: 9}}, name: drain}",
+    "backup": "{at: 10s, for: 2s, backup: n1}",
     "churn": "{at: 10s, for: 5m, churn: {leave: 10%/m, join: 10%/m}}",
     "clock": "{at: 10s, for: 20s, clock: {pick: minority, offset: +30s}}",
+    "crash_point": "{at: 10s, for: 5s, crash_point: {of: n1, call: fsync, files: '*.wal', nth: 3}}",
     "cut": "{at: 10s, for: 20s, cut: {from: n1, to: n2}}",
+    "damage": "{at: 10s, for: 2s, damage: {of: n1, files: '*.wal', truncate: 100}}",
     "dns": "{at: 10s, for: 20s, dns: {of: [n1, n2], fail: [api.example.com]}}",
     "eclipse": "{at: 10s, for: 60s, eclipse: {of: n7, peers: [n1, n2]}}",
+    "fsync": "{at: 10s, for: 20s, fsync: {of: n1, delay: 200ms}}",
     "isolate": "{at: 10s, for: 20s, isolate: {pick: 1}}",
     "kill": "{at: 10s, for: 20s, kill: {pick: minority}}",
     "link": "{at: 10s, for: 20s, link: {of: n1, delay: 100ms, jitter: 10ms, loss: 2%}}",
