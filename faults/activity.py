@@ -6,7 +6,7 @@ from typing import Any, ClassVar, Literal
 
 from pydantic import PrivateAttr, model_validator
 
-from faults.chaostoolkit_fields import ActivityFields
+from faults.chaostoolkit_fields import ActivityFields, activity_timeout_s
 from faults.fault import Chosen, Fault, Pool
 from faults.fields import problem
 
@@ -49,6 +49,11 @@ class Activity(Fault, ActivityFields, kind="activity", momentary=True):
     def activity(self) -> dict[str, Any]:
         """The activity as passed to Chaos Toolkit, with ``name`` and ``type`` filled in."""
         return self.to_toolkit_dict(self._step, self.type)
+
+    @property
+    def timeout_s(self) -> float:
+        """The longest time that the step can take."""
+        return activity_timeout_s(self.activity)
 
     def choose(self, pool: Pool) -> Chosen:
         """Select no nodes."""

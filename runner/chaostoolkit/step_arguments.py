@@ -12,7 +12,7 @@ from typing import Any
 
 import faults.fault
 from faults.fault import Fault
-from runner.scenario.steps import STEP_KEYS
+from runner.scenario.steps import STEP_KEYS, TIMELINE_ONLY
 
 
 def arguments_of(step: Mapping[str, Any]) -> tuple[str, dict[str, Any]]:
@@ -34,7 +34,11 @@ def argument_name(key: str) -> str:
 
 def available_faults() -> Mapping[str, type[Fault]]:
     """Return the faults offered as actions, excluding activities, which the toolkit runs itself."""
-    return {kind: fault for kind, fault in faults.fault.catalogue().items() if not fault.beside}
+    return {
+        kind: fault
+        for kind, fault in faults.fault.catalogue().items()
+        if not fault.beside and kind not in TIMELINE_ONLY
+    }
 
 
 def step_of(kind: str, arguments: Mapping[str, Any]) -> dict[str, Any]:

@@ -43,6 +43,7 @@ def export(
     Expectations become the steady-state hypothesis, the timeline becomes the method, and rollbacks heal.
     """
     from runner.chaostoolkit.translation.exporter import export as exported
+    from runner.scenario.steps import TIMELINE_ONLY
 
     sets = [*sets, *([] if seed is None else [f"seed={seed}"])]
     scenarios, problems = inputs.read([file], network=network, params=param, sets=sets)
@@ -51,6 +52,9 @@ def export(
     if problems:
         raise typer.Exit(exit_codes.BAD_INPUT)
     inputs.require_plannable(scenarios.items(), seed)
+    for step in scenarios[file].timeline:
+        if step.kind in TIMELINE_ONLY:
+            console.fail(f"{file}:{step.line}: '{step.kind}' has no Chaos Toolkit action: use 'seatrial run'")
     made = exported(scenarios[file])
     if output is not None and output.suffix in (".yaml", ".yml"):
         import yaml

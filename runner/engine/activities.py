@@ -1,7 +1,7 @@
-"""Schedules a run's Chaos Toolkit activities and probes, and journals their results.
+"""Schedules a run's Chaos Toolkit activities and probes and its admin requests, and journals their results.
 
-They run in a worker process (``activity_process``). The timeline never blocks on them; the end of the run
-waits for the scenario's rollbacks.
+Activities run in a worker process (``activity_process``). The timeline never blocks on them; the end of the
+run waits for the scenario's rollbacks.
 """
 
 from __future__ import annotations
@@ -15,7 +15,9 @@ from typing import Any, Protocol
 
 from faults.activity import Activity
 from faults.chaostoolkit_fields import activity_timeout_s, describe_activity
+from faults.request import Request
 from runner.engine.activity_process import ActivityProcess, Reply
+from runner.engine.admin_requests import AdminRequests
 from runner.engine.interfaces import EventLoop, Timeline
 from runner.judge.expressions import probes
 from runner.networks.agents.link import LinkError
@@ -76,6 +78,7 @@ class Activities:
             "folder": str(run.resolve() if self._homeless else home),
         }
         self._process = ActivityProcess(settings, log, live.clock, put, run=run)
+        self._requests = AdminRequests(live.driver, Path(scenario.folder))
         asked = probes(scenario)
         self._probes = [_Probe(k, a, i * EVERY_S / len(asked)) for i, (k, a) in enumerate(asked.items())]
         self._begun: dict[str, float] = {}
@@ -165,9 +168,14 @@ class Activities:
                 activity = trial.fault.activity
                 self._begun[trial.name] = self._live.clock.now()
                 self._run(activity, partial(self._on_activity_result, trial.name, activity["name"]))
+            elif new and isinstance(trial.fault, Request):
+                self._begun[trial.name] = self._live.clock.now()
+                then = partial(self._on_activity_result, trial.name, trial.step)
+                self._requests.send(trial.fault, trial.chosen.targets, then)
 
     def poll_probes(self) -> None:
-        """Run the probes that are due and not already in flight."""
+        """Run the probes that are due and not already in flight, and collect finished requests."""
+        self._requests.deliver_results()
         now = self._live.clock.now()
         for probe in self._probes:
             if probe.asked is None and now >= probe.due:

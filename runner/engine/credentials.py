@@ -13,6 +13,7 @@ from runner.redaction import register
 from runner.scenario.model import Observe, Scenario
 from runner.scenario.observe import queries_of
 from runner.scenario.observe_fields import HEADER_VALUE
+from runner.scenario.request_steps import step_queries
 
 Substitute = Callable[[str], str]
 """Substitutes a node's variables, such as ``$data``, in a text."""
@@ -45,8 +46,9 @@ def preload(scenario: Scenario) -> list[str]:
     """
     asks = [ask for group in scenario.network.groups for ask in queries_of(scenario.network, group)]
     asks += [r.ask for load in scenario.workload for r in (load.send, load.find, load.read) if r]
-    problems = []
-    for ask in asks:
+    requests = step_queries(scenario)
+    problems = missing_variables(requests, "request")
+    for ask in asks + requests:
         in_headers = (*ask.headers.values(), ask.token)
         for source in (*in_headers, *ask.env.values(), ask.login):
             if not isinstance(source, Mapping) or "$" in source.get("file", ""):

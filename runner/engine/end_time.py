@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from faults.activity import Activity
-from faults.chaostoolkit_fields import activity_timeout_s
+from faults.request import Request
 from runner.plan.model import Plan, PlannedTrial
 from runner.plan.windows import trial_windows
 from runner.scenario.model import Expectation
@@ -33,8 +33,8 @@ def closes_at(plan: Plan, expectations: Iterable[Expectation]) -> float | None:
 
 def _trial_end(trial: PlannedTrial) -> float:
     """Return a trial's end time, or the deadline of an unfinished activity."""
-    if trial.awaited and isinstance(trial.fault, Activity):
-        return trial.start_s + activity_timeout_s(trial.fault.activity) + RESULT_GRACE_S
+    if trial.awaited and isinstance(trial.fault, Activity | Request):
+        return trial.start_s + trial.fault.timeout_s + RESULT_GRACE_S
     return trial.start_s if trial.end_s is None else trial.end_s
 
 

@@ -118,8 +118,8 @@ def _watched(account: JournalIndex, expectations: Sequence[ExpectationVerdict]) 
 
 
 def _unproved(fault: FaultVerdict) -> str:
-    if fault.kind == "activity":
-        return f"activity '{fault.name}': {fault.reason}"
+    if fault.kind in ("activity", "request"):
+        return f"{fault.kind} '{fault.name}': {fault.reason}"
     if fault.effective is False:
         return f"fault '{fault.name}' was not effective: {fault.reason}"
     if fault.effective is None:
@@ -136,7 +136,7 @@ def _held_summary(
     many = f"all {len(expectations)} expectations" if len(expectations) > 1 else "the expectation"
     text = (f"{many} held" if expectations else "nothing was expected") + left_out
     done = sum(f.kind == "activity" for f in faults)
-    proved = [f for f in faults if f.kind != "activity"]
+    proved = [f for f in faults if f.kind not in ("activity", "request")]
     unseen = [f for f in proved if f.healed is None and f.ended_by != "plan"]
     if gone := len(proved) - len(unseen):
         text += f", {gone} faults verified and healed" if gone > 1 else ", the fault verified and healed"
@@ -145,6 +145,8 @@ def _held_summary(
         text += f", {which} verified until the end of the run (heal not checked)"
     if done:
         text += f", {done} activities completed" if done > 1 else ", the activity completed"
+    if sent := sum(f.kind == "request" for f in faults):
+        text += f", {sent} requests completed" if sent > 1 else ", the request completed"
     if slowest is not None:
         text += f"; slowest recovery {slowest.recovery_s:.1f} s ({slowest.name})"
     return text

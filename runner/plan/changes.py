@@ -8,6 +8,7 @@ from functools import lru_cache
 
 from faults.fault import Hit, Unit
 from faults.model import NetworkModel
+from faults.twins import Twins
 from runner.plan.membership import event_of, healthy_model
 from runner.plan.model import Plan, PlannedChange, PlannedPhase, PlannedTrial, Span
 from runner.plan.spans import round_time
@@ -97,11 +98,16 @@ def phases(plan: Plan) -> list[PlannedPhase]:
     """Predict the network state between consecutive changes, starting at the steady state.
 
     Components contain only running nodes, and no helpers. A component is ``quorate`` if it holds more than
-    the quorum fraction of the stake of all started nodes.
+    the quorum fraction of the stake of all started nodes. A twin votes with its original's stake.
     """
     starts = [0.0, *(at for at in change_times(plan) if at > 0)]
     stake = {n.name: n.stake for n in plan.nodes}
-    helpers = {n.name for n in plan.nodes if n.helper}
+    original = twin_originals(plan)
+    helpers = {n.name for n in plan.nodes if n.helper and n.name not in original}
+
+    def votes(component: frozenset[str]) -> float:
+        return sum(stake[n] for n in ({original.get(n, n) for n in component} if original else component))
+
     found: list[PlannedPhase] = []
     parts: dict[object, tuple[frozenset[str], ...]] = {}
     """Components cached by running nodes and link rules, which many phases have in common."""
@@ -112,9 +118,15 @@ def phases(plan: Plan) -> list[PlannedPhase]:
             parts[key] = tuple(model.components(running))
         components = parts[key]
         total = sum(stake[n] for n in model.nodes)
-        quorate = tuple(c for c in components if holds_quorum(sum(stake[n] for n in c), total, plan))
+        quorate = tuple(c for c in components if holds_quorum(votes(c), total, plan))
         found.append(PlannedPhase(start, end, model, active_trials(plan, start), components, quorate))
     return found
+
+
+def twin_originals(plan: Plan) -> dict[str, str]:
+    """Map each twin to the validator whose keys it has."""
+    faults = [step.fault for step in plan.scenario.timeline if isinstance(step.fault, Twins)]
+    return {twin: name for fault in faults for twin, name in fault.pairs(plan.nodes).items()}
 
 
 def holds_quorum(stake: float, total: float, plan: Plan) -> bool:

@@ -8,12 +8,15 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from pydantic import BaseModel
 
 from faults.activity import Activity
-from faults.chaostoolkit_fields import activity_timeout_s, describe_activity
+from faults.chaostoolkit_fields import describe_activity
 from faults.fault import Chosen, Fault
 from faults.fields import Range, Targets
 from faults.link_selection import LinkSetFault
 from faults.quantities import FORMATTERS
+from faults.request import Request
 from faults.select import describe
+from faults.twins import Twins
+from runner.plan.changes import holds_quorum, twin_originals
 from runner.plan.model import Plan, PlannedTrial
 from runner.scenario.model import Step
 
@@ -63,6 +66,10 @@ def describe_fault(fault: Fault) -> str:
     """Describe a fault and its explicitly set fields."""
     if isinstance(fault, Activity):
         return f"activity {describe_activity(fault.activity)}"
+    if isinstance(fault, Twins):
+        return f"twins of {format_names(fault.of)}"
+    if isinstance(fault, Request):
+        return f"request {fault.summary}"
     own = _explicit_fields(fault)
     said = [
         _value(getattr(fault, name))
@@ -128,7 +135,7 @@ def _format_random_value(name: str, value: float) -> str:
 
 def describe_targets(trial: PlannedTrial, plan: Plan) -> list[str]:
     """Describe a trial's sides if it has any, otherwise its targets."""
-    if trial.fault.beside:
+    if isinstance(trial.fault, Activity):
         return []
     nodes = len(plan.nodes)
     lines = [
@@ -138,7 +145,24 @@ def describe_targets(trial: PlannedTrial, plan: Plan) -> list[str]:
         lines.insert(
             0, f"targets {len(trial.chosen.targets)} of {nodes}: {format_names(trial.chosen.targets)}"
         )
+    if isinstance(trial.fault, Twins):
+        return lines + _describe_twins(trial.fault, plan)
     return lines + (describe_churn(trial) if trial.fault.timed else describe_random_values(trial.chosen))
+
+
+def _describe_twins(twins: Twins, plan: Plan) -> list[str]:
+    """Name the pairs, and report whether the twins of all steps together exceed f."""
+    duplicated = set(twin_originals(plan).values())
+    total = sum(node.stake for node in plan.nodes)
+    honest = sum(node.stake for node in plan.nodes if node.name not in duplicated)
+    if plan.scenario.network.quorum <= 1 / 2:
+        bound = "exceed f: a majority quorum tolerates no double signing"
+    elif holds_quorum(honest, total, plan):
+        bound = "do not exceed f: safety must hold"
+    else:
+        bound = "exceed f: safety is not guaranteed"
+    pairs = ", ".join(f"{twin} signs as {name}" for twin, name in twins.pairs(plan.nodes).items())
+    return [pairs, f"the twins {bound}"]
 
 
 def describe_churn(trial: PlannedTrial) -> list[str]:
@@ -156,11 +180,8 @@ def describe_churn(trial: PlannedTrial) -> list[str]:
 
 def describe_duration(trial: PlannedTrial) -> str:
     """Describe a trial's start, end and duration."""
-    if trial.awaited and isinstance(trial.fault, Activity):
-        return (
-            f"at {format_time(trial.start_s)}, "
-            f"for {format_time(activity_timeout_s(trial.fault.activity))} at most"
-        )
+    if trial.awaited and isinstance(trial.fault, Activity | Request):
+        return f"at {format_time(trial.start_s)}, for {format_time(trial.fault.timeout_s)} at most"
     if trial.end_s == trial.start_s and not trial.pending:
         return f"at {format_time(trial.start_s)}"
     if trial.pending:

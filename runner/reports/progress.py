@@ -152,7 +152,7 @@ class ProgressReporter:
         asked = float(event.get("asked", event["t"]))
         starts = [s for s in self.scene.steps.values() if _near(s.get("start"), asked)]
         ends = [s for s in self.scene.steps.values() if _near(s.get("end"), asked) and s not in starts]
-        ends = [s for s in ends if s.get("kind") != "activity"]  # activities report their own end
+        ends = [s for s in ends if s.get("kind") not in ("activity", "request")]  # these report their own end
         at = float(event.get("at") or asked)
         lines = [
             self._line(f"{s['trial']}: {_describe_step(s)}{_ports(s, event)}", "warn", at) for s in starts

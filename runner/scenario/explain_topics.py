@@ -143,10 +143,12 @@ FAULTS: Mapping[str, str] = {
     "partition": "{at: 10s, for: 20s, partition: {sides: {small: 30%, big: rest}}, name: split}",
     "pause": "{at: 10s, for: 20s, pause: {pick: 20%}}",
     "power_loss": "{at: 10s, for: 5s, power_loss: {pick: minority}}",
+    "request": "{at: 10s, request: {of: n1, http: /admin/compact, post: {}, ports: {admin: 8080}}}",
     "reset": "{at: 10s, reset: {between: [n1, nodes]}}",
     "restart": "{at: 10s, restart: nodes, roll: 10s}",
     "start": "{at: 10s, start: joiners}",
     "starve": "{at: 10s, for: 60s, starve: {pick: 33%, cpu: 20%, disk: 1MiB/s}}",
+    "twins": "{at: 10s, for: 30s, twins: {of: [n4], spares: spares, keys: [validator.key]}}",
     "upgrade": "{at: 10s, upgrade: {of: nodes, to: v2}, roll: {next: synced, within: 30s}}",
 }
 PREDICATES: Mapping[str, str] = {

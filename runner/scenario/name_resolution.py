@@ -196,7 +196,7 @@ def _part_of_step(word: str, mention: Mention, names: Names, context: Context) -
         return
     if rest and rest[0].isdigit():
         _check_occurrence(draft, int(rest.pop(0)), mention.loc, context)
-    if draft.step is not None and draft.step.fault.beside:
+    if draft.step is not None and draft.kind == "activity":
         context.report.add(mention.loc, f"step '{name}' has no targets: '{draft.kind}' does not select nodes")
         return
     if not rest or draft.step is None:

@@ -191,6 +191,8 @@ def check(
     loc: Loc,
     ports: Mapping[str, int],
     context: Context,
+    *,
+    needs_facts: bool = True,
 ) -> None:
     """Check the fields of one query against each other."""
 
@@ -198,16 +200,14 @@ def check(
         context.report.add((*loc, *keys), message, key=key)
 
     others = [w for w in QUERY_KINDS if w in raw and w != way and not (way == "rpc" and w == "http")]
+    remedy = "make 'observe' a list of two items" if needs_facts else "make two steps"
     for other in others:
-        bad(
-            f"'{way}' and '{other}' cannot be combined in one query: make 'observe' a list of two items",
-            other,
-        )
+        bad(f"'{way}' and '{other}' cannot be combined in one query: {remedy}", other)
     for key, ways in _KINDS_BY_KEY.items():
         if key in raw and way not in ways and key not in others:
             bad(f"'{key}' cannot be used with '{way}', only with {' or '.join(ways)}", key)
     _check_graphs(fields, way, bad)
-    if way != "log" and not any(raw.get(key) for key in ("facts", "graphs", "id")):
+    if needs_facts and way != "log" and not any(raw.get(key) for key in ("facts", "graphs", "id")):
         bad(
             f"'{way}' needs 'facts': map each fact to its path in the response, such as {_EXAMPLES[way]}",
             key=False,

@@ -25,12 +25,18 @@ _COMMANDS = frozenset(
 )
 _PER_NODE_SECTIONS = ("network", "workload")
 """Scenario sections whose strings may use per-node variables."""
+_REQUEST_TEXTS = frozenset({"http", "post", "params", "command", "env", "headers", "login", "token"})
 _UNSUBSTITUTED = frozenset({"parameters", "sweep"})
+
+
+def _in_request(loc: Loc) -> bool:
+    """Return whether ``loc`` is in a field of a ``request`` step that may use per-node variables."""
+    return len(loc) > 3 and loc[0] == "timeline" and loc[2] == "request" and loc[3] in _REQUEST_TEXTS
 
 
 def is_payload(loc: Loc) -> bool:
     """Return whether ``loc`` is in a JSON payload, where numbers keep their type and null is valid."""
-    asks = "observe" in loc or "workload" in loc[:1]
+    asks = "observe" in loc or "workload" in loc[:1] or _in_request(loc)
     return asks and not {"post", "params"}.isdisjoint(loc)
 
 
@@ -65,6 +71,8 @@ class Substitution:
         if is_toolkit_syntax(loc, value):
             self.used.update(name for name in variables(value) if name in self.values)
             return value
+        if _in_request(loc):
+            network = command = True
         if isinstance(value, dict):
             return {
                 k: self._substitute(v, (*loc, k), network, command or (network and k in _COMMANDS))
@@ -211,7 +219,7 @@ def escape_dollars(data: Any, loc: Loc, command: bool = False) -> Any:
 
     Commands, which are still escaped, and Chaos Toolkit sections are left unchanged.
     """
-    if is_toolkit_syntax(loc, data):
+    if is_toolkit_syntax(loc, data) or _in_request(loc):
         return data
     if isinstance(data, dict):
         network = loc[0] in _PER_NODE_SECTIONS

@@ -12,13 +12,18 @@ from typing import Any
 from faults.activity import Activity
 from faults.fault import Fault
 from faults.fields import Targets
+from faults.request import Request
 from runner.scenario.model import INVALID_CONDITION, Step, StepFields, That
 from runner.scenario.parse_context import Context, collect
 from runner.scenario.predicates import read_condition
 from runner.scenario.problems import Loc, misspelt, nearest_or_all
 from runner.scenario.pydantic_errors import keys_of, validate_model
+from runner.scenario.request_steps import check_request
+from runner.scenario.verbatim_scalars import restore_source_text
 
 STEP_KEYS = frozenset(keys_of(StepFields))
+TIMELINE_ONLY = frozenset({"request", "twins"})
+"""Steps that are prepared before the network starts, so they cannot be injected later."""
 
 
 @dataclass(frozen=True)
@@ -53,11 +58,16 @@ def read_step(raw: Any, loc: Loc, name: str, index: int, context: Context, line:
             own = [*(["of"] if issubclass(cls, Targets) else []), *own]
             context.report.add(where, f"'{kind}' takes a mapping of its fields: {{{', '.join(own)}, …}}")
         else:
-            fault = validate_model(cls, raw[kind], where, context.report, what=short)
+            given = raw[kind]
+            if cls is Request:
+                given = restore_source_text(given, where, ("command", "env"), context)
+            fault = validate_model(cls, given, where, context.report, what=short)
         if fault is not None:
             fault = fault.of_step(name)
             if isinstance(fault, Activity):
                 context.record_program("activity", fault.activity, where)
+            elif isinstance(fault, Request):
+                check_request(fault, where, context)
             collect(fault, raw[kind], where, context)
     if fields is None:
         return draft
@@ -155,12 +165,12 @@ def _check_step(
     if "within" in raw and "when" not in raw:
         bad("within", "'within' is the timeout for 'when': add 'when' or remove 'within'")
     if cls is not None and cls.beside:
+        subject = "it has no targets, and" if cls is Activity else "it"
         for key in ("for", "until", "flap", "onset", "heal", "roll"):
             if key in raw:
                 bad(
                     key,
-                    f"'{kind}' takes no '{key}': it has no targets, and runs until it finishes or reaches "
-                    "its 'timeout'",
+                    f"'{kind}' takes no '{key}': {subject} runs until it finishes or reaches its 'timeout'",
                 )
     elif cls is not None and cls.momentary:
         for key in ("for", "until", "flap", "onset", "heal"):

@@ -72,7 +72,7 @@ def _duration_s(step: Step, names: Names) -> float | None:
 
 
 def _any_start(drafts: Sequence[ParsedStep]) -> bool:
-    return any(d.kind in ("start", "churn") for d in drafts)
+    return any(d.kind in ("start", "churn", "twins") for d in drafts)
 
 
 def _refers_to_step(word: Any, names: Names) -> bool:

@@ -35,6 +35,7 @@ from runner.scenario.sweep import read_sweep
 from runner.scenario.target_checks import check_choices, node_infos
 from runner.scenario.timing_checks import check_phases, check_times
 from runner.scenario.top_level import TOP_KEYS, TopFields
+from runner.scenario.twin_steps import check_twins, with_twin_keys
 from runner.scenario.versions import check_upgrades
 from runner.scenario.workload import read_workload
 from runner.scenario.workload_checks import check_waiting, check_workload_predicates
@@ -95,6 +96,7 @@ class Checker:
         check_waiting(drafts, expected, aborts, self.context)
         check_choices(drafts, read, names, self.context)
         if read.network is not None:
+            check_twins(drafts, read.network, self.context)
             check_upgrades(drafts, read.network.groups, self.context)
         self._links(read)
         if not self.report.found and (read.network is None or top is None):
@@ -221,7 +223,7 @@ class Checker:
         }
         return Scenario(
             name=name,
-            network=read.network,
+            network=with_twin_keys(read.network, steps),
             workload=workload,
             timeline=steps,
             expect=with_default_names(expected),

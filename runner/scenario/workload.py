@@ -129,8 +129,9 @@ def _read_one(raw: Any, loc: Loc, context: Context, known: Collection[str]) -> W
     read = _lookup("read", fields.read, preset.read if preset else None, raw, loc, context)
     if send is None:
         return None
-    if send.program == () and preset is None and "$" not in _request_text(send):
-        context.report.add((*loc, "send"), "every request would be the same: put '$key' in the request")
+    if (find or read) and send.program == () and preset is None and "$" not in _request_text(send):
+        text = "every request would be the same, so no write could be read back: put '$key' in the request"
+        context.report.add((*loc, "send"), text)
     return Workload(
         fields.name or (preset.name if preset else "load"),
         send,

@@ -153,8 +153,8 @@ CASES: Mapping[str, Sequence[Case]] = {
 
 STORAGE = {"power_loss", "crash_point", "fsync", "backup", "damage"}
 """Faults that need nodes that write data. The tests in ``storage/`` inject them."""
-BESIDE = {"activity"}
-"""Nothing that an agent is told of: it runs beside the network."""
+BESIDE = {"activity", "request", "twins"}
+"""Steps without an agent mechanism of their own. Twins combine a partition and a start."""
 
 
 def test_every_fault_has_an_entry_with_all_its_fields() -> None:

@@ -8,11 +8,13 @@ _DEVNET = "system/test_scenarios.py::test_holds_as_it_stands"
 _BY_FOLDER = {
     ".": _DEVNET + "[../{name}]",
     "devnet": _DEVNET + "[{name}]",
+    "known-bugs": "networks/test_known_bugs.py::test_reproduces[{name}]",
     "kubernetes": "cluster/test_scenarios.py::test_they_hold",  # runs its whole folder
 }
 _BY_FILE = {
     "attach/split.yaml": "system/test_attach.py::test_the_example_is_attached_to",
     "cometbft/halves.yaml": "networks/test_cometbft.py::test_halves_a_crash",
+    "cometbft/twins.yaml": "networks/test_cometbft.py::test_twins",
     "docker/crash.yaml": "system/test_docker.py::test_the_shipped_scenario",
     "etcd/power-loss.yaml": "networks/test_etcd.py::test_power_loss",
     "etcd/leader.yaml": "networks/test_etcd.py::test_a_new_leader",

@@ -55,6 +55,8 @@ WRITTEN = [
     ("start", "n5"),
     ("churn", {"leave": 2}),
     ("upgrade", {"pick": 2, "to": "v2"}),
+    ("request", {"of": "n1", "http": "/compact"}),
+    ("twins", {"of": ["n4"], "spares": "miners", "keys": ["key"]}),
     ("activity", {"provider": {"type": "process", "path": "true"}}),
 ]
 

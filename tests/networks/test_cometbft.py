@@ -35,6 +35,14 @@ def test_shipped(trial, name):
     assert ended.code == 0, str(ended)
 
 
+@pytest.mark.parametrize(
+    ("validators", "safety"), [("[v4]", "held"), ("[v3,v4]", "violated")], ids=["f", "more"]
+)
+def test_twins(trial, validators, safety):
+    ended = trial(SCENARIOS / "twins.yaml", "--json", "--param", f"validators={validators}").end(180)
+    assert verdicts(ended)["safety"][0] == ended.verdict["verdict"] == safety, str(ended)
+
+
 def network(run: str) -> str:
     """The shipped network with another command, which ``sh`` reads."""
     text = (SCENARIOS / "network.yaml").read_text()

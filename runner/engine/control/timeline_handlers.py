@@ -21,6 +21,7 @@ from runner.plan.planner import opens_at, why_open
 from runner.predicates.predicate import Answer
 from runner.scenario import yaml_parser
 from runner.scenario.model import Expectation, Scenario
+from runner.scenario.steps import TIMELINE_ONLY
 from runner.scenario.windows import wait_deadline, within_and_hold
 
 TIME_TOLERANCE_S = 0.002
@@ -98,6 +99,10 @@ class TimelineRequests:
             unlimited=not live.run_control.led,
         )
         names = {s["name"] for s in steps}
+        for kind in {s.kind for s in grown.scenario.timeline if s.name in names} & TIMELINE_ONLY:
+            raise RequestRefused(
+                f"'{kind}' cannot be injected into a live network: add it to the scenario's timeline"
+            )
         if any(s.fault.beside for s in grown.scenario.timeline if s.name in names):
             raise RequestRefused(
                 "an activity cannot be injected into a live network: add it to the scenario's timeline"

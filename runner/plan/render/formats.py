@@ -11,7 +11,7 @@ from typing import Any
 from faults.conditions.condition import node_condition_kinds
 from faults.select import describe
 from runner.plan import descriptions, planner, ports, shaping
-from runner.plan.changes import changes, phases
+from runner.plan.changes import changes, phases, twin_originals
 from runner.plan.model import Plan, PlannedPhase, PlannedTrial
 from runner.plan.render.svg_timeline import svg
 from runner.plan.render.worst_case import WORST_CASE_NOTE, worst_case_plan
@@ -264,7 +264,9 @@ def _quorum(phase: PlannedPhase, plan: Plan) -> str:
     total = sum(stake[n] for n in phase.model.nodes)
     if not phase.quorate:
         return "no quorum"
-    return f"{sum(stake[n] for n in phase.quorate[0]):g} of {total:g}"
+    original = twin_originals(plan) if any(n.helper for n in plan.nodes) else {}
+    votes = (sum(stake[n] for n in {original.get(n, n) for n in part}) for part in phase.quorate)
+    return " and ".join(f"{one:g}" for one in votes) + f" of {total:g}"
 
 
 def _condition_counts(phase: PlannedPhase, plan: Plan) -> list[str]:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from faults.activity import Activity
-from faults.chaostoolkit_fields import activity_timeout_s
+from faults.request import Request
 from runner.plan.model import Plan, PlanError
 from runner.plan.planner import finish
 
@@ -16,9 +16,9 @@ def worst_case_plan(plan: Plan) -> Plan:
     Stops at the first activity for which this would make the plan invalid.
     """
     while waits := [
-        (t.start_s + activity_timeout_s(t.fault.activity), t.name)
+        (t.start_s + t.fault.timeout_s, t.name)
         for t in plan.trials
-        if t.awaited and isinstance(t.fault, Activity)
+        if t.awaited and isinstance(t.fault, Activity | Request)
     ]:
         over_s, name = min(waits)
         try:

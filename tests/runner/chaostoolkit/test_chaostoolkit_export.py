@@ -14,9 +14,14 @@ from runner.networks.drivers import nodes_of
 from runner.plan.planner import make
 from runner.plan.render.formats import as_json
 from runner.scenario import load
+from runner.scenario.steps import TIMELINE_ONLY
 
 ROOT = Path(__file__).resolve().parents[3]
-SCENARIOS = sorted(p for p in (ROOT / "scenarios").rglob("*.yaml") if "\ntimeline:" in p.read_text())
+SCENARIOS = sorted(
+    p
+    for p in (ROOT / "scenarios").rglob("*.yaml")
+    if "\ntimeline:" in (text := p.read_text()) and not any(f" {kind}: {{" in text for kind in TIMELINE_ONLY)
+)
 WHOLE = [p for p in SCENARIOS if "\nparameters:" not in p.read_text()]
 """Those that an experiment can say whole; of a parameter it has the value alone."""
 FOREIGN = """\

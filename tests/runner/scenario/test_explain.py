@@ -32,6 +32,7 @@ def test_examples_are_right(kind):
     late = (
         "network:\n  driver: local\n  nodes:\n    - {count: 9, use: devnet, versions: {v2: {}}}\n"
         "    - {group: joiners, use: devnet, waits: true}\n"
+        "    - {group: spares, use: devnet, waits: true, helper: true}\n"
     )
     assert [str(p) for p in load(scenario(step=example, network=late), file="x.yaml").problems] == []
 

@@ -84,7 +84,10 @@ def test_programs_are_named_before_they_run():
         ("{send: transactions, to: {of: n1, «pick: 1}}", "a fixed set of nodes"),
         ("{send: transactions, to: «n9}", "no node, group or step 'n9'"),
         ("{send: «{http: /$key}}", "needs 'ports'"),
-        ("{send: «{http: /x, ports: {rpc: 1}}}", "every request would be the same"),
+        (
+            "{send: «{http: /x, ports: {rpc: 1}}, find: {http: /$key, ports: {rpc: 1}}}",
+            "every request would be the same",
+        ),
         ("{send: {http: /$kye, ports: {rpc: 1}}}", "did you mean 'key'"),
         ("{send: {http: /$key, ports: {rpc: 1}, ok: «fine}}", "such as result.height > 0"),
         ("{send: {rpc: send, «command: [x], params: [$key], ports: {rpc: 1}}}", "cannot be combined"),

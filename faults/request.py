@@ -1,0 +1,80 @@
+"""Request: an administrative call to nodes, such as a defragmentation or a snapshot."""
+
+from __future__ import annotations
+
+from typing import Any, ClassVar, Literal
+
+from pydantic import field_validator
+
+from faults.fault import Chosen, Fault
+from faults.fields import Duration, DurationField, Targets
+
+
+class Request(Fault, Targets, kind="request", momentary=True):
+    """Sends one admin request to each target, in the syntax of an ``observe`` query. It takes no ``for``.
+
+    Set one of ``http``, ``rpc`` and ``command``. The requests run in parallel and do not delay other steps;
+    use ``at: end of STEP`` to wait for the responses. They can use node variables such as ``$data``.
+
+    A request fails on a status other than 2xx, a JSON-RPC error, a non-zero exit code or a timeout. A failed
+    request makes the run inconclusive, unless ``may_fail`` is set. Seatrial does not undo a request.
+    """
+
+    beside: ClassVar[bool] = True
+    http: str | None = None
+    """Path of the HTTP request, or of the JSON-RPC endpoint with ``rpc``."""
+    post: Any = None
+    """JSON body to send with POST."""
+    rpc: str | None = None
+    """JSON-RPC method to call."""
+    params: list[Any] | dict[str, Any] | None = None
+    """Parameters of the JSON-RPC call."""
+    command: list[Any] | None = None
+    """Command to run in the node's network namespace. Requires ``--allow-exec``."""
+    env: dict[str, Any] | None = None
+    """Environment variables for ``command``."""
+    ports: dict[str, int] | None = None
+    """The port by name, such as ``{client: 2379}``. A group's port of that name takes precedence."""
+    on: Literal["address"] | None = None
+    """Sends the request to the node's IP address instead of 127.0.0.1."""
+    login: dict[str, str] | None = None
+    """Source of ``user:password`` for HTTP basic authentication: ``{env: NAME}`` or ``{file: PATH}``."""
+    token: dict[str, str] | None = None
+    """Source of a bearer token: ``{env: NAME}`` or ``{file: PATH}``."""
+    headers: dict[str, Any] | None = None
+    """HTTP request headers."""
+    timeout: DurationField = Duration(10)
+    """Response timeout, at most 60s."""
+    may_fail: bool = False
+    """Whether to accept an error response. A timeout or a failed connection is never accepted."""
+
+    @field_validator("timeout")
+    @classmethod
+    def _in_seconds(cls, timeout: Duration) -> Duration:
+        if timeout.is_protocol:
+            raise ValueError("a request's timeout cannot use protocol units: write a time such as 10s")
+        return timeout
+
+    @property
+    def timeout_s(self) -> float:
+        """The longest time that the step can take."""
+        return self.timeout.seconds()
+
+    @property
+    def query(self) -> dict[str, Any]:
+        """The given fields that are also fields of an ``observe`` query."""
+        shared = self.model_fields_set - {*Targets.model_fields, "may_fail"}
+        return {name: value for name, value in self if name in shared}
+
+    @property
+    def summary(self) -> str:
+        """The request's method, path or command line."""
+        return self.rpc or self.http or " ".join(map(str, self.command or ()))
+
+    def harmed(self, chosen: Chosen) -> tuple[str, ...]:
+        """Count no node towards the blast radius."""
+        return ()
+
+    def claims(self) -> frozenset[str]:
+        """Require evidence that every target responded."""
+        return frozenset({"activity"})

@@ -1,0 +1,98 @@
+"""Sends the requests of ``request`` steps through the monitor processes, without blocking the timeline."""
+
+from __future__ import annotations
+
+import json
+import threading
+from collections.abc import Callable, Mapping, Sequence
+from pathlib import Path
+from queue import SimpleQueue
+from typing import Any
+
+from faults.request import Request
+from runner.engine.activity_process import Reply
+from runner.engine.credentials import CredentialUnavailable
+from runner.engine.observe import queries
+from runner.engine.observe.polling import node_substitutions
+from runner.networks.agents.link import LinkError
+from runner.networks.base import Driver, group_of
+from runner.networks.command_variables import UnknownVariable
+from runner.redaction import redact
+from runner.scenario.request_steps import query_of
+
+EXCERPT_CHARS = 300
+LINK_GRACE_S = 5.0
+
+
+class AdminRequests:
+    """The requests in flight. Callbacks run in the engine's thread, and get the result of an activity."""
+
+    def __init__(self, driver: Driver, folder: Path) -> None:
+        self._driver, self._folder = driver, folder
+        self._results: SimpleQueue[tuple[Callable[[Reply], None], Reply]] = SimpleQueue()
+
+    def send(self, request: Request, nodes: Sequence[str], then: Callable[[Reply], None]) -> None:
+        """Send the request to all nodes at once."""
+
+        def work() -> None:
+            self._results.put((then, self._fetch(request, nodes)))
+
+        threading.Thread(target=work, name="request", daemon=True).start()
+
+    def deliver_results(self) -> None:
+        """Run the callbacks of finished requests."""
+        while not self._results.empty():
+            then, result = self._results.get()
+            then(result)
+
+    def _fetch(self, request: Request, nodes: Sequence[str]) -> Reply:
+        try:
+            responses = self._driver.link.request(
+                "fetch",
+                eye=True,
+                gets=self._entries(request, nodes),
+                timeout=request.timeout_s,
+                within_s=request.timeout_s + LINK_GRACE_S,
+            )
+        except (LinkError, CredentialUnavailable, UnknownVariable) as error:
+            return {"status": "failed", "why": str(error)}
+        return result_of(request, {node: responses.get(node, {}) for node in nodes})
+
+    def _entries(self, request: Request, nodes: Sequence[str]) -> list[dict[str, Any]]:
+        ask, substitute, entries = query_of(request), node_substitutions(self._driver, ()), []
+        addresses = {node.name: node.address for node in self._driver.nodes}
+        for node in nodes:
+            observer = queries.observer_of(ask, group_of(self._driver.network, node))
+            query = queries.NodeQuery(node, node, observer, ask=ask, timeout_s=request.timeout_s)
+            entries.append(
+                queries.fetch_entry(query, query.every_s, self._folder, addresses[node], substitute[node])
+            )
+        return entries
+
+
+def result_of(request: Request, responses: Mapping[str, Mapping[str, Any]]) -> Reply:
+    """Combine each node's ``fetch`` response into the step's result."""
+    output, failures = {}, []
+    for node, response in responses.items():
+        error = _error(request, response)
+        text = ": ".join(filter(None, (error, response.get("body", "").strip())))
+        output[node] = redact(text)[:EXCERPT_CHARS]
+        responded = response.get("status") or error.startswith("exit code")
+        if error and not (request.may_fail and responded):
+            failures.append(f"{node}: {output[node]}")
+    return {"status": "failed" if failures else "succeeded", "why": "; ".join(failures[:3]), "output": output}
+
+
+def _error(request: Request, response: Mapping[str, Any]) -> str:
+    status = response.get("status", 0)
+    if not 200 <= status < 300:
+        return str(response.get("why") or (f"status {status}" if status else "no response"))
+    if request.rpc is None:
+        return ""
+    try:
+        reply = json.loads(response["body"])
+    except (ValueError, RecursionError):
+        reply = None
+    return (
+        "" if isinstance(reply, dict) and "result" in reply and not reply.get("error") else "JSON-RPC error"
+    )

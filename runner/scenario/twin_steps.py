@@ -1,0 +1,55 @@
+"""Validation of ``twins`` steps, and the set-up steps that give each twin its original's keys."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from dataclasses import replace
+from pathlib import PurePosixPath
+
+from faults.fields import Duration
+from faults.twins import START_DELAY_S, Twins
+from runner.networks.base import describe_nodes
+from runner.networks.description import Network, Setup
+from runner.scenario.model import Step
+from runner.scenario.parse_context import Context
+from runner.scenario.steps import ParsedStep
+
+
+def check_twins(drafts: Iterable[ParsedStep], network: Network, context: Context) -> None:
+    """Report ``twins`` steps that cannot run as written."""
+    used: set[str] = set()
+    for draft in drafts:
+        if draft.step is None or not isinstance(twins := draft.step.fault, Twins):
+            continue
+        problems = list(_problems(draft.step, twins, network))
+        if draft.step.repeat or twins.spares in used:
+            problems.append("a twin starts only once: use separate steps, each with its own 'spares' group")
+        used.add(twins.spares)
+        for text in problems:
+            context.report.add((*draft.loc, "twins"), text, key=True)
+
+
+def _problems(step: Step, twins: Twins, network: Network) -> Iterator[str]:
+    if network.driver != "local":
+        yield f"'twins' needs 'driver: local', not '{network.driver}'"
+    elif any(g.name == twins.spares and not (g.waits and g.helper) for g in network.groups):
+        yield f"group '{twins.spares}' cannot provide twins: add 'waits: true' and 'helper: true' to it"
+    lasting = step.lasting
+    short = isinstance(lasting, Duration) and not lasting.is_protocol and lasting.seconds() <= START_DELAY_S
+    if short or lasting == "rest" or step.until:
+        yield f"'twins' needs a fixed duration: set 'for' to more than {START_DELAY_S:g}s, without 'until'"
+    paths = [PurePosixPath(key) for key in twins.keys]
+    if not paths or any(path.is_absolute() or ".." in path.parts for path in paths):
+        yield "'keys' must list paths inside the node's data folder: use relative paths without '..'"
+
+
+def with_twin_keys(network: Network, steps: Iterable[Step]) -> Network:
+    """Return the network with final set-up steps that copy the keys."""
+    copies = [
+        Setup.model_validate({"of": twin, "copy": f"${original}.data/{key}", "to": f"$data/{key}"})
+        for step in steps
+        if isinstance(step.fault, Twins)
+        for twin, original in step.fault.pairs(describe_nodes(network)).items()
+        for key in (key.replace("$", "$$") for key in step.fault.keys)
+    ]
+    return replace(network, setup=(*network.setup, *copies))

@@ -1,0 +1,60 @@
+"""``request`` steps: validation, and which responses count as success."""
+
+import pytest
+
+from faults.request import Request
+from runner.engine.admin_requests import result_of
+from runner.engine.credentials import preload
+from runner.engine.exec_policy import exec_problems
+from runner.scenario import load
+
+HEAD = "seatrial: 1\nnetwork: {driver: local, nodes: {count: 3, use: devnet}}\n"
+
+
+def loaded(request):
+    return load(f"{HEAD}timeline: [{{at: 1s, request: {request}}}]\n", file="x.yaml")
+
+
+@pytest.mark.parametrize(
+    ("fields", "response", "strict", "lenient"),
+    [
+        ({"http": "/"}, {"status": 204, "body": ""}, "succeeded", "succeeded"),
+        ({"http": "/"}, {"status": 500, "body": "full"}, "failed", "succeeded"),
+        ({"http": "/"}, {"status": 0, "why": "refused"}, "failed", "failed"),
+        ({"http": "/"}, {}, "failed", "failed"),
+        ({"rpc": "m"}, {"status": 200, "body": '{"result": null}'}, "succeeded", "succeeded"),
+        ({"rpc": "m"}, {"status": 200, "body": '{"error": {"code": 1}}'}, "failed", "succeeded"),
+        ({"rpc": "m"}, {"status": 200, "body": "<html>"}, "failed", "succeeded"),
+        ({"command": ["x"]}, {"status": 0, "why": "exit code 1"}, "failed", "succeeded"),
+    ],
+)
+def test_result(fields, response, strict, lenient):
+    assert result_of(Request(**fields), {"n1": response})["status"] == strict
+    assert result_of(Request(**fields, may_fail=True), {"n1": response})["status"] == lenient
+
+
+@pytest.mark.parametrize(
+    ("written", "message"),
+    [
+        ("{of: n1}", "needs one of http"),
+        ("{http: /x}", "needs 'ports'"),
+        ("{http: /$nme, ports: {a: 1}}", "neither a parameter nor a node variable"),
+        ("{http: /x, ports: {a: 1}, timeout: 5m}", "invalid timeout"),
+        ("{http: /x, ports: {a: 1}, headers: {Authorization: x}}", "looks like a secret"),
+        ("{command: [x], post: 1}", "'post' cannot be used with 'command'"),
+    ],
+)
+def test_invalid_request(written, message):
+    (problem,) = loaded(written).problems
+    assert message in str(problem)
+
+
+def test_a_command_needs_permission_and_its_credentials():
+    scenario = loaded("{command: [ctl, $data, 5], env: {KEY: {env: SEATRIAL_UNSET}}}").scenario
+    assert "--allow-exec" in str(*exec_problems(scenario))
+    assert "SEATRIAL_UNSET" in str(*preload(scenario))
+
+
+def test_a_workload_without_read_back_needs_no_key():
+    text = HEAD + "workload: {send: {http: /x, ports: {a: 1}}}\ntimeline: [{at: 1s, restart: n1}]\n"
+    assert not load(text, file="x.yaml").problems

@@ -1,0 +1,64 @@
+"""``twins`` steps: validation, key copies, the schedule and the bound f."""
+
+import pytest
+
+from runner.networks.base import describe_nodes
+from runner.plan.changes import changes, phases
+from runner.plan.descriptions import describe_targets
+from runner.plan.planner import make
+from runner.scenario import load
+
+TEXT = """seatrial: 1
+network:
+  driver: local
+  nodes:
+    - {count: 4, run: [node]}
+    - {group: spares, names: t, count: 2, waits: true, helper: true, run: [node]}
+timeline: [{at: 2s, for: 9s, twins: {of: [n4], spares: spares, keys: [key]}}]
+"""
+
+
+def planned(text):
+    scenario = load(text, file="x.yaml").scenario
+    return make(scenario, describe_nodes(scenario.network), 1)
+
+
+def test_a_twin_gets_the_keys_and_starts_behind_the_partition():
+    plan = planned(TEXT)
+    (copy,) = plan.scenario.network.setup
+    assert (copy.of, copy.copy_, copy.to) == (("t1",), "$n4.data/key", "$data/key")
+    cut, start, heal = changes(plan)
+    assert (cut.at_s, start.at_s, heal.at_s) == (2, 3, 11)
+    assert start.events == ({"do": "start", "nodes": ["t1"]},)
+    assert start.model.is_cut("t1", "n4")
+    assert not heal.model.is_cut("t1", "n4")
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "quorums", "bound"),
+    [
+        ("", "", 1, "do not exceed f"),
+        ("[n4]", "[n3, n4]", 2, "twins exceed f"),
+        ("count: 4", "count: 4, stake: [1, 1, 1, 4]", 2, "twins exceed f"),
+    ],
+)
+def test_the_plan_compares_twins_with_f(old, new, quorums, bound):
+    plan = planned(TEXT.replace(old, new))
+    assert bound in describe_targets(plan.trials[0], plan)[-1]
+    assert max(len(phase.quorate) for phase in phases(plan)) == quorums
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "message"),
+    [
+        ("[n4]", "[n9]", "cannot duplicate 'n9'"),
+        ("[n4]", "[n2, n3, n4]", "it needs 3"),
+        ("spares: spares", "spares: other", "has 0 spare nodes"),
+        ("waits: true, ", "", "add 'waits: true'"),
+        ("[key]", "[../key]", "inside the node's data folder"),
+        ("9s", "rest", "fixed duration"),
+    ],
+)
+def test_invalid_twins(old, new, message):
+    (problem,) = load(TEXT.replace(old, new), file="x.yaml").problems
+    assert message in str(problem)
