@@ -80,7 +80,8 @@ def describe_fault(fault: Fault) -> str:
     two = isinstance(fault, LinkSetFault) and (fault.between is not None or fault.from_ is not None)
     if isinstance(fault, Targets) and not two:
         whom = describe(Targets(**{k: getattr(fault, k) for k in Targets.model_fields}))
-        said.append(f"of {whom}" if not whom.startswith("{") else whom)
+        whom = "all nodes" if whom == "nodes" else whom
+        said.append(f"on {whom}" if not whom.startswith("{") else whom)
     return f"{fault.kind} " + ", ".join(said)
 
 

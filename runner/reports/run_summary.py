@@ -137,8 +137,8 @@ def _faults(rows: Sequence[Mapping[str, Any]], width: int, room: int, paint: Pai
     if not rows:
         return []
     labels = [clean(fault_label(r)) for r in rows]
-    wide = min(max(len("fault"), *map(len, labels)), width - 56)
-    heading = f"  {'fault':<{wide}}  {'targets':>8}  {'active':<13} {'healed':<14} injection lag"
+    wide = min(max(len("fault"), *map(len, labels)), width - 55)
+    heading = f"  {'fault':<{wide}}  {'targets':>8}  {'active':<13} {'healed':<13} injection lag"
     lines = ["", paint(heading, "dim")]
     order = sorted(
         range(len(rows)),
@@ -187,7 +187,7 @@ def _fault(row: Mapping[str, Any], label: str, wide: int, paint: Paint) -> str:
     times = f" ×{len(spans)}" if len(spans) > 1 else ""
     return (
         f"  {label:<{wide}}  {hit:>8}  {paint(f'{force[0]:<13}', force[1])} "
-        f"{paint(f'{gone[0] + times:<14}', gone[1])} {format_duration(max(leaks, default=None)):>13}"
+        f"{paint(f'{gone[0] + times:<13}', gone[1])} {format_duration(max(leaks, default=None)):>13}"
     )
 
 

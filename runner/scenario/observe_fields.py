@@ -55,7 +55,11 @@ Point = Annotated[list[JsonPath], Field(min_length=2, max_length=2)]
 
 
 class FactFields(Values):
-    """A negated boolean (``not``), a set (``set``), or the points of a list (``each`` and ``point``)."""
+    """Defines a fact under ``observe`` that needs more than one JSON path into the node's response.
+
+    ``synced: {not: syncing}`` inverts a boolean. ``members: {set: validators}`` reads a list as a set.
+    ``finalized: {each: blocks, point: [height, hash]}`` reads the height and hash of every block in a list.
+    """
 
     not_: JsonPath | None = Field(default=None, alias="not")
     """JSON path of the boolean to negate."""
