@@ -40,7 +40,7 @@ class ClockTracer(Protocol):
     def set(
         self, node: str, netns_inode: int, line: Any, pids: Sequence[int] | None = None
     ) -> dict[str, Any]:
-        """Apply the line to every process of the node. None restores the true clock."""
+        """Apply the skew formula to every process of the node. None restores the true clock."""
 
     def adopt(self, node: str, pid: int, line: Any) -> dict[str, Any]:
         """Trace a process that is waiting before exec, in order to patch it at exec."""

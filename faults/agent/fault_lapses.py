@@ -14,7 +14,7 @@ class _Lapse(NamedTuple):
 
 
 class Lapses:
-    """The lapses of one fault kind (``what``), per node or host-wide (node None)."""
+    """Periods in which one kind of fault (``what``) was not in effect, per node or host-wide (None)."""
 
     def __init__(self, what: str, emit: Emit) -> None:
         self._what = what
@@ -44,18 +44,18 @@ class Lapses:
         self._good = now
 
     def end(self, node: str | None, now: float) -> None:
-        """End a lapse, because the fault is in effect again or is no longer required."""
+        """Close a period in which a fault was not in effect, as it works again or is no longer required."""
         if node in self._open:
             self._emit_lapse(node, now)
             del self._open[node]
 
     def end_all(self, now: float, *, but: Collection[str | None] = ()) -> None:
-        """End all lapses except those of the nodes in ``but``."""
+        """Close all open periods in which a fault was not in effect, except for the nodes in ``but``."""
         for node in [n for n in self._open if n not in but]:
             self.end(node, now)
 
     def report(self, detail: str, since: float, until: float) -> None:
-        """Report a lapse that was detected only after it had ended."""
+        """Report a period in which a fault was not in effect, detected only after it had ended."""
         self._emit("lapsed", what=self._what, detail=detail, **{"from": since, "to": until})
 
     def _emit_lapse(self, node: str | None, until: float | None) -> None:

@@ -1,4 +1,6 @@
-"""The lab: one network namespace per node, connected through the *switch*, the agent's namespace.
+"""The local driver's network (the lab): one network namespace per node.
+
+The nodes are connected through the agent's own namespace, which is called the switch.
 
 The network is routed, not bridged. Each node has a /32 address, a veth interface, a loopback, and a default
 route to a gateway with a permanent neighbour entry. The switch has a route and a neighbour entry per node. So
@@ -69,7 +71,7 @@ class LabLocation:
 
 
 class Lab:
-    """The switch and the node namespaces connected to it.
+    """The local driver's network: node namespaces, and a switch namespace that routes between them.
 
     Create it in the agent's main thread, whose network namespace becomes the switch.
     """

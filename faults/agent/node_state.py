@@ -207,7 +207,7 @@ class Node:
 
     @property
     def startable(self) -> bool:
-        """Whether the agent can start the node. An attached node needs ``run`` or ``back``."""
+        """Whether the agent can start the node. An existing node needs a start or restart command."""
         return self.forked or bool(self.spec.back)
 
     @property

@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 
 
 class StaleGeneration(ValueError):
-    """A generation that is not newer than the present one."""
+    """A fault schedule's generation (version number) is not newer than the current one."""
 
 
 class Change(NamedTuple):

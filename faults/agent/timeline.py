@@ -38,7 +38,11 @@ _CUTS = "cuts"
 
 
 class Timeline:
-    """One agent's changes. ``cuts`` partitions attached nodes; None uses the lab's switch instead."""
+    """One agent's scheduled fault changes.
+
+    ``cuts`` partitions existing nodes. If it is None, partitions apply in the local driver's routing
+    namespace.
+    """
 
     def __init__(
         self,
@@ -98,7 +102,7 @@ class Timeline:
 
     @property
     def generation(self) -> int:
-        """The last accepted generation, initially -1."""
+        """The version number of the last accepted fault schedule, initially -1."""
         return self._schedule.generation
 
     def renew(self, seconds: float) -> float:
@@ -413,7 +417,7 @@ class Timeline:
         return not (member.stopped or member.exiting or new)
 
     def _end_lapses(self, wanted: Mapping[str, DesiredState]) -> None:
-        """End the lapses of conditions that are no longer active."""
+        """Close the open reports of ineffective faults for conditions that are no longer active."""
         instant = now()
         for what in (DOWN, PAUSED):
             still = [name for name, want in wanted.items() if want.status == what]

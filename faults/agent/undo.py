@@ -2,7 +2,7 @@
 
 The file is JSON Lines. ``{"n": 7, "what": "stopped", …}`` opens a record and ``{"done": 7}`` closes it. A
 partial line from an interrupted write is ignored. ``undo_handlers`` applies records; its caller must hold the
-directory's lock (``host.lock``).
+directory's lock (``host.state_folder``).
 """
 
 from __future__ import annotations

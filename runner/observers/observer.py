@@ -135,7 +135,7 @@ def _bounded(value: Any) -> Any:
 
 
 def _points(told: list[list[Any]]) -> list[Any]:
-    """Return the latest points, each limited in size for the journal.
+    """Return the latest (height, hash) pairs, each limited in size for the journal.
 
     Every node reports dozens of points per sample, and nearly all are valid. Checking them inline instead of
     with a function call each halves the cost of a sample.

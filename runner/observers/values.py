@@ -1,6 +1,6 @@
 """Conversion of response values: decimal and hexadecimal numbers, booleans and timestamps.
 
-Any of them may arrive as a string. ``places`` locates the values in a response.
+Any of them may arrive as a string. ``json_path`` locates the values in a response.
 """
 
 from __future__ import annotations

@@ -30,7 +30,7 @@ class LossDetection(TypedDict):
 
 
 class PeerComparison(TypedDict):
-    """One reported graph, compared with the observed overlay."""
+    """The nodes' own peer lists, compared with their observed connections."""
 
     compared: int
     """The number of nodes whose list was compared at least once."""

@@ -69,7 +69,7 @@ class Redactor:
         return _masked(text[:limit], self._spans(text))
 
     def name(self, text: str, *, fragments: bool = True) -> str:
-        """Redact an identifier, where only a long match counts."""
+        """Redact an identifier. Only long matches with a secret are replaced."""
         if len(text) < UNAMBIGUOUS or _NUMBER.fullmatch(text):
             return text
         spans = [(a, b) for a, b in self._spans(text) if b - a >= UNAMBIGUOUS]
@@ -131,7 +131,10 @@ class Redactor:
 
 
 def _is_ordinary(fragment: str) -> bool:
-    """Check for padding, or for one word or number, like ``validator`` in ``validator-pass-7``."""
+    """Check whether a fragment of a secret is too ordinary to redact by itself.
+
+    That is padding, or one word or number, like ``validator`` in ``validator-pass-7``.
+    """
     if len(set(fragment)) == 1:
         return True
     return len(fragment) < FRAGMENT + _STRIDE and bool(_ORDINARY.fullmatch(fragment))

@@ -43,7 +43,7 @@ class ExpectationStatus:
         self._asked = float("-inf")
 
     def feed(self, event: Mapping[str, Any]) -> dict[str, Any] | None:
-        """Process one event; return a ``standing`` event if one is due, otherwise None."""
+        """Process one journal event; return a status update (``standing`` event) if one is due, else None."""
         self._watch.feed(event)
         if event["event"] != "sample" or event["t"] - self._asked < EVERY_S:
             return None

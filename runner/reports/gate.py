@@ -63,7 +63,7 @@ def rules(gate: Mapping[str, Any], *, most: int | None = None) -> list[tuple[str
 
 
 def headline(gate: Mapping[str, Any]) -> list[str]:
-    """Return the reasons that the lines of applicable rules do not repeat, and all caveats of a launch."""
+    """Return a gate decision's reasons that its rule lines omit, and all caveats of a launch."""
     if gate["answer"] == "launch":
         return list(gate["reasons"])
     repeated = {t for r in gate.get("rules", ()) if r["status"] != "not applicable" for t in r["evidence"]}

@@ -1,10 +1,10 @@
 """The live terminal view: phase, timeline, nodes, components, pending expectations and recent events.
 
-``frame`` is a pure function of the scene; ``LiveView`` redraws it with rich at ``REFRESH_HZ``. Events only
-update state, so a busy journal costs little.
+``frame`` is a pure function of the run's state; ``LiveView`` redraws it with rich at ``REFRESH_HZ``. Events
+only update state, so a busy journal costs little.
 
 The view also accepts ``standing`` events, which are never journalled and carry the current status of each
-expectation (see the module ``standing``).
+expectation (see ``expectation_status``).
 """
 
 from __future__ import annotations

@@ -7,7 +7,7 @@ from runner.reports.formatting import clean, count, format_duration, format_name
 
 
 def format_peer_comparison(graph: str, found: PeerComparison) -> str:
-    """Summarize one reported graph in a sentence."""
+    """Summarize in one sentence how the nodes' peer lists compare with their observed connections."""
     if not found["compared"]:
         return clean(f"graph '{graph}': not compared, because the nodes' traffic was not observed")
     parts = ["no listed peer without traffic"]

@@ -73,17 +73,17 @@ class Row:
 
     @property
     def has_censored(self) -> bool:
-        """Whether any value is censored."""
+        """Whether any trial in this row missed its recovery deadline."""
         cells = [cell for panel in self.panels for cell in panel.cells]
         return any(v is None for c in cells for v in (c.middle, c.high, *c.each))
 
     def uncensored(self) -> list[float]:
-        """Return all uncensored values."""
+        """Return the plotted values, except those of trials that missed their recovery deadline."""
         cells = [cell for panel in self.panels for cell in panel.cells]
         return [v for c in cells for v in (c.middle, c.low, c.high, *c.each) if v is not None]
 
     def censored_label(self) -> str:
-        """Return the label of the strip for censored trials."""
+        """Return the label of the plot strip for trials that missed their recovery deadline."""
         limit = self.limit_s
         return "never" if limit is None or limit < max(self.uncensored(), default=0.0) else f"> {limit:g}"
 

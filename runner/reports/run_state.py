@@ -1,7 +1,7 @@
 """Folds journal events into the current state of a run, for reports. Pure.
 
-Events come from a running trial or a stored journal. ``progress`` describes changes in text; ``live`` and
-``picture`` draw the state.
+Events come from a running trial or a stored journal. ``progress`` describes changes in text; ``live_view``
+and ``run_chart`` draw the state.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
 """An SVG canvas with a time axis, bars and text, in a light and a dark theme.
 
-``picture`` supplies the content. The output has no scripts or external resources; all text is escaped here.
+``run_chart`` supplies the content. The output has no scripts or external resources; all text is escaped here.
 """
 
 from __future__ import annotations

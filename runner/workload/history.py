@@ -293,7 +293,7 @@ class WorkloadHistory:
 
     @property
     def running_readers(self) -> list[str]:
-        """The nodes of ``find.at`` that should be running at the end."""
+        """The nodes that writes are read back from (``find.at``) and that should be running at the end."""
         return [reader for reader in self.readers if reader not in self.away]
 
     def key(self, stream: int, number: int) -> str:

@@ -1,4 +1,4 @@
-"""The results of a workload's lookups: controls, and reads of newly acknowledged writes."""
+"""The results of a workload's lookups: self-tests, and reads of newly acknowledged writes."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ _BUCKET_S = 0.1
 
 @dataclass
 class Controls:
-    """What is known about the ability of one lookup (``find`` or ``read``) to answer both ways."""
+    """Self-test results of a key lookup: whether it finds written keys and rejects unsent ones."""
 
     compares_values: bool = False
     finds_written: bool = False
@@ -23,7 +23,7 @@ class Controls:
 
 
 class ReadTimes:
-    """When one reader was read for one writer's keys, counted in buckets of 0.1 s."""
+    """The times at which one node was queried for another node's writes, in buckets of 0.1 s."""
 
     def __init__(self) -> None:
         self._times, self._counts = array("d"), array("I")

@@ -72,7 +72,7 @@ def _delays_from_median(load: WorkloadHistory) -> Iterator[int]:
 
 
 def _too_late(lacks: Bitset, stream: Stream, passed: float, timeout: float) -> Bitset:
-    """Return the writes in ``lacks`` acknowledged at ``passed`` or later.
+    """Return the missing writes (``lacks``) that were acknowledged at or after the time ``passed``.
 
     No acknowledgement takes longer than ``timeout``.
     """

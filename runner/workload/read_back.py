@@ -39,7 +39,7 @@ class Inclusion:
     unheard: Sequence[int]
 
     def between(self, start: int, end: int) -> tuple[int, int, int, int]:
-        """Return the four counts for the writes scheduled in seconds ``[start, end)``."""
+        """Return the block inclusion counts for the writes scheduled in seconds ``[start, end)``."""
         a, b = (min(max(second, 0), len(self.maybe) - 1) for second in (start, end))
         return (
             self.acknowledged[b] - self.acknowledged[a],

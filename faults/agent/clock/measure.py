@@ -44,7 +44,10 @@ class Reading:
 
 
 class Mirror:
-    """The mirror process. Fork it before creating threads or large data; stop it with ``end``."""
+    """A helper process that measures clock offsets by running a copy of the target's vDSO.
+
+    Fork it before creating threads or large data; stop it with ``end``.
+    """
 
     def __init__(self) -> None:
         ours, theirs = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
@@ -78,7 +81,7 @@ class Mirror:
         return Reading(at, offset, window // 2 + 1)
 
     def end(self) -> None:
-        """Stop and reap the mirror process."""
+        """Stop and reap the helper process that measures clock offsets."""
         self._socket.close()
         with contextlib.suppress(ChildProcessError):
             os.waitpid(self.pid, 0)

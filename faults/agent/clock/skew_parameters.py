@@ -49,7 +49,7 @@ class Line:
         return cls(**numbers)
 
     def describe(self) -> dict[str, int]:
-        """Return the protocol dictionary."""
+        """Return the clock skew parameters as a dictionary for the agent protocol."""
         return asdict(self)
 
     def correction(self, elapsed: int) -> int:

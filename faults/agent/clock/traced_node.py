@@ -51,7 +51,7 @@ class TracedNode:
     # -- requests from the service
 
     def traces(self, tid: int) -> bool:
-        """Return whether this follower is known to trace the thread."""
+        """Return whether this node's tracer is known to trace the thread."""
         return tid in self._threads
 
     def unpatched_pids(self) -> list[int]:

@@ -123,7 +123,7 @@ class TracerService:
         return {"pids": pids, "offset_ns": [], "problems": problems, "restored": not problems}
 
     def end(self) -> None:
-        """Restore all clocks and stop the mirror process."""
+        """Restore all clocks and stop the helper process that measures clock offsets."""
         self.close()
         if self._mirror:
             self._mirror.end()

@@ -239,14 +239,14 @@ class Target:
     # -- changes
 
     def write_blob(self, line: Line) -> None:
-        """Write the blob with ``line`` as its skew, without redirecting any function to it yet."""
+        """Inject the clock skew code with the parameters ``line``, without redirecting any function yet."""
         blob = bytearray(patch_plan().blob)
         ring = patch_plan().symbols["ring"]
         blob[ring : ring + BLOCK.size] = line.pack(_tai_ahead())
         self.write(patch_plan().cave, bytes(blob))
 
     def update(self, line: Line) -> bool:
-        """Switch all threads to ``line`` atomically; return False if it was already active."""
+        """Switch all threads to the clock skew ``line`` atomically; return False if it was already active."""
         index, block = self._index(), line.pack(_tai_ahead())
         if self._block(index) == block:
             return False
@@ -256,7 +256,7 @@ class Target:
         return True
 
     def install_jumps(self) -> None:
-        """Make the entries jump to the blob."""
+        """Redirect the vDSO's clock functions to the injected code."""
         for patch in patch_plan().patches:
             self.write(patch.at, patch.jumping)
 

@@ -19,7 +19,7 @@ Done = Callable[[list[str]], None]
 
 
 class Host(NamedTuple):
-    """A holder's dependencies. ``run`` is the run ID for an existing network, None in a lab."""
+    """A reconciler's dependencies. ``run`` is the run ID for an existing network, otherwise None."""
 
     loop: Loop
     emit: Emit

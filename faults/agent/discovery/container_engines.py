@@ -1,7 +1,7 @@
 """Lookup of containers by name, through the host's Docker or Podman CLI.
 
 The engine is used only to resolve names and to stop and restart containers. Their processes are found through
-cgroups (``containers``).
+cgroups (``container_cgroups``).
 """
 
 from __future__ import annotations

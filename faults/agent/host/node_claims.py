@@ -48,7 +48,7 @@ class Claims:
                     raise ClaimConflict(f"{mine['name']} is in use by another run: {lock_message(holder)}")
 
     def follow(self, places: Iterable[NodeLocation]) -> None:
-        """Update the claims after nodes have moved."""
+        """Update this run's exclusive claims on nodes after those nodes have moved."""
         self._publish([_row(p) for p in places])
 
     def _publish(self, rows: list[Row]) -> None:
@@ -80,7 +80,7 @@ def _row(place: NodeLocation) -> Row:
 
 
 def _conflicts(one: Row, other: Row) -> bool:
-    """Return whether two claims conflict.
+    """Return whether two runs' exclusive claims cover the same node.
 
     They do if they name the same namespace, unless it is shared and their processes and cgroups differ.
     """

@@ -25,7 +25,7 @@ class RelayError(Exception):
 
 
 def relay(folder: StateFolder, run: str, owner: str) -> None:
-    """Relay until either side ends. Raises Failed."""
+    """Relay until either side ends. Raises RelayError."""
     until = time.monotonic() + _PATIENCE_S
     said = b""
     while True:

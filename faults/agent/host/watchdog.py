@@ -1,4 +1,4 @@
-"""The watcher: a small watchdog process that undoes all open records when the daemon dies.
+"""A small watchdog process that undoes all recorded faults when the daemon dies.
 
 It is forked from the daemon, keeps only the state folder, the daemon's pidfd and stdio open, and sleeps. The
 daemon restarts it if it exits. If both are killed, the next daemon or ``heal`` undoes the records.

@@ -1,7 +1,7 @@
 """Netlink encoding, a netlink socket, and the rtnetlink messages that the agent uses.
 
-Callers such as ``lab`` decide which objects to create in which namespace. Failures raise OSError, with the
-kernel's extended ACK message if there is one.
+Callers such as ``lab_network`` decide which objects to create in which namespace. Failures raise OSError,
+with the kernel's extended ACK message if there is one.
 """
 
 from __future__ import annotations

@@ -47,7 +47,7 @@ class Exit(NamedTuple):
 
     @property
     def needs_successor(self) -> bool:
-        """Whether it ran for so long that it was an init step only if another program follows."""
+        """Whether the process ran so long that it counts as set-up only if another program follows it."""
         return self.only_program and self.lived_s >= 2 * SHORT_LIVED_S
 
 

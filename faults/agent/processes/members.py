@@ -1,8 +1,8 @@
 """A node's members: all processes in its network namespace, including double-forked processes.
 
-Nodes that share a namespace are distinguished by cgroup or ancestry (``found.place``), using the same scan of
-/proc. The agent's session is excluded, because the monitor process enters the nodes' namespaces. So are
-auxiliary programs that were started alongside the nodes.
+Nodes that share a namespace are distinguished by cgroup or ancestry (``discovery.location``), using the same
+scan of /proc. The agent's session is excluded, because the monitor process enters the nodes' namespaces. So
+are auxiliary programs that were started alongside the nodes.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """Reconciliation of the nodes' processes with their desired state.
 
-Callers set the desired state with ``want``. ``starting`` creates processes, and ``tasks`` kills, pauses and
-resumes them.
+Callers set the desired state with ``reconcile``. ``start_queue`` creates processes, and ``signal_tasks``
+kills, pauses and resumes them.
 """
 
 from __future__ import annotations

@@ -43,7 +43,7 @@ class ForkServer(Protocol):
     """A spawner that forks nodes on request."""
 
     def ask(self, node: Node, forked: Callable[[int, int | None, str | None], None]) -> None:
-        """Fork; calls back with (pid, gate, error)."""
+        """Fork a node process; call back with its PID, the pipe that releases it, and any error."""
 
 
 class Starter:
@@ -192,7 +192,7 @@ class Starter:
             return True
 
     def _open(self, node: Node, pid: int, gate: int, then: Callable[[], None]) -> None:
-        """Open the gate, after sending SIGSTOP if the node is paused.
+        """Release a forked process that waits before exec, after sending SIGSTOP if the node is paused.
 
         If the start was cancelled, only close the pipe, which makes the process exit.
         """

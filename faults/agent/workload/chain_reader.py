@@ -112,7 +112,7 @@ class ChainReader:
         self._steps = self._run()
 
     def step(self, reply: Reply | None = None) -> None:
-        """Resume reading."""
+        """Resume reading blocks from the node."""
         try:
             wanted = self._steps.send(reply)
         except StopIteration:
@@ -123,12 +123,12 @@ class ChainReader:
             self._source.fetch(wanted, self.step)
 
     def audit(self, wanted: Mapping[int, Sequence[range]], within: float) -> None:
-        """Start the final audit, which waits up to ``within`` seconds for the wanted keys."""
+        """Start the final re-read of the chain, waiting up to ``within`` seconds for the written keys."""
         self._wanted, self._deadline = wanted, monotonic() + within
         self._limit, self._retry_at = self._deadline + max(within, _AUDIT_S), monotonic() + _AUDIT_PAUSE_S
 
     def result(self) -> bool | str | None:
-        """Return True once the audit is complete, the reason if it has failed, and None until then."""
+        """Return True once the final re-read of the chain is complete, the reason if it failed, else None."""
         if self._result is None and monotonic() >= self._limit:
             self.close()
             self._result = "the blocks could not all be read again in time"
@@ -174,7 +174,7 @@ class ChainReader:
             yield _Pause(max(0.0, min(_POLL_S, self._deadline - monotonic())))
 
     def _control(self) -> Steps[None]:
-        """Check once that the node has no block far in the future, and learn how it says so."""
+        """Request a far-future block once, to learn how the node reports a block that does not exist."""
         if self._not_yet is None:
             reply = yield self._first + _FAR_FUTURE
             if reply.state == PRESENT:

@@ -1,4 +1,4 @@
-"""Controls: show that a lookup finds a written key at a node, and does not find a key that was never sent."""
+"""Lookup self-tests: a node must return a written key, and must not return one that was never sent."""
 
 from __future__ import annotations
 
@@ -34,7 +34,7 @@ class Lookup:
 
 
 class Control:
-    """Alternates between a written key and an unsent key at one node, until both have a result."""
+    """A lookup self-test at one node: queries a written and an unsent key until both have a result."""
 
     def __init__(
         self,
@@ -59,11 +59,11 @@ class Control:
 
     @property
     def finished(self) -> bool:
-        """Whether both controls have a result."""
+        """Whether the lookups of both the written key and the unsent key have a result."""
         return self._found is not None and self._rejects is not None
 
     def offer(self, key: Key) -> None:
-        """Take an acknowledged key."""
+        """Offer an acknowledged key for the self-test to look up."""
         self._candidates[1:] = [key]
 
     def advance(self, now: float) -> None:

@@ -153,7 +153,7 @@ class ResponseClassifier:
         return DONE if self._value is None else self._value.compare(body, fill)
 
     def _failure(self, answer: Mapping[str, Any], succeeded: bool) -> Outcome | None:
-        """Recognize the usual ways to report a failure in the body, unless ``ok`` decides about them."""
+        """Detect common error markers in a response body, unless the ``ok`` conditions cover them."""
         error = answer.get("error") or answer.get("errors")
         if self._rpc and answer.get("error") is not None:
             return self._error(answer["error"])

@@ -51,7 +51,7 @@ class Reads:
         self._turns: dict[int, int] = {}
 
     def add(self, lookup: Lookup, described: Sequence[Mapping[str, Any]]) -> None:
-        """Open these readers. Raises Refused."""
+        """Open transports to the nodes at which writes are read. Raises Refused."""
         for one in described:
             self.readers.append(Reader(lookup, one))
 

@@ -1,4 +1,4 @@
-"""Request templates: serialized once, with placeholders substituted for each request. Pure.
+"""Templates of a workload's requests to nodes, serialized once and filled in per request. Pure.
 
 ``$key``, ``$key_base64``, ``$key_hex``, ``$word`` and ``$number`` may appear in paths, headers, bodies and
 command arguments. Only the number varies in length, so Content-Length rarely needs recomputing.

@@ -14,7 +14,7 @@ MaybeSince = TypedDict("MaybeSince", {"from": float}, total=False)
 
 
 class Stamped(TypedDict, total=False):
-    """``Write`` adds these keys and ``event``. They are optional for its callers, and always journaled."""
+    """The timestamps of a journal event. The journal writer adds them, so callers may omit them."""
 
     t: float
     wall: str
@@ -28,5 +28,5 @@ class FromHost(Stamped, total=False):
 
 
 def since(t: float) -> Since:
-    """Return the field ``from``, which cannot be written as a keyword argument."""
+    """Return a mapping with the event field ``from``, which as a Python keyword cannot be an argument."""
     return {"from": t}

@@ -7,7 +7,7 @@ from runner.records.events.base import FromHost, Stamped
 
 
 class Node(TypedDict):
-    """A node in the header."""
+    """A node's entry in the journal's first event."""
 
     name: str
     group: str
@@ -32,7 +32,7 @@ class Program(TypedDict):
 
 
 class RunEvent(Stamped):
-    """The header, which is the first event."""
+    """The journal's first event, which describes the run."""
 
     event: NotRequired[Literal["run"]]
     schema: int
@@ -76,7 +76,7 @@ class SteadyEvent(Stamped):
 
 
 class AnewEvent(Stamped):
-    """A new experiment began on a network that was kept."""
+    """A new experiment began on a network that was left running."""
 
     event: NotRequired[Literal["anew"]]
     forgotten: Sequence[str]

@@ -49,7 +49,7 @@ class LoadEvent(Stamped):
 
 
 class LoadControlEvent(Stamped):
-    """The result of a control, or the end of the warm-up."""
+    """The result of a workload's read-back self-test, or the end of its warm-up."""
 
     event: NotRequired[Literal["load_control"]]
     load: str
@@ -61,7 +61,7 @@ class LoadControlEvent(Stamped):
 
 
 class FoundEvent(Stamped):
-    """The keys that ``find`` returned at one node."""
+    """The written keys that a workload's read-back (``find``) returned at one node."""
 
     event: NotRequired[Literal["found"]]
     load: str

@@ -62,7 +62,7 @@ class ForkTracker:
         return {name: found.get(name) for name in tips}
 
     def _assign_ids(self, sides: list[list[str]]) -> dict[str, int | None]:
-        """Give each side the number that most of its nodes had, the largest side first."""
+        """Give each chain fork the ID that most of its nodes had before, the largest fork first."""
         taken: set[int] = set()
         found: dict[str, int | None] = {}
         for nodes in sides:

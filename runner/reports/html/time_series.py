@@ -113,7 +113,7 @@ class Recording:
             self.cut.record(at, name, number)
 
     def tracks(self) -> list[Track]:
-        """Return the tracks that have data, starting with the node states."""
+        """Return the per-node time series that have data, starting with the node states."""
         told = [track for track in self._told.values() if track.has_data][:MAX_FACTS]
         return [
             self.state,
@@ -150,7 +150,7 @@ def record(scenario: Scenario, journal: Iterable[Event], account: JournalIndex) 
 
 
 def _facts(scenario: Scenario, asked: Iterable[str]) -> tuple[str, ...]:
-    """Return the scenario's facts that have no dedicated track."""
+    """Return the scenario's facts that have no built-in chart in the report."""
     return tuple(sorted(set(asked) - _CHAIN))
 
 
@@ -170,7 +170,7 @@ def _height(facts: Mapping[str, Any]) -> Value:
 
 
 def _track_value(value: Any, track: Track) -> Value:
-    """Convert a fact to a track value: a point becomes its height, and text makes it a text track."""
+    """Convert a fact to a chart value: a block becomes its height, and text makes the series textual."""
     if is_point(value):
         return int(value[0])
     if value is None or (isinstance(value, int | float) and not isinstance(value, bool)):

@@ -39,7 +39,7 @@ def _field(word: int, low: int, bits: int) -> int:
 
 
 def _with_field(word: int, low: int, bits: int, value: int) -> int:
-    """Return the instruction with a bit field set to ``value``. Raises Unknown on overflow."""
+    """Return the instruction with a bit field set to ``value``. Raises RelocationError on overflow."""
     if not -(1 << (bits - 1)) <= value < 1 << (bits - 1):
         raise RelocationError("the target of the relocated instruction is out of range")
     mask = (1 << bits) - 1
@@ -62,7 +62,7 @@ def _offset_field(word: int) -> tuple[int, int] | None:
 
 
 def branch(source: int, goal: int) -> bytes:
-    """Encode a branch from ``source`` to ``goal``. Raises Unknown beyond 128 MiB."""
+    """Encode a branch from ``source`` to ``goal``. Raises RelocationError beyond 128 MiB."""
     return struct.pack("<I", _with_field(0x14000000, 0, 26, (goal - source) >> 2))
 
 
@@ -97,7 +97,7 @@ def choose_patch_site(image: bytes, entry: int, size: int) -> tuple[int, bytes, 
 def relocate_instruction(word: int, source: int, place: int) -> int:
     """Re-encode the instruction at ``source`` for execution at ``place``.
 
-    Both are offsets in a page-aligned image. Raises Unknown.
+    Both are offsets in a page-aligned image. Raises RelocationError.
     """
     where = _offset_field(word)
     if where:
@@ -135,7 +135,7 @@ def relocate_instruction(word: int, source: int, place: int) -> int:
 def move(image: bytes, at: int, place: int, pad: bytes = b"") -> bytes:
     """Build the trampoline for ``place``: ``pad``, the instruction at ``at``, and a branch back.
 
-    Raises Unknown.
+    Raises RelocationError.
     """
     here = place + len(pad)
     code = pad + struct.pack("<I", relocate_instruction(_word(image, at), at, here))

@@ -49,7 +49,7 @@ class RelocatedPrologue:
 
 
 def decode(code: bytes, at: int) -> Instruction:
-    """Decode the instruction at offset ``at``. Raises Unknown."""
+    """Decode the instruction at offset ``at``. Raises RelocationError."""
     try:
         return _decode(code, at)
     except (IndexError, struct.error):
@@ -125,7 +125,7 @@ def jump(source: int, target: int) -> bytes:
 def move(image: bytes, entry: int, place: int) -> RelocatedPrologue:
     """Relocate the instructions that overlap the first five bytes at ``entry`` to ``place``.
 
-    Offsets are relative to the image. Raises Unknown.
+    Offsets are relative to the image. Raises RelocationError.
     """
     at, code, starts, targets = entry, b"", {}, []
     while at < entry + JUMP:

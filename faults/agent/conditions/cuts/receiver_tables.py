@@ -2,7 +2,7 @@
 
 Each namespace that must drop packets gets one nftables table (``ruleset``) early in the prerouting hook. The
 table is created when a partition is scheduled and removed when none remains. At the scheduled time, only the
-set contents (``elements``) are replaced.
+set contents (``set_elements``) are replaced.
 """
 
 from __future__ import annotations

@@ -1,4 +1,6 @@
-"""Partitions in a lab: one nftables table in the switch, updated in a single transaction.
+"""Partitions for the local driver: one nftables table, updated in a single transaction.
+
+The table is in the switch, the network namespace that routes all traffic between the nodes.
 
 The rules are fixed; only the set contents change. A block is a group of nodes that are cut alike::
 
@@ -114,7 +116,7 @@ class SwitchPartitions:
         return PreparedTransaction(nft.prepare(commands), held, bool(wanted))
 
     def _marks(self, count: int) -> list[bytes]:
-        """Allocate ``count`` new block numbers, encoded as packet marks."""
+        """Allocate ``count`` new IDs for groups of partitioned nodes, encoded as packet marks."""
         first, self._next_block = self._next_block, self._next_block + count
         return [struct.pack("=I", first + i) for i in range(count)]
 
@@ -213,7 +215,9 @@ class SwitchPartitions:
         """Do nothing: lab nodes never change namespace or address."""
 
     def rest(self) -> None:
-        """Keep the table, because only Seatrial uses the switch namespace."""
+        """Keep the idle nftables table, because only Seatrial uses the namespace that routes between
+        nodes.
+        """
 
     def remove(self) -> None:
         """Delete the table if it exists."""
@@ -264,7 +268,7 @@ def _ruleset() -> list[bytes]:
 
 
 def _mark_expressions(blocks: tuple[str, int]) -> list[bytes]:
-    """Build expressions that mark a packet with its sender's block."""
+    """Build nftables expressions that mark a packet with the ID of its sender's partition group."""
     first = nft.REG32_00
     return [
         nft.load_network(_SOURCE, 4, first), nft.lookup(*blocks, first, into=first), nft.set_mark(first)

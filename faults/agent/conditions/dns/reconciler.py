@@ -88,7 +88,7 @@ class DnsDropTable(LeasedTable):
 
 
 class DnsReconciler:
-    """The holder of a STATE's ``dns``: node → host names that fail, including their subdomains."""
+    """Applies the desired DNS failures: node → host names that fail, including their subdomains."""
 
     part: ClassVar[str] = "dns"
 
@@ -118,7 +118,7 @@ class DnsReconciler:
         return {name: hosts for name, hosts in read.items() if hosts}
 
     def hold(self, wanted: Any, prepared: Any, since: float, done: Done) -> None:
-        """Make exactly these host names fail."""
+        """Make DNS resolution fail for exactly these host names."""
         before, self._wanted = self._wanted, dict(prepared)
         self._now = max(self._now, since)
         problems: list[str] = []

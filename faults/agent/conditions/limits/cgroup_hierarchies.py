@@ -1,7 +1,7 @@
 """Discovery of this host's cgroup hierarchies and of each process's cgroup.
 
 Cgroup v2 has one hierarchy for all controllers, v1 one per controller. A host may have both, with each
-controller in one of them. This module only reads and writes single files; ``groups`` manages cgroups.
+controller in one of them. This module only reads and writes single files; ``cgroups`` manages cgroups.
 """
 
 from __future__ import annotations

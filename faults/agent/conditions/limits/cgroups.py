@@ -126,7 +126,7 @@ class Cgroup:
 
     @property
     def record(self) -> dict[str, Any]:
-        """The undo record."""
+        """The undo record from which the cgroup can be removed if the agent dies."""
         was = {str(pid): former for pid, former in self.was.items()}
         return {"folder": self.folder, "home": self.home, "was": was}
 
@@ -242,7 +242,7 @@ def undo_group(record: Mapping[str, Any]) -> str | None:
 
 
 def own_ancestors() -> list[str]:
-    """List this process's cgroups and their ancestors, in which its lab may create cgroups."""
+    """List this process's cgroups and their ancestors, in which a local agent may create cgroups."""
     found = []
     for tree in find():
         folder = tree.group_of("self")
@@ -253,7 +253,7 @@ def own_ancestors() -> list[str]:
 
 
 def remove_owned(owner: str, folders: Iterable[str]) -> list[str]:
-    """Remove a finished lab's cgroups from these folders and return any errors."""
+    """Remove an exited local agent's cgroups from these folders and return any errors."""
     groups = _owned_in(folders, f"{PREFIX}{owner}.")
     return [why for group in groups if (why := remove_leftover(group))]
 

@@ -1,6 +1,6 @@
 """One node's cgroups and their CPU, memory and disk bandwidth limits.
 
-``limits`` decides when they apply and to which processes.
+``reconciler`` decides when they apply and to which processes.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
-"""The holder of a STATE's ``limits``: it decides which nodes are limited, and when.
+"""Reconciliation of resource limits with the desired state: which nodes are limited, and when.
 
-``starved`` (cgroups) and ``fills`` (full disks) apply the limits to one node. Limits do not expire. If the
-agent is killed, its undo records and cgroup names identify what must be cleaned up.
+``node_limits`` (cgroups) and ``fills`` (full disks) apply the limits to one node. Limits do not expire. If
+the agent is killed, its undo records and cgroup names identify what must be cleaned up.
 """
 
 from __future__ import annotations
@@ -231,7 +231,7 @@ class LimitsReconciler:
         }
 
     def close(self) -> None:
-        """Lift all limits and copy the data out of lab volumes."""
+        """Lift all resource limits and copy the nodes' data out of their temporary volumes."""
         for name in self._wanted:
             self._free(name)
             self._starved[name].hold({}, partial(self._pids, self._nodes[name]))

@@ -79,7 +79,7 @@ class Volume:
 
 
 class Volumes:
-    """The volumes of a lab's nodes, by name."""
+    """The temporary file systems mounted over local nodes' data folders, by node name."""
 
     def __init__(self) -> None:
         self._all: dict[str, Volume] = {}

@@ -108,7 +108,7 @@ Number = Callable[[Key], int]
 
 
 def lay_out_all(links: Links, addresses: Addresses, number: Number, *, by_source: bool) -> Layout:
-    """Compute the layout for a switch, which sees all packets.
+    """Compute the packet classification maps for the namespace that routes between all local nodes.
 
     ``number`` returns a key's class number. With ``by_source``, each source of a rate-limited link gets its
     own class, so that links do not share bandwidth.
@@ -132,7 +132,7 @@ def lay_out_all(links: Links, addresses: Addresses, number: Number, *, by_source
 def lay_out_of(
     links: Links, addresses: Addresses, number: Number, own: Collection[str], *, sending: bool
 ) -> Layout:
-    """Compute the layout for packets that the nodes ``own`` send (if ``sending``) or receive.
+    """Compute the classification maps for packets that the nodes ``own`` send (if ``sending``) or receive.
 
     When sending, each destination of a rate-limited link gets its own class.
     """

@@ -1,4 +1,8 @@
-"""Attachment points for traffic shaping: a lab's switch, or the namespaces of existing nodes."""
+"""The network interfaces at which traffic is shaped.
+
+With the local driver, they are in the namespace that routes between nodes (the switch). For existing nodes,
+they are in each node's own namespace.
+"""
 
 from __future__ import annotations
 
@@ -40,7 +44,10 @@ class InterfaceSource(Protocol):
 
 
 class LabInterfaces:
-    """A lab, where node i is on switch interface ``v{i}``. Construct it in the switch namespace."""
+    """The local driver's interfaces: node i is behind ``v{i}`` in the namespace that routes all traffic.
+
+    Construct this object in that namespace.
+    """
 
     central = True
     family = nft.NFPROTO_INET
@@ -50,7 +57,7 @@ class LabInterfaces:
         self._links: dict[int, int] = {}
 
     def ends(self, node: Node) -> list[LinkEnd]:
-        """Return the switch interface that leads to the node."""
+        """Return the routing namespace's interface that leads to the node."""
         assert isinstance(node.place, LabLocation)
         index = node.place.index
         if index not in self._links:

@@ -1,7 +1,7 @@
 """HTB and netem qdiscs on the interfaces of one network namespace.
 
 A shaped interface gets an HTB root, which passes unclassified traffic unchanged, and one class per
-impairment. nftables selects the class by setting the packet's priority (``rules``). The class limits the
+impairment. nftables selects the class by setting the packet's priority (``classifier``). The class limits the
 rate, and its netem leaf applies the other impairments::
 
     htb 5ea7: root default 0

@@ -1,4 +1,4 @@
-"""The holder of link impairments, which reconciles the kernel with a STATE's ``links``.
+"""Reconciliation of the kernel's traffic shaping with the desired link impairments.
 
 A change first creates its traffic classes (in HTB or the delay engine), then atomically updates one nftables
 table per network namespace. Replaced classes are deleted only after their queues have had time to drain.
@@ -48,8 +48,9 @@ class LinksReconciler:
     """Link impairments of all nodes of a host.
 
     ``note`` is the ownership comment on the nftables tables. A ``shape`` record is written to ``undo`` before
-    a namespace is modified. ``ground`` defaults to a lab's switch. Kernel support (``means``) is probed in
-    the background; the delay engine is forked, if needed, when the first impairment is scheduled.
+    a namespace is modified. ``ground`` defaults to the interfaces of the local driver's routing namespace.
+    Kernel support (``means``) is probed in the background; the delay engine is forked, if needed, when the
+    first impairment is scheduled.
     """
 
     part: ClassVar[str] = "links"
@@ -148,7 +149,7 @@ class LinksReconciler:
         """Return the local nodes in whose namespaces traffic must be shaped.
 
         These are the senders with netem and the receivers with NFQUEUE. In a lab, any one node identifies the
-        switch. Nodes on other hosts are handled by their own agents.
+        routing namespace. Nodes on other hosts are handled by their own agents.
         """
         if self._ground.central:
             return links.names[:1]
@@ -314,7 +315,7 @@ class LinksReconciler:
         return self._ground.ends(node)[0].namespace if self._ground.central else node.place.namespace
 
     def _serve(self, place: ShapedNamespace) -> None:
-        """Have the engine serve the queues of a namespace."""
+        """Have the packet delay process serve the NFQUEUE queues of a network namespace."""
         if self._delayer and (namespace := self._namespace(place.names[0])) >= 0:
             self._opening.add(place.inode)
             self._delayer.open(str(place.inode), namespace, partial(self._opened, place.inode))
@@ -380,7 +381,7 @@ class LinksReconciler:
         self._trouble = problems
 
     def find_drift(self, now: float) -> Mapping[str | None, str]:
-        """Report engine failures and modified rules or qdiscs; see ``Reconciler.look``."""
+        """Report engine failures and modified rules or qdiscs; see ``Reconciler.find_drift``."""
         found: dict[str | None, str] = {None: "; ".join(self._trouble)} if self._trouble else {}
         if self._delayer and (wrong := self._delayer.check(now)):
             found[None] = wrong

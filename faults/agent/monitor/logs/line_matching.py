@@ -27,7 +27,7 @@ _LEADING_WILDCARD = re.compile(r"^(\(\?[a-z]+\))?\.\*\??(?![+?])")
 
 
 class Interval(NamedTuple):
-    """The time in which something was written, in monotonic seconds."""
+    """The time range in which log data was written, in monotonic seconds."""
 
     start: float
     end: float

@@ -78,13 +78,13 @@ class Matches:
         self._gaps[node, cause, pattern] = Interval(min(known[0], written[0]), max(known[1], written[1]))
 
     def flush_facts(self) -> None:
-        """Send the latest line for each combination of facts."""
+        """Send the latest matching log line for each combination of facts that such lines provide."""
         for (node, name, _), (text, written) in self._facts.items():
             self._line(node, name, text, written)
         self._facts.clear()
 
     def flush(self) -> None:
-        """Send everything that was held back."""
+        """Send all log events that rate limiting has delayed."""
         self.flush_facts()
         self._ids.clear()
         self._sent -= Counter(self._sent.keys() - self._batches.keys())

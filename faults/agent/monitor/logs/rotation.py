@@ -116,7 +116,10 @@ class NodeLog:
         self._orphans: list[Block] = []
 
     def move(self, path: str, existing: str) -> None:
-        """Follow another path. Its content is skipped (``end``), undated (``undated``) or dated now."""
+        """Follow the log at another path.
+
+        Its existing content is skipped (``end``), has no write time (``undated``), or counts as written now.
+        """
         self.path, self.found = path, False
         self._current, self._accounted = {}, {}
         began = self._clock()

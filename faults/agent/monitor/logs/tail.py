@@ -75,7 +75,7 @@ class Tail:
         self._emit({"event": "problem", "at": self._clock(), "text": f"logs are no longer followed: {error}"})
 
     def poll(self) -> None:
-        """Date everything that has been written so far, without reading it."""
+        """Record each log's current size, to timestamp its content without reading it."""
         for log in self._logs.values():
             log.poll()
 

@@ -1,8 +1,8 @@
 """One-way heartbeats between watched pairs of nodes, which detect changes in reachability.
 
-Small datagrams go from a to b at a fixed rate and are evaluated in send order (``pair``), so even a single
-loss is detected. A change is dated at the send time of the first affected heartbeat. Timeouts use the monitor
-process's *own time*, which excludes its stalls, so that a stall is not reported as packet loss.
+Small datagrams go from a to b at a fixed rate and are evaluated in send order (``heartbeat_pair``), so even a
+single loss is detected. A change is dated at the send time of the first affected heartbeat. Timeouts use the
+monitor process's *own time*, which excludes its stalls, so that a stall is not reported as packet loss.
 
 For a pair on two hosts, the sending host reports how long it has sent without a gap, and the receiving host
 evaluates. Node ports are probed in the same way, with crafted packets (``port_packets``).

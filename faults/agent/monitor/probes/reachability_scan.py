@@ -2,7 +2,7 @@
 
 Sending and receiving alternate in time slices, to avoid buffer overflows. A missing datagram is resent once
 if local overload may be the cause (a full buffer, a failed send). Under injected latency or packet loss, the
-scan waits longer and resends more often (``patience``). In a multi-host scan, all hosts start at the same
+scan waits longer and resends more often (``tolerances``). In a multi-host scan, all hosts start at the same
 time with the same ``mark``. Each sends from its own nodes to all nodes, and records arrivals at its own
 nodes.
 """

@@ -35,7 +35,7 @@ class _Head(NamedTuple):
 
 @lru_cache(maxsize=1024)
 def _read_head(told: bytes) -> _Head:
-    """Parse a header block. Cached, because headers often repeat. Raises Malformed."""
+    """Parse a header block. Cached, because headers often repeat. Raises MalformedResponse."""
     head = told.lower()
     line = _STATUS.match(head)
     status = int(line[2]) if line else 101
@@ -99,7 +99,7 @@ class Response:
         return self._in_body or bool(self._data)
 
     def feed(self, data: bytes) -> bool:
-        """Parse more bytes and return whether the response is complete. Raises Malformed."""
+        """Parse more bytes and return whether the response is complete. Raises MalformedResponse."""
         self._data = self._data + data if self._data else data
         while not self._in_body:
             if not self._head():
