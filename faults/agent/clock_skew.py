@@ -276,7 +276,7 @@ class Clocks:
 
 
 def _by_namespace(node: Node) -> None:
-    """Return None: each lab node has its own namespace, which identifies its processes."""
+    """Return None: each local-driver node has its own namespace, which identifies its processes."""
 
 
 class _Worker:

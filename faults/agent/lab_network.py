@@ -47,7 +47,7 @@ def address(index: int) -> str:
 
 
 class LabLocation:
-    """A lab node's index, address and network namespace (open descriptor and inode)."""
+    """A local-driver node's index, address and network namespace (open descriptor and inode)."""
 
     __slots__ = ("address", "index", "inode", "namespace", "ports")
     found = False
@@ -66,7 +66,7 @@ class LabLocation:
 
     @property
     def addresses(self) -> tuple[str, ...]:
-        """The node's addresses. A lab node has exactly one."""
+        """The node's addresses. A local-driver node has exactly one."""
         return (self.address,)
 
 

@@ -54,7 +54,7 @@ class Server:
     """An agent, which runs until its channel closes.
 
     ``eye`` is the socket to the monitor process, or None. With a ``run`` ID, the agent discovers existing
-    nodes through ``attach``. Otherwise it creates nodes in its own lab.
+    nodes through ``attach``. Otherwise it creates nodes in its own namespaces.
     """
 
     def __init__(

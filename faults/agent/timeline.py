@@ -135,7 +135,7 @@ class Timeline:
         self._begin(without_nodes(held, names), done)
 
     def close(self) -> None:
-        """Remove the nftables table and everything that the holders created."""
+        """Remove the nftables table and everything that the reconcilers created."""
         if self._cuts:
             with contextlib.suppress(OSError):
                 self._cuts.remove()
@@ -258,7 +258,7 @@ class Timeline:
         self._arm_timer()
 
     def _begin(self, change: Change, done: Callable[[list[str]], None]) -> None:
-        """Apply a change in this order: cuts, holders, resets, processes, clocks, node starts."""
+        """Apply a change in this order: cuts, reconcilers, resets, processes, clocks, node starts."""
         began = now()
         since = change.at if change.at > 0 else began
         problems = self._begin_cuts(change)

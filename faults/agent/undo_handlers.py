@@ -2,7 +2,7 @@
 
 A handler in ``UNDO`` takes a record and returns None on success, or a description of the remaining state. It
 may raise OSError. It must be idempotent, tolerate a missing object, process or namespace, and never touch
-objects of other owners. It can rely only on the record, because it may run in another process (the watcher,
+objects of other owners. It can rely only on the record, because it may run in another process (the watchdog,
 ``heal`` or the next daemon).
 """
 

@@ -51,7 +51,7 @@ class ActiveFaults:
 
 
 def _affected_nodes(trial: Occurrence, t: float) -> frozenset[str] | None:
-    """Return the nodes that an occurrence affects at time ``t``, or None if it is inactive."""
+    """Return the nodes that a fault occurrence affects at time ``t``, or None if it is inactive."""
     on = [i for i in trial.intervals if _covers(i, t)]
     if not on:
         return None

@@ -24,7 +24,7 @@ EndedBy = Literal["plan", "abort", "lease", "run_end"]
 
 @dataclass(frozen=True)
 class Proof:
-    """The evidence for one occurrence, by interval. Times are on the run clock."""
+    """The evidence for one fault occurrence, by interval. Times are on the run clock."""
 
     trial: Occurrence
     intervals: tuple[VerifiedInterval, ...]
@@ -82,7 +82,7 @@ class VerifiedInterval:
 
 
 def prove(account: JournalIndex) -> dict[str, Proof]:
-    """Return the proof of every journaled occurrence, by name."""
+    """Return the proof of every journaled fault occurrence, by name."""
     return {name: _prove(account, trial) for name, trial in account.trials.items()}
 
 
@@ -112,7 +112,7 @@ def _prove(account: JournalIndex, trial: Occurrence) -> Proof:
 
 
 def _until_lost(account: JournalIndex, trial: Occurrence, actual: list[Interval], ended_by: EndedBy) -> Proof:
-    """Verify an occurrence up to the loss of all its targets. Its heal stays unknown."""
+    """Verify a fault occurrence up to the loss of all its targets. Its heal stays unknown."""
     lost, why = (
         min(account.hidden[n] for n in trial.targets),
         _unreachable_reason(account, trial, float("inf")),
@@ -132,7 +132,7 @@ def _until_lost(account: JournalIndex, trial: Occurrence, actual: list[Interval]
 
 
 def _reachable_part(account: JournalIndex, trial: Occurrence) -> Occurrence:
-    """Return the occurrence restricted to the targets that are still observable at its end."""
+    """Return the fault occurrence restricted to the targets that are still observable at its end."""
     end = account.closed if trial.end is None else trial.end
     lost = {n for n, since in account.hidden.items() if since < end + TOLERANCE_S}
     return replace(trial, targets=tuple(n for n in trial.targets if n not in lost)) if lost else trial

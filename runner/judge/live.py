@@ -285,7 +285,7 @@ class LiveJudge:
         return [t for t in trials if expectation.of in (t.step, t.name)]
 
     def _ended(self, trial: Occurrence) -> float | None:
-        """Return the time at which the occurrence actually ended, or None if it has not."""
+        """Return the time at which the fault occurrence actually ended, or None if it has not."""
         if trial.end is None:
             return None
         if "activity" in trial.claims:

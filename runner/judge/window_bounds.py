@@ -169,7 +169,7 @@ def _during(
 
 
 def _lasting(account: JournalIndex, proof: Proof) -> list[tuple[float, float]]:
-    """Return the time ranges in which the occurrence is fully active."""
+    """Return the time ranges in which the fault occurrence is fully active."""
 
     def heals_at(end: float | None) -> float:
         if end is None or end >= account.closed:
@@ -192,6 +192,6 @@ def _lasting(account: JournalIndex, proof: Proof) -> list[tuple[float, float]]:
 
 
 def overlaps(account: JournalIndex, trial: Occurrence, frame: Frame) -> bool:
-    """Check whether the occurrence overlaps the window."""
+    """Check whether the fault occurrence overlaps the window."""
     end = account.closed if trial.end is None else trial.end
     return trial.start < frame.closes and end > frame.opens

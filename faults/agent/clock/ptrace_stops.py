@@ -131,7 +131,7 @@ def signal_frames(target: Target, sp: int) -> list[ThreadPosition]:
 
 
 def in_blob(target: Target, extent: tuple[int, int], size: int, place: ThreadPosition) -> bool:
-    """Return whether a thread is executing the blob or will return to it.
+    """Return whether a thread is executing the injected code or will return to it.
 
     It may return from a signal handler or from a function in the vDSO, which is ``size`` bytes long.
     """

@@ -221,9 +221,9 @@ class TracedNode:
             return True
 
     def _remove_patch(self, pid: int, target: Target, *, still: bool = False) -> None:
-        """Remove the entry jumps, then erase the blob once each thread has been seen outside it.
+        """Remove the entry jumps, then erase the injected code once each thread has been seen outside it.
 
-        Without the jumps, no thread can enter the blob again.
+        Without the jumps, no thread can enter the injected code again.
         """
         extent, size = target.extent(), len(patch_plan().image)
 

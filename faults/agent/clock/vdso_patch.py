@@ -28,10 +28,10 @@ _SAVED = struct.Struct("<II8s")
 
 @dataclass(frozen=True)
 class PatchPlan:
-    """The blob and patches for this kernel's vDSO. Offsets are relative to the vDSO image.
+    """The injected code and patches for this kernel's vDSO. Offsets are relative to the vDSO image.
 
     ``inside`` maps each instruction boundary within the overwritten bytes to the relocated instruction in the
-    blob. None means that a thread at that offset must run past it before patching.
+    injected code. None means that a thread at that offset must run past it before patching.
     """
 
     image: bytes
@@ -172,7 +172,7 @@ class Target:
     # -- patch state
 
     def patched(self) -> bool:
-        """Return whether the blob is installed. The jumps may be missing if a tracer died midway."""
+        """Return whether the injected code is installed. The jumps may be missing if a tracer died midway."""
         return self.read(patch_plan().cave, len(MAGIC)) == MAGIC
 
     def check(self) -> bool:
@@ -192,7 +192,7 @@ class Target:
         return ours
 
     def _header(self, image: bytes) -> tuple[int, list[tuple[int, bytes]]]:
-        """Return the blob's length and the original words that the jumps overwrote.
+        """Return the injected code's length and the original words that the jumps overwrote.
 
         Every blob version stores these at the same offsets.
         """
@@ -214,12 +214,12 @@ class Target:
         return bytes(clean)
 
     def extent(self) -> tuple[int, int]:
-        """Return the absolute start and end addresses of the blob."""
+        """Return the absolute start and end addresses of the injected code."""
         start = self.base + patch_plan().cave
         return start, start + struct.unpack("<I", self.read(patch_plan().cave + 12, 4))[0]
 
     def has_jumps(self) -> bool:
-        """Return whether all function entries jump to the blob."""
+        """Return whether all function entries jump to the injected code."""
         return all(self.read(p.at, WORD) == p.jumping for p in patch_plan().patches)
 
     def untouched(self) -> bool:
@@ -261,12 +261,14 @@ class Target:
             self.write(patch.at, patch.jumping)
 
     def remove_jumps(self) -> None:
-        """Restore the function entries. The blob stays for threads that are still executing it."""
+        """Restore the function entries. The injected code stays for threads that are still executing it."""
         for at, word in self._header(self.image())[1]:
             self.write(at, word)
 
     def wipe(self) -> None:
-        """Erase the blob. The magic marker goes last, so a partly erased blob is still recognized."""
+        """Erase the injected code. The magic marker goes last, so a partly erased blob is still
+        recognized.
+        """
         cave = patch_plan().cave
         start, stop = self.extent()
         clean = patch_plan().image[cave : cave + stop - start]

@@ -1,7 +1,8 @@
 """The interface for a kind of condition (link impairments, resource limits, DNS failures).
 
-A holder reconciles the kernel with its part of a STATE, reports settings that have disappeared, and reverts
-everything when given an empty state. If the agent is killed, its undo records are used to clean up.
+A reconciler reconciles the kernel with its part of the desired state, reports settings that have disappeared,
+and reverts everything when given an empty state. If the agent is killed, its undo records are used to clean
+up.
 """
 
 from __future__ import annotations
@@ -29,15 +30,16 @@ class Host(NamedTuple):
 
 
 class Reconciler(Protocol):
-    """The reconciler of one STATE key (``part``) for all nodes of a host."""
+    """The reconciler of one desired-state key (``part``) for all nodes of a host."""
 
     part: ClassVar[str]
 
     def prepare(self, wanted: Any) -> Any:
         """Validate a change before its scheduled time, without applying it.
 
-        ``wanted`` is this holder's part of the STATE, or None if absent. The result is passed to ``hold``.
-        Raising ValueError, KeyError or LookupError rejects the whole reconcile request with that message.
+        ``wanted`` is this reconciler's part of the desired state, or None if absent. The result is passed to
+        ``hold``. Raising ValueError, KeyError or LookupError rejects the whole reconcile request with that
+        message.
         """
 
     def hold(self, wanted: Any, prepared: Any, since: float, done: Done) -> None:
@@ -68,7 +70,7 @@ class Reconciler(Protocol):
 
 
 class ConditionKind(NamedTuple):
-    """A kind of condition: its holder factory, and its undo functions by record type (``what``)."""
+    """A kind of condition: its reconciler factory, and its undo functions by record type (``what``)."""
 
     make: Callable[[Host], Reconciler]
     undo: Mapping[str, Callable[[Mapping[str, Any]], str | None]]

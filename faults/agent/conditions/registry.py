@@ -26,5 +26,5 @@ KINDS = _discover_kinds()
 
 
 def make_reconcilers(host: Host) -> list[Reconciler]:
-    """Create an agent's holders, in the order of ``KINDS``."""
+    """Create an agent's reconcilers, in the order of ``KINDS``."""
     return [kind.make(host) for kind in KINDS]

@@ -1,7 +1,7 @@
 """The host daemon: an agent that outlives its connections but not its lease.
 
 It locks the state folder, undoes faults left by a previous daemon, and serves a Unix socket. It exits on
-``bye`` or SIGTERM, or when no client, fault or lease remains. Killing it is always safe, because the watcher
+``bye`` or SIGTERM, or when no client, fault or lease remains. Killing it is always safe, because the watchdog
 then undoes its faults.
 """
 
@@ -152,7 +152,7 @@ class Daemon:
         """Undo records that were open when the daemon yielded to another run, which reports them."""
 
     def serve(self) -> None:
-        """Serve until shutdown, then clean up. Records that could not be undone go to the watcher."""
+        """Serve until shutdown, then clean up. Records that could not be undone go to the watchdog."""
         self._loop.when_readable(self._watcher[1], self._watcher_ended)
         self._install_signal_handlers()
         self._loop.after(_LOOK_S, self._check_idle)

@@ -31,8 +31,8 @@ def heal(path: str) -> dict[str, Any]:
     """Undo a folder's open records; return ``{"undone": [record], "left": [record], "holder": …}``.
 
     If a daemon is serving a client, nothing is changed and ``holder`` describes it; otherwise ``holder`` is
-    None. ``undone`` includes records undone by a daemon that this call terminated, and by a watcher since the
-    last clean shutdown. Raises FolderError, TimeoutError or OSError.
+    None. ``undone`` includes records undone by a daemon that this call terminated, and by a watchdog since
+    the last clean shutdown. Raises FolderError, TimeoutError or OSError.
     """
     result: dict[str, Any] = {"undone": [], "left": [], "holder": None}
     held: list[Record] = []

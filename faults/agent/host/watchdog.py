@@ -43,7 +43,7 @@ def undo_open(folder: StateFolder, undo: UndoLog, by: str, within: float = _WITH
 
 
 def start(folder: StateFolder, run: str) -> tuple[int, int]:
-    """Fork a watcher of the calling process; returns its pid and pidfd. Raises OSError."""
+    """Fork a watchdog of the calling process; returns its pid and pidfd. Raises OSError."""
     parent = syscalls.pidfd_open(os.getpid())
     pid = os.fork()
     if pid:
@@ -99,7 +99,7 @@ def _init_child(kept: set[int]) -> None:
 
 
 def end(pid: int, pidfd: int) -> None:
-    """Kill and reap the watcher, once nothing is left to undo."""
+    """Kill and reap the watchdog, once nothing is left to undo."""
     with contextlib.suppress(OSError):
         syscalls.pidfd_send_signal(pidfd, signal.SIGKILL)
     with contextlib.suppress(ChildProcessError):

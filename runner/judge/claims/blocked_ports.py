@@ -74,7 +74,7 @@ class PortHeartbeats(Heartbeats):
 
 
 def port_claim(account: JournalIndex, trial: Occurrence, interval: Interval) -> ClaimResult:
-    """Verify the blocked ports in one interval of an occurrence."""
+    """Verify the blocked ports in one interval of a fault occurrence."""
     start, end = interval.start, account.closed if interval.end is None else interval.end
     middle = active_midpoint(account, trial, interval, end)
     probed = cut_by(list(_probes(account, trial, middle)), start, end)

@@ -21,7 +21,7 @@ AGE_S = 0.25
 
 
 def clock_claim(account: JournalIndex, trial: Occurrence, interval: Interval) -> ClaimResult:
-    """Verify the clock skew in one interval of an occurrence."""
+    """Verify the clock skew in one interval of a fault occurrence."""
     end = account.closed if interval.end is None else interval.end
     nodes = [n for n in trial.targets if interval.units is None or n in interval.units]
     evidence: list[Evidence] = []

@@ -68,7 +68,7 @@ def reset_claim(account: JournalIndex, trial: Occurrence, interval: Interval) ->
 
 
 def _concerns(pairs: object, trial: Occurrence) -> bool:
-    """Check whether a reset concerns the occurrence's nodes. A reset without pairs matches all."""
+    """Check whether a reset concerns the fault occurrence's nodes. A reset without pairs matches all."""
     if not isinstance(pairs, list) or not pairs:
         return True
     return any({str(a), str(b)} <= trial.touched for a, b in pairs)
@@ -82,11 +82,11 @@ class ResetMeasurement(Measurement):
         self._foreseen: set[tuple[str, float]] = set()
 
     def forget(self, trials: Collection[str]) -> None:
-        """Discard the state of these occurrences."""
+        """Discard the state of these fault occurrences."""
         self._foreseen = {(name, at) for name, at in self._foreseen if name not in trials}
 
     def foresee(self, trial: PlannedTrial) -> None:
-        """Schedule one measurement for each reset of the occurrence."""
+        """Schedule one measurement for each reset of the fault occurrence."""
         for moment in trial.spans if "reset" in trial.fault.claims() else ():
             event = event_of(trial, moment)
             key = (trial.name, moment.start_s)

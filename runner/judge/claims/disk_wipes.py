@@ -11,7 +11,7 @@ EMPTY_DISK_SUFFICES = frozenset({"churn"})
 
 
 def wipe_evidence(account: JournalIndex, trial: Occurrence) -> tuple[Evidence, ...]:
-    """Return the disk observations for an occurrence. Journals that predate this check have none."""
+    """Return the disk observations for a fault occurrence. Journals that predate this check have none."""
     end = float("inf") if trial.end is None else trial.end + account.every() + 5.0
     return tuple(
         Evidence(

@@ -37,7 +37,7 @@ QUERY_TIMEOUT_S, MIN_QUERY_TIMEOUT_S = 1.5, 0.2
 
 
 def dns_claim(account: JournalIndex, trial: Occurrence, interval: Interval) -> ClaimResult:
-    """Verify the DNS failure in one interval of an occurrence."""
+    """Verify the DNS failure in one interval of a fault occurrence."""
     end = account.closed if interval.end is None else interval.end
     evidence: list[Evidence] = []
     unknown: list[str] = []
@@ -156,7 +156,7 @@ class DnsMeasurement(Measurement):
         """Blocked hostnames by node, for each occurrence that is active or awaits its heal check."""
 
     def forget(self, trials: Collection[str]) -> None:
-        """Discard the state of these occurrences."""
+        """Discard the state of these fault occurrences."""
         for trial in trials:
             self._on.pop(trial, None)
 

@@ -63,7 +63,7 @@ class ParameterResult:
 
 
 def link_claim(account: JournalIndex, trial: Occurrence, interval: Interval) -> ClaimResult:
-    """Verify the link conditions in one interval of an occurrence."""
+    """Verify the link conditions in one interval of a fault occurrence."""
     end = account.closed if interval.end is None else interval.end
     during = [
         c for c in _checks(account, interval.start, end + TOLERANCE_S) if c.event.get("trial") == trial.name
@@ -269,13 +269,13 @@ class LinkMeasurement(Measurement):
         """Per occurrence and pair: the condition at the last measurement, and whether it was cut."""
 
     def forget(self, trials: Collection[str]) -> None:
-        """Discard the state of these occurrences."""
+        """Discard the state of these fault occurrences."""
         for trial in trials:
             self._known.pop(trial, None)
             self._measured_as.pop(trial, None)
 
     def before(self, plan: Plan, trials: Sequence[PlannedTrial], room_s: float) -> None:
-        """Measure the links that these occurrences will change, as a baseline."""
+        """Measure the links that these fault occurrences will change, as a baseline."""
         pairs: dict[Pair, LinkCondition] = {}
         for trial in trials:
             for t in future_activations(trial, self._run.timeline()):

@@ -41,7 +41,7 @@ QUEUE_S, QUEUE_LOSS_RUN = 0.5, 20
 
 
 def own_effect(trial: PlannedTrial, names: Iterable[str], t: float) -> NetworkModel:
-    """Return the effect at ``t`` of one occurrence on a network without other conditions."""
+    """Return the effect at ``t`` of one fault occurrence on a network without other conditions."""
     model = NetworkModel(tuple(names))
     for since, units in active_units(trial.spans, t).items() if not trial.fault.momentary else ():
         model = trial.fault.effect(model, Hit(trial.chosen, since, units))

@@ -95,7 +95,7 @@ class Phase:
         return float("inf") if self.until_s is None else self.until_s - self.now_s - SETTLE_S - BEFORE_END_S
 
     def has(self, trial: PlannedTrial) -> bool:
-        """Check whether an occurrence is active."""
+        """Check whether a fault occurrence is active."""
         return not (self.healed or trial.fault.momentary) and bool(
             active_units(trial.spans, self.change.at_s)
         )
@@ -109,7 +109,7 @@ class Phase:
         return self.plan.index.within(self.change.at_s, self.change.at_s)
 
     def state_of(self, trial: PlannedTrial) -> dict[str, Any]:
-        """Return the network state that this occurrence would produce by itself."""
+        """Return the network state that this fault occurrence would produce by itself."""
         if trial.name not in self._alone:
             model = model_at(self.plan, self.change.at_s, among=[trial])
             self._alone[trial.name] = model.describe()
@@ -126,7 +126,7 @@ class Measurement:
         self._run = schedule
 
     def foresee(self, trial: PlannedTrial) -> None:
-        """Prepare for an occurrence that was planned or rescheduled."""
+        """Prepare for a fault occurrence that was planned or rescheduled."""
 
     def probes(self, plan: Plan, models: Sequence[NetworkModel]) -> Iterable[Probe]:
         """Return the ports that need their own heartbeats under any of these models."""
@@ -139,9 +139,9 @@ class Measurement:
         """Schedule the measurements for a phase that has just started."""
 
     def forget(self, trials: Collection[str]) -> None:
-        """Discard the state of removed occurrences, whose names may be reused."""
+        """Discard the state of removed fault occurrences, whose names may be reused."""
 
 
 def future_activations(trial: PlannedTrial, now: float) -> list[float]:
-    """Return up to ``MAX_SPANS`` future activation times of an occurrence."""
+    """Return up to ``MAX_SPANS`` future activation times of a fault occurrence."""
     return [s.start_s for s in trial.spans if s.start_s > now][:MAX_SPANS]

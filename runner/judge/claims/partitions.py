@@ -32,7 +32,7 @@ Pair = tuple[str, str]
 
 
 def cut_claim(account: JournalIndex, trial: Occurrence, interval: Interval) -> ClaimResult:
-    """Verify the partition in one interval of an occurrence."""
+    """Verify the partition in one interval of a fault occurrence."""
     end = account.closed if interval.end is None else interval.end
     middle = active_midpoint(account, trial, interval, end)
     pairs = _pairs(account, trial, interval.start, end, middle)
@@ -105,7 +105,7 @@ def active_midpoint(account: JournalIndex, trial: Occurrence, interval: Interval
 def _pairs(
     account: JournalIndex, trial: Occurrence, start: float, end: float, middle: float
 ) -> list[Heartbeats]:
-    """Return the monitored pairs that involve the occurrence and are cut in the model."""
+    """Return the monitored pairs that involve the fault occurrence and are cut in the model."""
     cut = [
         Heartbeats(account, f"{p[0]}→{p[1]}", p, told, partial(_is_cut, account, p))
         for p, told in account.beats.items()
@@ -212,7 +212,7 @@ class StreamMeasurement(Measurement):
         """Connection samples in progress, mapped to the name of their occurrence."""
 
     def forget(self, trials: Collection[str]) -> None:
-        """Stop sampling the connections of these occurrences."""
+        """Stop sampling the connections of these fault occurrences."""
         self._looking = {looks: trial for looks, trial in self._looking.items() if trial not in trials}
 
     def begun(self, phase: Phase) -> None:

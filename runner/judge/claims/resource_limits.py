@@ -58,7 +58,7 @@ SPEED_S = 1.3
 
 
 def limits_claim(account: JournalIndex, trial: Occurrence, interval: Interval) -> ClaimResult:
-    """Verify the resource limits in one interval of an occurrence."""
+    """Verify the resource limits in one interval of a fault occurrence."""
     end = account.closed if interval.end is None else interval.end
     nodes = [n for n in trial.targets if interval.units is None or n in interval.units]
     evidence: list[Evidence] = []
@@ -333,7 +333,7 @@ class UsageMeasurement(Measurement):
         """Limits by node, for each occurrence that is active or awaits its heal check."""
 
     def forget(self, trials: Collection[str]) -> None:
-        """Discard the state of these occurrences."""
+        """Discard the state of these fault occurrences."""
         for trial in trials:
             self._on.pop(trial, None)
 

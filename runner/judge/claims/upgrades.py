@@ -20,7 +20,7 @@ GRACE_S = 2.0
 
 
 def version_claim(account: JournalIndex, trial: Occurrence, interval: Interval) -> ClaimResult:
-    """Verify the versions in one interval of an occurrence."""
+    """Verify the versions in one interval of a fault occurrence."""
     start, end = interval.start, account.closed if interval.end is None else interval.end
     nodes = [n for n in trial.targets if interval.units is None or n in interval.units]
     change = account.line.near(start)

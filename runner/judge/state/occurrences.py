@@ -13,7 +13,7 @@ Event = Mapping[str, Any]
 
 @dataclass(frozen=True)
 class Interval:
-    """A commanded active period of an occurrence. ``units`` are its nodes (None: all targets)."""
+    """A commanded active period of a fault occurrence. ``units`` are its nodes (None: all targets)."""
 
     start: float
     end: float | None
@@ -37,7 +37,7 @@ class Occurrence:
 
     @property
     def stays(self) -> bool:
-        """Whether some effect lasts to the end of the run, even if the occurrence has ended."""
+        """Whether some effect lasts to the end of the run, even if the fault occurrence has ended."""
         return self.permanent or any(i.end is None for i in self.intervals)
 
     @property

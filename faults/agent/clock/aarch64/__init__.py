@@ -70,7 +70,7 @@ def _frames(stack: bytes) -> list[ThreadPosition]:
 
 
 def _may_return_to_blob(place: ThreadPosition, near: bytes, extent: tuple[int, int]) -> bool:
-    """Return whether the link register or the stack may hold a return address into the blob."""
+    """Return whether the link register or the stack may hold a return address into the injected code."""
     if place.link is None:
         return True
     words = (word for (word,) in struct.iter_unpack("<Q", near[: len(near) & ~7]))

@@ -1,4 +1,4 @@
-"""The full and port-specific partitions that a STATE requests. No I/O."""
+"""The full and port-specific partitions that the desired state requests. No I/O."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ class HasPorts(Protocol):
 
 
 def read(state: Mapping[str, Any]) -> DesiredPartitions:
-    """Parse ``cuts`` and ``port_cuts`` of a STATE. Raises ValueError."""
+    """Parse ``cuts`` and ``port_cuts`` of the desired state. Raises ValueError."""
     cuts, by_port = (state.get(part) or {} for part in PARTS)
     port_cut = [(int(i), int(j), read_port_references(ports)) for i, j, ports in by_port.get("cut") or ()]
     wanted = DesiredPartitions(

@@ -212,7 +212,7 @@ class SwitchPartitions:
         return None
 
     def follow(self, places: Mapping[str, LabLocation], now: float) -> None:
-        """Do nothing: lab nodes never change namespace or address."""
+        """Do nothing: local-driver nodes never change namespace or address."""
 
     def rest(self) -> None:
         """Keep the idle nftables table, because only Seatrial uses the namespace that routes between

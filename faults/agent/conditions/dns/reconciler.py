@@ -1,7 +1,7 @@
 """DNS failures: nftables drops the responses for selected host names in the node's namespace.
 
 Dropping outgoing queries would return EPERM to the program, which no real outage does. Dropping incoming
-responses causes a timeout, as an unreachable server would. It works alike in labs and existing networks, and
+responses causes a timeout, as an unreachable server would. It works alike in local and existing networks, and
 for a resolver on the node's loopback. Each namespace has one table::
 
     table inet seatrial_dns {                       # its comment names the owning agent

@@ -6,8 +6,8 @@ If the original cgroup contains unrelated processes, the new one is therefore cr
 stricter of the two limits; otherwise the node's processes are moved first. Controllers enabled in ancestors
 are recorded in an xattr and disabled when the last Seatrial cgroup that needs them is removed.
 
-OWNER is ``PID-STARTED`` of the agent (in a lab, its outermost process), so an orphaned cgroup can be
-recognized by its name. On an existing host, the original cgroups are also stored in an undo record.
+OWNER is ``PID-STARTED`` of the agent (with the local driver, its outermost process), so an orphaned cgroup
+can be recognized by its name. On an existing host, the original cgroups are also stored in an undo record.
 """
 
 from __future__ import annotations

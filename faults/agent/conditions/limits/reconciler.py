@@ -86,8 +86,8 @@ class LimitsReconciler:
     def _check_disk(self, node: Node, slow: bool) -> None:
         """Raise ValueError if the node's data folder does not support the disk fault.
 
-        A lab mounts the NODE's ``disk`` when the node starts; otherwise the folder must already be a mount
-        point.
+        The local driver mounts the node's ``disk`` when the node starts; otherwise the folder must already be
+        a mount point.
         """
         disk = node.spec.disk
         if node.spec.data is None:

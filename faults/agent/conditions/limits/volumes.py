@@ -91,7 +91,7 @@ class Volumes:
         return name in self._all
 
     def mount(self, name: str, data: str | None, disk: Mapping[str, Any] | None) -> None:
-        """Mount the volume that a NODE's ``disk`` specifies, if not yet mounted. Raises OSError."""
+        """Mount the volume that a node's ``disk`` specifies, if not yet mounted. Raises OSError."""
         if disk is not None and data is not None and name not in self._all:
             self._all[name] = Volume(name, data, int(disk["bytes"]), bool(disk.get("slow")))
 

@@ -1,4 +1,4 @@
-"""Parsing of a STATE's link impairments, and their packet classification per namespace. No I/O.
+"""Parsing of the desired state's link impairments, and their packet classification per namespace. No I/O.
 
 A table that sees all nodes' packets classifies them in two steps, as for partitions: source to group, then
 (group, destination) to class. 1,000 nodes in five zones thus need a few thousand elements instead of a
@@ -46,7 +46,9 @@ class Impairment(NamedTuple):
 
 
 class Links(NamedTuple):
-    """The part ``links`` of a STATE: (block, block, condition) triples over blocks of node names."""
+    """The part ``links`` of the desired state: (block, block, condition) triples over blocks of node
+    names.
+    """
 
     blocks: Sequence[Sequence[str]]
     shaped: Sequence[tuple[int, int, Impairment]]
@@ -64,7 +66,7 @@ class Links(NamedTuple):
 
 
 def read_links(raw: Mapping[str, Any] | None) -> Links:
-    """Parse ``links`` of a STATE. Raises ValueError if it is invalid."""
+    """Parse ``links`` of the desired state. Raises ValueError if it is invalid."""
     if not raw:
         return Links((), ())
     blocks = [list(map(str, b)) for b in raw.get("blocks") or ()]

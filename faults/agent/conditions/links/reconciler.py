@@ -148,8 +148,8 @@ class LinksReconciler:
     def _shapers(self, links: Links) -> list[str]:
         """Return the local nodes in whose namespaces traffic must be shaped.
 
-        These are the senders with netem and the receivers with NFQUEUE. In a lab, any one node identifies the
-        routing namespace. Nodes on other hosts are handled by their own agents.
+        These are the senders with netem and the receivers with NFQUEUE. With the local driver, any one node
+        identifies the routing namespace. Nodes on other hosts are handled by their own agents.
         """
         if self._ground.central:
             return links.names[:1]
