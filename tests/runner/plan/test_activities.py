@@ -106,7 +106,7 @@ def test_one_after_the_end_of_the_run_is_refused():
 def test_the_plan_says_what_is_run():
     told = text(plan(drain(), kill("end of drain")))
     assert "drain: activity ./drain.sh\n      at 10s, for 25s at most\n" in told
-    assert "crash: kill of n1\n      scheduled at run time: waits for the end of 'drain'\n" in told
+    assert "crash: kill on n1\n      scheduled at run time: waits for the end of 'drain'\n" in told
     assert "targets 0" not in told
     assert "at 10s\n" not in text(finish(plan(drain()), "drain", 12.0))
 

@@ -153,7 +153,7 @@ def test_churn_is_told_in_full():
     plan = planned(step("churn", "churn", {"of": ["n1", "n2"], "leave": 1, "join": 1}, "10s", "5s"))
     trial = of(plan, "churn")
     [who] = trial.chosen.targets
-    assert descriptions.describe_fault(trial.fault) == "churn leave: 1, join: 1, of [n1, n2]"
+    assert descriptions.describe_fault(trial.fault) == "churn leave: 1, join: 1, on [n1, n2]"
     assert descriptions.describe_targets(trial, plan)[1:] == [
         f"absent: {who} from 10s to 15s",
         f"join: {who} at 15s",

@@ -46,7 +46,7 @@ def test_the_plan_says_what_is_closed_and_that_all_are_connected():
     told = text(plan(quiet()), width=120)
     assert "cut between: [[n1, n2], [n3, n4]], ports: [p2p]" in told
     assert "8 links without p2p; quiet" in told
-    assert "1     9" in told.split("predicted network state")[1]
+    assert "1           9" in told.split("predicted network state")[1]
 
 
 def test_ports_of_links_that_are_cut_all_that_time_are_told_to_change_nothing():
