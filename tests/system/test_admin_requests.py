@@ -25,5 +25,5 @@ def test_requests_reach_only_their_targets_and_a_failure_is_inconclusive(trial, 
     assert "exit code 3" in results["tolerated"]["output"]["n3"]
     assert [name for name, event in results.items() if event["status"] != "succeeded"] == ["absent"]
     assert ended.verdict["verdict"] == "inconclusive"
-    assert "request 'absent'" in str(ended.verdict["reasons"])
+    assert "request 'absent'" in ended.verdict["reasons"][0]
     assert type_errors(live.events()) == set()
