@@ -38,7 +38,7 @@ class Eclipse(Fault, Targets, kind="eclipse"):
         return model.with_cut(hit.targets(), hidden).with_cut(hidden, hit.targets())
 
     def side_names(self) -> frozenset[str]:
-        """Return ``peers`` and ``rest``."""
+        """Return the names of the fault's node sets: the attacker's ``peers``, and the ``rest``."""
         return frozenset({"peers", "rest"})
 
     def claims(self) -> frozenset[str]:

@@ -55,18 +55,18 @@ class Chosen:
 
 @dataclass(frozen=True)
 class Hit:
-    """An active fault: its selection, start time (timeline seconds) and active units (None: all)."""
+    """An active fault: its targets, start time (timeline s) and affected nodes or links (None: all)."""
 
     chosen: Chosen
     since_s: float
     units: frozenset[Unit] | None = None
 
     def includes(self, unit: Unit) -> bool:
-        """Return whether the unit is active."""
+        """Return whether the fault currently applies to this node or link."""
         return self.units is None or unit in self.units
 
     def targets(self) -> tuple[str, ...]:
-        """Return the active targets, for faults whose units are nodes."""
+        """Return the target nodes to which the fault currently applies, for faults that act on nodes."""
         return tuple(t for t in self.chosen.targets if self.includes(t))
 
 
@@ -139,7 +139,10 @@ class Fault(Values):
         return frozenset(selector_graphs([self, *vars(self).values()]))
 
     def units(self, chosen: Chosen) -> Sequence[Unit]:
-        """Return the units that are activated and healed individually, in order. Default: the targets."""
+        """Return the fault's units: the nodes or links that are faulted and healed individually, in order.
+
+        The default is the target nodes.
+        """
         return chosen.targets
 
     def effect(self, model: NetworkModel, hit: Hit) -> NetworkModel:
@@ -179,7 +182,7 @@ class Fault(Values):
         return None
 
     def claims(self) -> frozenset[str]:
-        """Return the claims that evidence must confirm.
+        """Return the names of the fault's effects that measurements must confirm.
 
         These include ``cut``, ``port_cut``, ``shaped``, ``down``, ``paused``, ``clock``, ``starved``,
         ``dns``, ``reset``, ``restarted``, ``started``, ``version`` and ``activity``.

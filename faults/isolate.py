@@ -26,7 +26,7 @@ class Isolate(Fault, Targets, kind="isolate", short="of"):
         return model.with_cut(targets, model.nodes).with_cut(model.nodes, targets)
 
     def side_names(self) -> frozenset[str]:
-        """Return ``rest``."""
+        """Return ``rest``, the name of the partition side that holds all nodes that are not isolated."""
         return frozenset({"rest"})
 
     def claims(self) -> frozenset[str]:

@@ -72,7 +72,7 @@ class Link(Shape, LinkSetFault, Targets, kind="link"):
         return [(inside, frozenset(model.nodes)), (others, inside)]
 
     def harmed(self, chosen: Chosen) -> tuple[str, ...]:
-        """Return the selected nodes, or the smaller of the two sets."""
+        """Return the nodes that count towards the blast radius: the targets, or the smaller node set."""
         return chosen.targets if self._at_nodes() else super().harmed(chosen)
 
     def side_names(self) -> frozenset[str]:

@@ -61,7 +61,7 @@ class LinkSetFault(Fault):
         return tuple(links)
 
     def links(self, hit: Hit) -> list[Links]:
-        """Return the active links as disjoint entries."""
+        """Return the currently faulted links as non-overlapping entries."""
         one, two = (frozenset(side) for side in hit.chosen.sides.values())
         if hit.units is None:
             return bidirectional_links(one, two) if self.between is not None else [(one, two)]
@@ -73,7 +73,7 @@ class LinkSetFault(Fault):
         return [(frozenset({a}), frozenset(by_source[a])) for a in sorted(by_source)]
 
     def harmed(self, chosen: Chosen) -> tuple[str, ...]:
-        """Return the smaller of the two sets."""
+        """Return the nodes that count towards the blast radius: the smaller of the two node sets."""
         return min(chosen.sides.values(), key=len)
 
     def side_names(self) -> frozenset[str]:

@@ -160,11 +160,11 @@ class NetworkModel:
         return self.on_link(source, target, LinkCondition) or LinkCondition()
 
     def shaped_blocks(self) -> tuple[Blocks, dict[Pair, LinkCondition]]:
-        """Return ``on_links`` for traffic shaping (latency, packet loss, bandwidth), ignoring cuts."""
+        """Return the node groups and the traffic shaping between each pair of groups, ignoring cuts."""
         return self.on_links(LinkCondition)
 
     def felt_blocks(self) -> tuple[Blocks, dict[Pair, tuple[OnLinks, ...]]]:
-        """Return ``on_links`` for all kinds combined. A cut hides a link's other conditions.
+        """Return the node groups and all link conditions between them. A cut hides other conditions.
 
         Models that treat packets identically give the same result.
         """

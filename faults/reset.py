@@ -25,7 +25,7 @@ class Reset(LinkSetFault, kind="reset", momentary=True):
         return self
 
     def units(self, chosen: Chosen) -> Sequence[Unit]:
-        """Return the nodes of the smaller set."""
+        """Return the nodes of the smaller set, whose connections a rolling reset drops node by node."""
         return self.harmed(chosen)
 
     def event(self, chosen: Chosen) -> dict[str, Any]:

@@ -1,4 +1,4 @@
-"""Lets every test import from ``tests``, and skips what needs root, or a program, where there is none."""
+"""Makes ``tests`` importable, and skips tests that need root or a program that is unavailable."""
 
 import os
 import re

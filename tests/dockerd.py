@@ -1,9 +1,8 @@
-"""A Docker engine for tests: with folders, socket, network namespace and mounts of its own, so that the
-machine's own engine, its rules and its links are never touched.
+"""A private Docker engine for tests, with its own folders, socket, network namespace and mounts.
 
-One engine serves the tests of all processes. Each of them holds a lock on one file; a keeper waits for that
-lock, gets it once nobody is left (whatever ended them), and takes the engine and all of its containers away.
-This file run as a program is the keeper.
+The machine's own engine, firewall rules and interfaces are never touched. All test processes share the engine
+and hold a lock on one file. This module, run as a program, waits until no process holds the lock and then
+removes the engine and its containers.
 """
 
 from __future__ import annotations

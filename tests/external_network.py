@@ -1,8 +1,7 @@
-"""A network made by hand, as somebody who has never heard of Seatrial would: network namespaces with names,
-links to a bridge, a small program in each, and packet filter rules of one's own.
+"""A network built without Seatrial: named namespaces on a bridge, with programs and firewall rules.
 
-``snapshot`` says what the kernel holds of it, to be compared before and after. This file run as a program is
-the node: it answers HTTP and datagrams on ``PORT``.
+``snapshot`` captures its kernel state for comparison before and after a test. Run as a program, this module
+is the node, which responds to HTTP and datagrams on ``PORT``.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""An agent for each test that asks for one, ended whatever happens."""
+"""Fixtures that start an agent for a test and always stop it."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Daemons for tests: a folder of their own, clients of them, and an end that leaves nothing."""
+"""Fixtures for agent daemons: a private state folder, clients and complete clean-up."""
 
 from __future__ import annotations
 

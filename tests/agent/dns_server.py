@@ -1,4 +1,4 @@
-"""A tiny name server and a client for it, both by hand: every question is answered with 192.0.2.1."""
+"""A minimal DNS server and client. Every query resolves to 192.0.2.1."""
 
 from __future__ import annotations
 

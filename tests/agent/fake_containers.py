@@ -1,6 +1,4 @@
-"""Containers and pods made by hand: nodes in control groups as container runtimes name them, and a sandbox in
-those of pods. No runtime is needed.
-"""
+"""Fake containers and pods, without a runtime: cgroups with runtime-style names, and pod sandboxes."""
 
 from __future__ import annotations
 

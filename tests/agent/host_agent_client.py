@@ -1,4 +1,4 @@
-"""An agent of the ``found`` ground for tests: a relay to a daemon of its own, both ended with the test."""
+"""A test agent for existing nodes: a relay to a private daemon, both stopped after the test."""
 
 from __future__ import annotations
 

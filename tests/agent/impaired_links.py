@@ -1,5 +1,7 @@
-"""Links made bad by something else than our own mechanisms: a program in the switch that forwards one
-direction of a pair by way of a tun interface and does to each packet what it is told; and the kernel's tools.
+"""Link impairments that are independent of Seatrial's own mechanisms.
+
+They use the kernel's tools, or a program that forwards one direction of a link through a tun interface and
+impairs each packet as configured.
 """
 
 from __future__ import annotations

@@ -1,7 +1,6 @@
-"""What a model says of a network held against what is seen of it from outside: datagrams between the nodes,
-their processes, the time that they tell, their control groups, their disks, the names that they resolve.
+"""Comparison of a network model with external observations, without querying the agent.
 
-Nothing is asked of the agent. A stage (``stages``) is the network.
+It checks datagrams, processes, clocks, cgroups, disks and DNS. ``network_fixtures`` provides the network.
 """
 
 from __future__ import annotations

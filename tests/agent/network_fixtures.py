@@ -1,5 +1,6 @@
-"""Networks of four nodes with an agent, on both grounds behind one face: what an agent made itself (lab), and
-what others started (found). Each node runs the program of ``tests/external_network.py``.
+"""Four-node networks with an agent: agent-created (lab) or existing (found), behind one interface.
+
+Each node runs the program in ``tests/external_network.py``.
 """
 
 from __future__ import annotations

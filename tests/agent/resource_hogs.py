@@ -1,4 +1,4 @@
-"""Programs that use much of one thing, for tests of limits, and what is seen of them from outside."""
+"""Resource-hungry programs for tests of limits, and external measurement of their usage."""
 
 from __future__ import annotations
 

@@ -1,7 +1,7 @@
-"""Every fault of the catalogue on both grounds, through a real agent: it holds as the model says, seen from
-outside, and afterwards the kernel is as it was before. A fault without an entry here fails.
+"""Every fault in the catalogue, through a real agent, on both local and existing nodes.
 
-Parameters are drawn; ``SEATRIAL_SEED`` draws others.
+External observations must match the model, and the kernel state must be restored afterwards. A fault without
+an entry here fails. Parameters are random; ``SEATRIAL_SEED`` sets the seed.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The whole agent inside a container of a real engine, and the containers beside it in its hands."""
+"""The agent runs inside a real container and injects faults into neighbouring containers."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Whatever stands in the fields of a request, it gets one reply, and the agent is the same afterwards."""
+"""The agent replies exactly once to any invalid request, and its state is unchanged."""
 
 from __future__ import annotations
 

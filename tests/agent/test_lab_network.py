@@ -1,4 +1,4 @@
-"""Nodes in namespaces of their own reach each other, and nothing else than the switch joins them."""
+"""Local nodes reach each other, and only through the agent's routing namespace."""
 
 from __future__ import annotations
 

@@ -1,8 +1,7 @@
-"""Random sets of overlapping faults of all kinds that last, with random starts and ends, and others who end
-processes and replace namespaces in the middle: after every change the network is held against the model.
+"""Random overlapping faults of all lasting kinds, with external process kills and namespace replacements.
 
-``SEATRIAL_EXAMPLES`` (6) says how many for each ground, ``SEATRIAL_SEED`` (1) which. An example that failed
-is found again by its name.
+The network is compared with the model after every change. ``SEATRIAL_EXAMPLES`` (6) sets the examples per
+kind of network, and ``SEATRIAL_SEED`` (1) the seed. Rerun a failed example by its test name.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Nodes that a warm program forks behave like those that the agent starts itself."""
+"""Nodes forked by a fork server behave like those that the agent starts itself."""
 
 from __future__ import annotations
 

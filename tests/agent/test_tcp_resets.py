@@ -1,4 +1,4 @@
-"""Connection resets, as the programs at both ends meet them."""
+"""TCP connection resets, as seen by the programs at both ends."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Changes sent ahead: generations, moments, and the lease they live under."""
+"""Fault changes scheduled in advance: generations, timing and lease expiry."""
 
 from __future__ import annotations
 

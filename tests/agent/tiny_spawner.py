@@ -1,4 +1,4 @@
-"""A spawner by the letter of the agent protocol: forks a sleeper, or what ``config`` asks for."""
+"""A minimal fork server for the agent protocol: it forks a sleeping process, or as ``config`` specifies."""
 
 from __future__ import annotations
 

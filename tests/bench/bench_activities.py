@@ -1,10 +1,11 @@
-"""How exactly a timeline is kept while activities and probes of Chaos Toolkit run beside it, against the same
-timeline without them.
+"""Benchmark of fault timing accuracy with and without concurrent Chaos Toolkit activities and probes.
 
-Usage: python tests/bench/bench_activities.py [rounds]. Needs root. The activities: a slow one, one that hangs
-until its deadline, one busy loop for each processor, and two probes every second. Runs with and without them
-take turns. A deviation is the time from a change's planned moment to the first and to the last change in the
-kernel. Aim: not a millisecond more, in the median and in the worst of all.
+The load is a slow activity, one that hangs until its deadline, one busy loop per CPU, and two probes per
+second. Runs with and without the load alternate. The deviation is the time from a change's scheduled time to
+its first and last kernel update.
+
+Usage: python tests/bench/bench_activities.py [rounds]. Needs root.
+Target: under 1 ms of added deviation, both in the median and in the worst case.
 """
 
 from __future__ import annotations

@@ -1,6 +1,6 @@
-"""CPU of ``seatrial --help`` and of ``check``, beside ``python -c pass`` in the same run: medians of 11.
+"""Benchmark of the CPU time of ``seatrial --help`` and ``check`` against ``python -c pass`` (medians of 11).
 
-Aimed at: help at most 0.2 s, check at most 0.4 s above the bare interpreter.
+Targets, above the bare interpreter: at most 0.2 s for help and 0.4 s for check.
 """
 
 from __future__ import annotations

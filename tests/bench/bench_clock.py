@@ -1,6 +1,9 @@
-"""Bent clocks: time to install, cost of a call, error; beside the unbent program and libfaketime.
+"""Benchmark of clock skew: installation time, overhead per call and error.
 
-Run as ``python tests/bench/bench_clock.py``. Aims: install ≤ 2 ms, a call ≤ 5 ns dearer, error ≤ 100 ns.
+The baselines are the unskewed program and libfaketime.
+
+Usage: python tests/bench/bench_clock.py.
+Targets: installation ≤ 2 ms, overhead ≤ 5 ns per call, error ≤ 100 ns.
 """
 
 from __future__ import annotations

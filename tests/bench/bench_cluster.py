@@ -1,9 +1,10 @@
-"""How long after its moment a cut is in force at 50 pods on two hosts of a real cluster, and with how many
-API requests; the baseline is the same cut made by one exec a pod, sixteen at once.
+"""Benchmark of the delay and API requests needed to partition 50 pods on two hosts of a real cluster.
 
-``bench_cluster.py [COUNT]``, as root, on the tests' cluster (tests/cluster). Every pod hears datagrams of one
-on the other host, a hundred a second; what counts is when the first was sent that did not arrive. Aimed at:
-0.5 s.
+The baseline applies the same partition with one exec per pod, sixteen at a time. Each pod receives 100
+datagrams per second from a pod on the other host. The delay runs from the scheduled time to the send time of
+the first lost datagram.
+
+Usage: bench_cluster.py [COUNT]. Needs root and the test cluster (tests/cluster). Target: 0.5 s.
 """
 
 from __future__ import annotations

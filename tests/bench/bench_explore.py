@@ -1,8 +1,7 @@
-"""Known bugs of the built-in network, found by 'seatrial explore' from nothing but what must hold: how soon,
-with how many trials, and in how many steps.
+"""Benchmark of 'seatrial explore' finding the devnet's known bugs, given only the expectations.
 
-Beside them the healthy network, in which nothing is to be found. As root or not; an hour for all, two on a
-busy machine.
+It reports the time, trials and schedule steps per bug. The healthy devnet is the control and must yield no
+finding. Root is optional. All bugs take one hour, or two on a busy machine.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
-"""CPU of components and cut vertices of an observed graph, from its edges on, beside networkx.
+"""Benchmark of the CPU time to compute components and cut vertices from an edge list, against networkx.
 
-Aimed at: 10,000 nodes 4 times as fast for components and 10 times for cut vertices.
-Run: ``python tests/bench/bench_graph.py [NODES …]`` (1000 10000 100000), 8 connections a node.
+Usage: python tests/bench/bench_graph.py [NODES …] (default 1000 10000 100000; 8 connections per node).
+Targets at 10,000 nodes: 4 times as fast for components, 10 times for cut vertices.
 """
 
 from __future__ import annotations

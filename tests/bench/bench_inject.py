@@ -1,8 +1,9 @@
-"""Milliseconds from the start of ``seatrial inject isolate=n1`` until no packet of n1 arrives anywhere, on
-a network of nine nodes that runs, beside ``nft -f`` in the node's own namespace and beside a Python program
-that does no more than to write to a socket: medians of 15, taken in turn.
+"""Benchmark of the time from starting ``seatrial inject isolate=n1`` until all packets of n1 are dropped.
 
-Aimed at: 100 ms, on idle processors. Needs root.
+The network has nine running nodes. The baselines are ``nft -f`` in the node's namespace and a Python program
+that only writes to a socket. Figures are medians of 15 alternating rounds.
+
+Needs root. Target: 100 ms on idle CPUs.
 """
 
 from __future__ import annotations

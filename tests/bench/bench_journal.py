@@ -1,8 +1,9 @@
-"""Judging the journal of a long run beside reading it as JSON alone: processor time and peak memory.
+"""Benchmark of the CPU time and peak memory to judge a long journal, against only parsing its JSON.
 
-The run has 100 nodes (``--nodes 1000``: more), 600 samples and a partition; it is judged for agreement,
-progress, ``no_conflict`` and ``never_back``. Aimed at: 1000 nodes in 5 s and 200 MB. Any user; with
-``--keep FOLDER`` the runs stay there, to be looked at with a profiler.
+The run has 100 nodes (see ``--nodes``), 600 samples and a partition. It is judged for agreement, progress,
+``no_conflict`` and ``never_back``. ``--keep FOLDER`` keeps the runs for profiling.
+
+Needs no root. Target: 1000 nodes in 5 s and 200 MB.
 """
 
 from __future__ import annotations

@@ -1,7 +1,9 @@
-"""Judging a load of many requests beside reading its journal as JSON alone: processor time and peak memory.
+"""Benchmark of the CPU time and peak memory to judge a large workload, against only parsing its journal.
 
-Nine nodes get 5000 requests a second for ten minutes (``--minutes 60``: an hour), each is acknowledged and
-found at all of them. Aimed at: five times as long as reading, and less than 200 MB for an hour. Any user.
+Nine nodes get 5000 requests per second for ten minutes (see ``--minutes``). Every write is acknowledged and
+read back from all nodes.
+
+Needs no root. Targets: five times the parsing time, and under 200 MB for one hour of requests.
 """
 
 from __future__ import annotations

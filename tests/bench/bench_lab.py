@@ -1,6 +1,6 @@
-"""Seconds until a lab of N namespaces stands, beside ``ip -batch`` making the same links and routes.
+"""Benchmark of creating a network of N namespaces, against ``ip -batch`` with the same links and routes.
 
-Usage: bench_lab.py [N …]   (default 100 1000). Needs root. Aimed at: 0.15 s for 100, 1.6 s for 1000.
+Usage: bench_lab.py [N …] (default 100 1000). Needs root. Targets: 0.15 s for 100, 1.6 s for 1000.
 """
 
 from __future__ import annotations

@@ -1,10 +1,11 @@
-"""What it costs to send 5,000 requests a second in an open loop, beside two load tools.
+"""Benchmark of the CPU cost of sending 5,000 requests per second in an open loop, against vegeta and wrk.
 
-Aimed at: a quarter of a core, against a server that answers at once, and the same for ten times the nodes.
-vegeta sends in an open loop as we do, on any number of processors; wrk sends as fast as it gets answers, so
-its processor time is counted for as many requests. They and the server go before what else the machine
-does, as we do. Wants gcc, ``wrk`` (Debian) and ``vegeta`` (``go install
-github.com/tsenart/vegeta/v12@latest``); what is not there is left out.
+The server responds immediately. vegeta is also open-loop and may use all CPUs. wrk is closed-loop, so its CPU
+time is scaled to the same number of requests. Both tools and the server run at raised priority, like
+Seatrial.
+
+Needs gcc, ``wrk`` (Debian) and ``vegeta`` (``go install github.com/tsenart/vegeta/v12@latest``); missing
+tools are skipped. Target: a quarter of a core, also with ten times the nodes.
 """
 
 from __future__ import annotations

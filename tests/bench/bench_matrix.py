@@ -1,8 +1,10 @@
-"""Who reaches whom among 100 nodes: the eye's sweep of one-way datagrams beside a TCP connect for every pair.
+"""Benchmark of the all-pairs reachability scan (one-way datagrams) against one TCP connect per pair.
 
-Usage: python tests/bench/bench_matrix.py [nodes]. Needs root. Aim: 100 nodes, 9900
-ordered pairs, in 0.2 s or less. With cuts both wait for what does not come: a sweep 0.25 s (or as asked),
-a connect its time-out.
+Under a partition, both methods wait for lost packets: the scan for 0.25 s by default, a connect until its
+timeout.
+
+Usage: python tests/bench/bench_matrix.py [nodes]. Needs root.
+Target: 100 nodes (9900 ordered pairs) in at most 0.2 s.
 """
 
 from __future__ import annotations

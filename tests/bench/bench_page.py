@@ -1,7 +1,8 @@
-"""The page of a long run: how long it takes to make, beside judging the run, how large it is, and how soon a
-browser shows it.
+"""Benchmark of a long run's HTML report: rendering time against judging time, size, and browser load time.
 
-The run has 1000 nodes and five minutes (``--nodes``); any user. Aimed at: below 10 MB, open in 2 s.
+The run lasts five minutes and has 1000 nodes (see ``--nodes``).
+
+Needs no root. Targets: under 10 MB, and loaded in 2 s.
 """
 
 from __future__ import annotations

@@ -1,7 +1,10 @@
-"""Milliseconds to apply and revert half/half of N nodes, beside ``nft -f`` in every node, and mixed packets.
+"""Benchmark of applying and healing a partition of N nodes into halves, against ``nft -f`` in every node.
 
-A packet is *mixed* if it still got through on one pair after one sent earlier on another was dropped. Usage:
-bench_partition.py [N …] (default 100 1000). Needs root. Aimed at: 2 ms for 100, 10 ms for 1000, none mixed.
+It also checks atomicity: a packet is *mixed* if it passed after an earlier packet between another pair of
+nodes was dropped.
+
+Usage: bench_partition.py [N …] (default 100 1000). Needs root.
+Targets: 2 ms for 100 nodes, 10 ms for 1000, and no mixed packets.
 """
 
 from __future__ import annotations

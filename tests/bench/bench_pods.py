@@ -1,9 +1,9 @@
-"""How soon a run knows who is there among 2000 pods of a real API server, plans a trial of them, and hears
-that one was replaced, with how many requests; the baselines are the official client's list, and one request
-a pod.
+"""Benchmark of the time and API requests to discover 2000 pods, plan a trial and detect a replaced pod.
 
-``bench_pods.py [COUNT]``, as root, on the tests' cluster (tests/cluster). Hosts and pods are faked by kwok:
-``go install sigs.k8s.io/kwok/cmd/kwok@v0.7.0``, and its folder on the PATH.
+The API server is real. The baselines are the official client's list call, and one request per pod.
+
+Usage: bench_pods.py [COUNT]. Needs root and the test cluster (tests/cluster). kwok simulates the hosts and
+pods, and must be on PATH: ``go install sigs.k8s.io/kwok/cmd/kwok@v0.7.0``.
 """
 
 from __future__ import annotations

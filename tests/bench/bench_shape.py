@@ -1,8 +1,10 @@
-"""What link conditions cost: lateness of each packet, streams, packets a second, beside an unshaped link.
+"""Benchmark of traffic shaping against an unshaped link: excess latency, throughput and packet rate.
 
-Usage: bench_shape.py [seconds]   (default 3 for each figure). Needs root. The mechanism is this host's: the
-delay engine, or netem. Aimed at (engine): a packet 0.5 ms late at the median, 1 Gbit/s through 1 ms, 30 000
-packets a second that each have a fate of their own.
+It uses this host's mechanism: netem, or the NFQUEUE delay engine.
+
+Usage: bench_shape.py [seconds] (default 3 per figure). Needs root.
+Targets for the delay engine: 0.5 ms of median excess latency, 1 Gbit/s with a delay of 1 ms, and 30,000
+packets per second with per-packet impairments.
 """
 
 from __future__ import annotations

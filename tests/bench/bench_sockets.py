@@ -1,6 +1,6 @@
-"""The observed peer graph of 100 nodes with 8 peers each: the eye beside one ``ss`` per node.
+"""Benchmark of reading the peer graph of 100 nodes with 8 peers each, against one ``ss`` call per node.
 
-Usage: python tests/bench/bench_sockets.py [nodes]. Needs root and ``ss``. Aim: 100 nodes in 10 ms or less.
+Usage: python tests/bench/bench_sockets.py [nodes]. Needs root and ``ss``. Target: 100 nodes in 10 ms.
 """
 
 from __future__ import annotations

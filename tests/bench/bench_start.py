@@ -1,6 +1,8 @@
-"""How late 100 changes in 10 s begin while the runner is busy: sent ahead, beside each sent when due.
+"""Benchmark of the start delay of 100 fault changes in 10 s while the runner is busy.
 
-Usage: bench_start.py. Aimed at: p99 at most 5 ms, and no drift (the last as punctual as the first).
+It compares sending the changes to the agent in advance with sending each when it is due.
+
+Usage: bench_start.py. Targets: p99 of at most 5 ms, and no drift from the first change to the last.
 """
 
 from __future__ import annotations

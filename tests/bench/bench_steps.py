@@ -1,7 +1,7 @@
-"""CPU of ``seatrial check`` and ``plan`` for N, 2N and 4N steps, beside a file of one step in the same run.
+"""Benchmark of the CPU time of ``seatrial check`` and ``plan`` for N, 2N and 4N steps, against one step.
 
-Aimed at: 2000 steps are checked in 2 s, and time grows with the steps, not with their square.
-Run: ``python tests/bench/bench_steps.py [N]`` (500).
+Usage: python tests/bench/bench_steps.py [N] (default 500).
+Targets: 2000 steps checked in 2 s, and linear rather than quadratic growth.
 """
 
 from __future__ import annotations

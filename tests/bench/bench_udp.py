@@ -1,5 +1,5 @@
-"""CPU time to read the UDP flows of N nodes with 8 peers each, beside the same graph over TCP, and the cost
-of counting for each packet sent. All figures are medians of alternating rounds.
+"""CPU time to read the UDP flows of N nodes with 8 peers each, compared with the same graph over TCP, and the
+cost of counting for each packet sent. All figures are medians of alternating rounds.
 
 Usage: bench_udp.py [N …] (default 100 1000). Needs root. Targets: at most twice the TCP graph, linear growth,
 and under 5% per packet.

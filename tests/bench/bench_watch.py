@@ -1,7 +1,8 @@
-"""What runner and agent cost while they watch a hundred nodes twice a second, beside one busy core and
-beside the nodes themselves.
+"""Benchmark of the CPU and memory that the runner and agent use to sample 100 nodes twice per second.
 
-Aimed at: at most 5 % of a core and 150 MB, the nodes' own processes left out.
+The figures are compared with one busy core and with the nodes' own usage.
+
+Target: at most 5% of a core and 150 MB, excluding the nodes' processes.
 """
 
 from __future__ import annotations

@@ -1,8 +1,7 @@
-"""Whether another version of Seatrial judges as this one does: every verdict byte for byte, over stored runs
-and journals of random events.
+"""Compare two Seatrial versions' verdicts byte for byte, on stored runs and random journals.
 
-``python -m tests.bench.compare_verdicts OTHER`` compares with the source in the folder ``OTHER``
-(``git worktree add OTHER COMMIT``); ``--seeds 300`` says how many journals are made up.
+Usage: ``python -m tests.bench.compare_verdicts OTHER``, where OTHER is a checkout (``git worktree add OTHER
+COMMIT``). ``--seeds 300`` sets the number of generated journals.
 """
 
 from __future__ import annotations

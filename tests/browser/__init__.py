@@ -1,1 +1,1 @@
-"""Pages in a real browser (Debian: chromium, chromium-driver)."""
+"""HTML reports in a real browser (Debian: chromium, chromium-driver)."""

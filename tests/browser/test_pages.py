@@ -1,4 +1,4 @@
-"""What moves on a page, in a real browser: the moment, the colours, the network; and nothing else."""
+"""The HTML report's interactive parts in a real browser: the selected time, colours and network graph."""
 
 import json
 import shutil

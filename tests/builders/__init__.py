@@ -1,1 +1,1 @@
-"""What rooms of tests are made from: plans, journals, a run without a network, an agent and its nodes."""
+"""Shared test builders: plans, journals, a simulated engine, and an agent with nodes."""

@@ -1,4 +1,4 @@
-"""A tiny client of the agent protocol for tests: requests with replies, and the events that came."""
+"""A minimal agent protocol client for tests, which sends requests and collects events."""
 
 from __future__ import annotations
 

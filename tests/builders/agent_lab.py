@@ -1,4 +1,4 @@
-"""Witnesses from outside the agent: sockets in the nodes' namespaces, and the host's processes."""
+"""Observation independent of the agent: sockets in the nodes' namespaces, and the host's processes."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A real Alertmanager on this machine alone, and a receiver that it notifies."""
+"""A real, local-only Alertmanager, and a receiver for its notifications."""
 
 import json
 import shutil

@@ -1,4 +1,4 @@
-"""Control groups of ours that are there, while others come and go."""
+"""Listing Seatrial's cgroups while other cgroups are being created and removed."""
 
 import os
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""Programs whose clocks the tests bend, each in a network namespace of its own: a node."""
+"""Target programs for clock skew tests, each in its own network namespace."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What a node of the built-in network is told, where somebody else than Seatrial starts it."""
+"""Configuration of devnet nodes that are started outside Seatrial."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The dashboard for Grafana, and what its queries give where they are asked as Grafana asks them."""
+"""The Grafana dashboard, and evaluation of its queries as Grafana would run them."""
 
 from __future__ import annotations
 

@@ -1,6 +1,4 @@
-"""Journals written by hand: a world says what nodes answer and who is joined to whom, and out come the events
-of a run.
-"""
+"""Synthetic journals, generated from a description of the nodes' responses and connections."""
 
 from collections.abc import Callable
 from dataclasses import dataclass, field

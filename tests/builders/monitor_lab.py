@@ -1,8 +1,8 @@
-"""Network namespaces for the eye's tests.
+"""Network namespaces for tests of the monitor process.
 
-N nodes that hang off a routed switch, and cuts made there without a packet filter. The switch picks its route
-by the interface on which a packet came in, so a rule for that interface drops one direction of one pair and
-nothing else. Programs of nodes are forked into their namespace and ended with the lab.
+N nodes are connected through a routing namespace. Partitions use routing rules on the incoming interface
+instead of a packet filter, so each rule drops exactly one direction of one pair. Node programs are forked
+into their namespaces and stopped at teardown.
 """
 
 from __future__ import annotations

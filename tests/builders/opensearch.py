@@ -1,4 +1,4 @@
-"""A real OpenSearch on this machine alone."""
+"""A real, local-only OpenSearch server."""
 
 import json
 import os

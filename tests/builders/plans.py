@@ -1,4 +1,4 @@
-"""Scenarios as values, and plans of them, for the tests of planning."""
+"""Builders of scenarios and plans for planner tests."""
 
 from __future__ import annotations
 

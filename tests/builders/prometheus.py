@@ -1,4 +1,4 @@
-"""A Prometheus that reads pages of metrics, for tests that ask it."""
+"""A Prometheus server that scrapes metrics endpoints, for tests to query."""
 
 from __future__ import annotations
 

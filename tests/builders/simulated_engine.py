@@ -1,6 +1,4 @@
-"""The engine without a network: a clock that only its test moves, and hosts that do what they are told at the
-moment they are told, however long the run takes on that clock.
-"""
+"""The engine without a network: a fake clock, and fake hosts that apply changes exactly on schedule."""
 
 from __future__ import annotations
 

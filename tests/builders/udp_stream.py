@@ -1,4 +1,4 @@
-"""Datagrams from one namespace to another, measured from outside the agent: what became of each."""
+"""A UDP stream between two namespaces that records each datagram's outcome, independently of the agent."""
 
 from __future__ import annotations
 

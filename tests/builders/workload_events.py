@@ -1,4 +1,4 @@
-"""Loads as agents would journal them: a network in three functions, and out come the events."""
+"""Synthetic workload journal events, generated from three functions that model the network."""
 
 from collections import defaultdict
 from collections.abc import Callable, Iterable

@@ -1,10 +1,9 @@
 """The chaos harness: ``python -m tests.chaos [--count N] [--seed N] [--ground …] [--injury …] [--jobs N]``.
 
-Each try runs a scenario full of faults and hurts Seatrial itself at a random instant: the runner or its
-agents are killed, signals come, the disk under the run directory is full, the runner's own clock is bent, the
-pipe is cut. Afterwards nothing of ours may be left, what was there before must be as it was, the exit code
-must be right, and the journal readable to its last whole line. Ends with 1 where that was not so, and says
-how to have the try again.
+Each attempt runs a scenario with many faults and disrupts Seatrial itself at a random time: it kills the
+runner or agents, sends signals, fills the run directory's disk, skews the runner's clock or cuts the agent
+connection. Afterwards the host must be in its original state, the exit code correct, and the journal readable
+to its last complete line. Otherwise the harness exits with 1 and prints how to reproduce the failure.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""What is done to Seatrial in a try: an injury waits for its instant, strikes, and says what may follow."""
+"""The failures that the chaos harness injects into Seatrial, each with its allowed outcomes."""
 
 from __future__ import annotations
 

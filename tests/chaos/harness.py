@@ -1,4 +1,4 @@
-"""A try from its beginning to the look at what is left, and many of them side by side."""
+"""Running chaos harness attempts in parallel, each through to the check for leftovers."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Where a try takes place: a network that the runner starts, or one that was made by hand."""
+"""The chaos harness's networks: started by the runner, or created externally."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A few dozen tries of the chaos harness with every run of the tests; by hand as many as one likes."""
+"""A few dozen attempts of the chaos harness. ``python -m tests.chaos`` runs any number."""
 
 import pytest
 

@@ -1,12 +1,12 @@
-"""The test cluster by hand: ``python -m tests.cluster COMMAND``, as root.
+"""Manual control of the test cluster: ``python -m tests.cluster COMMAND``, as root.
 
-build [READY.xz] make its programs, once (about ten minutes; Go and gcc are needed), or take ready ones
-up               start it; it stays until ``down``, and tests use it
-down             end it: nothing of it is left
-image FILE…      give an image (of ``docker save`` or the like) to all nodes
-enter NODE WORD… run a command in a node
-off NODE, on NODE          loss of power, and power again
-unplug NODE, plug NODE     loss of the network, and the network again
+build [READY.xz]        build its programs once (ten minutes; needs Go and gcc), or unpack prebuilt ones
+up                      start the cluster; it runs until ``down``, and tests use it
+down                    stop and remove the cluster
+image FILE…             load image archives (as from ``docker save``) on all nodes
+enter NODE WORD…        run a command in a node
+off NODE, on NODE       power a node off or on
+unplug NODE, plug NODE  disconnect or reconnect a node
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The one program of the cluster, kept between runs; built from Go modules where there is none yet."""
+"""Building the cluster's single binary from Go modules, cached between runs."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Control groups of the cluster, of the first version or the second."""
+"""The test cluster's cgroups, v1 or v2."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What tests do with a cluster, whoever runs it."""
+"""The client through which tests operate a cluster."""
 
 from __future__ import annotations
 

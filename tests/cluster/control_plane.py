@@ -1,4 +1,4 @@
-"""The programs that are the cluster's head: they live on the switch itself."""
+"""The test cluster's control plane, which runs in the namespace that connects its nodes."""
 
 from __future__ import annotations
 

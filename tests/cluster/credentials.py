@@ -1,4 +1,4 @@
-"""Who may speak to the cluster: one certificate for its server, a token for everybody else."""
+"""The test cluster's credentials: a server certificate and client tokens."""
 
 from __future__ import annotations
 

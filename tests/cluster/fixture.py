@@ -1,4 +1,4 @@
-"""The fixtures ``cluster`` and ``lone_cluster``: one cluster for all workers of all test runs here."""
+"""The fixtures ``cluster`` and ``lone_cluster``. All test workers on this machine share one cluster."""
 
 from __future__ import annotations
 

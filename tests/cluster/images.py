@@ -1,4 +1,4 @@
-"""Images that every node is given, as archives: there is no registry."""
+"""Image archives that are loaded on every cluster node, since there is no registry."""
 
 from __future__ import annotations
 

@@ -1,8 +1,7 @@
-"""The first process of everything: ``python -m tests.cluster.init_process``, with process and mount
-namespaces.
+"""The test cluster's init process (``python -m tests.cluster.init_process``), in PID and mount namespaces.
 
-It makes the switch and the nodes' networks, keeps the cluster's programs running, gives power to the nodes
-that are to have it, and ends when nobody uses the cluster any more.
+It creates the network, supervises the cluster's programs, powers nodes on, and exits once the cluster is
+unused.
 """
 
 from __future__ import annotations

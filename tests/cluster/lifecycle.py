@@ -1,6 +1,6 @@
-"""The cluster from outside: it runs while anybody holds ``used()``, or has asked for it to stay.
+"""The test cluster's life cycle: it runs while a process holds ``used()`` or after a manual start.
 
-Locks say who is there, since they end with whoever holds them: a killed test run leaves nothing behind.
+Users are tracked with file locks, so a killed test run leaves nothing behind.
 """
 
 from __future__ import annotations

@@ -1,5 +1,6 @@
-"""The first process of a node: ``python -m tests.cluster.node 1``, in namespaces of its own, makes a machine
-of them and keeps its programs running. When it ends, that is a loss of power.
+"""A cluster node's init process (``python -m tests.cluster.node 1``), in its own namespaces.
+
+It sets up the node and supervises its programs. Its exit simulates a power loss.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""What the programs of a node are told: files and command lines."""
+"""Configuration files and command lines for a cluster node's programs."""
 
 from __future__ import annotations
 

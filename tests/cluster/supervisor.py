@@ -1,4 +1,4 @@
-"""Programs that run below the first process of a process namespace, and are started again when they end."""
+"""Supervision of programs under a PID namespace's init process, restarting those that exit."""
 
 from __future__ import annotations
 

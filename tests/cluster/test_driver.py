@@ -1,5 +1,6 @@
-"""The Kubernetes driver on real pods: with no more rights than it prints, when pods are replaced under it,
-and when nobody is left who would clean up. What every driver promises is in tests/conformance.
+"""The Kubernetes driver on real pods: minimal RBAC permissions, replaced pods and clean-up after crashes.
+
+tests/conformance covers the contract common to all drivers.
 """
 
 from __future__ import annotations

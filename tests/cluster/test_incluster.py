@@ -1,6 +1,4 @@
-"""``--in-cluster``: a trial goes on when its starter is gone, a gate's trials run in many pods; the printed
-rights are enough.
-"""
+"""``--in-cluster``: trials outlive their client, gates use many pods, and the printed RBAC rules suffice."""
 
 from __future__ import annotations
 

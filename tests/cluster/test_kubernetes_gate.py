@@ -1,4 +1,4 @@
-"""Gates whose trials follow each other on one network of pods, and what a run leaves that was killed."""
+"""Gates with consecutive trials on one network of pods, and the leftovers of a killed run."""
 
 from __future__ import annotations
 

@@ -1,6 +1,4 @@
-"""A node of the cluster that loses its power or its cable in the middle of a trial is not taken for the fault
-that was asked for, and the network is not blamed for it.
-"""
+"""A host's loss of power or network is neither mistaken for an injected fault nor blamed on the nodes."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What the Kubernetes driver asks of a real cluster before it touches anything, and how it is refused."""
+"""The Kubernetes driver's preflight checks on a real cluster, and their errors."""
 
 from __future__ import annotations
 

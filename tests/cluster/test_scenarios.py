@@ -1,4 +1,4 @@
-"""The scenarios for Kubernetes as a user runs them, each on the network that they are for."""
+"""The shipped Kubernetes scenarios, each run on its intended network."""
 
 from __future__ import annotations
 

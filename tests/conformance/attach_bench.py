@@ -1,4 +1,4 @@
-"""The driver ``attach`` on the bench: namespaces, links, programs and rules made by hand."""
+"""Conformance bench for the ``attach`` driver: externally created namespaces, links, programs and rules."""
 
 from __future__ import annotations
 

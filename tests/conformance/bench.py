@@ -1,12 +1,12 @@
-"""What the suite needs of a place where nodes live: a network, and a look at it from outside.
+"""The conformance suite's test bench interface: a network, and independent observation of that network.
 
-To run the suite against a driver of your own, write a class like this one (``Bench``) and name it::
+To run the suite against your own driver, implement ``Bench`` and name your class::
 
     pytest tests/conformance --bench my_driver.bench:MyBench
 
-It is called without arguments and makes a network of at least four nodes. Whatever it tells (``reach``,
-``state``, ``clock_error``, ``footprint``) it must find out by itself, never through the driver or its agents:
-it is the witness. What it cannot do it leaves out of ``can``, and the tests that need it are skipped by name.
+The class is constructed without arguments and creates a network of at least four nodes. It must measure
+``reach``, ``state``, ``clock_error`` and ``footprint`` itself, never through the driver or its agents. Tests
+that need a capability missing from ``can`` are skipped.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Pipes between drivers and their agents that a bench can cut: for all drivers of nodes that are found."""
+"""Driver-to-agent connections that tests can break, for all drivers of existing networks."""
 
 from __future__ import annotations
 

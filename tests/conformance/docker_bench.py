@@ -1,4 +1,4 @@
-"""The driver ``docker`` on the bench: containers of a real engine, as Compose would name them."""
+"""Conformance bench for the ``docker`` driver: containers of a real engine, with Compose-style names."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A driver that is open, as the suite uses it: what the engine would ask, and the events that come."""
+"""An open driver for the conformance suite: it sends the engine's requests and collects events."""
 
 from __future__ import annotations
 

@@ -1,8 +1,7 @@
-"""A network that lives in this process: two hosts whose clocks differ, each with an agent that speaks the
-protocol. It stands for every driver with several hosts, and for a daemon behind a pipe.
+"""An in-process network of two hosts with different clocks, each with a fake agent.
 
-``ActivityContext`` is the kernel of both hosts (what is cut, who is stopped), ``FakeAgent`` the daemon of one
-host.
+It represents multi-host drivers and daemon agents. The hosts share a simulated kernel state (partitions and
+stopped processes). ``FakeAgent`` is one host's daemon.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The driver ``kubernetes`` on the bench: pods of a real cluster on this machine, looked at through /proc."""
+"""Conformance bench for the ``kubernetes`` driver: pods of a local cluster, observed through /proc."""
 
 from __future__ import annotations
 

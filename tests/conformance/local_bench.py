@@ -1,4 +1,4 @@
-"""The driver ``local`` on the bench: a small program in namespaces that the driver makes."""
+"""Conformance bench for the ``local`` driver: a small program in namespaces that the driver creates."""
 
 from __future__ import annotations
 

@@ -1,6 +1,4 @@
-"""The nodes of benches with real kernels: ``node_program.py MARK PORT`` answers HTTP with what its clock
-shows.
-"""
+"""The conformance suite's node: ``node_program.py MARK PORT`` serves its current time over HTTP."""
 
 import json
 import sys

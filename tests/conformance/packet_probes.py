@@ -1,4 +1,4 @@
-"""Datagrams and questions from inside network namespaces: how benches with real kernels look at them."""
+"""Datagram probes and queries from inside network namespaces, for conformance benches."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The driver ``ssh`` on the bench: the network of ``AttachBench``, on two hosts with real ``sshd``s."""
+"""Conformance bench for the ``ssh`` driver: the ``AttachBench`` network on two hosts with a real sshd."""
 
 from __future__ import annotations
 

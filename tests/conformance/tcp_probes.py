@@ -1,6 +1,4 @@
-"""Connections between all nodes at one port, as their programs would have them: who gets what is sent on
-those that are there, and who can make new ones.
-"""
+"""TCP probes between all nodes on one port: delivery on existing connections, and new connections."""
 
 from __future__ import annotations
 

@@ -1,6 +1,4 @@
-"""What only containers on other machines have: policies that start them again, names that are given anew, and
-logs that their engine keeps.
-"""
+"""Containers on remote hosts: restart policies, reused names and the engine's logs."""
 
 from __future__ import annotations
 

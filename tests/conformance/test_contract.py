@@ -1,4 +1,4 @@
-"""What every driver promises. The bench looks from outside: agents are not believed alone."""
+"""The contract of every driver, checked by external observation rather than agent reports alone."""
 
 from __future__ import annotations
 

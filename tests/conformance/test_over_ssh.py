@@ -1,4 +1,4 @@
-"""What only networks over SSH have: healing their hosts from here, once the runner is dead."""
+"""Healing SSH hosts remotely after the runner has died."""
 
 from __future__ import annotations
 

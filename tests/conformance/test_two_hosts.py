@@ -1,4 +1,4 @@
-"""What only several hosts have: a look at what is between them, and nodes that move from one to the other."""
+"""Multi-host behaviour: cross-host observation, and nodes that move between hosts."""
 
 from __future__ import annotations
 

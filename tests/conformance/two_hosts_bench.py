@@ -1,4 +1,4 @@
-"""A driver of two hosts on the bench: the network of ``AttachBench``, which two agents have in hand."""
+"""Conformance bench for a two-host driver: the ``AttachBench`` network, managed by two agents."""
 
 from __future__ import annotations
 

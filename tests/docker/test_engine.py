@@ -1,4 +1,4 @@
-"""The image of the built-in network and the engine that tests have."""
+"""The devnet's container image and the test Docker engine."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""An engine with ``userns-remap``: root in its containers is nobody on the machine, but for the agent's."""
+"""Docker with ``userns-remap``: container root is unprivileged on the host, except for the agent."""
 
 from __future__ import annotations
 

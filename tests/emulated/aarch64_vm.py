@@ -1,8 +1,7 @@
-"""One boot of an emulated aarch64 machine, which runs a script from here with the agent's code.
+"""Boots an emulated aarch64 machine that runs a test script with the agent's code.
 
-What it is made of is in a folder that ``fetch.sh`` has filled: the one that SEATRIAL_EMULATED names, else
-``seatrial-emulated`` among the temporary files. Programs of C are made by a cross compiler. Nothing is
-fetched here.
+``fetch.sh`` must first download its files to SEATRIAL_EMULATED (default: ``seatrial-emulated`` in the
+temporary directory). C programs are cross-compiled. This module downloads nothing.
 """
 
 from __future__ import annotations

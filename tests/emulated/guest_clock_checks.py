@@ -1,7 +1,7 @@
-"""Runs in the emulated machine: the clock keeper against real processes of another kind of processor.
+"""Checks of the clock tracer against real processes, run inside the emulated aarch64 machine.
 
-The same promises as in tests/agent/test_clock_*.py. Prints a line for each check, with what was seen; pytest
-judges. Each check has processes of its own and ends them.
+They mirror tests/agent/clock. Each check starts and stops its own processes, and prints one line of
+observations for pytest to assert on.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""An archive that a kernel unpacks as its first file system."""
+"""Building an initramfs archive."""
 
 from __future__ import annotations
 

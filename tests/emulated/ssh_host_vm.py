@@ -1,7 +1,7 @@
-"""An emulated host of x86_64 with Debian's kernel, systemd and OpenSSH server, on which nodes of the built-in
-network run as units that come back with it. It can be reset in the middle of anything.
+"""An emulated x86_64 Debian host with systemd and sshd, which can be rebooted at any time.
 
-``fetch_host.sh`` gets what it is made of. The host is reached at a port of loopback alone.
+Devnet nodes run as units that start at boot. ``fetch_host.sh`` downloads the host's files. The host is
+reachable only through a loopback port.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Clock faults on aarch64, in an emulated machine: one boot for all that is asserted here."""
+"""Clock skew on an emulated aarch64 machine. All tests share one boot."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A host over SSH that is started anew in the middle of faults: an emulated machine with its own kernel."""
+"""An emulated SSH host reboots while faults are active."""
 
 from __future__ import annotations
 

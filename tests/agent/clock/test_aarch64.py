@@ -1,7 +1,6 @@
-"""What is pure of aarch64, on any machine: moving instructions, entries, signal frames, the blob's manners.
+"""Host-independent aarch64 tests: instruction relocation, entry patches, signal frames and injected code.
 
-The assembler is the witness for what an instruction means. How it all works on such a machine is tested in
-tests/emulated.
+The assembler is the reference for instruction encodings. tests/emulated runs the code on aarch64.
 """
 
 from __future__ import annotations

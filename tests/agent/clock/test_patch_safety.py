@@ -1,4 +1,4 @@
-"""What is bent, followed, restored or abandoned neither crashes, nor is interrupted, nor sees a torn time."""
+"""Skewing, tracing, restoring or abandoning a process causes no crash, interruption or torn clock read."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The one line of a clock, against the formula of the model."""
+"""The compiled clock skew formula matches the network model."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The line: reading it, packing it, and its evaluation against the machine code that targets run."""
+"""Clock skew parameters: parsing, encoding, and agreement with the injected machine code."""
 
 from __future__ import annotations
 

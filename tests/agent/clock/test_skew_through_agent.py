@@ -1,4 +1,4 @@
-"""Clock conditions through the whole agent: seen by running, new and restarted processes, then taken back."""
+"""Clock skew through the agent reaches running, new and restarted processes, and is then removed."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The keeper against real processes: what they see, what follows them, and that nothing is left."""
+"""The clock tracer on real processes: observed time, inheritance of the skew, and clean-up."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The bytes that the agent carries are those of the source; the vDSO's image is read and moved rightly."""
+"""The shipped machine code matches its assembly source; vDSO parsing and relocation are correct."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Names that do not resolve: as programs meet it that ask a name server, by UDP and TCP, IPv4 and IPv6."""
+"""DNS failures as seen by DNS clients, over UDP and TCP, IPv4 and IPv6."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Link conditions without a kernel: what is wanted, how packets are told apart, what becomes of one."""
+"""Link impairments without a kernel: parsing, packet classification and per-packet decisions."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Limits on the nodes of a lab as the programs themselves meet them, and nothing of them afterwards."""
+"""Resource limits on local nodes, as seen by their programs, and complete removal afterwards."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Limits on nodes that others started: what was there before is there afterwards, whoever was killed."""
+"""Resource limits on existing nodes: the original state is restored, whichever process is killed."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
-"""Link conditions as the nodes' own sockets see them, in a lab: whatever mechanism this kernel has.
+"""Traffic shaping between local nodes, as seen by their sockets, with this kernel's mechanism.
 
-Packets of a busy machine are late, never early: bounds are tight below and wide above.
+A busy machine only delays packets, so lower bounds are tight and upper bounds are loose.
 """
 
 from __future__ import annotations

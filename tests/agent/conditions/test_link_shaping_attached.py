@@ -1,4 +1,4 @@
-"""Link conditions of nodes that others started: in their own namespaces, and as before afterwards."""
+"""Traffic shaping in the namespaces of existing nodes, and its complete removal."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Cuts of some ports: what was asked for does not pass, in either direction, and everything else does."""
+"""Per-port partitions block the requested ports in both directions, and no other traffic."""
 
 from __future__ import annotations
 

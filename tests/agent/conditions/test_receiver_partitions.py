@@ -1,4 +1,4 @@
-"""Cuts at the receivers' ends: what gets through between nodes that we did not start, and what is left."""
+"""Partitions enforced in existing nodes' namespaces: which packets pass, and clean-up."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Cuts as the nodes' own sockets see them, and that the kernel agrees with the model."""
+"""Partitions between local nodes, as seen by their sockets, match the network model."""
 
 from __future__ import annotations
 

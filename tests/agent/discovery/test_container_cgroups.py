@@ -1,4 +1,4 @@
-"""Containers and pods: found by their control groups, and their own processes told from all others."""
+"""Discovery of containers, pods and their processes by cgroup."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Who has a container's name, as the clients of Docker and Podman tell it; both are scripts here."""
+"""Lookup of containers by name, with scripts in place of the Docker and Podman CLIs."""
 
 from __future__ import annotations
 

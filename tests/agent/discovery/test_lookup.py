@@ -1,4 +1,4 @@
-"""Finding nodes that others started, by every way there is, and what is said where that fails."""
+"""Every discovery method for existing nodes, and its error messages."""
 
 from __future__ import annotations
 

@@ -1,5 +1,6 @@
-"""Random sets of overlapping cuts and pauses with random starts and ends, and others who replace processes
-and namespaces in the middle: after every change the kernel is held against the model.
+"""Random overlapping partitions and pauses, while processes and namespaces are replaced externally.
+
+The kernel state is compared with the model after every change.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Two agents with half of the nodes each: what is between them is made at both ends, by each at its own."""
+"""Two agents with half of the nodes each: both apply their own end of cross-host faults."""
 
 from __future__ import annotations
 

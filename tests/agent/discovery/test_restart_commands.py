@@ -1,4 +1,4 @@
-"""Commands of the host that leave a node down and bring it back, where the first one is late."""
+"""Host commands that stop and restart a node, when the stop command is slow."""
 
 from types import SimpleNamespace
 

@@ -1,4 +1,4 @@
-"""Found nodes under conditions: killed, paused, with another clock, and followed when others replace them."""
+"""Kills, pauses and clock skew on existing nodes, including nodes that are replaced externally."""
 
 from __future__ import annotations
 

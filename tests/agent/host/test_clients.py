@@ -1,4 +1,4 @@
-"""The daemon of a host and its clients: who is let in, what is kept for whom, what cutting a pipe costs."""
+"""The host daemon's clients: admission, event buffering and broken connections."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Daemon, watcher, keeper and relay are killed at any moment: what was done to others is undone."""
+"""Faults are undone when the daemon, watchdog, clock tracer or relay is killed at any time."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A local agent with a folder for records: what its namespaces do not take with them is undone at its end."""
+"""A local agent uses undo records to revert changes that outlive its namespaces."""
 
 from __future__ import annotations
 

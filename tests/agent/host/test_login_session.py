@@ -1,4 +1,4 @@
-"""A daemon that is started in a login session is none of its processes."""
+"""A daemon that is started in a login session leaves that session's cgroup."""
 
 from __future__ import annotations
 

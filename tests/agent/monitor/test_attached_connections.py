@@ -1,4 +1,4 @@
-"""What the eye sees between nodes that others started, whichever way they talk."""
+"""The monitor process detects connections between existing nodes, however they communicate."""
 
 import os
 import subprocess

@@ -1,4 +1,4 @@
-"""Asking by command: programs inside a node's network, ended whole and never in anybody's way."""
+"""Command queries run in a node's namespace, are killed with their children, and block nothing."""
 
 import os
 import time

@@ -1,4 +1,4 @@
-"""What pods and containers said, of the files in which their runtimes keep it."""
+"""Reading pod and container output from their runtimes' log files."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Asking name servers from inside a node: a server of our own in another node's namespace."""
+"""DNS probes from inside a node, against a test server in another node's namespace."""
 
 import socket
 import struct

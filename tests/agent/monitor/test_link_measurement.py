@@ -1,4 +1,4 @@
-"""Measuring links from inside the namespaces: each kind of damage, made by something else than ourselves."""
+"""Link measurement detects each kind of impairment, applied by independent tools."""
 
 import os
 import signal

@@ -1,4 +1,4 @@
-"""Whether a text stands in a log, as it is or in the files of engines."""
+"""Text search in plain logs and in container runtime logs."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Ports as the eye probes them: each way by itself, whoever listens there, and no program notices."""
+"""Port probes test each direction separately, with or without a listener, unnoticed by programs."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What the eye sees of a node's processes: whether they run, and since when the oldest has been there."""
+"""The monitor process's view of a node's processes: their state and earliest start time."""
 
 from __future__ import annotations
 

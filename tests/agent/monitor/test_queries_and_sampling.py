@@ -1,4 +1,4 @@
-"""What nodes say: fetches, samples and log lines, against real processes in namespaces."""
+"""Node queries, samples and log lines, against real processes in namespaces."""
 
 import itertools
 import os

@@ -1,4 +1,4 @@
-"""The eye against a real kernel: reachability, sockets and streams between namespaces."""
+"""The monitor process against a real kernel: reachability, sockets and streams between namespaces."""
 
 import os
 import shutil

@@ -1,4 +1,4 @@
-"""Samples say how old what is known of connections is, where these could not be looked at."""
+"""Samples report the age of their connection data when the socket tables could not be read."""
 
 from faults.agent.monitor import sampler
 from faults.agent.monitor.connections.socket_table import Sockets

@@ -1,4 +1,4 @@
-"""Disks that are wiped: what is gone, what is not, and what is there again."""
+"""Disk wipes: which files are deleted, kept and restored."""
 
 from __future__ import annotations
 

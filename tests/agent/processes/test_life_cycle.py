@@ -1,4 +1,4 @@
-"""What happens to processes: started, ended, paused, let go, restarted; hidden children too."""
+"""Starting, killing, pausing, resuming and restarting processes, including detached children."""
 
 from __future__ import annotations
 

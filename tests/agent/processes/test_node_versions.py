@@ -1,4 +1,4 @@
-"""Versions of a node: what it runs is changed while it goes on, and whoever starts it starts it."""
+"""Changing a running node's version; every later start uses the new version."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Servers of nodes, which answer as their path says, and what was told of a load."""
+"""Mock node servers whose responses depend on the request path, and collection of workload events."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Blocks are read one after the other, and keys found in them."""
+"""Workload read-back fetches blocks in order and finds the written keys in them."""
 
 import time
 

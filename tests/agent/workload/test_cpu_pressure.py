@@ -1,4 +1,4 @@
-"""How busy the machine is."""
+"""Measurement of the host's CPU pressure."""
 
 import time
 

@@ -1,4 +1,4 @@
-"""Requests over HTTP: what each kind of answer is taken for, against real servers in namespaces."""
+"""Classification of HTTP responses to workload requests, against real servers in namespaces."""
 
 import json
 import os

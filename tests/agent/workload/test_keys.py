@@ -1,4 +1,4 @@
-"""Keys in texts, and numbers as text."""
+"""Finding workload keys in text, and formatting number ranges."""
 
 import base64
 import json

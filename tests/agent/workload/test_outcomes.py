@@ -1,4 +1,4 @@
-"""Classification of responses, and the controls that check a lookup."""
+"""Classification of responses, and the self-tests that check a lookup."""
 
 import json
 from types import SimpleNamespace

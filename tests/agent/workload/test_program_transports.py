@@ -1,4 +1,4 @@
-"""Requests by programs: one for each, and one for all that speaks lines."""
+"""Workload transports that run programs: one command per request, or one line-based client."""
 
 import contextlib
 import os

@@ -1,4 +1,4 @@
-"""What was acknowledged is read at once, at another node."""
+"""An acknowledged write is read immediately at another node."""
 
 import time
 

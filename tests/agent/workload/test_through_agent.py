@@ -1,4 +1,4 @@
-"""Loads asked of a whole agent, of root and of an ordinary user, to nodes that it started."""
+"""Workloads through a real agent on local nodes, as root and as an unprivileged user."""
 
 import time
 

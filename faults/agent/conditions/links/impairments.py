@@ -46,9 +46,7 @@ class Impairment(NamedTuple):
 
 
 class Links(NamedTuple):
-    """The part ``links`` of the desired state: (block, block, condition) triples over blocks of node
-    names.
-    """
+    """The desired link impairments: groups of nodes, and (group, group, condition) triples."""
 
     blocks: Sequence[Sequence[str]]
     shaped: Sequence[tuple[int, int, Impairment]]
