@@ -118,13 +118,19 @@ def test_udp_traffic_is_observed_where_it_arrives(bench, sessions):
     a, b, *_ = bench.names
     session.change(cut(session, [a], [b]))
     session.driver.link.request("observe", eye=True, every=0.5, sockets=True, udp={})
-    while session.event("sample").get("udp", {}).keys() != set(bench.names):
+    while session.event("sample").get("udp") != {name: [] for name in bench.names}:
         pass
     assert bench.reach() == everybody(bench) - {(a, b)}
 
     def observed():
         reports = (event.get("udp", {}) for event in session.events)
-        return {(x, y) for report in reports for y, senders in report.items() for x in senders}
+        return {
+            (x, y)
+            for report in reports
+            for y, senders in report.items()
+            if isinstance(senders, list)
+            for x in senders
+        }
 
     session.until(lambda: observed() == everybody(bench) - {(a, b)}, "exactly the open pairs are reported")
 

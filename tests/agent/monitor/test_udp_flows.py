@@ -41,7 +41,10 @@ def send(lab, source, target, port, count=1):
 
 
 def first_traffic(monitor):
-    return monitor.event("sample", lambda sample: any(sample.get("udp", {}).values()))["udp"]
+    def has_senders(sample):
+        return any(isinstance(senders, list) and senders for senders in sample["udp"].values())
+
+    return monitor.event("sample", has_senders)["udp"]
 
 
 def tables(lab):
@@ -70,9 +73,9 @@ def test_automatic_counting_starts_with_a_udp_socket_and_distrusts_a_tcp_port(la
     udp = lab.inside(1, lambda: socket.socket(type=socket.SOCK_DGRAM))
     with udp, lab.inside(1, lambda: socket.create_server(("", 4001))):
         udp.bind(("", 4001))
-        monitor.event("sample", lambda sample: "udp" in sample)
+        monitor.event("sample", lambda sample: sample.get("udp", {}).get("n1") == [])
         send(lab, 0, 1, 4001)
-        sample = monitor.event("sample", lambda sample: isinstance(sample.get("udp", {}).get("n1"), str))
+        sample = monitor.event("sample", lambda sample: "TCP port" in sample["udp"]["n1"])
     assert "may be only discovery" in sample["udp"]["n1"]
 
 

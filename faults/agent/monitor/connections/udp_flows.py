@@ -119,6 +119,8 @@ class UdpFlows:
         """Return a sample's ``udp``: node → its senders since the last report, or why they are unknown."""
         problems = self._ambiguous | self._errors
         report = {name: problems.get(name) or list(senders) for name, senders in self._senders.items()}
+        for node in self._nodes if self._counting else ():
+            report.setdefault(node.name, f"the UDP counters of {node.name} were not read in time")
         self._senders, self._errors = {}, {}
         return report
 
