@@ -27,6 +27,8 @@ from faults.agent.monitor.probes.tolerances import ProbeTolerances
 from faults.agent.monitor.process_state import summarize_processes
 from faults.agent.monitor.queries.model import Entry, QueryResult
 from faults.agent.monitor.queries.router import QueryRouter
+from faults.agent.monitor.queries.forwarding import Forwarder
+from faults.agent.monitor.queries.runner_calls import RunnerCalls
 from faults.agent.monitor.sampler import RoundObserver, SamplingConfig
 from faults.agent.ports import numbers, read_port_references
 from faults.agent.reply import Refused
@@ -49,7 +51,9 @@ class Monitor:
         self._sockets = Sockets(self._nodes)
         self._udp = UdpFlows(self._nodes)
         self._measurer = Measurer(loop, self._nodes)
-        self._asker = QueryRouter(loop, self._nodes)
+        self._calls = RunnerCalls(loop, emit)
+        self._forwarder = Forwarder(loop, self._nodes, emit)
+        self._asker = QueryRouter(loop, self._nodes, self._calls)
         self._observer = RoundObserver(
             loop,
             self._nodes,
@@ -71,6 +75,8 @@ class Monitor:
             "fetch": self._do_fetch,
             "observe": self._do_observe,
             "heights": self._do_heights,
+            "called": self._do_called,
+            "forward": self._do_forward,
             "probe": self._do_probe,
             "measure": self._do_measure,
             "resolve": self._do_resolve,
@@ -92,7 +98,7 @@ class Monitor:
         self._loads.close()
         self._observer.observe(None)
         parts = (self._beats, self._measurer, self._tail, self._asker, self._sweeper, self._sockets)
-        for part in (*parts, self._udp, self._nodes):
+        for part in (*parts, self._forwarder, self._udp, self._nodes):
             part.close()
 
     def _handle_line(self, line: bytes) -> None:
@@ -198,6 +204,14 @@ class Monitor:
 
     def _do_heights(self, request: Request) -> None:
         request.ok({"unknown": self._observer.heights(request.fields["of"])})
+
+    def _do_called(self, request: Request) -> None:
+        self._calls.complete(request.fields)
+        request.ok({})
+
+    def _do_forward(self, request: Request) -> None:
+        self._forwarder.forward(request.fields)
+        request.ok({})
 
     def _do_silence(self, request: Request) -> None:
         self._beats.expect_silence(request.fields["cut"])

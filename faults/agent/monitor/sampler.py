@@ -19,7 +19,7 @@ from faults.agent.monitor.event_loop import MonitorLoop, MonitorTimer, Task
 from faults.agent.monitor.node_registry import WatchedNodes
 from faults.agent.monitor.probes.reachability_scan import ReachabilityScanner
 from faults.agent.monitor.process_state import ProcessSummary, summarize_processes
-from faults.agent.monitor.queries.model import Entry, Exchange, HttpQuery, NodeCommand, QueryResult
+from faults.agent.monitor.queries.model import Entry, Exchange, Query, QueryResult
 from faults.agent.monitor.queries.router import QueryRouter
 
 SCANNED_NODES = 16
@@ -70,10 +70,10 @@ class _Target:
         self.sent = self.outcome_sent = 0.0  # when the rounds of the last request and of ``outcome`` began
         self.body: bytes | None = None  # last reported
         self.next = 0.0  # when it is due again
-        self.told: tuple[int | str, HttpQuery | NodeCommand] | None = None  # the next height to query
+        self.told: tuple[int | str, Query] | None = None  # the next height to query
         self.height: int | str | None = None  # last queried
 
-    def due(self, now: float, every: float) -> HttpQuery | NodeCommand | None:
+    def due(self, now: float, every: float) -> Query | None:
         """Return the query to send in the round at ``now``, if any. Rounds are ``every`` s apart."""
         entry = self.entry
         if self.exchange is not None or now < self.next - every / 2:

@@ -19,6 +19,7 @@ from faults.agent.monitor.event_loop import MonitorLoop
 from faults.agent.monitor.node_registry import WatchedNodes
 from faults.agent.monitor.queries.http_parser import MAX_BODY, MalformedResponse, Response
 from faults.agent.monitor.queries.model import HttpQuery
+from faults.agent.monitor.queries.socket_errors import REASONS, reason_of
 from faults.agent.reply import Refused
 
 _BLOCK = 1 << 14
@@ -33,12 +34,6 @@ _AT_ONCE = 4
 """Maximum concurrent connection attempts; a few connections usually drain a burst quickly."""
 _HEADS = 256  # size of the response header cache
 _NONE_FREE = "no connection was free"
-_WHY = {
-    errno.ECONNREFUSED: "refused",
-    errno.ECONNRESET: "reset",
-    errno.EPIPE: "reset",
-    errno.ETIMEDOUT: "timeout",
-}
 _LENGTH = b"\r\ncontent-length:"
 
 ResponseCallback = Callable[[Any, float, int, bytes], None]
@@ -50,10 +45,10 @@ FailureCallback = Callable[[Any, bool, str], None]
 class Connection:
     """One connection, with at most one request in flight."""
 
-    __slots__ = ("_answer", "_connected", "_pool", "_rest", "_sock", "recv", "send", "token", "until", "used")
+    __slots__ = ("_answer", "_connected", "_handshake", "_pool", "_rest", "_sock", "recv", "send", "token", "until", "used")
 
-    def __init__(self, pool: Pool, sock: socket.socket) -> None:
-        self._pool, self._sock = pool, sock
+    def __init__(self, pool: Pool, sock: socket.socket, handshake: Callable[[], int] | None = None) -> None:
+        self._pool, self._sock, self._handshake = pool, sock, handshake
         self.send, self.recv = sock.send, sock.recv
         self._connected = False
         self._answer: Response | None = None  # partially received
@@ -64,7 +59,7 @@ class Connection:
 
     @property
     def connecting(self) -> bool:
-        """Whether the TCP handshake is still in progress."""
+        """Whether the TCP or TLS handshake is still in progress."""
         return not self._connected
 
     def ask(self, token: Any, data: bytes, until: float) -> bool:
@@ -89,7 +84,7 @@ class Connection:
         except BlockingIOError:
             return
         except OSError as error:
-            self._pool.broken(self, _WHY.get(error.errno or 0, "reset"))
+            self._pool.broken(self, reason_of(error))
             return
         if self._answer is None and self.token is not None:
             stop = data.find(b"\r\n\r\n") + 4
@@ -107,12 +102,9 @@ class Connection:
         if not self._connected:
             code = self._sock.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR)
             if code:
-                self._pool.unreachable(self, _WHY.get(code, "unreachable"))
-            elif events & select.EPOLLOUT:
-                self._connected = True
-                self._pool.loop.change(self._sock.fileno(), select.EPOLLIN)
-                self.used = monotonic()
-                self._pool.connected(self)
+                self._pool.unreachable(self, REASONS.get(code, "unreachable"))
+            elif self._handshake or events & select.EPOLLOUT:
+                self._establish()
             return False
         if events & select.EPOLLOUT:
             with contextlib.suppress(OSError):  # the next read reports the failure
@@ -120,6 +112,18 @@ class Connection:
             if not self._rest:
                 self._pool.loop.change(self._sock.fileno(), select.EPOLLIN)
         return bool(events & ~select.EPOLLOUT)
+
+    def _establish(self) -> None:
+        try:
+            awaited = self._handshake() if self._handshake else 0
+        except OSError as error:
+            self._pool.unreachable(self, reason_of(error))
+            return
+        self._pool.loop.change(self._sock.fileno(), awaited or select.EPOLLIN)
+        self.used = monotonic()
+        if not awaited:
+            self._connected = True
+            self._pool.connected(self)
 
     def _read(self, data: bytes) -> None:
         if self.token is None:  # between requests, only EOF is valid
@@ -204,13 +208,15 @@ class Pool:
             self._give_up("unreachable" if isinstance(error, Refused) else str(error.strerror))
             return
         sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        secured = place.tls.wrap(sock, place.host) if place.tls else None
+        sock = secured or sock
         code = sock.connect_ex((place.host, place.port))
         if code not in (0, errno.EINPROGRESS):
             sock.close()
-            self._give_up(_WHY.get(code, "unreachable"))
+            self._give_up(REASONS.get(code, "unreachable"))
             return
         self._connecting += 1
-        self._all.append(Connection(self, sock))
+        self._all.append(Connection(self, sock, secured.handshake if secured else None))
 
     def connected(self, connection: Connection) -> None:
         """Put a newly established connection to use."""

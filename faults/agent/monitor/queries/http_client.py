@@ -15,18 +15,13 @@ from time import monotonic
 from faults.agent.monitor.event_loop import MonitorLoop
 from faults.agent.monitor.node_registry import WatchedNode, WatchedNodes
 from faults.agent.monitor.queries.http_parser import MAX_BODY, MalformedResponse, Response
-from faults.agent.monitor.queries.model import Exchange, HttpQuery, QueryResult
+from faults.agent.monitor.queries.model import Endpoint, Exchange, HttpQuery, QueryResult
+from faults.agent.monitor.queries.socket_errors import REASONS, reason_of
 from faults.agent.reply import Refused
 
 STUCK_S = 5.0
 """The age at which an abandoned request's connection is closed. Until then, a repeat is queued."""
 _MOST_CONNECTIONS = 32  # per endpoint
-_WHY = {
-    errno.ECONNREFUSED: "refused",
-    errno.ECONNRESET: "reset",
-    errno.EPIPE: "reset",
-    errno.ETIMEDOUT: "timeout",
-}
 
 
 class Connection:
@@ -35,7 +30,7 @@ class Connection:
     An identical request may be queued behind an abandoned request.
     """
 
-    def __init__(self, fetcher: HttpClient, place: tuple[str, str, int]) -> None:
+    def __init__(self, fetcher: HttpClient, place: Endpoint) -> None:
         self._fetcher, self.place = fetcher, place
         self.sock: socket.socket | None = None
         self._connected = False
@@ -45,6 +40,8 @@ class Connection:
         self._out = b""
         self._answer = Response()
         self._port = 0
+        self._blocked = False  # whether it waits to send more
+        self._handshake: Callable[[], int] | None = None
 
     def ask(self, node: WatchedNode, exchange: Exchange) -> None:
         """Send a request. The connection must be idle."""
@@ -56,17 +53,20 @@ class Connection:
             self._send()
 
     def _connect(self, node: WatchedNode) -> None:
-        _, host, port = self.place
+        _, host, port, tls = self.place
         try:
             family = socket.AF_INET6 if ":" in host else socket.AF_INET
             sock = self.sock = self._fetcher.nodes.open(node, family, socket.SOCK_STREAM)
             sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            if tls is not None:
+                sock = self.sock = secured = tls.wrap(sock, host)
+                self._handshake = secured.handshake
             code = sock.connect_ex((host, port))
         except (OSError, Refused) as error:
-            self.fail(_WHY.get(getattr(error, "errno", None) or 0, "unreachable"))
+            self.fail(REASONS.get(getattr(error, "errno", None) or 0, "unreachable"))
             return
         if code not in (0, errno.EINPROGRESS):
-            self.fail(_WHY.get(code, "unreachable"))
+            self.fail(REASONS.get(code, "unreachable"))
             return
         self._port = sock.getsockname()[1]
         if not host.startswith("127."):
@@ -77,14 +77,19 @@ class Connection:
         if self.sock is None:
             return
         if not self._connected:
-            if not events & (select.EPOLLOUT | select.EPOLLERR | select.EPOLLHUP):
+            if not self._handshake and not events & (select.EPOLLOUT | select.EPOLLERR | select.EPOLLHUP):
                 return
             code = self.sock.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR)
             if code:
-                self.fail(_WHY.get(code, "unreachable"))
+                self.fail(REASONS.get(code, "unreachable"))
                 return
-            self._connected = True
-            self._fetcher.loop.change(self.sock.fileno(), select.EPOLLIN)
+            try:
+                awaited = self._handshake() if self._handshake else 0
+            except OSError as error:
+                self.fail(reason_of(error))
+                return
+            self._connected = not awaited
+            self._fetcher.loop.change(self.sock.fileno(), awaited or select.EPOLLIN)
             self._send()
         elif events & ~select.EPOLLOUT:
             self._receive()
@@ -94,15 +99,15 @@ class Connection:
     def _send(self) -> None:
         if self.sock is None or not self._connected:
             return
-        had = len(self._out)
         try:
             self._out = self._out[self.sock.send(self._out) :]
         except BlockingIOError:
             pass
         except OSError as error:
-            self._broken(_WHY.get(error.errno or 0, "reset"))
+            self._broken(reason_of(error))
             return
-        if self._out or had != len(self.current.question.data if self.current else b""):
+        if bool(self._out) != self._blocked:
+            self._blocked = bool(self._out)
             more = select.EPOLLOUT if self._out else 0
             self._fetcher.loop.change(self.sock.fileno(), select.EPOLLIN | more)
 
@@ -113,7 +118,7 @@ class Connection:
         except BlockingIOError:
             return
         except OSError as error:
-            self._broken(_WHY.get(error.errno or 0, "reset"))
+            self._broken(reason_of(error))
             return
         exchange = self.current
         if exchange is None:  # EOF or unsolicited data on an idle connection
@@ -195,7 +200,7 @@ class HttpClient:
 
     def __init__(self, loop: MonitorLoop, nodes: WatchedNodes) -> None:
         self.loop, self.nodes = loop, nodes
-        self._kept: dict[tuple[str, str, int], list[Connection]] = {}
+        self._kept: dict[Endpoint, list[Connection]] = {}
         nodes.on_change(self._replaced)
 
     def ask(self, asked: HttpQuery, done: Callable[[QueryResult], None]) -> Exchange:

@@ -10,11 +10,15 @@ import os
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from time import monotonic
-from typing import Any
+from typing import TYPE_CHECKING, Any, Optional, Union
 
 from faults.agent.monitor.node_registry import is_address
 from faults.agent.reply import Refused
 
+if TYPE_CHECKING:
+    from faults.agent.monitor.queries.tls import TlsClient
+
+Endpoint = tuple[str, str, int, Optional["TlsClient"]]
 HEIGHT = "$height"
 """The placeholder for a block height that is supplied later."""
 _MOST_HEIGHT = 100  # characters
@@ -30,11 +34,12 @@ class HttpQuery:
     data: bytes
     most: int | None = None
     """The maximum response size in bytes, if it exceeds the default."""
+    tls: TlsClient | None = None
 
     @property
-    def endpoint(self) -> tuple[str, str, int]:
-        """Node, host and port."""
-        return self.node, self.host, self.port
+    def endpoint(self) -> Endpoint:
+        """Node, host, port and TLS settings."""
+        return self.node, self.host, self.port, self.tls
 
 
 @dataclass(frozen=True)
@@ -45,6 +50,18 @@ class NodeCommand:
     words: tuple[str, ...]
     env: Mapping[str, str]
     cwd: str | None = None
+
+
+@dataclass(frozen=True)
+class RunnerCall:
+    """A query that the runner executes: the runner's number for it, and the request message."""
+
+    node: str
+    number: int
+    post: Any
+
+
+Query = Union[HttpQuery, NodeCommand, RunnerCall]
 
 
 @dataclass(frozen=True)
@@ -115,7 +132,7 @@ class Entry:
         """Whether the query may skip rounds."""
         self.question = self.of(0) if self.by_height else self._read(described)
 
-    def of(self, height: int | str) -> HttpQuery | NodeCommand:
+    def of(self, height: int | str) -> Query:
         """Return the query with this height substituted. Raises Refused."""
         if isinstance(height, bool) or not isinstance(height, (int, str)) or len(str(height)) > _MOST_HEIGHT:
             raise Refused(f"{self.key}: {height!r} is not a height")
@@ -127,9 +144,11 @@ class Entry:
             return body
         return b"\n".join([line for line in body.split(b"\n") if line.startswith(self._keep)])
 
-    def _read(self, described: Mapping[str, Any]) -> HttpQuery | NodeCommand:
+    def _read(self, described: Mapping[str, Any]) -> Query:
         if described.get("command") is not None:
             return read_command(self.node, described)
+        if described.get("call") is not None:
+            return RunnerCall(self.node, int(described["call"]), described.get("post"))
         return read_request(self.node, described, LARGE if self._keep else None)
 
 
@@ -164,10 +183,10 @@ def read_command(node: str, described: Mapping[str, Any]) -> NodeCommand:
     return NodeCommand(node, tuple(map(str, words)), dict(env), cwd)
 
 
-def read_request(node: str, described: Mapping[str, Any], most: int | None) -> HttpQuery:
-    """Build a request from ``{"port", "path", "host", "method", "post", "body", "headers"}``.
+def read_request(node: str, described: Mapping[str, Any], most: int | None, protocol: str = "http/1.1") -> HttpQuery:
+    """Build a request from ``{"port", "path", "host", "method", "post", "body", "headers", "tls"}``.
 
-    ``post`` is sent as JSON, ``body`` as text. Raises Refused.
+    ``post`` is sent as JSON, ``body`` as text. ``protocol`` is offered by ALPN. Raises Refused.
     """
     port, path = described.get("port"), str(described.get("path") or "/")
     host = str(described.get("host") or "127.0.0.1")
@@ -177,7 +196,13 @@ def read_request(node: str, described: Mapping[str, Any], most: int | None) -> H
         raise Refused(f"node {node}: {path!r} is not a path")
     if not is_address(host):
         raise Refused(f"node {node}: the host must be an IP address, not {host!r}")
-    lines = {"Host": f"[{host}]:{port}" if ":" in host else f"{host}:{port}", "Accept": "*/*"}
+    tls = None
+    if described.get("tls") is not None:
+        from faults.agent.monitor.queries.tls import read_tls
+
+        tls = read_tls(described["tls"], protocol)
+    name = (tls.server_name if tls else "") or host
+    lines = {"Host": f"[{name}]:{port}" if ":" in name else f"{name}:{port}", "Accept": "*/*"}
     lines["Accept-Encoding"] = "identity"  # compression is not supported
     body, sends = b"", "post" in described or described.get("body") is not None
     if "post" in described:
@@ -200,7 +225,7 @@ def read_request(node: str, described: Mapping[str, Any], most: int | None) -> H
     method = str(described.get("method") or ("POST" if sends else "GET"))
     if not method.isascii() or not method.isalpha():
         raise Refused(f"node {node}: {method!r} is not an HTTP method")
-    return HttpQuery(node, host, port, f"{method} {path} HTTP/1.1\r\n{head}\r\n".encode() + body, most)
+    return HttpQuery(node, host, port, f"{method} {path} HTTP/1.1\r\n{head}\r\n".encode() + body, most, tls)
 
 
 def _text(described: Mapping[str, Any], name: str, default: str | None = None) -> str:

@@ -9,19 +9,21 @@ from faults.agent.monitor.event_loop import MonitorLoop
 from faults.agent.monitor.node_registry import WatchedNodes
 from faults.agent.monitor.queries.commands import Commands
 from faults.agent.monitor.queries.http_client import HttpClient
-from faults.agent.monitor.queries.model import Entry, Exchange, HttpQuery, NodeCommand, QueryResult
+from faults.agent.monitor.queries.model import Entry, Exchange, NodeCommand, Query, QueryResult, RunnerCall
+from faults.agent.monitor.queries.runner_calls import RunnerCalls
+from faults.agent.reply import Refused
 
 
 class QueryRouter:
-    """Routes each query to the HTTP client or the command runner."""
+    """Routes each query to the HTTP client, the command runner or the runner's gRPC client."""
 
-    def __init__(self, loop: MonitorLoop, nodes: WatchedNodes) -> None:
-        self._loop = loop
+    def __init__(self, loop: MonitorLoop, nodes: WatchedNodes, calls: RunnerCalls | None = None) -> None:
+        self._loop, self._calls = loop, calls
         self._fetcher = HttpClient(loop, nodes)
         self._commands = Commands(loop, nodes)
 
     def ask(
-        self, asked: HttpQuery | NodeCommand, timeout: float, done: Callable[[QueryResult], None]
+        self, asked: Query, timeout: float, done: Callable[[QueryResult], None]
     ) -> Exchange:
         """Start a query. ``done`` receives the outcome, possibly before this returns.
 
@@ -30,6 +32,10 @@ class QueryRouter:
         """
         if isinstance(asked, NodeCommand):
             return self._commands.ask(asked, timeout, done)
+        if isinstance(asked, RunnerCall):
+            if self._calls is None:
+                raise Refused("only observers can use gRPC")
+            return self._calls.ask(asked, timeout, done)
         return self._fetcher.ask(asked, done)
 
     def fetch(

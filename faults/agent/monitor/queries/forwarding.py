@@ -1,0 +1,121 @@
+"""TCP connections that the runner opens inside a node's network namespace, with optional TLS.
+
+Bytes arrive in ``forward`` requests and return in ``forwarded`` events.
+"""
+
+from __future__ import annotations
+
+import errno
+import select
+import socket
+from base64 import b64decode, b64encode
+from collections.abc import Callable, Mapping
+from contextlib import suppress
+from typing import Any
+
+from faults.agent.monitor.event_loop import MonitorLoop
+from faults.agent.monitor.node_registry import WatchedNodes
+from faults.agent.monitor.queries.model import HttpQuery, read_request
+from faults.agent.monitor.queries.socket_errors import reason_of
+from faults.agent.reply import Refused
+
+Emit = Callable[[dict[str, Any]], None]
+
+
+class _Stream:
+    """One forwarded connection. Creating it raises OSError or Refused."""
+
+    def __init__(self, owner: Forwarder, number: int, target: HttpQuery) -> None:
+        self._owner, self._number, self.node = owner, number, target.node
+        self._out, self._received, self._connected = b"", 0, False
+        family = socket.AF_INET6 if ":" in target.host else socket.AF_INET
+        self._sock = owner.nodes.open(owner.nodes.get(target.node), family, socket.SOCK_STREAM)
+        self._sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        self._tls = target.tls.wrap(self._sock, target.host) if target.tls else None
+        self._sock = self._tls or self._sock
+        code = self._sock.connect_ex((target.host, target.port))
+        if code not in (0, errno.EINPROGRESS):
+            self._sock.close()
+            raise OSError(code, "")
+        self._end = target.node, self._sock.getsockname()[1]
+        if not target.host.startswith("127."):
+            owner.nodes.own.add(self._end)
+        owner.loop.watch(self._sock.fileno(), select.EPOLLOUT, self._ready)
+
+    def write(self, data: bytes) -> None:
+        self._out += data
+        if self._connected:
+            self._ready(0)
+
+    def _ready(self, events: int) -> None:
+        try:
+            awaited = self._connect() or self._transfer()
+        except OSError as error:
+            self._owner.end(self._number, reason_of(error, "unreachable"))
+        else:
+            self._owner.loop.change(self._sock.fileno(), awaited)
+
+    def _connect(self) -> int:
+        if self._connected:
+            return 0
+        if code := self._sock.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR):
+            raise OSError(code, "")
+        awaited = self._tls.handshake() if self._tls else 0
+        self._connected = not awaited
+        return awaited
+
+    def _transfer(self) -> int:
+        with suppress(BlockingIOError):
+            data = self._sock.recv(1 << 16)
+            if not data:
+                raise OSError(errno.ECONNRESET, "")
+            part = {"offset": self._received, "octets": b64encode(data).decode()}
+            self._owner.emit({"event": "forwarded", "stream": self._number, **part})
+            self._received += len(data)
+        if self._out:
+            with suppress(BlockingIOError):
+                self._out = self._out[self._sock.send(self._out) :]
+        return select.EPOLLIN | (select.EPOLLOUT if self._out else 0)
+
+    def close(self) -> None:
+        self._owner.loop.forget(self._sock.fileno())
+        self._owner.nodes.own.discard(self._end)
+        self._sock.close()
+
+
+class Forwarder:
+    """The forwarded connections, by the numbers that the runner gave them."""
+
+    def __init__(self, loop: MonitorLoop, nodes: WatchedNodes, emit: Emit) -> None:
+        self.loop, self.nodes, self.emit = loop, nodes, emit
+        self._streams: dict[int, _Stream] = {}
+        nodes.on_change(self._replaced)
+
+    def forward(self, fields: Mapping[str, Any]) -> None:
+        """Handle a ``forward`` request: ``open`` a connection, send ``octets``, or ``close`` it."""
+        number, data = int(fields["stream"]), b64decode(fields.get("octets", ""))
+        if "open" in fields and number not in self._streams:
+            target = read_request(str(fields["node"]), fields["open"], None, "h2")
+            try:
+                self._streams[number] = _Stream(self, number, target)
+            except (OSError, Refused) as error:
+                self.end(number, reason_of(error, "unreachable") if isinstance(error, OSError) else "unreachable")
+        if number in self._streams and fields.get("close"):
+            self._streams.pop(number).close()
+        elif number in self._streams:
+            self._streams[number].write(data)
+
+    def end(self, number: int, why: str) -> None:
+        """Close a connection and report the reason to the runner."""
+        if number in self._streams:
+            self._streams.pop(number).close()
+        self.emit({"event": "forwarded", "stream": number, "why": why})
+
+    def _replaced(self, names: frozenset[str]) -> None:
+        for number in [n for n, stream in self._streams.items() if stream.node in names]:
+            self.end(number, "reset")
+
+    def close(self) -> None:
+        """Close all connections."""
+        while self._streams:
+            self._streams.popitem()[1].close()

@@ -1,0 +1,49 @@
+"""Queries that the runner executes (gRPC), so that they are scheduled and sampled like any other query."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from itertools import count
+from time import monotonic
+from typing import Any
+
+from faults.agent.monitor.event_loop import MonitorLoop, MonitorTimer
+from faults.agent.monitor.queries.forwarding import Emit
+from faults.agent.monitor.queries.model import Exchange, QueryResult, RunnerCall
+
+GRACE_S = 2.0
+"""The time beyond a query's timeout in which the runner must report its outcome."""
+RELAY_LATE = "relay late"
+"""The outcome of a query that the runner or its link delayed. It is no evidence about the node."""
+
+
+class _Call(Exchange):
+    def expire(self) -> None:
+        """Keep waiting: only the runner knows whether the node is the slow party."""
+
+
+class RunnerCalls:
+    """Emits ``call`` events, and completes them with ``called`` requests."""
+
+    def __init__(self, loop: MonitorLoop, emit: Emit) -> None:
+        self._loop, self._emit, self._numbers = loop, emit, count()
+        self._pending: dict[int, tuple[Exchange, MonitorTimer]] = {}
+
+    def ask(self, query: RunnerCall, timeout: float, done: Callable[[QueryResult], None]) -> Exchange:
+        """Request a call. ``done`` is called within ``timeout`` + ``GRACE_S`` seconds."""
+        number, exchange = next(self._numbers), _Call(query, done)
+        late = {"call": number, "why": RELAY_LATE}
+        timer = self._loop.at(exchange.asked + timeout + GRACE_S, lambda: self.complete(late))
+        self._pending[number] = exchange, timer
+        fields = {"call": number, "query": query.number, "post": query.post, "timeout": timeout}
+        self._emit({"event": "call", "at": exchange.asked, **fields})
+        return exchange
+
+    def complete(self, fields: Mapping[str, Any]) -> None:
+        """Handle a ``called`` request. The outcome of an expired call is ignored."""
+        body = str(fields.get("body", "")).encode()
+        result = QueryResult(monotonic(), int(fields.get("status", 0)), body, str(fields.get("why", "")))
+        if fields["call"] in self._pending:
+            exchange, timer = self._pending.pop(fields["call"])
+            timer.cancel()
+            exchange.settle(result)
