@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Any
 
 from runner import input_files
+from runner.networks.tls import TlsUnavailable, resolve_tls
 from runner.redaction import register
 from runner.scenario.model import Observe, Scenario
 from runner.scenario.observe import queries_of
@@ -48,7 +49,15 @@ def preload(scenario: Scenario) -> list[str]:
     asks += [r.ask for load in scenario.workload for r in (load.send, load.find, load.read) if r]
     requests = step_queries(scenario)
     problems = missing_variables(requests, "request")
-    for ask in asks + requests:
+    asks += requests
+    readies = [group.ready for group in scenario.network.groups if group.ready]
+    for tls in dict.fromkeys([*(ask.tls for ask in asks), *(ready.tls for ready in readies)]):
+        try:
+            if tls is not None:
+                resolve_tls(tls, Path(scenario.folder), str)
+        except TlsUnavailable as error:
+            problems += [] if isinstance(error.__cause__, FileNotFoundError) else [str(error)]
+    for ask in asks:
         in_headers = (*ask.headers.values(), ask.token)
         for source in (*in_headers, *ask.env.values(), ask.login):
             if not isinstance(source, Mapping) or "$" in source.get("file", ""):
@@ -75,6 +84,16 @@ def resolve_credential(written: Any, folder: Path, put: Substitute) -> str:
         return register(input_files.read_credential(path))
     except OSError as error:
         raise CredentialUnavailable(f"{path} cannot be read: {error.strerror}") from error
+
+
+def credential_fields(ask: Observe, folder: Path, put: Substitute) -> dict[str, Any]:
+    """Return the ``headers`` and ``tls`` fields of a request, if any. Raises CredentialUnavailable."""
+    headers = headers_of(ask, folder, put)
+    try:
+        tls = resolve_tls(ask.tls, folder, put) if ask.tls else None
+    except TlsUnavailable as error:
+        raise CredentialUnavailable(str(error)) from error
+    return {name: value for name, value in (("headers", headers), ("tls", tls)) if value}
 
 
 def headers_of(ask: Observe, folder: Path, put: Substitute) -> dict[str, str]:

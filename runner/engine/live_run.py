@@ -8,6 +8,7 @@ from __future__ import annotations
 import queue
 from collections.abc import Callable, Mapping
 from dataclasses import replace
+from pathlib import Path
 from types import TracebackType
 from typing import Any, Literal
 
@@ -108,7 +109,9 @@ class LiveRun:
             time_of=self.clock.from_monotonic,
         )
         self.agent_events = AgentEvents(self)
-        self.readiness = Readiness(self.driver, self.clock, self.write, self._on_setup_failure)
+        self.readiness = Readiness(
+            self.driver, self.clock, self.write, self._on_setup_failure, Path(self._scenario.folder)
+        )
         self.triggers = Triggers(self.clock, self.watch, self.write, self._genesis)
         log = directory.logs / "activities.log"
         self.loads = WorkloadController(self, self._scenario, directory.path.name, plan.seed)

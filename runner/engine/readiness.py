@@ -12,6 +12,7 @@ from collections.abc import Callable, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
 from dataclasses import dataclass
 from functools import partial
+from pathlib import Path
 from typing import TypeVar
 
 from runner.engine.clock import RunClock
@@ -44,8 +45,14 @@ class Readiness:
     """Tracks node starts and exits, and polls readiness. ``failed`` receives set-up errors."""
 
     def __init__(
-        self, driver: Driver, clock: RunClock, write: Callable[..., None], failed: Callable[[str], None]
+        self,
+        driver: Driver,
+        clock: RunClock,
+        write: Callable[..., None],
+        failed: Callable[[str], None],
+        folder: Path = Path(),
     ) -> None:
+        self._folder = folder
         self._driver, self._clock, self._write, self._failed = driver, clock, write, failed
         groups = driver.network.groups
         self._checks = {name: g.ready for g in groups if g.ready is not None for name in g.members}
@@ -109,7 +116,7 @@ class Readiness:
     def _run_check(self, ready: Ready, lives: dict[str, _Incarnation]) -> tuple[float, Sequence[str]]:
         """Run a check in a worker thread; return its completion time and the unready nodes."""
         read = {n: life.logged for n, life in lives.items()}
-        left = unready(self._driver, ready, list(lives), read)
+        left = unready(self._driver, ready, list(lives), read, self._folder)
         for node, life in lives.items():
             life.logged = read[node]
         return time.monotonic(), left

@@ -14,7 +14,7 @@ from typing import Any
 
 from faults.agent.workload.keys import DOLLAR, MAX_FANOUT
 from faults.fault import NodeInfo
-from runner.engine.credentials import CredentialUnavailable, Substitute, headers_of, resolve_credential
+from runner.engine.credentials import CredentialUnavailable, Substitute, credential_fields, resolve_credential
 from runner.engine.observe import queries
 from runner.engine.observe.polling import node_substitutions
 from runner.networks.base import Driver, NetworkError, group_of
@@ -206,5 +206,4 @@ class WorkloadRequests:
                 "op": request.ok.op,
                 "value": request.ok.value,
             }
-        headers = headers_of(ask, self._folder, put)
-        return {**out, "headers": headers} if headers else out
+        return out | credential_fields(ask, self._folder, put)

@@ -14,24 +14,10 @@ from pydantic import Field, model_validator
 from faults.conditions.condition import OnLinks
 from faults.fields import NAME, Values, format_value, problem
 from runner.networks.description import Argument, Network, PortField, Ready
+from runner.networks.secret_fields import SecretFields as SecretFields
 
 Text = Annotated[Argument, Field(min_length=1)]
 NameField = Annotated[str, Field(pattern=f"^{NAME}$")]
-
-
-class SecretFields(Values):
-    """A reference to a secret outside the scenario. Set exactly one of ``env`` and ``file``."""
-
-    env: Annotated[str, Field(min_length=1)] | None = None
-    """Environment variable that holds the secret."""
-    file: Annotated[str, Field(min_length=1)] | None = None
-    """Path of the file that holds the secret."""
-
-    @model_validator(mode="after")
-    def _one_place(self) -> SecretFields:
-        if (self.env is None) == (self.file is None):
-            raise ValueError("a secret needs exactly one source: write {env: NAME} or {file: PATH}")
-        return self
 
 
 class Agent(Values):

@@ -14,6 +14,7 @@ from pydantic import Field, model_validator
 
 from faults.fields import Duration, DurationField, NamesField, SetField, Targets, Values, problem
 from faults.traffic_shaping import SHAPE_KEYS, Shape, check_shape
+from runner.networks.tls import TlsField, TlsFields
 from runner.networks.topology import Topology
 
 SYSTEM_NAMESPACE_PREFIX = "kube-"
@@ -37,6 +38,14 @@ class Ready(Values):
     """Text that appears in the node's log once it is ready."""
     within: DurationField = Duration(60)
     """Start-up timeout. The run ends if a node of the group is not ready by then."""
+    tls: TlsField = None
+    """CA and client certificate for an ``https://`` URL."""
+
+    @model_validator(mode="after")
+    def _tls_needs_https(self) -> Ready:
+        if self.tls is not None and not (self.http or "").lower().startswith("https://"):
+            raise ValueError("'tls' needs an HTTPS URL: write http: https://$address:8443/health")
+        return self
 
 
 class Version(Values):
@@ -95,11 +104,16 @@ class Observe:
     token: Mapping[str, str] | None = None
     env: Mapping[str, Any] = field(default_factory=dict)
     timeout: Duration | None = None
+    tls: TlsFields | None = None
+    grpc: str | None = None
+    """A gRPC method as the source, with its request in ``params``."""
+    descriptors: str | None = None
+    messages: int | None = None
 
     @property
     def is_derived(self) -> bool:
         """Whether the facts are derived from other facts, without a request."""
-        return not (self.use or self.http or self.rpc or self.prometheus or self.command or self.log)
+        return not any((self.use, self.http, self.rpc, self.grpc, self.prometheus, self.command, self.log))
 
 
 DEVNET_PORTS = {"p2p": 7000, "status": 7001}

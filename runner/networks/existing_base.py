@@ -139,7 +139,7 @@ class FoundDriver(abc.ABC):
         report(f"attached to {len(self.nodes)} node{'s' if len(self.nodes) > 1 else ''}")
         try:
             for group in self.network.groups:
-                wait_ready(self, group, meanwhile)
+                wait_ready(self, group, meanwhile, self._base)
         except LinkError as error:
             raise NetworkError(f"agent request failed: {error}") from None
 

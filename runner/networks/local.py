@@ -379,7 +379,7 @@ class LocalDriver:
         errors = reply.get("errors", {})
         for name in (n for n in group.members if n in errors):
             raise NetworkError(f"{name} could not be started: {errors[name]}")
-        wait_ready(self, group, self._meanwhile)
+        wait_ready(self, group, self._meanwhile, self._base)
 
 
 def _base_environment() -> dict[str, str]:

@@ -4,12 +4,16 @@ from __future__ import annotations
 
 import time
 from collections.abc import Mapping
+from functools import partial
+from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
 
 from faults.fields import Duration
 from runner.networks.base import Driver, Meanwhile, NetworkError, nothing
+from runner.networks.command_variables import UnknownVariable, node_variables, substitute
 from runner.networks.description import Group, Ready
+from runner.networks.tls import TlsFields, TlsUnavailable, resolve_tls
 
 POLL_S = 0.05
 ABSENT_S = 1.0
@@ -18,7 +22,7 @@ READ_WITHIN_S = 60.0
 DEVNET_READY = Ready(port=7001, within=Duration(30))
 
 
-def wait_ready(driver: Driver, group: Group, meanwhile: Meanwhile = nothing) -> None:
+def wait_ready(driver: Driver, group: Group, meanwhile: Meanwhile = nothing, folder: Path = Path()) -> None:
     """Wait until every member is ready. Raises NetworkError with the unready nodes and the cause."""
     ready = group.ready or (DEVNET_READY if group.use == "devnet" else None)
     if ready is None:
@@ -28,23 +32,26 @@ def wait_ready(driver: Driver, group: Group, meanwhile: Meanwhile = nothing) -> 
     absent_since: dict[str, float] = {}
     while waiting:
         meanwhile()
-        waiting = unready(driver, ready, waiting, read)
+        waiting = unready(driver, ready, waiting, read, folder)
         if waiting and time.monotonic() > deadline:
+            cause = ready.http and _http_failures(driver, ready, waiting[:1], folder).get(waiting[0])
             raise NetworkError(
                 f"{', '.join(waiting[:5])}{' …' if len(waiting) > 5 else ''} not ready within "
                 f"{ready.within}: "
-                f"{describe_failure(ready)}{_log_hint(driver, waiting[0])}"
+                f"{cause or describe_failure(ready)}{_log_hint(driver, waiting[0])}"
             )
         if waiting:
             _raise_if_exited(driver, waiting, absent_since)
             time.sleep(POLL_S)
 
 
-def unready(driver: Driver, ready: Ready, names: list[str], read: dict[str, int]) -> list[str]:
+def unready(
+    driver: Driver, ready: Ready, names: list[str], read: dict[str, int], folder: Path = Path()
+) -> list[str]:
     """Return the nodes in ``names`` that are not ready. Raises LinkError.
 
     ``read`` holds a byte offset into each node's log and is updated in place. Earlier content belongs to
-    previous starts or has already been searched.
+    previous starts or has already been searched. ``folder`` is the base of relative certificate paths.
     """
     if ready.port is not None:
         listening = driver.link.request("sockets", eye=True, nodes=names)["listening"]
@@ -53,20 +60,36 @@ def unready(driver: Driver, ready: Ready, names: list[str], read: dict[str, int]
         logs = _logs(driver, names, ready.log, read)
         read |= {name: log["read"] for name, log in logs.items()}
         return [n for n in names if n not in logs or not logs[n]["found"]]
+    return list(_http_failures(driver, ready, names, folder))
+
+
+def _http_failures(driver: Driver, ready: Ready, names: list[str], folder: Path) -> dict[str, str]:
+    """Return the nodes whose URL does not respond, each with its TLS problem, if any."""
     url = urlsplit(ready.http or "")
-    addresses = {n.name: n.address for n in driver.nodes}
-    gets = [
-        {
-            "key": n,
-            "node": n,
-            "port": url.port or 80,
+    nodes = {n.name: n for n in driver.nodes}
+    gets, failures = [], {}
+    for name in names:
+        get: dict[str, Any] = {
+            "key": name,
+            "node": name,
+            "port": url.port or (443 if url.scheme == "https" else 80),
             "path": (url.path or "/") + (f"?{url.query}" if url.query else ""),
-            "host": addresses[n] if "$" in (url.hostname or "") else (url.hostname or "127.0.0.1"),
+            "host": nodes[name].address if "$" in (url.hostname or "") else (url.hostname or "127.0.0.1"),
         }
-        for n in names
-    ]
-    answers = driver.link.request("fetch", eye=True, gets=gets, timeout=1.0)
-    return [n for n in names if not 200 <= answers[n]["status"] < 400]
+        try:
+            if url.scheme == "https":
+                data = getattr(driver, "data_of", lambda _: None)(name)
+                own = node_variables(nodes[name], run="", data=str(data or ""), ports={}, saved={})
+                put = partial(substitute, values=own, others={})
+                get["tls"] = resolve_tls(ready.tls or TlsFields(), folder, put)
+            gets.append(get)
+        except (TlsUnavailable, UnknownVariable) as error:  # the node may still write its certificate
+            failures[name] = str(error)
+    answers = driver.link.request("fetch", eye=True, gets=gets, timeout=1.0) if gets else {}
+    for name, answer in answers.items():
+        if not 200 <= answer["status"] < 400:
+            failures[name] = answer["why"] if answer.get("why", "").startswith("TLS: ") else ""
+    return {name: failures[name] for name in names if name in failures}
 
 
 def _logs(driver: Driver, names: list[str], text: str, read: Mapping[str, int]) -> Mapping[str, Any]:

@@ -23,6 +23,7 @@ from runner.networks.inventory.config import ConsulService, TerraformState
 from runner.networks.inventory.host import Host
 from runner.networks.kubernetes.config import PodFind
 from runner.networks.regions import region_sets
+from runner.networks.tls import TlsFields
 from runner.networks.topology import Topology
 from runner.predicates.bounds import GRAPH_FACTS
 from runner.predicates.node_bounds import COMPUTED_FACTS
@@ -101,6 +102,7 @@ _ALL: Mapping[str, type[BaseModel]] = {
     "python provider": PythonProvider,
     "read": ReadFields,
     "secret": SecretFields,
+    "tls": TlsFields,
 }
 _PARTS = dict(sorted(_ALL.items()))
 _TOPIC_OF_MODEL = {cls.__name__: topic for topic, cls in _PARTS.items()} | {Activity.__name__: "activity"}

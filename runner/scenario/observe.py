@@ -120,6 +120,9 @@ def _to_observe(fields: ObserveFields, raw: Mapping[str, Any]) -> Observe:
     """Convert a query's fields to an ``Observe``. For a preset, this holds only the overrides."""
     return replace(
         request_of(fields),
+        grpc=fields.grpc,
+        descriptors=fields.descriptors,
+        messages=fields.messages,
         prometheus=fields.prometheus,
         log=fields.log and fields.log.replace("$$", "$"),
         facts=(observe_fields.facts_of(fields, raw) or _groups(fields.log)) | _peer_facts(fields),
@@ -151,6 +154,7 @@ def request_of(fields: ObserveFields | RequestFields) -> Observe:
         at_address=fields.on is not None,
         headers=_values(fields.headers),
         env=_values(fields.env),
+        tls=fields.tls,
         **secret,
     )
 
@@ -171,7 +175,7 @@ def _groups(pattern: str | None) -> dict[str, str]:
 
 
 def _of_preset(fields: ObserveFields, raw: Any, loc: Loc, context: Context) -> tuple[Observe, ...] | None:
-    for key in (*QUERY_KINDS, "post", "params"):
+    for key in (*QUERY_KINDS, "post", "params", "messages"):
         if key in fields.model_fields_set:
             text = f"'use' and '{key}' cannot be combined in one query: make 'observe' a list of two items"
             context.report.add((*loc, key), text, key=True)
@@ -216,6 +220,8 @@ def apply_overrides(ask: Observe, asks: Collection[Observe], given: Observe) -> 
         timeout=given.timeout or ask.timeout,
         at_address=ask.at_address or given.at_address,
         headers={**ask.headers, **given.headers},
+        tls=given.tls or ask.tls,
+        descriptors=given.descriptors or ask.descriptors,
         login=given.login or ask.login,
         token=given.token or ask.token,
         env={**ask.env, **given.env},

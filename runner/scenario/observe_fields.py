@@ -15,6 +15,7 @@ from pydantic import AfterValidator, Field, ValidationError, WrapValidator, mode
 from faults.fields import Duration, DurationField, Values, format_value, problem
 from runner.networks.config import SecretFields
 from runner.networks.description import Argument, FactName, PortField
+from runner.networks.tls import TlsField
 from runner.observers.facts import points_of
 from runner.observers.json_path import QUERIED_HEIGHT
 from runner.observers.logs import groups
@@ -23,27 +24,31 @@ from runner.observers.prometheus import InvalidSelector, parse_selector
 from runner.scenario.parse_context import Context
 from runner.scenario.problems import Loc
 
-QUERY_KINDS = ("rpc", "prometheus", "command", "log", "http")
+QUERY_KINDS = ("rpc", "grpc", "prometheus", "command", "log", "http")
 """Query kinds in order of precedence. ``rpc`` precedes ``http``, which may give its path."""
 _EXAMPLES = {
     "http": "{height: result.height}",
     "rpc": "{head: [number, hash]}",
+    "grpc": "{height: block.height}",
     "prometheus": "{leader: etcd_server_has_leader}",
     "command": "{role: role}",
 }
 _KINDS_BY_KEY = {
     "post": ("http",),
-    "params": ("rpc",),
+    "params": ("rpc", "grpc"),
+    "descriptors": ("grpc",),
+    "messages": ("grpc",),
+    "tls": ("http", "rpc", "grpc", "prometheus"),
     "http": ("http", "rpc"),
     "env": ("command",),
-    "on": ("http", "rpc", "prometheus"),
-    "headers": ("http", "rpc", "prometheus"),
-    "login": ("http", "rpc", "prometheus"),
-    "token": ("http", "rpc", "prometheus"),
-    "ports": ("http", "rpc", "prometheus"),
-    "facts": ("http", "rpc", "prometheus", "command"),
-    "timeout": ("http", "rpc", "prometheus", "command"),
-    "every": ("http", "rpc", "prometheus", "command"),
+    "on": ("http", "rpc", "grpc", "prometheus"),
+    "headers": ("http", "rpc", "grpc", "prometheus"),
+    "login": ("http", "rpc", "grpc", "prometheus"),
+    "token": ("http", "rpc", "grpc", "prometheus"),
+    "ports": ("http", "rpc", "grpc", "prometheus"),
+    "facts": ("http", "rpc", "grpc", "prometheus", "command"),
+    "timeout": ("http", "rpc", "grpc", "prometheus", "command"),
+    "every": ("http", "rpc", "grpc", "prometheus", "command"),
 }
 """Optional key → the query kinds that accept it."""
 _HEADER_NAME = re.compile(r"[A-Za-z0-9!#$%&'*+.^_`|~-]+")
@@ -104,10 +109,11 @@ FactField = Annotated[JsonPath | Point | FactFields, WrapValidator(_single_error
 class ObserveFields(Values):
     """Polls nodes for facts, with a preset (``observe: cometbft``), a custom query, or a list of both.
 
-    A query uses one of ``http``, ``rpc``, ``prometheus``, ``command`` and ``log``. For example, ``{http:
-    /status, ports: {rpc: 8000}, facts: {height: chain.height}}`` requests http://127.0.0.1:8000/status inside
-    each node's network namespace. The first query of a list determines whether a node counts as responding. A
-    group can have its own ``observe``. The topic ``facts`` lists the facts that need no query.
+    A query uses one of ``http``, ``rpc``, ``grpc``, ``prometheus``, ``command`` and ``log``. For example,
+    ``{http: /status, ports: {rpc: 8000}, facts: {height: chain.height}}`` requests
+    http://127.0.0.1:8000/status inside each node's network namespace. The first query of a list determines
+    whether a node counts as responding. A group can have its own ``observe``. The topic ``facts`` lists the
+    facts that need no query.
 
     A fact is a dotted JSON path (``peers.0.id``) or a JMESPath expression (``length(peers[?inbound])``).
     ``head: [height, hash]`` defines a point, ``synced: {not: syncing}`` negates a boolean, and ``finalized:
@@ -139,7 +145,15 @@ class ObserveFields(Values):
     rpc: Annotated[str, Field(min_length=1)] | None = None
     """JSON-RPC method to call. Fact paths start inside its ``result``."""
     params: list[Any] | dict[str, Any] | None = None
-    """Parameters of the JSON-RPC call."""
+    """Parameters of the JSON-RPC call, or the gRPC request message as JSON."""
+    grpc: str | None = None
+    """Unary or server-streaming gRPC method: ``package.Service/Method``. Fact paths use the field names of
+    the ``.proto`` file; a stream is a list of messages. Requires the ``grpc`` extra.
+    """
+    descriptors: Annotated[str, Field(min_length=1)] | None = None
+    """Path of a protobuf descriptor set for ``grpc``. Default: server reflection."""
+    messages: Annotated[int, Field(ge=1, le=100_000)] | None = None
+    """Number of messages after which a gRPC stream is cancelled. Default: read until the stream ends."""
     prometheus: Annotated[str, Field(pattern=r"^/\S*$")] | None = None
     """Path of a Prometheus metrics endpoint. Each fact is a series (``bytes{dir="out"}``) or a label's value
     (``build_info.version``).
@@ -168,6 +182,8 @@ class ObserveFields(Values):
     """
     on: Literal["address"] | None = None
     """Sends requests to the node's IP address instead of 127.0.0.1."""
+    tls: TlsField = None
+    """Connects with TLS: ``true``, or a CA and a client certificate."""
     login: SecretFields | None = None
     """Source of ``user:password`` for HTTP basic authentication."""
     token: SecretFields | None = None
@@ -220,6 +236,8 @@ def check(
         bad(f"'{way}' needs 'ports': the port to send requests to, such as {{rpc: 26657}}", key=False)
     if way == "log":
         _check_pattern(fields.log or "", bad)
+    if way == "grpc":
+        _check_grpc(fields, bad)
     if way == "prometheus":
         _check_series(fields.facts or {}, bad)
     asked = [fields.http, fields.post, fields.params, fields.command]
@@ -231,6 +249,13 @@ def check(
             way,
         )
     check_headers(fields, bad)
+
+
+def _check_grpc(fields: ObserveFields, bad: Callable[..., None]) -> None:
+    if not re.fullmatch(r"\w+(\.\w+)*/\w+", fields.grpc or "", re.ASCII):
+        bad(f"{fields.grpc!r} is not a valid gRPC method: write package.Service/Method", "grpc", key=False)
+    if isinstance(fields.params, list):
+        bad("'params' of a gRPC query must be a mapping of request fields, such as {height: 1}", "params")
 
 
 def _check_graphs(fields: ObserveFields, way: str, bad: Callable[..., None]) -> None:

@@ -17,7 +17,7 @@ MAX_MEMBERS = 100
 """The most files of a folder argument that are also tracked individually, in case nodes write beside them."""
 _MEMBER_BYTES = 1 << 20
 _COMMANDS = frozenset({"run", "command", "program", "arguments"})
-_PATHS = frozenset({"files", "copy", "bugs_path"})
+_PATHS = frozenset({"files", "copy", "bugs_path", "descriptors"})
 
 Kind = Literal["data", "program", "folder", "member"]
 """``folder``: an argument of a node command; ``member``: a file that is known only through such a folder."""
@@ -55,7 +55,8 @@ def references(scenario: Scenario) -> list[Reference]:
                     folders.update(f for f in used.folders if search or f.startswith(f"{folder}/"))
             for path in paths:
                 # An observer's other arguments name what it observes, which is output.
-                if release or (not path.startswith(SYSTEM) and ("observe" not in keys or is_program(path))):
+                is_input = "observe" not in keys or keys[-1] == "descriptors"
+                if release or (not path.startswith(SYSTEM) and (is_input or is_program(path))):
                     found[path] = release or found.get(path, False)
     for name in (name for program in scenario.programs for name in program.beside):
         if os.path.exists(path := _absolute(name, scenario.home)):

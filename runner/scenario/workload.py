@@ -39,7 +39,7 @@ REQUEST_KINDS = ("rpc", "command", "program", "http")
 """Request kinds in order of precedence. ``rpc`` precedes ``http``, which may give its path."""
 DEFAULT_RATE_HZ = 10.0
 _RUNTIME_FIELDS = ("where", "pick", "by")
-_OVER_HTTP = ("ports", "headers", "login", "token", "on", "ok", "errors")
+_OVER_HTTP = ("ports", "headers", "login", "token", "tls", "on", "ok", "errors")
 _KINDS_BY_KEY = {
     "post": ("http",),
     "body": ("http",),
@@ -58,7 +58,7 @@ _REQUESTS: Mapping[str, type[RequestFields]] = {
     "read": ReadFields,
 }
 """The workload keys that hold a request, with their models."""
-_OF_PRESETS = frozenset({"use", "ports", "login", "token", "headers", "on"})
+_OF_PRESETS = frozenset({"use", "ports", "login", "token", "headers", "on", "tls"})
 """The keys of ``send`` that are allowed with a preset."""
 _NAMED = re.compile(r"\$([a-z][a-z0-9_]*)")
 

@@ -14,6 +14,7 @@ from pydantic import BeforeValidator, Field, model_validator
 from faults.fields import NUMBER, Duration, DurationField, SetField, Values, format_value, problem
 from runner.networks.config import SecretFields
 from runner.networks.description import Argument, PortField
+from runner.networks.tls import TlsField
 from runner.scenario.model import NameField
 from runner.workload.config import ExpectedValue, SuccessCondition
 
@@ -118,6 +119,8 @@ class RequestFields(Values):
     """Ports by name; requests go to the first. Required with ``http`` and ``rpc``."""
     on: Literal["address"] | None = None
     """Sends requests to the node's IP address instead of 127.0.0.1."""
+    tls: TlsField = None
+    """Connects with TLS: ``true``, or a CA and a client certificate."""
     login: SecretFields | None = None
     """Source of ``user:password`` for HTTP basic authentication."""
     token: SecretFields | None = None
@@ -143,7 +146,7 @@ class SendFields(RequestFields):
     """
 
     use: str | None = None
-    """Name of a preset. Only ``ports``, ``on``, ``login``, ``token`` and ``headers`` can be overridden."""
+    """Name of a preset. It accepts only ``ports``, ``on``, ``tls``, ``login``, ``token`` and ``headers``."""
 
 
 class ReadFields(RequestFields):

@@ -25,9 +25,9 @@ from faults.agent.monitor.probes.reachability_scan import WAIT_S, ReachabilitySc
 from faults.agent.monitor.probes.tcp_connect import probe
 from faults.agent.monitor.probes.tolerances import ProbeTolerances
 from faults.agent.monitor.process_state import summarize_processes
+from faults.agent.monitor.queries.forwarding import Forwarder
 from faults.agent.monitor.queries.model import Entry, QueryResult
 from faults.agent.monitor.queries.router import QueryRouter
-from faults.agent.monitor.queries.forwarding import Forwarder
 from faults.agent.monitor.queries.runner_calls import RunnerCalls
 from faults.agent.monitor.sampler import RoundObserver, SamplingConfig
 from faults.agent.ports import numbers, read_port_references

@@ -45,7 +45,19 @@ FailureCallback = Callable[[Any, bool, str], None]
 class Connection:
     """One connection, with at most one request in flight."""
 
-    __slots__ = ("_answer", "_connected", "_handshake", "_pool", "_rest", "_sock", "recv", "send", "token", "until", "used")
+    __slots__ = (
+        "_answer",
+        "_connected",
+        "_handshake",
+        "_pool",
+        "_rest",
+        "_sock",
+        "recv",
+        "send",
+        "token",
+        "until",
+        "used",
+    )
 
     def __init__(self, pool: Pool, sock: socket.socket, handshake: Callable[[], int] | None = None) -> None:
         self._pool, self._sock, self._handshake = pool, sock, handshake

@@ -12,6 +12,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
+from faults.agent.monitor.queries.runner_calls import INVALID_CALL, RELAY_LATE
 from runner.engine.observe.empty_slots import Lookup
 from runner.engine.observe.queries import NodeQuery
 from runner.observers.facts import inputs_of
@@ -24,6 +25,7 @@ MAX_MISSED_POLLS = 2
 NO_RESPONSE_YET = "has not responded yet"
 OWN_LIMITS = {
     "too large": "its response is too large for Seatrial; query a smaller endpoint",
+    RELAY_LATE: "the runner or its link to the agent delayed the gRPC call; increase 'timeout'",
     "status 429": "status 429: it rate-limits Seatrial's polling; increase 'every'",
 }
 """Outcomes that are no evidence about the node → the reason in the journal."""
@@ -131,7 +133,7 @@ class QueryState:
     def _own_limit(self, outcome: str) -> str:
         if self.question.ask.command and outcome == "timeout":
             return "the observer command timed out; increase 'timeout'"
-        return OWN_LIMITS.get(outcome, "")
+        return outcome if outcome.startswith(INVALID_CALL) else OWN_LIMITS.get(outcome, "")
 
     def _take_body(self, sample: Mapping[str, Any], outcome: bool | str, wall_of: WallOf) -> None:
         key, told = self.question.key, self._read[2].points if self._read else None

@@ -14,6 +14,7 @@ from typing import Any
 from runner.engine.credentials import CredentialUnavailable, Substitute, missing_variables
 from runner.engine.observe import queries
 from runner.engine.observe.chain_audit import Fetch, audit
+from runner.engine.observe.grpc_checks import grpc_problems
 from runner.engine.observe.height_schedule import HeightSchedule
 from runner.engine.observe.queries import WatchedFacts
 from runner.engine.observe.sampler import Sampler
@@ -29,7 +30,7 @@ from runner.records.events.observations import NodeAudit, SampleEvent
 from runner.records.events.union import typed
 from runner.scenario.model import Named, Scenario
 
-AUTH_FAILURES = ("status 401", "status 403")
+AUTH_FAILURES = ("status 401", "status 403", "TLS: ")
 """Responses that suggest that a node's credentials have changed."""
 HEIGHTS_TIMEOUT_S = 0.5
 """Timeout of a ``heights`` request, kept short so that it cannot delay faults."""
@@ -67,8 +68,9 @@ class Observation:
         """The observers' log patterns by ID."""
 
     def check(self) -> list[str]:
-        """Return a problem for each unset environment variable that the queries need."""
-        return missing_variables(one.ask for of in self._asked.values() for one in of)
+        """Return a problem for each unset environment variable and each unusable gRPC query."""
+        asks = [one.ask for of in self._asked.values() for one in of]
+        return [*missing_variables(asks), *grpc_problems(asks, self._folder)]
 
     def begin(self, driver: Driver, *, swept: bool) -> None:
         """Start observing, or restart after nodes have moved. Raises LinkError, NetworkError."""
@@ -119,6 +121,8 @@ class Observation:
                     self._unset[one.key] = str(why)
                 except command_variables.UnknownVariable as error:
                     raise NetworkError(f"'observe': {error}") from None
+                if one.ask.grpc and one.ask.descriptors:
+                    made["descriptors"] = str(self._folder / one.ask.descriptors)
                 out.append(made)
         return out
 

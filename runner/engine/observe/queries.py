@@ -11,10 +11,11 @@ from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
-from runner.engine.credentials import Substitute, headers_of, resolve_credential
+from runner.engine.credentials import Substitute, credential_fields, resolve_credential
 from runner.networks.description import Group
 from runner.observers import commands, http_json, logs
 from runner.observers.facts import derived_observer
+from runner.observers.grpc_method import grpc_method
 from runner.observers.json_path import QUERIED_HEIGHT
 from runner.observers.observer import Observer, catalogue
 from runner.observers.prometheus import prometheus
@@ -152,8 +153,7 @@ def fetch_entry(
     if ask.command:
         env = {name: resolve_credential(value, folder, put) for name, value in ask.env.items()}
         return {**out, "env": env, "cwd": str(folder)}
-    headers = headers_of(ask, folder, put)
-    return {**out, "headers": headers} if headers else out
+    return out | credential_fields(ask, folder, put)
 
 
 def entry_without_credentials(
@@ -168,6 +168,8 @@ def entry_without_credentials(
         out |= {"port": observer.port, "path": put(observer.path)}
         if ask.at_address and address:
             out["host"] = address
+        if ask.tls is not None:
+            out["tls"] = {"verify": ask.tls.verify}  # never plain text, even while a file is missing
     if question.timeout_s is not None:
         out["timeout"] = question.timeout_s
     if question.every_s > round_s:
@@ -207,6 +209,8 @@ def observer_of(ask: Observe, group: Group) -> Observer:
         return commands.command(ask.command[0], ask.facts, {"command": ask.command})
     if ask.prometheus is not None:
         return prometheus(ask.prometheus, port or 80, ask.facts)
+    if ask.grpc is not None:
+        return grpc_method(ask.grpc, ask.params, ask.messages, port or 80, ask.facts)
     if ask.rpc is not None:
         return http_json.rpc(ask.rpc, ask.params, port or 80, ask.facts, path=ask.http or "/")
     return http_json.http(ask.http or "/", port or 80, ask.facts, {"post": ask.sent[0]} if ask.sent else {})

@@ -14,7 +14,7 @@ import threading
 import time
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from runner.networks.agents import routing
 from runner.networks.agents.change_tracker import ChangeTracker
@@ -24,6 +24,9 @@ from runner.networks.agents.host import Host
 from runner.networks.agents.link import Link, LinkError, OnEvent
 
 EXCHANGE_EVERY_S = 10.0
+if TYPE_CHECKING:
+    from runner.networks.agents.grpc_client.dispatcher import GrpcDispatcher
+
 LEAD_TIME_S = 0.3
 """The lead time that lets all hosts start sampling or a reachability scan simultaneously."""
 MAX_START_SPREAD_S = 0.1
@@ -74,6 +77,7 @@ class Fleet:
         """Permanently lost hosts on which no faults remain."""
         self._comparing: threading.Thread | None = None
         self._pool: ThreadPoolExecutor | None = None
+        self._grpc: GrpcDispatcher | None = None
 
     # -- membership
 
@@ -242,6 +246,8 @@ class Fleet:
         if do == "reconcile":
             with self._moving:
                 return self._request(do, fields, how)
+        for part in fields.keys() & {"gets", "fetch"}:
+            fields[part] = [self._grpc_entry(do, one) if "grpc" in one else one for one in fields[part]]
         if do in SYNCHRONIZED_REQUESTS and self.several:
             fields |= {"at": time.monotonic() + LEAD_TIME_S, "mark": random.getrandbits(31)}
             if do == "watch":
@@ -249,6 +255,15 @@ class Fleet:
             elif do == "observe":
                 self._samples = None
         return self._request(do, fields, how)
+
+    def _grpc_entry(self, do: str, entry: Mapping[str, Any]) -> dict[str, Any]:
+        from runner.networks.agents.grpc_client.dispatcher import GrpcDispatcher
+
+        def request(host: str, name: str, **fields: Any) -> Any:
+            return self._hosts[host].link.request(name, eye=True, **fields)
+
+        self._grpc = self._grpc or GrpcDispatcher(request, self.host_of)
+        return self._grpc.register(do, entry)
 
     def _request(self, do: str, fields: Mapping[str, Any], how: Mapping[str, Any]) -> Any:
         asked: dict[str, Callable[[], Any]] = {}
@@ -285,6 +300,8 @@ class Fleet:
     def close(self) -> None:
         """Close the links to all agents."""
         self._closed.set()
+        if self._grpc is not None:
+            self._grpc.close()
         for host in self._hosts.values():
             host.link.close()
         if self._comparing is not None and self._comparing is not threading.current_thread():
@@ -324,6 +341,9 @@ class Fleet:
         if name == "began":
             self._begun.record_began(host.name, told)
             self._tell_begun()
+        elif name in ("call", "forwarded"):
+            if self._grpc is not None:
+                self._grpc.take(told)
         elif name == "sample":
             with self._lock:
                 if self._samples is None:

@@ -14,7 +14,7 @@ _DOCUMENTS = frozenset({"body", "bodies"})
 _MESSAGES = frozenset({"why", "text", "last", "error", "ids"})
 _REASONS = frozenset({"refused", "unknown", "unsent"})
 """Fields whose keys are messages."""
-_VERBATIM = frozenset({"pattern", "out", "argv", "env"})
+_VERBATIM = frozenset({"pattern", "out", "argv", "env", "octets", "post"})
 """Fields that the runner uses as input for later requests."""
 
 

@@ -99,7 +99,9 @@ class Forwarder:
             try:
                 self._streams[number] = _Stream(self, number, target)
             except (OSError, Refused) as error:
-                self.end(number, reason_of(error, "unreachable") if isinstance(error, OSError) else "unreachable")
+                self.end(
+                    number, reason_of(error, "unreachable") if isinstance(error, OSError) else "unreachable"
+                )
         if number in self._streams and fields.get("close"):
             self._streams.pop(number).close()
         elif number in self._streams:

@@ -183,7 +183,9 @@ def read_command(node: str, described: Mapping[str, Any]) -> NodeCommand:
     return NodeCommand(node, tuple(map(str, words)), dict(env), cwd)
 
 
-def read_request(node: str, described: Mapping[str, Any], most: int | None, protocol: str = "http/1.1") -> HttpQuery:
+def read_request(
+    node: str, described: Mapping[str, Any], most: int | None, protocol: str = "http/1.1"
+) -> HttpQuery:
     """Build a request from ``{"port", "path", "host", "method", "post", "body", "headers", "tls"}``.
 
     ``post`` is sent as JSON, ``body`` as text. ``protocol`` is offered by ALPN. Raises Refused.

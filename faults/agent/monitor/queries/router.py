@@ -22,9 +22,7 @@ class QueryRouter:
         self._fetcher = HttpClient(loop, nodes)
         self._commands = Commands(loop, nodes)
 
-    def ask(
-        self, asked: Query, timeout: float, done: Callable[[QueryResult], None]
-    ) -> Exchange:
+    def ask(self, asked: Query, timeout: float, done: Callable[[QueryResult], None]) -> Exchange:
         """Start a query. ``done`` receives the outcome, possibly before this returns.
 
         A command is killed after ``timeout`` seconds. For HTTP, the caller enforces the timeout with

@@ -15,6 +15,8 @@ GRACE_S = 2.0
 """The time beyond a query's timeout in which the runner must report its outcome."""
 RELAY_LATE = "relay late"
 """The outcome of a query that the runner or its link delayed. It is no evidence about the node."""
+INVALID_CALL = "gRPC query: "
+"""The prefix of the outcome of a query that does not fit the service, which is no evidence either."""
 
 
 class _Call(Exchange):

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import errno
-import os
 import select
 import socket
 import ssl
@@ -11,6 +10,7 @@ from collections.abc import Mapping
 from functools import lru_cache
 from typing import Any, cast
 
+from faults.agent.kernel.syscalls import memfd_create
 from faults.agent.reply import Refused
 
 _RETRY = (ssl.SSLWantReadError, ssl.SSLWantWriteError)
@@ -93,7 +93,9 @@ _client = lru_cache(maxsize=4096)(TlsClient)
 
 
 @lru_cache(maxsize=4096)
-def _context(ca: str | None, cert: str | None, key: str | None, verify: bool, protocol: str) -> ssl.SSLContext:
+def _context(
+    ca: str | None, cert: str | None, key: str | None, verify: bool, protocol: str
+) -> ssl.SSLContext:
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.sslsocket_class = TlsSocket
     context.minimum_version = ssl.TLSVersion.TLSv1_2
@@ -109,7 +111,7 @@ def _context(ca: str | None, cert: str | None, key: str | None, verify: bool, pr
             raise Refused("'tls.ca' contains no certificate: use a PEM file") from None
     if cert is not None:
         # OpenSSL loads keys only from files. An anonymous file keeps the key off the disk.
-        with open(os.memfd_create("tls"), "wb", buffering=0) as file:
+        with open(memfd_create("tls"), "wb", buffering=0) as file:
             file.write(f"{cert}\n{key or ''}\n".encode("ascii", "ignore"))
             try:
                 context.load_cert_chain(f"/proc/self/fd/{file.fileno()}", password="")

@@ -1,0 +1,31 @@
+"""Checks of gRPC queries that can run before the network starts."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from pathlib import Path
+
+from runner.scenario.model import Observe
+
+
+def grpc_problems(asks: Iterable[Observe], folder: Path) -> list[str]:
+    """Return the problems of a missing extra, and of queries that do not fit their descriptor sets."""
+    calls = {(ask.grpc, ask.descriptors, str(ask.params)): ask for ask in asks if ask.grpc}
+    if not calls:
+        return []
+    try:
+        import runner.networks.agents.grpc_client.dispatcher  # noqa: F401
+        from runner.networks.agents.grpc_client.schema import InvalidQuery, Method, Schema
+    except ImportError as error:
+        return [
+            f"gRPC queries need the module '{error.name}': install Seatrial with its extra, seatrial[grpc]"
+        ]
+    problems = []
+    for (name, descriptors, params), ask in calls.items():
+        try:
+            if descriptors:
+                method = Method(Schema.from_file(folder / descriptors), name)
+                method.encode({} if "$" in params else ask.params)
+        except InvalidQuery as error:
+            problems.append(f"'observe': {error}")
+    return list(dict.fromkeys(problems))

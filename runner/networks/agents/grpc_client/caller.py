@@ -1,0 +1,143 @@
+"""Executes one gRPC query repeatedly, and reports each outcome like that of an HTTP query."""
+
+from __future__ import annotations
+
+import json
+import threading
+import time
+from collections.abc import Callable, Mapping
+from itertools import islice
+from typing import Any
+
+import grpc
+from grpc_reflection.v1alpha.reflection_pb2 import ServerReflectionRequest, ServerReflectionResponse
+
+from faults.agent.monitor.queries.http_parser import MAX_BODY
+from faults.agent.monitor.queries.runner_calls import RELAY_LATE
+from runner.networks.agents.grpc_client.schema import InvalidQuery, Method, Schema
+from runner.networks.agents.grpc_client.tunnel import Tunnel
+from runner.redaction import redact
+
+Outcome = dict[str, Any]
+"""The fields of a ``called`` request: ``status``, ``body`` and ``why``."""
+
+_HTTP_STATUS = {
+    **dict.fromkeys(("INVALID_ARGUMENT", "FAILED_PRECONDITION", "OUT_OF_RANGE"), 400),
+    **{"UNAUTHENTICATED": 401, "PERMISSION_DENIED": 403, "NOT_FOUND": 404, "RESOURCE_EXHAUSTED": 429},
+    **{"UNIMPLEMENTED": 501, "UNAVAILABLE": 503},
+}
+_FRAME_BYTES = 5
+
+
+class Caller:
+    """The channel of a ``fetch`` entry. Without a ``schema``, each new channel uses reflection."""
+
+    def __init__(
+        self, entry: Mapping[str, Any], schema: Schema | None, connect: Callable[[], Tunnel]
+    ) -> None:
+        self._entry, self._schema, self._connect = entry, schema, connect
+        self._metadata = tuple((name.lower(), value) for name, value in entry.get("headers", {}).items())
+        self._lock = threading.Lock()
+        self._open: tuple[Tunnel, grpc.Channel] | None = None
+        self._method: Method | None = None
+        self._timeout_s = self._began = self._link_s = 0.0
+
+    def call(self, params: Any, timeout_s: float) -> Outcome:
+        """Call the method and return the outcome. Raises InvalidQuery."""
+        with self._lock:
+            self._timeout_s = timeout_s
+            while True:
+                reused = self._open is not None
+                tunnel, _ = self._open = self._open or self._open_channel()
+                try:
+                    return self._read(params)
+                except grpc.RpcError as error:
+                    outcome, code = self._failure(error, tunnel), error.code().name
+                # A new channel avoids grpcio's reconnect backoff, which would count as downtime.
+                if code == "UNAVAILABLE" or tunnel.why:
+                    self.close()
+                if not reused or self._open is not None:  # otherwise the node may have restarted
+                    return outcome
+
+    def _open_channel(self) -> tuple[Tunnel, grpc.Channel]:
+        tunnel, entry, self._method = self._connect(), self._entry, None
+        host = (entry.get("tls") or {}).get("server_name") or entry.get("host") or "127.0.0.1"
+        options = {
+            "grpc.default_authority": f"[{host}]:{entry['port']}"
+            if ":" in host
+            else f"{host}:{entry['port']}",
+            "grpc.max_receive_message_length": MAX_BODY,
+            "grpc.enable_http_proxy": 0,
+            "grpc.enable_retries": 0,
+        }
+        # The agent adds TLS.
+        return tunnel, grpc.insecure_channel(f"unix-abstract:{tunnel.name}", list(options.items()))
+
+    def _start(self, method: str, request: bytes) -> Any:
+        """Start a call and return its messages. On the wire, a unary response is a stream of one."""
+        assert self._open is not None
+        tunnel, channel = self._open
+        self._began, self._link_s = time.monotonic(), tunnel.link_s
+        return channel.unary_stream(f"/{method}")(request, timeout=self._timeout_s, metadata=self._metadata)
+
+    def _reflect(self, **field: Any) -> list[bytes]:
+        request = ServerReflectionRequest(**field).SerializeToString()
+        for version in ("v1alpha", "v1"):  # their messages are identical
+            call = self._start(f"grpc.reflection.{version}.ServerReflection/ServerReflectionInfo", request)
+            try:
+                response = ServerReflectionResponse.FromString(next(call, b""))
+                return list(response.file_descriptor_response.file_descriptor_proto)
+            except grpc.RpcError as error:
+                if error.code() != grpc.StatusCode.UNIMPLEMENTED:
+                    raise
+            finally:
+                call.cancel()
+        raise InvalidQuery("the server does not offer reflection; set 'descriptors' to a descriptor set")
+
+    def _read(self, params: Any) -> Outcome:
+        name = self._entry["grpc"]
+        method = self._method = self._method or Method(self._schema or Schema(self._reflect), name)
+        call, size = self._start(name, method.encode(params)), 0
+        messages: list[bytes] = []
+        try:
+            for message in islice(call, self._entry.get("messages") if method.is_stream else None):
+                messages.append(message)
+                size += _FRAME_BYTES + len(message)
+                if size > MAX_BODY:
+                    return {"why": "too large"}
+        except grpc.RpcError as error:
+            if messages and method.is_stream and error.code() == grpc.StatusCode.DEADLINE_EXCEEDED:
+                raise InvalidQuery(
+                    "the stream did not end in time; limit it with 'messages', or increase 'timeout'"
+                ) from None
+            raise
+        finally:
+            call.cancel()
+        if not method.is_stream and len(messages) != 1:
+            raise InvalidQuery(f"the unary method returned {len(messages)} messages; check 'descriptors'")
+        documents = [method.decode(message) for message in messages]
+        body = json.dumps(documents if method.is_stream else documents[0], sort_keys=True)
+        return {"status": 200, "body": body} if len(body) <= MAX_BODY else {"why": "too large"}
+
+    def _failure(self, error: grpc.RpcError, tunnel: Tunnel) -> Outcome:
+        code, details = error.code().name, error.details() or ""
+        overrun_s = time.monotonic() - self._began - self._timeout_s
+        if code == "DEADLINE_EXCEEDED" or (code == "CANCELLED" and overrun_s >= 0):
+            own_s = max(tunnel.link_s - self._link_s, overrun_s)
+            return {"why": RELAY_LATE if own_s > self._timeout_s / 2 else "timeout"}
+        if code == "RESOURCE_EXHAUSTED" and "larger than max" in details:
+            return {"why": "too large"}
+        if tunnel.why:
+            return {"why": tunnel.why}
+        if code == "UNAVAILABLE" and tunnel.name in details:
+            return {"why": "no gRPC connection; check the port and 'tls'"}
+        status = _HTTP_STATUS.get(code, 500)
+        # Absent blocks and rate limits are recognized by their bare status.
+        return {"status": status, "why": "" if status in (404, 429) else f"{code}: {redact(details)[:200]}"}
+
+    def close(self) -> None:
+        """Close the channel, which cancels a call in flight."""
+        opened, self._open = self._open, None
+        if opened is not None:
+            opened[0].close()
+            opened[1].close()

@@ -1,0 +1,83 @@
+"""Executes the gRPC calls that the agents schedule, over connections that the agents forward."""
+
+from __future__ import annotations
+
+import json
+import threading
+import time
+from collections.abc import Callable, Mapping
+from contextlib import suppress
+from functools import cache, partial
+from itertools import count
+from pathlib import Path
+from typing import Any
+from weakref import WeakValueDictionary
+
+from faults.agent.monitor.queries.runner_calls import GRACE_S, INVALID_CALL, RELAY_LATE
+from runner.networks.agents.grpc_client.caller import Caller, Outcome
+from runner.networks.agents.grpc_client.schema import InvalidQuery, Schema
+from runner.networks.agents.grpc_client.tunnel import Tunnel
+from runner.networks.agents.link import LinkError
+
+_SCHEDULING = ("key", "node", "post", "every", "timeout")
+
+
+class GrpcDispatcher:
+    """The gRPC queries of a fleet. ``request(host, do, **fields)`` addresses a host's monitor process."""
+
+    def __init__(self, request: Callable[..., Any], host_of: Callable[[str], str]) -> None:
+        self._request, self._host_of = request, host_of
+        self._numbers: dict[str, int] = {}
+        self._callers: dict[int, Caller] = {}
+        self._tunnels: WeakValueDictionary[int, Tunnel] = WeakValueDictionary()
+        self._counter = count()
+        self._schema_in = cache(Schema.from_file)
+        self._closed = False
+
+    def register(self, do: str, entry: Mapping[str, Any]) -> dict[str, Any]:
+        """Take over a gRPC entry of a request, and return the entry for the agent. Raises LinkError."""
+        host = self._host_of(entry["node"])
+        identity = json.dumps([do, host, {**entry, "post": None}], sort_keys=True)
+        number = self._numbers.setdefault(identity, next(self._counter))
+        if number not in self._callers:
+            try:
+                schema = self._schema_in(Path(entry["descriptors"])) if entry.get("descriptors") else None
+            except InvalidQuery as error:
+                raise LinkError(str(error), "refused") from None
+            self._callers[number] = Caller(entry, schema, partial(self._connect, host, entry))
+        return {"call": number, **{key: entry[key] for key in _SCHEDULING if key in entry}}
+
+    def _connect(self, host: str, entry: Mapping[str, Any]) -> Tunnel:
+        if self._closed:
+            raise InvalidQuery("the run has ended")
+        number = next(self._counter)
+        forward = partial(self._request, host, "forward", node=entry["node"], stream=number)
+        tunnel = self._tunnels[number] = Tunnel(forward, {k: entry.get(k) for k in ("host", "port", "tls")})
+        return tunnel
+
+    def take(self, event: Mapping[str, Any]) -> None:
+        """Handle a ``call`` or ``forwarded`` event in a link's reader thread."""
+        if event["event"] == "call":
+            # No pool: calls to silent nodes must not delay the others.
+            with suppress(RuntimeError):  # out of threads; the agent reports the call as late
+                threading.Thread(target=self._reply, args=(event,), name="grpc-call", daemon=True).start()
+        elif (tunnel := self._tunnels.get(event["stream"])) is not None:
+            tunnel.receive(event)
+
+    def _reply(self, event: Mapping[str, Any]) -> None:
+        with suppress(LinkError):
+            self._request(event["host"], "called", call=event["call"], **self._outcome(event))
+
+    def _outcome(self, event: Mapping[str, Any]) -> Outcome:
+        if time.monotonic() - event["at"] > GRACE_S:
+            return {"why": RELAY_LATE}
+        try:
+            return self._callers[event["query"]].call(event["post"], event["timeout"])
+        except Exception as error:  # InvalidQuery, or whatever a server's descriptors provoke in protobuf
+            return {"why": f"{INVALID_CALL}{error}"}
+
+    def close(self) -> None:
+        """Close all channels."""
+        self._closed = True
+        for caller in list(self._callers.values()):
+            caller.close()

@@ -1,0 +1,122 @@
+"""Protobuf types from a descriptor set or from server reflection, and their conversion to and from JSON."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from pathlib import Path
+from typing import Any, cast
+
+from google.protobuf import json_format
+from google.protobuf.descriptor_pb2 import FileDescriptorProto, FileDescriptorSet
+from google.protobuf.descriptor_pool import DescriptorPool
+from google.protobuf.message import DecodeError
+from google.protobuf.message_factory import GetMessageClass
+
+from runner import input_files
+
+Reflect = Callable[..., Iterable[bytes]]
+"""Sends a reflection request with the given field, and returns serialized file descriptors."""
+
+
+class InvalidQuery(Exception):
+    """The query does not fit the service. This is no evidence about the node."""
+
+
+class Schema:
+    """A descriptor pool that loads missing types on demand."""
+
+    def __init__(self, reflect: Reflect = lambda **_: ()) -> None:
+        self._reflect, self.pool = reflect, DescriptorPool()
+        self._files: dict[str, FileDescriptorProto] = {}
+        self._added: set[str] = set()
+
+    @classmethod
+    def from_file(cls, path: Path) -> Schema:
+        """Read a descriptor set. Raises InvalidQuery."""
+        schema = cls()
+        try:
+            schema._add(FileDescriptorSet.FromString(input_files.read_bytes(path)).file)
+        except OSError as error:
+            raise InvalidQuery(f"{path} cannot be read: {error.strerror}") from None
+        except (DecodeError, InvalidQuery):
+            raise InvalidQuery(
+                f"{path} is not a complete descriptor set: create it with "
+                "'protoc --include_imports --descriptor_set_out=FILE'"
+            ) from None
+        return schema
+
+    def load(self, **request: str) -> None:
+        """Add the files that a reflection request returns, with their imports."""
+        self._add(map(FileDescriptorProto.FromString, self._reflect(**request)))
+
+    def _add(self, files: Iterable[FileDescriptorProto]) -> None:
+        new = {file.name: file for file in files if file.name not in self._files}
+        self._files |= new
+        for file in new.values():
+            self._build(file)
+
+    def _build(self, file: FileDescriptorProto) -> None:
+        if file.name in self._added:
+            return
+        self._added.add(file.name)
+        for name in file.dependency:
+            if name not in self._files:
+                self.load(file_by_filename=name)
+            # Go servers often lack imports that only define options, such as gogo.proto.
+            self._build(self._files.setdefault(name, FileDescriptorProto(name=name)))
+        try:
+            self.pool.AddSerializedFile(file.SerializeToString())
+        except TypeError as error:
+            raise InvalidQuery(f"{file.name} is unusable ({error}); set 'descriptors'") from None
+
+    def FindMessageTypeByName(self, name: str) -> Any:
+        """Resolve the type of an ``Any`` field for ``json_format``. Raises KeyError."""
+        try:
+            return self.pool.FindMessageTypeByName(name)
+        except KeyError:
+            self.load(file_containing_symbol=name)
+            return self.pool.FindMessageTypeByName(name)
+
+
+class Method:
+    """A unary or server-streaming method, named ``package.Service/Method``. Raises InvalidQuery."""
+
+    def __init__(self, schema: Schema, name: str) -> None:
+        service, _, method = name.partition("/")
+        schema.load(file_containing_symbol=service)
+        try:
+            methods = schema.pool.FindServiceByName(service).methods_by_name
+        except KeyError:
+            raise InvalidQuery(
+                f"service '{service}' is unknown: write its full name, with the package"
+            ) from None
+        if method not in methods:
+            raise InvalidQuery(
+                f"'{service}' has no method '{method}': use one of {', '.join(sorted(methods))}"
+            )
+        if methods[method].client_streaming:
+            raise InvalidQuery(f"'{name}' is client-streaming: use a unary or server-streaming method")
+        self.is_stream: bool = methods[method].server_streaming
+        self._types = cast(DescriptorPool, schema)
+        self._request = GetMessageClass(methods[method].input_type)
+        self._response = GetMessageClass(methods[method].output_type)
+
+    def encode(self, params: Any) -> bytes:
+        """Serialize a request from its JSON form."""
+        try:
+            message = json_format.ParseDict(params or {}, self._request(), descriptor_pool=self._types)
+        except (json_format.Error, TypeError, ValueError) as error:
+            raise InvalidQuery(f"invalid 'params': {' '.join(str(error).split())}") from None
+        return message.SerializeToString()
+
+    def decode(self, data: bytes) -> Any:
+        """Convert a response to JSON. Zero values are included, because a missing fact would be unknown."""
+        try:
+            return json_format.MessageToDict(
+                self._response.FromString(data),
+                always_print_fields_with_no_presence=True,
+                preserving_proto_field_name=True,
+                descriptor_pool=self._types,
+            )
+        except (DecodeError, json_format.Error, TypeError, ValueError) as error:
+            raise InvalidQuery(f"the response does not match its descriptor: {error}") from None

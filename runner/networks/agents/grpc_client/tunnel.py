@@ -1,0 +1,89 @@
+"""The runner's end of a connection that an agent forwards to a node."""
+
+from __future__ import annotations
+
+import os
+import secrets
+import socket
+import struct
+import threading
+import time
+from base64 import b64decode, b64encode
+from collections.abc import Callable, Mapping
+from contextlib import suppress
+from typing import Any
+
+from faults.agent.monitor.queries.runner_calls import RELAY_LATE
+from runner.networks.agents.link import LinkError
+
+_SEND_TIMEOUT = struct.pack("ll", 1, 0)
+
+
+class Tunnel:
+    """An abstract Unix socket that accepts one connection, from this process only.
+
+    ``forward`` sends a ``forward`` request for this connection. ``why`` is the reason that it ended.
+    """
+
+    def __init__(self, forward: Callable[..., Any], target: Mapping[str, Any]) -> None:
+        self._forward, self._target = forward, target
+        self.why = ""
+        self.name = f"seatrial-{secrets.token_hex(12)}"
+        self._sock = socket.socket(socket.AF_UNIX)
+        self._sock.bind(f"\0{self.name}")
+        self._sock.listen()
+        self._received = 0
+        self._link_s = 0.0
+        self._sending_since: float | None = None
+        threading.Thread(target=self._run, name="grpc-tunnel", daemon=True).start()
+
+    @property
+    def link_s(self) -> float:
+        """The total time spent waiting for the agent."""
+        since = self._sending_since
+        return self._link_s + (0.0 if since is None else time.monotonic() - since)
+
+    def _accept(self) -> socket.socket:
+        with self._sock as listener:
+            while True:
+                peer, _ = listener.accept()
+                # Another user must not reach the node with the scenario's client certificate.
+                pid, _, _ = struct.unpack("3i", peer.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, 12))
+                if pid == os.getpid():
+                    peer.setsockopt(socket.SOL_SOCKET, socket.SO_SNDTIMEO, _SEND_TIMEOUT)
+                    self._sock = peer
+                    return peer
+                peer.close()
+
+    def _run(self) -> None:
+        first = {"open": self._target}
+        with suppress(OSError), self._accept() as peer:
+            while not self.why and (data := peer.recv(1 << 16)):
+                self._sending_since = time.monotonic()
+                try:
+                    self._forward(octets=b64encode(data).decode(), **first)
+                except LinkError as error:
+                    self.close(f"TLS: {error}" if "'tls." in str(error) else RELAY_LATE)
+                self._link_s, self._sending_since, first = self.link_s, None, {}
+        with suppress(LinkError):
+            self._forward(close=True)
+
+    def receive(self, event: Mapping[str, Any]) -> None:
+        """Handle a ``forwarded`` event."""
+        if "why" in event:
+            self.close(event["why"])
+        elif event["offset"] != self._received:  # events were dropped during an outage of the link
+            self.close(RELAY_LATE)
+        else:
+            data = b64decode(event["octets"])
+            self._received += len(data)
+            try:
+                self._sock.sendall(data)
+            except OSError as error:
+                self.close(RELAY_LATE if isinstance(error, BlockingIOError) else "reset")
+
+    def close(self, why: str = RELAY_LATE) -> None:
+        """End the connection. The first reason is kept."""
+        self.why = self.why or why
+        with suppress(OSError):
+            self._sock.shutdown(socket.SHUT_RDWR)

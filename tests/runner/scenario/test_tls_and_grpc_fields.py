@@ -1,0 +1,67 @@
+"""Invalid TLS and gRPC settings are reported before any node is queried."""
+
+from pathlib import Path
+
+import pytest
+
+from runner.engine.observe.grpc_checks import grpc_problems
+from runner.engine.observe.node_facts import QueryState
+from runner.engine.observe.queries import NodeQuery, entry_without_credentials
+from runner.networks.description import Observe
+from runner.networks.tls import TlsFields, TlsUnavailable, resolve_tls
+from runner.observers.grpc_method import grpc_method
+from runner.scenario import yaml_parser
+from runner.scenario.observe import read_observe
+from runner.scenario.parse_context import Context
+from runner.scenario.problems import Report
+
+QUERY = NodeQuery("n1", "n1", grpc_method("a.B/C", {}, None, 1, {"x": "x"}), ask=Observe(tls=TlsFields()))
+
+
+@pytest.mark.parametrize(
+    ("query", "message"),
+    [
+        ("grpc: a.B.C", "write package.Service/Method"),
+        ("grpc: a.B/C, params: [1]", "must be a mapping"),
+        ("http: /, messages: 1", "only with grpc"),
+        ("command: [x], tls: true", "'tls' cannot be used with 'command'"),
+        ("http: /, tls: {key: k.pem}", "'key' needs 'cert'"),
+        ("http: /, tls: {ca: ca.pem, verify: false}", "has no effect"),
+        ("http: /, tls: {cert: '-----BEGIN hidden'}", "write a path or {env: NAME}"),
+        ("http: /, tls: {verfy: false}", "'verify'"),
+    ],
+)
+def test_invalid_query(query, message):
+    document = yaml_parser.read(f"observe: {{{query}, facts: {{x: x}}}}", "s.yaml")
+    report = Report(document.where)
+    read_observe(document.data["observe"], ("observe",), {"api": 1}, Context(report, {}, {}))
+    (problem,) = map(str, report.found)
+    assert message in problem
+    assert "hidden" not in problem
+
+
+@pytest.mark.parametrize("key", ["ca", "cert"])
+@pytest.mark.parametrize("source", ["empty", "text", "missing", {"env": "SEATRIAL_UNSET"}])
+def test_unusable_certificate(tmp_path, key, source):
+    (tmp_path / "empty").touch()
+    (tmp_path / "text").write_text("not PEM")
+    with pytest.raises(TlsUnavailable, match=f"'tls.{key}'"):
+        resolve_tls(TlsFields.model_validate({key: source}), tmp_path, str)
+
+
+def test_a_missing_certificate_does_not_disable_tls():
+    assert entry_without_credentials(QUERY, 0.5, "", str)["tls"] == {"verify": True}
+
+
+def test_a_source_file_is_not_a_descriptor_set():
+    (problem,) = grpc_problems([Observe(grpc="a.B/C", descriptors=__file__)], Path())
+    assert "--descriptor_set_out" in problem
+
+
+@pytest.mark.parametrize(
+    ("outcome", "responds"), [("relay late", None), ("gRPC query: x", None), ("timeout", False)]
+)
+def test_only_failures_of_the_node_count_as_silence(outcome, responds):
+    state = QueryState(QUERY, patience=2)
+    state.update({"answers": {"n1": outcome}}, 0.0, lambda node, at: at)
+    assert state.answers is responds
