@@ -22,6 +22,7 @@ from runner.engine.control.server import ControlServer
 from runner.engine.control.state import RunControl
 from runner.engine.early_end import EarlyEnd, EarlyEndMode
 from runner.engine.end_time import closes_at
+from runner.engine.genesis import Genesis
 from runner.engine.healing import heal
 from runner.engine.journal_recorder import JournalRecorder
 from runner.engine.kept_network import keep_running
@@ -112,7 +113,8 @@ class LiveRun:
         self.readiness = Readiness(
             self.driver, self.clock, self.write, self._on_setup_failure, Path(self._scenario.folder)
         )
-        self.triggers = Triggers(self.clock, self.watch, self.write, self._genesis)
+        genesis = Genesis(self.driver, self.clock, self.watch.facts)
+        self.triggers = Triggers(self.clock, self.watch, self.write, genesis)
         log = directory.logs / "activities.log"
         self.loads = WorkloadController(self, self._scenario, directory.path.name, plan.seed)
         self._steady_state = SteadyStateWait(self)
@@ -346,11 +348,6 @@ class LiveRun:
                 self.if_reachable(self.lease.renew_if_due)
             wait_s = 0.0
         self.run_control.retry_replies()
-
-    def _genesis(self) -> float | None:
-        """Return the genesis time on the run clock, or None if the driver does not know it."""
-        at = self.driver.genesis_at
-        return None if at is None else self.clock.from_monotonic(at)
 
     # -- the end
 

@@ -6,12 +6,13 @@ hosts apply it together.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection
+from collections.abc import Collection
 from dataclasses import dataclass, replace
 
 from faults.fields import Targets, has_selector
 from faults.node_pool import ChoiceError
 from runner.engine.clock import RunClock
+from runner.engine.genesis import WAIT_S, Genesis
 from runner.engine.recovery_wait import RecoveryWait, earlier_faults
 from runner.engine.scheduler import LEAD_S
 from runner.judge.live import LiveJudge
@@ -46,11 +47,10 @@ class TriggerOutcome:
 class Triggers:
     """Waits for conditions."""
 
-    def __init__(
-        self, clock: RunClock, watch: LiveJudge, write: Write, genesis: Callable[[], float | None]
-    ) -> None:
+    def __init__(self, clock: RunClock, watch: LiveJudge, write: Write, genesis: Genesis) -> None:
         self._clock, self._watch, self._write = clock, watch, write
         self._genesis = genesis
+        self._genesis_unknown_at = 0.0
         self._abort_since: dict[int, float] = {}
         self._given_up: dict[str, str] = {}
         self._recoveries: dict[str, RecoveryWait] = {}
@@ -95,12 +95,17 @@ class Triggers:
 
     def genesis_s(self) -> float | None:
         """Return the genesis time on the timeline, if known."""
-        genesis = self._genesis()
+        genesis = self._genesis.at()
         return None if genesis is None else genesis - (self._clock.zero or 0.0)
 
     def _open_step(self, plan: Plan, step: Step, now: float) -> tuple[Plan, str]:
         opens = planning.opens_at(plan, step.name, self.genesis_s())
         redrawn = step.name in plan.next_draws
+        if step.at is not None and step.at.anchor in ("next", "nth") and not redrawn:
+            if self.genesis_s() is None:
+                return plan, self._await_genesis(step.name, now)
+            while opens is not None and step.at.anchor == "next" and opens < self._genesis_unknown_at:
+                opens += plan.scenario.network.units[step.at.name]
         if opens is None or now < opens - (REDRAW_S if redrawn else LEAD_S):
             return plan, ""
         if step.after_recovery:
@@ -128,6 +133,15 @@ class Triggers:
                 f"({finding.reason})",
             )
         return plan, ""
+
+    def _await_genesis(self, step: str, now: float) -> str:
+        """Return why a step stops waiting for the genesis time, or "" while it still waits."""
+        self._genesis_unknown_at = now
+        if now < WAIT_S:
+            return ""
+        reason = self._genesis.unknown_reason()
+        self._write("trigger", step=step, when=reason, met=False)
+        return f"'{step}' was never started: {reason}"
 
     def _await_recovery(self, plan: Plan, step: str, now: float) -> str:
         """Record when the network has recovered from the steps above; return why it no longer can, or ""."""

@@ -273,6 +273,8 @@ class Network:
 
     Set by the engine, for resources that must expire on their own if the runner dies.
     """
+    genesis: str | None = None
+    """The start of protocol time: a timestamp, a fact's name, a saved ``$variable`` or ``start``."""
     udp: UdpPeering | None = None
     """None: UDP traffic forms edges only if the nodes do not peer over TCP."""
     topology: Topology | None = field(default=None, kw_only=True)

@@ -17,6 +17,7 @@ from runner.networks.drivers import DRIVERS, driver_keys, group_of
 from runner.predicates.bounds import GRAPH_FACTS
 from runner.predicates.node_bounds import COMPUTED_FACTS
 from runner.scenario import discovery, driver_settings
+from runner.scenario.genesis import read_genesis
 from runner.scenario.groups import ParsedGroup, read_group, read_groups
 from runner.scenario.hosts import read_hosts
 from runner.scenario.links import read_links
@@ -28,7 +29,18 @@ from runner.scenario.pydantic_errors import validate_model
 from runner.scenario.setup_steps import read_setup
 from runner.scenario.topology import read_topology
 
-NETWORK_KEYS = ("driver", "nodes", "setup", "observe", "units", "quorum", "links", "topology", "udp")
+NETWORK_KEYS = (
+    "driver",
+    "nodes",
+    "setup",
+    "observe",
+    "units",
+    "genesis",
+    "quorum",
+    "links",
+    "topology",
+    "udp",
+)
 DEFAULT_LAYER_S = 1.0
 KERNEL_FACTS = frozenset({*GRAPH_FACTS, "degree", "restarts"})
 """Facts that are available without querying the nodes."""
@@ -81,6 +93,7 @@ def read_network(raw: Any, loc: Loc, context: Context) -> ParsedNetwork:
     if driver and driver in DRIVERS and not driver_keys(driver).starts_nodes and "setup" in raw:
         text = "'setup' applies only to networks that Seatrial starts, not to an existing network"
         context.report.add((*loc, "setup"), text, key=True)
+    genesis = read_genesis(raw.get("genesis"), (*loc, "genesis"), setup, facts, context)
     quorum = _quorum(raw, loc, context)
     links = read_links(raw.get("links"), (*loc, "links"), context)
     udp = _udp(raw.get("udp"), (*loc, "udp"), groups, context)
@@ -96,7 +109,17 @@ def read_network(raw: Any, loc: Loc, context: Context) -> ParsedNetwork:
     ):
         made = members(groups)
         network = Network(
-            driver or "", made, setup, observe, units, quorum, links, place=place, surveyed=complete, udp=udp
+            driver or "",
+            made,
+            setup,
+            observe,
+            units,
+            quorum,
+            links,
+            place=place,
+            surveyed=complete,
+            genesis=genesis,
+            udp=udp,
         )
     if (topology := read_topology(raw, loc, network, context)) and network:
         network = replace(network, topology=topology)

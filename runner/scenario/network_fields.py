@@ -63,6 +63,10 @@ class _Common(Values):
     """Initial peer graph of nodes that Seatrial starts. Commands receive it as ``$neighbours``."""
     udp: UdpPeering | None = None
     """UDP traffic that counts as peering. Default: all of it, unless the nodes have TCP connections."""
+    genesis: str | float | None = None
+    """Start of unit 0, for ``at: next epoch`` and ``at: epoch 3``: a timestamp (RFC 3339 or Unix time), the
+    name of a fact, a ``$variable`` saved in ``setup``, or ``start`` for the start of the run.
+    """
     quorum: Literal["2/3", "1/2"] = "2/3"
     """Fraction of the stake that a decision must exceed. It determines the amount ``f``."""
     links: (

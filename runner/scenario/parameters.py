@@ -21,7 +21,7 @@ NODE_VARIABLES = ("name", "address", "index", "offset", "zone", "stake", "data",
 _REFERENCE = re.compile(r"\$(?:(\$)|(\{)|([a-z][a-z0-9_-]*)(?:\.[a-z][a-z0-9_]*)?)?")
 _COMMANDS = frozenset(
     {"run", "env", "files", "lists", "ready", "versions", "setup", "observe", "each"}
-    | {"find", "addresses", "data", "log", "send", "read"}
+    | {"find", "addresses", "data", "log", "send", "read", "genesis"}
 )
 _PER_NODE_SECTIONS = ("network", "workload")
 """Scenario sections whose strings may use per-node variables."""

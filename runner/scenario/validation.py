@@ -16,6 +16,7 @@ from faults.fields import Duration, format_value
 from runner.scenario import overrides, parameters
 from runner.scenario.chaostoolkit_settings import KEY, read_toolkit
 from runner.scenario.expectations import ParsedExpectation, read_abort, read_expectation, with_default_names
+from runner.scenario.genesis import check_protocol_times
 from runner.scenario.links import check_links
 from runner.scenario.model import Abort, Limits, Scenario, Toolkit
 from runner.scenario.name_resolution import (
@@ -98,6 +99,8 @@ class Checker:
         if read.network is not None:
             check_twins(drafts, read.network, self.context)
             check_upgrades(drafts, read.network.groups, self.context)
+            if not self.origin:  # stored runs stay readable
+                check_protocol_times(read.network, self.context)
         self._links(read)
         if not self.report.found and (read.network is None or top is None):
             self.report.add(("network",), "the 'network' section is invalid: see 'seatrial explain network'")

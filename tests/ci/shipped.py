@@ -9,6 +9,7 @@ _BY_FOLDER = {
     ".": _DEVNET + "[../{name}]",
     "devnet": _DEVNET + "[{name}]",
     "known-bugs": "networks/test_known_bugs.py::test_reproduces[{name}]",
+    "spacemesh/live": "networks/test_spacemesh_live.py::test_plan[{name}]",  # CI has no go-spacemesh
     "kubernetes": "cluster/test_scenarios.py::test_they_hold",  # runs its whole folder
 }
 _BY_FILE = {

@@ -1,0 +1,13 @@
+seatrial: 1
+name: spacemesh-failed-nodes
+about: Kill 60% of the smeshers for eight layers. The others must agree meanwhile, and all must converge afterwards.
+parameters: {smeshers: 10}
+network: network.yaml
+limits: {lose_quorum: true}
+timeline:
+  - {at: next epoch, for: 8 layers, kill: {pick: 60%}, name: failure}
+expect:
+  - {before: faults, within: 5 epochs, that: [synced, height >= 11, {agree: head}]}
+  - {during: failure, that: {agree: {fact: state, but: failure}}}
+  - {after: failure, within: 6 epochs, hold: 2 layers, that: [synced, {agree: head}, {agree: state}, {progress: {fact: height, interval: 1 layer}}]}
+  - {always: no_crash}

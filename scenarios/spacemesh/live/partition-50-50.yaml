@@ -1,0 +1,12 @@
+seatrial: 1
+name: spacemesh-partition-50-50
+about: Partition the smeshers 50/50 for one epoch. Both sides reach the PoET server, and must converge within six epochs.
+parameters: {smeshers: 10}
+network: network.yaml
+limits: {lose_quorum: true}
+timeline:
+  - {at: next epoch - 1 layer, for: 1 epoch, partition: {sides: [50%, rest]}, name: split}
+expect:
+  - {before: faults, within: 5 epochs, that: [synced, height >= 11, {agree: head}]}
+  - {after: split, within: 6 epochs, hold: 2 layers, that: [synced, {agree: head}, {agree: state}, {progress: {fact: height, interval: 1 layer}}]}
+  - {always: no_crash}

@@ -1,0 +1,11 @@
+seatrial: 1
+name: spacemesh-time-skew
+about: Set the clocks of 20% of the smeshers back by 3 s, which is longer than a Hare round.
+parameters: {smeshers: 10}
+network: network.yaml
+timeline:
+  - {at: next layer, for: 2 layers, clock: {pick: 20%, offset: -3s}, name: skew}
+expect:
+  - {before: faults, within: 5 epochs, that: [synced, height >= 11, {agree: head}]}
+  - {after: skew, within: 10 layers, hold: 2 layers, that: [synced, {agree: head}, {agree: state}, {progress: {fact: height, interval: 1 layer}}]}
+  - {always: no_crash}
