@@ -152,7 +152,7 @@ def _keys(raw: Mapping[str, Any], loc: Loc, driver: str, context: Context) -> No
     for key in raw:
         if key not in known:
             if not (whose := driver_settings.drivers_with_key(key)):
-                message = f"unknown key '{key}' in the network{nearest_or_all(key, known)}"
+                message = f"unknown key '{key}' in the network{nearest_or_all(key, known, limit=len(known))}"
                 context.report.add((*loc, key), message, key=True)
             elif driver in DRIVERS:
                 message = f"'{key}' belongs to driver {' and '.join(whose)}, not to {driver}"
