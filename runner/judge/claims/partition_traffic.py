@@ -46,6 +46,11 @@ class PartitionTraffic:
         """(direction, server port) → node → client ports of unidentified connections with traffic."""
         self._cuts: Mapping[str, Any] = {"blocks": (), "cut": ()}
 
+    @property
+    def is_empty(self) -> bool:
+        """Whether no sample has been recorded."""
+        return self._since is None
+
     def record(
         self,
         at: float,

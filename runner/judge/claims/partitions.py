@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping
 from functools import partial
+from math import inf
 from typing import Any, ClassVar
 
 from faults.conditions.cuts import LinkCut
@@ -226,20 +227,29 @@ class StreamMeasurement(Measurement):
         end = phase.now_s + OPEN_PHASE_SAMPLE_S if phase.next_s is None else phase.next_s - BEFORE_END_S
         looks = PartitionTraffic()
         self._looking[looks] = trial
-        *early, last = sample_times(phase.now_s + SETTLE_S, end)
-        for at_s in early:
-            self._run.look(at_s, partial(self._sample, looks, cuts))
-        self._run.look(last, partial(self._sample, looks, cuts, last=True))
+        times = sample_times(phase.now_s + SETTLE_S, end)
+        ends = inf if phase.next_s is None else phase.next_s + self._run.now() - self._run.timeline()
+        for i, at_s in enumerate(times):
+            udp = i > 0 or len(times) == 2  # on a slow link, datagrams are still in flight at first
+            self._run.look(at_s, partial(self._sample, looks, cuts, ends, udp=udp, last=at_s == times[-1]))
 
-    def _sample(self, looks: PartitionTraffic, cuts: Mapping[str, Any], *, last: bool = False) -> None:
+    def _sample(
+        self, looks: PartitionTraffic, cuts: Mapping[str, Any], ends: float, *, udp: bool, last: bool
+    ) -> None:
         """Sample the connections across a partition. Journal the traffic after the last sample."""
         if looks not in self._looking:
             return
         seen = self._run.fleet.request("streams", eye=True, of=cuts)
         at = self._run.journalled(seen["at"])
-        streams = [*seen["streams"], *seen.get("relayed", ()), *seen.get("datagrams", ())]
-        looks.record(at, streams, seen.get("unix", ()), seen.get("together", ()))
-        looks.record_unidentified(seen.get("unidentified", ()), cuts)
+        # A reading that outlasts the phase may include traffic from after the heal.
+        if at + max(seen.get("took_s", [0.0])) < ends or looks.is_empty:
+            streams = [
+                *seen["streams"],
+                *seen.get("relayed", ()),
+                *(seen.get("datagrams", ()) if udp else ()),
+            ]
+            looks.record(at, streams, seen.get("unix", ()), seen.get("together", ()))
+            looks.record_unidentified(seen.get("unidentified", ()), cuts)
         if last:
             self._run.write("streams", trial=self._looking.pop(looks), **looks.journal_fields())
 

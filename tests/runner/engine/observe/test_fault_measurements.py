@@ -35,7 +35,7 @@ class Fleet:
         self.hello = {"capabilities": {"links": "netem"}}
         self.asked = []
         self.fails = False
-        self.streams = []
+        self.streams, self.more = [], {}
 
     def host_of(self, name):
         return "here"
@@ -48,7 +48,7 @@ class Fleet:
             "measure": lambda: {"at": 1.0, "until": 2.0, "late_s": 0.001, "pairs": {"a b": {}}},
             "usage": lambda: {n: {"at": 1.0, "cpu_s": 0.5} for n in fields["nodes"]},
             "resolve": lambda: {h: {"answered": True, "why": "ok"} for h in fields["hosts"]},
-            "streams": lambda: {"at": 3.0, "streams": self.streams},
+            "streams": lambda: {"at": 3.0, "streams": self.streams, **self.more},
             "processes": lambda: {"at": 3.0, "nodes": {n: [] for n in fields["nodes"]}},
             "clock": lambda: {n: {"offset_ns": 0} for n in fields["nodes"]},
         }
@@ -271,3 +271,15 @@ def test_a_quick_look_that_fails_is_journalled():
     run.fleet.fails = True
     run.play(7.0)
     assert run.events("missed") == [{"what": "measurement", "why": "the agent is tired"}]
+
+
+@pytest.mark.parametrize(
+    ("arrives_s", "took_s", "moved"), [(9, 0.01, [("n1", "n2")]), (9, 0.2, []), (6, 0.01, [])]
+)
+def test_a_datagram_disproves_a_cut_unless_it_was_in_flight_or_read_after_the_heal(arrives_s, took_s, moved):
+    run = Run(step("split", "cut", {"between": ["n1", "n2"]}, "5s", "5s"))
+    run.fleet.more = {"datagrams": [["n1", "n2", "1>2 udp", 7]]}
+    run.play(arrives_s)
+    run.fleet.more = {"datagrams": [["n1", "n2", "1>2 udp", 8]], "at": 109.85, "took_s": [took_s]}
+    run.play(11)
+    assert run.events("streams")[0]["moved"] == moved
