@@ -1,8 +1,8 @@
-"""What is in the kernel, taken before and after and compared: the witness of "as it was before".
+"""Snapshots of kernel state, compared before and after a test to verify clean-up.
 
-Looked at with the programs that people use (nft, tc, ip) and with plain files, never with the code under
-test. Namespaces are looked at whole. What the whole machine shares (groups, mounts, loop devices) is looked
-at only where ``marked`` is in its name, since other tests run beside this one.
+They use nft, tc, ip and plain files, never the code under test. Namespaces are captured completely.
+Machine-wide objects (cgroups, mounts, loop devices) count only if their name contains ``marked``, because
+other tests run concurrently.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
-"""Hosts with an OpenSSH server each, in network namespaces of their own beside a network made by hand, or in
-those of its nodes: then the node lives on that host, and the host can be started anew.
+"""Test hosts with one OpenSSH server each, attached to an externally created network.
 
-Keys, configuration and known hosts are the tests' own, as is the account that sshd wants for itself: nothing
-of this machine's is read or changed. The client gets to them from the namespace of the network's switch.
+A host has its own network namespace, or shares a node's namespace and can then be rebooted. Keys,
+configuration, known hosts and sshd's account are private to the tests; the machine's own are neither read nor
+changed. The client connects from the namespace of the network's switch.
 """
 
 from __future__ import annotations

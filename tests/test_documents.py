@@ -1,4 +1,4 @@
-"""The documents keep their word: commands are tested, pages are not stale, links lead somewhere."""
+"""Documented commands are tested, generated pages are current, and links resolve."""
 
 import re
 import subprocess

@@ -1,4 +1,4 @@
-"""The project and its packages where every user can read them: as they are, or copies for the tests."""
+"""A world-readable view of the project and its packages, copied if necessary."""
 
 from __future__ import annotations
 

@@ -79,7 +79,7 @@ class RunState:
     facts: dict[str, dict[str, Any]] = field(default_factory=dict)
     overlay: tuple[tuple[str, str], ...] | None = None
     standing: Sequence[Mapping[str, Any]] = ()
-    """The current status of each expectation (see ``live_view``)."""
+    """The current status of each expectation (see ``expectation_status``)."""
     until: float | None = None
     """The time at which the last known window closes."""
     healing: bool = False

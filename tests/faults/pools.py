@@ -1,4 +1,4 @@
-"""Nodes and pools to choose from, and faults read as a scenario would write them."""
+"""Node pools for target selection tests, and faults parsed from scenario syntax."""
 
 from __future__ import annotations
 

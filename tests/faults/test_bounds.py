@@ -1,4 +1,4 @@
-"""One value against a bound."""
+"""Comparison of a fact's value with a bound."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""Churn: who leaves and joins, when, and in whose place. Upgrades: versions."""
+"""Churn schedules (leaves, joins and replacements) and upgrade versions."""
 
 import itertools
 from fractions import Fraction

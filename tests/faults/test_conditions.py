@@ -1,4 +1,4 @@
-"""Every kind of condition is complete: model, hosts, proof and docs know it. Journals keep their bytes."""
+"""Every condition kind has a model, agent support, verification and docs, and a stable journal format."""
 
 import json
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""Cuts of some ports: what is closed, and that nodes still reach each other."""
+"""Per-port partitions block the selected ports and leave nodes otherwise reachable."""
 
 import pytest
 from pydantic import ValidationError

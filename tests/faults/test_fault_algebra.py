@@ -1,6 +1,4 @@
-"""What every fault promises: effects commute, ending one leaves the others, units are independent of each
-other.
-"""
+"""Laws of all faults: effects commute, healing one keeps the others, and targets are independent."""
 
 from functools import reduce
 from operator import or_

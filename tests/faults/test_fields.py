@@ -1,4 +1,4 @@
-"""Durations, moments, amounts, bounds and quantities: read, written back, refused with words that help."""
+"""Parsing, formatting and error messages of durations, times, amounts, bounds and quantities."""
 
 import re
 

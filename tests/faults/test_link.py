@@ -1,4 +1,4 @@
-"""Bad links: which ones, what they do, and what cannot be asked for."""
+"""Link faults: link selection, effects and invalid settings."""
 
 import pytest
 from hypothesis import given

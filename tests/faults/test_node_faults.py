@@ -1,4 +1,4 @@
-"""Kill, pause, restart, start, and the errors of clocks."""
+"""The kill, pause, restart, start and clock skew faults."""
 
 import pytest
 from hypothesis import given

@@ -1,4 +1,4 @@
-"""Whom a fact names: by its name, its address or an id of its own."""
+"""Resolution of facts that refer to a node by name, address or ID."""
 
 from __future__ import annotations
 

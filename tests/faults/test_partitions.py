@@ -1,4 +1,4 @@
-"""Partitions: shapes, listed sides, nodes outside, refusals."""
+"""Partitions: shapes, explicit sides, unassigned nodes and invalid settings."""
 
 import pytest
 from hypothesis import given

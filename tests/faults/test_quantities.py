@@ -1,4 +1,4 @@
-"""Shares, sizes and rates: read, written back, refused with words that say how they are written."""
+"""Parsing, formatting and error messages of percentages, sizes and rates."""
 
 import re
 

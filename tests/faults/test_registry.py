@@ -1,4 +1,4 @@
-"""Classes are found by the names that they are declared with; only the files that do so are imported."""
+"""The lazy registry finds classes by name and imports only the modules that declare them."""
 
 import sys
 

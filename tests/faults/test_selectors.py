@@ -1,4 +1,4 @@
-"""Who is hit: the order of narrowing, amounts, stake, busy and waiting nodes, the seed."""
+"""Target selection: filter order, amounts, stake, busy and waiting nodes, and seeding."""
 
 import pytest
 from hypothesis import given

@@ -1,4 +1,4 @@
-"""Starvation, failing names and connection resets."""
+"""Resource starvation, DNS failures and connection resets."""
 
 import pytest
 from pydantic import ValidationError

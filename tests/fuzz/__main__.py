@@ -1,7 +1,7 @@
 """The fuzzing harness: ``python -m tests.fuzz [--count N] [--seed N] [--target NAME]``.
 
-Prints for each target how many inputs were tried and what became of them; ends with 1 and the input (and how to
-have it again) where a promise was broken. ``tests.fuzz.guided`` does the same with bytes that coverage guides.
+It prints each target's input count and outcomes. If an invariant fails, it prints the input and how to
+reproduce it, and exits with 1. ``tests.fuzz.guided`` is the coverage-guided variant.
 """
 
 from __future__ import annotations

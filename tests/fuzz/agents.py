@@ -1,4 +1,4 @@
-"""Hostile lines for a real agent: it lives on, and answers every request that it can read once."""
+"""Fuzzing a real agent: it must survive, and reply exactly once to every parseable request."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
-"""Hostile inputs made from good ones: scenario files, nodes' answers, journals, requests to the agent.
+"""Mutation of valid scenario files, node responses, journals and agent requests into fuzz inputs.
 
-Everything is drawn from one ``random.Random``, so that a seed and a number give the same input again.
+All randomness comes from one ``random.Random``, so a seed and an index reproduce an input.
 """
 
 from __future__ import annotations

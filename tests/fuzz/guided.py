@@ -1,7 +1,8 @@
-"""Bytes guided by coverage: ``python -m tests.fuzz.guided TARGET COUNT [SEED]``, with the shipped files as a start.
+"""Coverage-guided fuzzing, seeded with the shipped files: ``python -m tests.fuzz.guided TARGET COUNT
+[SEED]``.
 
-Needs ``atheris`` (part of the development extras where it has builds). Ends with 77 and the input where a promise
-was broken, 2 where it is not installed.
+Needs ``atheris``, a development extra on supported platforms. Exits with 77 and the input if an invariant
+fails, or with 2 if ``atheris`` is missing.
 """
 
 from __future__ import annotations

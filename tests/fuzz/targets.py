@@ -1,7 +1,7 @@
-"""What hostile input reaches, each as a function of bytes that raises only if a promise is broken.
+"""Fuzz targets: functions of bytes that raise only if an invariant fails.
 
-The promises: no exception, every problem with its place, an answer or a refusal for every request, bounded size
-of what comes out. Time and memory are bounded by whoever calls (``__main__`` sets limits on its process).
+The invariants are: no unexpected exception, a position for every problem, a reply to every request, and
+bounded output. The caller limits time and memory (see ``__main__``).
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""A share of the fuzzing harness; ``python -m tests.fuzz --count 10000`` is the whole."""
+"""A short fuzzing run. ``python -m tests.fuzz --count 10000`` is the full run."""
 
 import random
 import subprocess

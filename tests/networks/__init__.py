@@ -1,6 +1,5 @@
-"""Networks of others: how to get their programs, and trials of the scenarios that are shipped for them.
+"""Third-party networks: installation of their programs, and trials of their shipped scenarios.
 
-``python3 -m tests.networks build NAME…`` makes programs once and keeps them where nodes find them
-(``program_installer`` says which there are). ``.ci/run`` has a trial of each network; ``.ci/full`` has all of
-them.
+``python3 -m tests.networks build NAME…`` builds and caches the programs listed in ``program_installer``.
+``.ci/run`` runs one trial per network; ``.ci/full`` runs all.
 """

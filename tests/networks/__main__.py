@@ -1,7 +1,7 @@
-"""Programs of other networks: ``python3 -m tests.networks COMMAND``.
+"""Programs of third-party networks: ``python3 -m tests.networks COMMAND``.
 
-build [NAME…]  make or install what is not there yet (all of them where none is named)
-list           what there is to build, and what is there already
+build [NAME…]  build or install missing programs (default: all)
+list           list the programs and whether each is installed
 """
 
 from __future__ import annotations

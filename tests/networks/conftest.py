@@ -1,4 +1,4 @@
-"""What trials of other networks share: the command's fixtures, and programs that may be missing."""
+"""Fixtures for trials of third-party networks: the CLI, and programs that may be missing."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What nodes said in a trial, and what a preset promises that they say."""
+"""The facts that nodes reported in a trial, and those that their preset declares."""
 
 from runner.scenario.observe import facts_of, preset
 

@@ -1,9 +1,8 @@
-"""Programs of networks and monitoring that are not ours: which there are, and how each is got, once for all
-checkouts.
+"""Installation of third-party node and monitoring programs, into a cache that all checkouts share.
 
-Adding one is a line in ``PROGRAMS``. What is built is kept where nodes of scenarios find it without its being
-in PATH (``runner.networks.program_lookup.cache_directory``; ``SEATRIAL_PROGRAMS`` names another folder).
-Needs nothing but Python.
+To add a program, extend ``PROGRAMS``. Nodes find cached programs without PATH (see
+``runner.networks.program_lookup.cache_directory``; ``SEATRIAL_PROGRAMS`` overrides the folder). This module
+needs only Python.
 """
 
 from __future__ import annotations

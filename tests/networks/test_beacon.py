@@ -1,4 +1,4 @@
-"""The preset of the beacon API reads answers as its specification shows them
+"""The preset of the beacon API parses the responses in its specification
 (https://ethereum.github.io/beacon-APIs/).
 """
 

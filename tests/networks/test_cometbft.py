@@ -1,6 +1,4 @@
-"""CometBFT: the shipped scenarios hold, networks that are broken on purpose do not, and what the preset
-promises follows the network.
-"""
+"""CometBFT: shipped scenarios hold, deliberately broken networks do not, and preset facts are accurate."""
 
 import os
 import re

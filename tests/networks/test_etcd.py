@@ -1,6 +1,4 @@
-"""etcd: the shipped scenarios hold, what is not so is not held, and what the preset promises follows the
-network.
-"""
+"""etcd: shipped scenarios hold, false expectations do not, and preset facts are accurate."""
 
 import shutil
 

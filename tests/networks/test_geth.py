@@ -1,5 +1,6 @@
-"""geth with clique: a trial is violated where the signers never agree again, and says who has which head; it
-holds where they do. Their logs tell which it was.
+"""geth with Clique: a trial holds if the signers converge; otherwise it is violated and lists their heads.
+
+The nodes' logs determine which verdict is correct.
 """
 
 import re

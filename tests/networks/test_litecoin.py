@@ -1,6 +1,4 @@
-"""Litecoin, which has Bitcoin's RPC: the shipped scenarios hold, two chains are two, and what the preset
-promises follows the network.
-"""
+"""Litecoin (Bitcoin RPC): shipped scenarios hold, forks are detected, and preset facts are accurate."""
 
 import shutil
 

@@ -1,4 +1,4 @@
-"""NATS JetStream: copies of a stream that differ after a split, and single messages lost or doubled."""
+"""NATS JetStream: stream replicas that diverge after a partition, and lost or duplicated messages."""
 
 import re
 import shutil

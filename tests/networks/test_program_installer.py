@@ -1,4 +1,4 @@
-"""Programs of others are built once, at the version that is asked for, and found by nodes."""
+"""Third-party programs are built once, at the requested version, and nodes can find them."""
 
 import subprocess
 import sys

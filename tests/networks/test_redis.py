@@ -1,4 +1,4 @@
-"""redis: what a primary acknowledged while nobody saw it is gone, as its documentation says."""
+"""Redis: writes acknowledged by an isolated primary are lost, as its documentation states."""
 
 import re
 

@@ -1,4 +1,4 @@
-"""Spacemesh, played back: two verified histories, one again later, and what was verified is replaced."""
+"""Spacemesh playback: divergent verified histories, later convergence, and replaced verified layers."""
 
 import json
 import re

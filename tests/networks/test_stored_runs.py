@@ -1,4 +1,4 @@
-"""Journals of live networks, judged again: those that were broken, and those that were not."""
+"""Judging stored journals of real networks, both broken and healthy."""
 
 import json
 import re

@@ -1,4 +1,4 @@
-"""What versions that people use have written and accept: it works in every later one.
+"""Backward compatibility with the outputs and inputs of released versions.
 
-One folder a released commit: its runs (``runs.tar.xz``), its JSON Schema and its help.
+Each released commit has a folder with its runs (``runs.tar.xz``), JSON Schema and help text.
 """

@@ -1,6 +1,4 @@
-"""What was released keeps working: stored runs open and are judged as they were, scenarios are accepted,
-commands and options are still there.
-"""
+"""Released runs keep their verdicts, released scenarios still load, and commands and options remain."""
 
 import copy
 import json

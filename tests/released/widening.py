@@ -1,4 +1,4 @@
-"""Whether one JSON Schema accepts all that another one does, as far as their shapes tell."""
+"""A structural check that one JSON Schema accepts everything that another accepts."""
 
 from collections.abc import Iterator
 

@@ -1,4 +1,4 @@
-"""Whole trials as a user runs them: the command in a process of its own, looked at from outside."""
+"""Fixtures for end-to-end trials: the CLI runs as a subprocess and is observed externally."""
 
 from __future__ import annotations
 

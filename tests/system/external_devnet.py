@@ -1,4 +1,4 @@
-"""Nodes of the built-in network, started by a test itself in namespaces of its own, as somebody else would."""
+"""Devnet nodes that a test starts in its own namespaces, to act as an existing network."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A whole trial whose alerts wake nobody while its fault is on, in a real Alertmanager."""
+"""An end-to-end trial silences its alerts in a real Alertmanager while its fault is active."""
 
 import os
 import signal

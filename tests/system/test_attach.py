@@ -1,4 +1,4 @@
-"""A network of namespaces and processes made by hand: attached to, split, skewed, healed, and as before."""
+"""An existing network is attached, partitioned, clock-skewed and restored to its original state."""
 
 from __future__ import annotations
 

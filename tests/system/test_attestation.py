@@ -1,4 +1,4 @@
-"""The evidence of a live gate: which programs ran, who signed it, and that all of it can be checked."""
+"""A live gate's manifest records its programs and signer, and passes verification."""
 
 import hashlib
 import json

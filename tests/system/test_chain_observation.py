@@ -1,4 +1,6 @@
-"""Anchors, slow responses and the final audit on live nodes. The journals must match the event types."""
+"""Re-read blocks, slow responses and the final audit on live nodes. The journals must match the event
+types.
+"""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""The stock ``chaos`` command with Seatrial as its extension, on a live network, looked at from outside."""
+"""The stock ``chaos`` command with Seatrial as its extension, on a live network, observed externally."""
 
 from __future__ import annotations
 

@@ -1,6 +1,4 @@
-"""Activities and probes of Chaos Toolkit in whole trials: extensions of others, and activities that
-misbehave.
-"""
+"""Chaos Toolkit activities and probes in end-to-end trials, including third-party and misbehaving ones."""
 
 from __future__ import annotations
 

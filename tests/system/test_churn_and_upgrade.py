@@ -1,4 +1,4 @@
-"""Nodes that leave and join, that go over to other versions, that crash again and again: on a live network."""
+"""Churn, upgrades and crash loops on a live network."""
 
 from __future__ import annotations
 

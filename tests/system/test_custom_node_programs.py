@@ -1,6 +1,4 @@
-"""Programs of others as nodes: a clock that they see, faults that hit them, and the graph of their
-connections.
-"""
+"""Third-party programs as nodes: clock skew, other faults and the peer graph."""
 
 from __future__ import annotations
 

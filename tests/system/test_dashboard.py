@@ -1,4 +1,4 @@
-"""The dashboard for Grafana on a real Prometheus that reads real trials: each panel has what it promises."""
+"""Each Grafana panel shows the expected data from a real Prometheus that scrapes real trials."""
 
 import pytest
 

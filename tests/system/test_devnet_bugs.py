@@ -1,6 +1,4 @@
-"""The proof that the oracle can fail a network: every known bug is caught by its scenario, for the reason
-it names.
-"""
+"""Every known devnet bug is detected by its scenario, with the documented reason."""
 
 import shutil
 

@@ -1,4 +1,4 @@
-"""Containers of the built-in network: split, replaced in the middle, killed, healed, and as before."""
+"""Devnet containers are partitioned, replaced mid-run, killed and restored to their original state."""
 
 from __future__ import annotations
 

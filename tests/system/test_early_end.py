@@ -1,4 +1,4 @@
-"""A trial whose verdict is certain ends, where that is asked for, and says for how long it looked."""
+"""On request, a trial ends once its verdict is certain, and reports how long it observed."""
 
 import json
 

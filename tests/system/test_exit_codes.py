@@ -1,4 +1,4 @@
-"""Exit codes and what is said where a run cannot be: one clear message, never a traceback."""
+"""A run that cannot proceed gives the right exit code and one clear message, never a traceback."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What breaks a live network is found from nothing but what must hold, and handed over as a small scenario."""
+"""``explore`` finds a live network's failure from expectations alone and writes a minimal scenario."""
 
 import json
 from pathlib import Path

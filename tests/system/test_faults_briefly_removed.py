@@ -1,6 +1,4 @@
-"""What others take away for a second and put back exactly as it was: no evidence, and the verdict says from when
-to when.
-"""
+"""A fault that is removed externally for a second is unverified, and the verdict gives the interval."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What the faults do, seen by programs of this host that have nothing to do with the runner."""
+"""The effects of faults, observed by programs that are independent of the runner."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Faults undone behind the runner's back: no evidence, no verdict, and the reason says from when to when."""
+"""A fault that is removed externally makes the run inconclusive, and the reason gives the interval."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A network and a scenario that mean harm: nothing of it reaches the terminal, the shell, or a file elsewhere."""
+"""Malicious nodes and scenarios cannot control the terminal, run shell code or write other files."""
 
 from __future__ import annotations
 

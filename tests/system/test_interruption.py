@@ -1,4 +1,4 @@
-"""However a run is ended before its time, it heals, says so, and leaves nothing behind."""
+"""An interrupted run always heals, reports the interruption and leaves nothing behind."""
 
 from __future__ import annotations
 

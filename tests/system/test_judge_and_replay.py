@@ -1,4 +1,4 @@
-"""Judged again, replayed, drawn anew: what the journal, the seed and the choices promise."""
+"""Reproducibility of judging, replay and target selection from the journal and the seed."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Links that are bad, names that fail, connections that are reset, nodes that starve: measured, proved, gone."""
+"""Link faults, DNS failures, connection resets and resource limits are verified and healed."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A run directory that is lost while the trial goes on: that is said at once, with what is known."""
+"""The loss of the run directory during a trial is reported immediately, with the results so far."""
 
 from __future__ import annotations
 

@@ -1,6 +1,6 @@
-"""Agents that lie: whatever they acknowledge, the verdict is never held, and its reason names what was seen.
+"""A dishonest agent never yields the verdict held, and the reason names the contradicting observation.
 
-Every lie is told of many faults at once, each on nodes of its own, so that one trial tries them all.
+Each trial applies many faults on separate nodes, to test one kind of sabotage against all of them.
 """
 
 from __future__ import annotations

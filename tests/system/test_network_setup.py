@@ -1,4 +1,4 @@
-"""What is done to a network besides starting its nodes: before their first start, and once they are ready."""
+"""Network set-up steps, before the nodes' first start and once they are ready."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Nodes of a network that nobody has heard of, asked in every way at once."""
+"""All observer types at once, on a custom network."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Nodes count as there when their ready check passes: at the first start, and after every later one."""
+"""Nodes count as up once their readiness check passes, after every start."""
 
 from __future__ import annotations
 

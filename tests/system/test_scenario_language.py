@@ -1,4 +1,4 @@
-"""What the language can say, on a live network: times, triggers, rolls, flaps, repeats, aborts, joiners."""
+"""Timeline features on a live network: times, triggers, rolling, flapping, repeats, aborts, late starts."""
 
 from __future__ import annotations
 

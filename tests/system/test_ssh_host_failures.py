@@ -1,6 +1,4 @@
-"""Whole trials on three hosts over SSH, on which something happens in the middle of a fault that is no part of
-it: the runner dies, a server is started anew, a host is.
-"""
+"""Trials on three SSH hosts, with a runner crash, an sshd restart or a host reboot during a fault."""
 
 from __future__ import annotations
 

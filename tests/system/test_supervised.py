@@ -1,4 +1,4 @@
-"""Nodes that others start again: killed for as long as the fault lasts, and theirs again afterwards."""
+"""Supervised nodes stay down during a kill fault and return to their supervisor afterwards."""
 
 from __future__ import annotations
 

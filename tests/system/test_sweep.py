@@ -1,4 +1,4 @@
-"""A sweep of two values on the built-in network: run, interrupted, gone on with, summarized again."""
+"""A two-value sweep on the devnet is run, interrupted, resumed and summarized."""
 
 import csv
 import os

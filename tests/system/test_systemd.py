@@ -1,5 +1,6 @@
-"""Units of a systemd that restarts them: killed and kept down, and its own again afterwards. The systemd is a real
-one, in namespaces of its own, and everything of a trial runs beside it there.
+"""Units that systemd would restart stay down during a kill fault and return to systemd afterwards.
+
+A real systemd and the whole trial run in private namespaces.
 """
 
 from __future__ import annotations

@@ -1,6 +1,4 @@
-"""The timeline never drifts: every change is asked for at its planned instant, whatever the one before
-took.
-"""
+"""The timeline never drifts: each change is scheduled at its planned time, despite earlier delays."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Whole trials on two hosts: what is between them is proved, and who moves in the middle is not forgotten."""
+"""End-to-end trials on two hosts: cross-host faults are verified, and moved nodes are tracked."""
 
 from __future__ import annotations
 

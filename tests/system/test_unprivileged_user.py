@@ -1,4 +1,4 @@
-"""As somebody without rights and without a home, from files that can only be read."""
+"""Running as an unprivileged user without a home directory, from read-only files."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A network that does not respond any more has not recovered: that is a fact and no lack of one."""
+"""An unresponsive network counts as not recovered, rather than as inconclusive."""
 
 import os
 import signal

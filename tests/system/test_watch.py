@@ -1,4 +1,4 @@
-"""A testnet that lives on: a node that hangs, one that is well again, a signal in the middle, and the next day."""
+"""``seatrial watch`` on a live testnet: a hung node, its recovery, a signal and a later resume."""
 
 import json
 import os

@@ -1,8 +1,7 @@
-"""Runs as the first program of a User-Mode Linux: limits by control groups of version 2, measured.
+"""Checks of cgroup v2 resource limits, run inside User-Mode Linux.
 
-Started by ``init`` with the folder for results. Groups are laid out as a service manager does it; processes
-in them use much of one thing. Writes ``trial_results.json``: each check by name, with what was measured;
-pytest judges.
+``init`` starts this script with the results folder. Resource-hungry processes run in cgroups arranged as by a
+service manager. Each check's measurements go to ``results.json`` for pytest to assert on.
 """
 
 from __future__ import annotations

@@ -1,9 +1,9 @@
-"""Runs as the first program of a User-Mode Linux: real netem under the shape package, measured.
+"""Checks of traffic shaping with real netem, run inside User-Mode Linux.
 
-Started by ``init`` with the folder for results. Two nodes and a switch in network namespaces of this kernel;
-the switch is a bridge, since Debian's User-Mode Linux knows nf_tables of the bridge family only. The same
-holder, rules and trees as in a lab make the conditions; datagrams and TCP tell what became of them. Writes
-``trial_results.json``: each check by name, with what was measured; pytest judges.
+``init`` starts this script with the results folder. Two node namespaces are joined by a bridge, because
+Debian's User-Mode Linux supports only the nftables bridge family. The agent's own code applies the
+impairments, and UDP and TCP traffic measures them. Each check's measurements go to ``results.json`` for
+pytest to assert on.
 """
 
 from __future__ import annotations

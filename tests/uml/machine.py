@@ -1,4 +1,4 @@
-"""One boot of User-Mode Linux on this machine's own files, which runs a script from here and powers off."""
+"""Boots User-Mode Linux on this machine's file system to run one test script."""
 
 from __future__ import annotations
 

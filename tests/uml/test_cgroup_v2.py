@@ -1,4 +1,4 @@
-"""Limits by control groups of version 2, inside a User-Mode Linux: one boot for all that is asserted here."""
+"""Cgroup v2 resource limits inside User-Mode Linux. All tests share one boot."""
 
 from __future__ import annotations
 

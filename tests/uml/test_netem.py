@@ -1,4 +1,4 @@
-"""Real netem, measured inside a User-Mode Linux: one boot for all that is asserted here."""
+"""Real netem, measured inside User-Mode Linux. All tests share one boot."""
 
 from __future__ import annotations
 

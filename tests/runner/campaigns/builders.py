@@ -1,4 +1,4 @@
-"""Gates and results, written short."""
+"""Builders of gates and trial results."""
 
 from fractions import Fraction
 

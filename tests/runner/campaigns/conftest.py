@@ -1,4 +1,4 @@
-"""A gate of stored runs with its evidence, and the command that checks it."""
+"""Fixtures: a gate of stored runs with its manifest, and the command that verifies it."""
 
 import shutil
 import tarfile

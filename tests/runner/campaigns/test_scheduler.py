@@ -1,4 +1,4 @@
-"""The course of a gate with trials that are stood in for: who runs when, who is blamed, how it goes on."""
+"""Gate scheduling with fake trials: order, attribution of failures, and resuming."""
 
 import json
 import os

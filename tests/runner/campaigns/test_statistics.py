@@ -1,4 +1,4 @@
-"""Figures that are known from elsewhere, and how often the comparison errs."""
+"""Statistics against known reference values, and the error rate of the regression test."""
 
 import math
 import random

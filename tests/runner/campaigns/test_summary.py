@@ -1,6 +1,4 @@
-"""Summaries of run folders: what was released can be read, what is damaged is named, and only equal
-conditions are counted together.
-"""
+"""Run summaries read released formats, report damaged folders and pool only identical conditions."""
 
 import json
 import shutil

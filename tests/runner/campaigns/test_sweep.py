@@ -1,4 +1,4 @@
-"""Which combinations a sweep tries, and that it goes on from what it has written."""
+"""A sweep's choice of combinations, and resuming from its stored state."""
 
 from collections import Counter
 from dataclasses import replace

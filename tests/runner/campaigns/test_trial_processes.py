@@ -1,4 +1,4 @@
-"""What trials in processes of their own tell while they go on; who leads them is never waited for."""
+"""Trial subprocesses stream their events without ever blocking on the parent."""
 
 import json
 import sys

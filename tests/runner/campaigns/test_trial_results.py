@@ -1,4 +1,4 @@
-"""What a gate reads from a real run folder."""
+"""Reading a trial's result from a real run folder."""
 
 import json
 

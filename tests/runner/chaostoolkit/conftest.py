@@ -1,4 +1,4 @@
-"""The program that runs foreign activities, asked as the engine asks it."""
+"""Fixtures that call the Chaos Toolkit activity server as the engine does."""
 
 from __future__ import annotations
 

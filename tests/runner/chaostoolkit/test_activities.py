@@ -1,4 +1,4 @@
-"""The program that runs foreign activities, with real ones that behave badly."""
+"""The Chaos Toolkit activity server, with real activities that misbehave."""
 
 from __future__ import annotations
 

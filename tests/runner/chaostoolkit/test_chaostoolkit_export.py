@@ -1,4 +1,4 @@
-"""Every scenario that comes along as an experiment: the toolkit takes it, and it comes back the same."""
+"""Every shipped scenario exports to a valid Chaos Toolkit experiment and imports back unchanged."""
 
 import json
 from pathlib import Path

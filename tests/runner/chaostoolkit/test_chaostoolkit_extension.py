@@ -1,4 +1,4 @@
-"""What the stock command sees of this extension: it finds it, lists it, and refuses what does not fit."""
+"""The stock ``chaos`` command discovers this extension, lists it and rejects invalid use."""
 
 import importlib.metadata
 import inspect

@@ -1,4 +1,4 @@
-"""Experiments as the toolkit's tutorials have them: what scenario each becomes, and what is not in it."""
+"""Importing experiments like those in Chaos Toolkit's tutorials: resulting scenarios and omissions."""
 
 import json
 from copy import deepcopy

@@ -1,4 +1,4 @@
-"""The journal for the toolkit's tools: keys and types as `chaos run` has them, never better than the run."""
+"""The Chaos Toolkit journal has the format of ``chaos run`` and never improves on the run's verdict."""
 
 import json
 import os

@@ -1,4 +1,4 @@
-"""What is said of an experiment, beside what its network's run comes to."""
+"""An experiment's results, derived from the outcome of its run."""
 
 import pytest
 from chaoslib.exceptions import ActivityFailed

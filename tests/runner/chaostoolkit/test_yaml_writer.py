@@ -1,4 +1,4 @@
-"""What is written reads as what it was."""
+"""Generated YAML parses back to the original data."""
 
 from hypothesis import example, given
 from hypothesis import strategies as st

@@ -1,4 +1,4 @@
-"""Commands run in this process with an engine of the test's own, or as programs of their own."""
+"""Fixtures that run commands in-process with a fake engine, or as subprocesses."""
 
 import json
 import os

@@ -1,4 +1,4 @@
-"""``--export``: targets get the trial, and none of them changes it."""
+"""``--export``: targets receive a trial's events and never affect its result."""
 
 import json
 

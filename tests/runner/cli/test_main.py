@@ -1,4 +1,4 @@
-"""The command as a whole: help is light, mistakes are one line, nothing shows a traceback."""
+"""The CLI entry point: help imports little, errors take one line, and no traceback is shown."""
 
 import json
 import os

@@ -1,4 +1,4 @@
-"""What ``seatrial watch`` refuses before it does anything."""
+"""Input validation of ``seatrial watch``."""
 
 import pytest
 from typer.testing import CliRunner

@@ -1,4 +1,4 @@
-"""A scenario without a mistake, and where the repository is."""
+"""A valid scenario and the repository's path, for CLI tests."""
 
 from pathlib import Path
 

@@ -1,6 +1,6 @@
-"""The known bugs: each misbehaves in the simulation where a right network does not.
+"""Each known devnet bug misbehaves in a simulation that the correct devnet passes.
 
-Files of strangers are read with care.
+User-supplied bug files are validated.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""What a node is told, and what it makes of nonsense."""
+"""Parsing and validation of a devnet node's configuration."""
 
 import pytest
 

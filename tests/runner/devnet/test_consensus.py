@@ -1,4 +1,4 @@
-"""The rules of voting, one by one, on a single core fed by hand."""
+"""Each voting rule, on a single devnet node with scripted events."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The file that only grows, and what a crash may leave in it."""
+"""The devnet's append-only log, and its recovery after a crash."""
 
 import resource
 

@@ -1,4 +1,4 @@
-"""The wire: what goes out comes back, and nothing that comes in can do more than be refused."""
+"""The devnet wire format: frames round-trip, and malformed input is rejected safely."""
 
 import contextlib
 import json

@@ -1,4 +1,4 @@
-"""Nodes that find out who they are."""
+"""Containerized devnet nodes derive their identity from DNS."""
 
 from __future__ import annotations
 

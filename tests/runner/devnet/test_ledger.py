@@ -1,4 +1,4 @@
-"""The ledger: what is accepted, which chain is followed, what finality rules out."""
+"""The devnet ledger: block validation, fork choice and finality."""
 
 import pytest
 from hypothesis import HealthCheck, given, settings

@@ -1,4 +1,4 @@
-"""Transactions: whatever happens, each that a node accepted is applied once, by all."""
+"""Every node applies each accepted transaction exactly once, despite faults."""
 
 from __future__ import annotations
 

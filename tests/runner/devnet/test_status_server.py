@@ -1,4 +1,4 @@
-"""The status server, asked over real sockets by friends and others."""
+"""The devnet status server, with valid and malformed requests over real sockets."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The loop that keeps a run going, from the steady state to the last window, on a clock that tests move."""
+"""A run's event loop from the steady state to the last window, on a fake clock."""
 
 from itertools import pairwise
 

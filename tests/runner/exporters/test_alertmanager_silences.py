@@ -1,4 +1,4 @@
-"""Planned faults wake nobody: silences in a real Alertmanager."""
+"""Alerts are silenced during planned faults, in a real Alertmanager."""
 
 import json
 import threading

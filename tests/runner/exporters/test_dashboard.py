@@ -1,4 +1,4 @@
-"""The dashboard for Grafana is one by the types of its makers, and shows every metric that there is."""
+"""The Grafana dashboard is valid by Grafana's own types and shows every metric."""
 
 import json
 import re

@@ -1,4 +1,4 @@
-"""A target that is slow, away or broken costs its own events, and nobody else a moment."""
+"""A slow, unreachable or broken export target loses only its own events and delays nothing else."""
 
 import threading
 

@@ -1,7 +1,6 @@
-"""Events in the Elastic Common Schema: as lines, and in bulk to a server that answers as Elasticsearch does.
+"""Elastic Common Schema events, as JSON lines and through the bulk API.
 
-Elasticsearch itself cannot be had here: the server below is made after its documentation of the bulk API. A
-real OpenSearch is asked in test_export_opensearch.
+A mock server follows Elasticsearch's documentation. ``test_opensearch`` uses a real OpenSearch.
 """
 
 import json

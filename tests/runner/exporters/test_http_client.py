@@ -1,4 +1,4 @@
-"""Requests to servers of others: when they are asked again, and what is never told."""
+"""The exporters' HTTP client: retries, and errors that never reveal secrets."""
 
 import threading
 from http.server import BaseHTTPRequestHandler, HTTPServer

@@ -1,4 +1,4 @@
-"""Metrics of a run: what is in force where, and what came of it."""
+"""A run's exported metrics: active faults, their targets and results."""
 
 import json
 import shutil

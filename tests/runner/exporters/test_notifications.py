@@ -1,7 +1,6 @@
-"""What people are told of trials, and how webhooks for chat and paging have it.
+"""Trial notifications and their chat and paging webhook payloads.
 
-Slack, Mattermost, Rocket.Chat and PagerDuty cannot be had here: the server below answers as their
-documentation says.
+A mock server follows the documentation of Slack, Mattermost, Rocket.Chat and PagerDuty.
 """
 
 import json

@@ -1,4 +1,4 @@
-"""Events in a real OpenSearch. What a server does that the tests cannot make it do is in test_export_ecs."""
+"""Export to a real OpenSearch. ``test_elastic_common_schema`` covers responses that need a mock."""
 
 import threading
 

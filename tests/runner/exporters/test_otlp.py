@@ -1,6 +1,4 @@
-"""Metrics, traces and logs over OTLP: to a server that reads them with the message types of the protocol's
-makers, and to a real Collector.
-"""
+"""OTLP metrics, traces and logs, checked with the official message types and a real Collector."""
 
 import base64
 import json

@@ -1,4 +1,4 @@
-"""How often blocks come is learnt before it is judged whether they do; and since when something counts."""
+"""The block interval is learned before progress is judged, and the time from which progress counts."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""Proof that a fault took effect and is gone: every kind of evidence, for and against and missing."""
+"""Verification of fault injection and healing, with confirming, contradicting and missing evidence."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""What a verdict tells beside its answer: so that a reader blames the right one."""
+"""Verdict hints that help to attribute a failure to its cause."""
 
 from runner.judge.judge import judge
 from tests.builders.journals import Journal, World, chain, expect, names, scenario

@@ -1,6 +1,4 @@
-"""The watch of a run that goes on: the steady state, triggers, what is still missing — and the same answers
-as afterwards.
-"""
+"""Live evaluation of the steady state, triggers and pending expectations matches the final verdict."""
 
 import pytest
 

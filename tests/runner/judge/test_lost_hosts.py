@@ -1,4 +1,4 @@
-"""Hosts that are lost during a run: what can no longer be known is unknown, and the network is not blamed."""
+"""A lost host makes results unknown, and is not blamed on the network."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""A node with a check of being ready is up once that has passed again, not when a process of it is there."""
+"""A restarted node with a readiness check is up once the check passes, not when its process starts."""
 
 from runner.judge.judge import judge
 from runner.judge.live import LiveJudge

@@ -1,4 +1,4 @@
-"""What windows keep of their samples: less than all of it, and the answers are the same."""
+"""Windows store sample results compactly without changing the verdict."""
 
 import random
 from itertools import groupby

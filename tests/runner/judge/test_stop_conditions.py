@@ -1,4 +1,4 @@
-"""Conditions to abort a run or to end a fault early: where nobody could tell, the run proves nothing."""
+"""An ``abort`` or ``until`` condition that cannot be evaluated makes the run inconclusive."""
 
 from dataclasses import replace
 

@@ -1,4 +1,4 @@
-"""Each rule of time and precedence on a written journal."""
+"""The timing and precedence rules of expectation windows, on synthetic journals."""
 
 import os
 import subprocess

@@ -1,4 +1,4 @@
-"""What clients saw, in figures."""
+"""Client-side workload statistics."""
 
 import json
 from dataclasses import replace

@@ -1,4 +1,4 @@
-"""What is asked of Chaos Mesh: each cut and each bad link of a state, and nothing else."""
+"""Chaos Mesh specs cover exactly the desired partitions and link impairments."""
 
 import pytest
 

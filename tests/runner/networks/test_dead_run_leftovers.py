@@ -1,6 +1,4 @@
-"""What a dead run still holds is told with its name, to the next run and by ``heal``; without an engine or a
-cluster.
-"""
+"""The next run and ``heal`` name the dead run that left faults behind. Needs no Docker or cluster."""
 
 from __future__ import annotations
 

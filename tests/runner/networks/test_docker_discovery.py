@@ -1,4 +1,4 @@
-"""Which containers are which nodes, and what is refused, with an engine that only tells."""
+"""Mapping containers to nodes, and discovery errors, with a fake Docker engine."""
 
 from __future__ import annotations
 

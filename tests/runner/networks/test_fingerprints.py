@@ -1,4 +1,4 @@
-"""What runs as the nodes is told by its content."""
+"""Node programs are identified by content hash."""
 
 import hashlib
 import os

@@ -1,4 +1,4 @@
-"""Ansible's inventories, written as its documentation writes them."""
+"""Parsing of Ansible inventories in their documented formats."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Consul's catalog, by a server that answers as its documentation says, and by Consul itself."""
+"""Reading a Consul catalog, from a mock server and from real Consul."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""States as 'terraform show -json' writes them; resources as their providers' documentation has them."""
+"""Parsing of 'terraform show -json' output, with resources as their providers document them."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What speaks against pods as nodes. Whom groups find is tried on a real cluster."""
+"""Reasons to reject pods as nodes. Pod selection is tested on a real cluster."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What a driver asks of hosts and of the API server, without a cluster."""
+"""The Kubernetes driver's requests to agents and the API server, without a cluster."""
 
 from __future__ import annotations
 

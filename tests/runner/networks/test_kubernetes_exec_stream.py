@@ -1,4 +1,4 @@
-"""The way of a command's bytes through the API server, with a socket in its place."""
+"""The pod exec stream, with a socket in place of the API server."""
 
 import os
 import socket

@@ -1,4 +1,4 @@
-"""What people hear whose kubeconfig does not lead to a cluster."""
+"""Error messages for unusable kubeconfig files."""
 
 from __future__ import annotations
 

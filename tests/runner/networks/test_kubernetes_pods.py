@@ -1,4 +1,4 @@
-"""Which node each pod is."""
+"""Mapping pods to nodes."""
 
 from __future__ import annotations
 

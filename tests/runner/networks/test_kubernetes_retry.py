@@ -1,4 +1,4 @@
-"""An API server that is busy or fails, as a server on this machine that does so."""
+"""Retries against a local mock of an overloaded or failing API server."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Pods that take others' places, and what stands in a cluster for a run, without a cluster."""
+"""Detection of replaced pods, and a run's namespace lock, without a cluster."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A program that is not on this machine is told before anything starts, with the way to get it."""
+"""A missing program is reported, with installation instructions, before anything starts."""
 
 import pytest
 

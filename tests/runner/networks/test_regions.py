@@ -1,4 +1,4 @@
-"""The shipped region sets: whole, symmetric, and possible on a globe."""
+"""The shipped region latency tables are complete, symmetric and physically plausible."""
 
 import math
 

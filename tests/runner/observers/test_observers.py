@@ -1,4 +1,4 @@
-"""Answers of nodes read as facts."""
+"""Extraction of facts from node responses."""
 
 import json
 

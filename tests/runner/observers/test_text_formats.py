@@ -1,4 +1,4 @@
-"""What is no JSON: Prometheus text, what programs print, log lines."""
+"""Non-JSON responses: Prometheus text, command output and log lines."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""Values as networks write them, and where they stand."""
+"""Conversion of response values, and JSON paths."""
 
 import math
 

@@ -1,4 +1,4 @@
-"""What nodes that say the same are noted to have said together is what it is one by one."""
+"""Recording identical block reports in a batch equals recording them node by node."""
 
 import random
 

@@ -1,4 +1,4 @@
-"""The past that predicates ask for: one that was not kept is unknown, and never an empty one that holds."""
+"""Fact history that was not retained is unknown, never an empty history that passes."""
 
 import pytest
 

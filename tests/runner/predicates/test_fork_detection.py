@@ -1,5 +1,6 @@
-"""Simulated chains that fork, race, heal and are looked at now and then: what is said of agreement is never
-wrong, and unknown only where nothing that can be compared was told.
+"""Fork detection on simulated chains that fork, race and heal, with sparse sampling.
+
+The result is never wrong, and is unknown only if no comparable blocks were reported.
 """
 
 import random

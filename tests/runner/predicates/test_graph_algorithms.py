@@ -1,4 +1,4 @@
-"""What is said of an observed graph is what networkx says of it, for few nodes and for many."""
+"""The graph algorithms agree with networkx on small and large graphs."""
 
 import random
 

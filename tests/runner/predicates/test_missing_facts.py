@@ -1,4 +1,4 @@
-"""What a node says no longer is unknown from then on, whatever is asked of it."""
+"""A fact that a node stops reporting becomes unknown for every predicate."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""Probes of Chaos Toolkit: which answer counts when, and what they come to over a window."""
+"""Chaos Toolkit probes: which response applies at each sample, and the result over a window."""
 
 import pytest
 

@@ -1,7 +1,5 @@
 # ruff: noqa: E501 (a table)
-"""Every predicate and bound has a network that violates it, one that holds and one of which it cannot be
-told.
-"""
+"""Every predicate and bound has a violated, a held and an unknown case."""
 
 import pytest
 

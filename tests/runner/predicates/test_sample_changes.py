@@ -1,4 +1,4 @@
-"""What one look showed: nodes that say the same are taken together, in the order of the network."""
+"""A sample's changes are grouped by equal value, in node order."""
 
 from runner.predicates.sample_changes import SampleChanges
 

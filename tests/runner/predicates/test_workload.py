@@ -1,4 +1,4 @@
-"""What was sent while the network was broken: lost, doubled, in time, served."""
+"""Workload predicates under faults: lost and duplicated writes, inclusion time and availability."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""Controls, the final audit and coverage of workload predicates."""
+"""Lookup self-tests, the final read-back and coverage of workload predicates."""
 
 import pytest
 

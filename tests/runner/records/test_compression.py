@@ -1,4 +1,4 @@
-"""A packed journal is read like any other, and is there whole whatever happens to who packs it."""
+"""A compressed journal reads like a plain one, and interrupted compression loses no data."""
 
 import lzma
 

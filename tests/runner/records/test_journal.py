@@ -1,4 +1,4 @@
-"""The journal on disk: whole lines, whatever happens; and reading what is left of it."""
+"""The journal is written in complete lines, and a truncated journal remains readable."""
 
 import contextlib
 import json

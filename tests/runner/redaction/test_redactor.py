@@ -1,4 +1,4 @@
-"""Secrets in text, however they are written there."""
+"""Redaction of secrets in any encoding."""
 
 from __future__ import annotations
 

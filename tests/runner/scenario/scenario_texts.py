@@ -1,4 +1,4 @@
-"""What the tests of the scenario language share: short texts to load, marks for where a problem must be."""
+"""Short scenario texts for tests, with markers at the expected error positions."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Networks whose nodes somebody else started, as scenarios write them."""
+"""Scenario syntax for existing networks."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""Chaos Toolkit's syntax in a scenario: mistakes have place and remedy; what is right is left as it is."""
+"""Chaos Toolkit syntax in scenarios: errors have a position and remedy, and valid input is preserved."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""Networks of containers and pods: nobody knows who there is until the driver has looked."""
+"""Scenarios with containers and pods, whose nodes are unknown until discovery."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What a driver has of its own in a scenario comes with the driver: one file, and an entry in the table."""
+"""Driver-specific scenario keys need only one module and a registry entry."""
 
 from typing import ClassVar
 

@@ -1,4 +1,4 @@
-"""Explanations: every topic has one, from its class, and its example is right."""
+"""Every ``explain`` topic has a description from its class and a valid example."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Networks on several hosts: who they are, and which nodes are on them."""
+"""Host inventories and the assignment of nodes to hosts."""
 
 from __future__ import annotations
 

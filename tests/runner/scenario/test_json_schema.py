@@ -1,4 +1,4 @@
-"""The JSON Schema: right files are valid by it, wrong ones mostly not."""
+"""The JSON Schema accepts valid scenarios and rejects most invalid ones."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What becomes of right files: values, names, parameters, overrides; a resolved scenario is itself again."""
+"""Loading valid scenarios: values, names, parameters, overrides, and round trips of resolved files."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""``observe`` as people write it, and the presets."""
+"""Parsing of ``observe`` and its presets."""
 
 import re
 import textwrap

@@ -1,6 +1,6 @@
-"""Every mistake that the language names: one problem, at the right line and column, in words that help.
+"""Each scenario error yields one helpful message at the correct line and column.
 
-In the texts ``«`` stands before the place where the problem must be.
+In the test texts, ``«`` marks the expected position.
 """
 
 from __future__ import annotations

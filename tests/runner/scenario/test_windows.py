@@ -1,4 +1,4 @@
-"""When an expectation is looked at, from the moments of a fault."""
+"""Expectation windows, computed from a fault's start and end."""
 
 from math import inf
 

@@ -1,4 +1,4 @@
-"""``workload`` as people write it, and its presets."""
+"""Parsing of ``workload`` and its presets."""
 
 import pytest
 

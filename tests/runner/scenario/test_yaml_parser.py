@@ -1,4 +1,4 @@
-"""Text that is no YAML, too much of it, or made to harm: problems with a place, never a traceback."""
+"""Invalid, oversized or malicious YAML yields errors with positions, never a traceback."""
 
 from __future__ import annotations
 

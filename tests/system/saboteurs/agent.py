@@ -1,12 +1,14 @@
-"""An agent that lies, for tests: the real one with one honest part replaced. ``SABOTAGE`` names the lie.
+"""A dishonest agent for tests: the real agent with one part replaced, selected by ``SABOTAGE``.
 
-``idle`` acknowledges every change, with every report that an honest agent would make, and does nothing.
-``late`` reports a change at its time and makes it seconds later. ``wrong`` does to each node what was asked for the
-next one, and reports it of the node that was meant. ``early`` takes back what it did long before the end, ``stays``
-never takes it back and says that it did. ``stale`` goes on showing what nodes answered before, ``partial`` leaves
-half of the nodes out of every sample.
+- ``idle`` acknowledges and reports every change, but applies none.
+- ``late`` reports a change on time and applies it seconds later.
+- ``wrong`` applies to each node the next node's fault, but reports the intended node.
+- ``early`` heals long before the end.
+- ``stays`` reports a heal without healing.
+- ``stale`` repeats the nodes' earlier responses.
+- ``partial`` omits half of the nodes from every sample.
 
-Its measurements (of the eye, the clocks, the use of resources) are honest: they are what is trusted.
+Its measurements (monitor process, clocks, resource usage) stay honest, because verification trusts them.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Evidence signed with real keys of OpenSSH."""
+"""Signing manifests with real OpenSSH keys."""
 
 import shutil
 import subprocess

@@ -1,4 +1,4 @@
-"""Evidence of real runs that were stored: what is done to a folder afterwards is named."""
+"""Manifest verification reports later changes to stored run folders."""
 
 import json
 import os

@@ -1,4 +1,4 @@
-"""Rules and results to an answer: every way in which a gate can end, and what is still to come meanwhile."""
+"""Gate decisions from rules and results: every outcome, and the trials that remain."""
 
 import random
 from dataclasses import replace

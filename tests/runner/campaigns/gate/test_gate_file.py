@@ -1,4 +1,4 @@
-"""Gate files: what is read from one, and what is said of mistakes, with their place."""
+"""Parsing of gate files, and errors with source positions."""
 
 from fractions import Fraction
 

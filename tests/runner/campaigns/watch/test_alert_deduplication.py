@@ -1,4 +1,4 @@
-"""An unwell network is told once, however often it is looked at."""
+"""An unhealthy network causes one alert, however often it is checked."""
 
 from runner.campaigns.watch.alert_deduplication import AlertDeduplicator
 

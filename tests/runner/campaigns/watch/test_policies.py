@@ -1,4 +1,4 @@
-"""When the next trial may begin on a long-lived testnet, when its budget is spent, and what is dropped."""
+"""Pacing, error budgets and retention on a long-lived testnet."""
 
 from datetime import UTC, datetime, timedelta
 from zoneinfo import ZoneInfo

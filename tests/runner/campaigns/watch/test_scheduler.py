@@ -1,4 +1,4 @@
-"""Days on a long-lived testnet in a moment: trials and the clock are stood in for, the folder is real."""
+"""Days of ``seatrial watch``, with fake trials, a fake clock and a real history folder."""
 
 import json
 import os

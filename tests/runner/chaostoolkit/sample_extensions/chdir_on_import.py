@@ -1,4 +1,4 @@
-"""Goes to another folder when it is imported."""
+"""An extension that changes the working directory on import."""
 
 import os
 

@@ -1,4 +1,4 @@
-"""Notes each import."""
+"""An extension that records each time it is imported."""
 
 import os
 

@@ -1,4 +1,4 @@
-"""What foreign code may do, as an extension of Chaos Toolkit beside a scenario."""
+"""A Chaos Toolkit extension whose activities misbehave."""
 
 import os
 import signal

@@ -1,4 +1,4 @@
-"""A control of Chaos Toolkit that writes down when it was called."""
+"""A Chaos Toolkit control that records its calls."""
 
 from pathlib import Path
 

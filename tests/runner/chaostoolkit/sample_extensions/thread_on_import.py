@@ -1,4 +1,4 @@
-"""Starts a thread when it is imported, and needs it."""
+"""An extension that depends on a thread that it starts on import."""
 
 import queue
 import threading

@@ -1,4 +1,4 @@
-"""Anchors, empty slots and the final audit, as the journal gets them."""
+"""Journal events for re-read pre-fault blocks, empty slots and the final chain audit."""
 
 import pytest
 

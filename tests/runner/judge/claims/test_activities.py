@@ -1,6 +1,4 @@
-"""Activities of Chaos Toolkit: one that ended without an error is proved, all others leave the run
-inconclusive.
-"""
+"""A successful Chaos Toolkit activity is verified; any other outcome makes the run inconclusive."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""Proof that some ports are closed: probes are silent there, while everything else passes."""
+"""Verification of blocked ports: their probes are dropped while other traffic passes."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""Evidence of starvation, of names that do not resolve, and of connections that were reset."""
+"""Verification of resource limits, DNS failures and connection resets."""
 
 import pytest
 

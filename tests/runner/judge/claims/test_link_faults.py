@@ -1,4 +1,4 @@
-"""Evidence of link conditions from what packets suffered: for, against, too little, and gone again."""
+"""Verification of link faults from packet statistics: confirmed, disproved, inconclusive and healed."""
 
 import pytest
 from hypothesis import given

@@ -1,4 +1,4 @@
-"""What is measured of bad links: which pairs, how many packets, in what time; and patience with them."""
+"""Planning of link measurements: node pairs, packet counts, durations and probe tolerances."""
 
 import pytest
 from hypothesis import given

@@ -1,4 +1,4 @@
-"""Connections across a cut, looked at several times."""
+"""Detection of traffic across a partition from repeated connection samples."""
 
 from runner.judge.claims.partition_traffic import (
     MAX_SAMPLES,

@@ -1,4 +1,4 @@
-"""Reports of new processes against what the eye saw: an agent that says so and did nothing is found out."""
+"""Observed process start times expose an agent that reports a restart without performing it."""
 
 from runner.judge.judge import judge
 from tests.builders.journals import Journal, World, names, scenario

@@ -1,4 +1,4 @@
-"""Proof of upgrades and churn: versions as started and as reported, nodes that leave for good and join."""
+"""Verification of upgrades and churn: started and reported versions, and nodes that leave or join."""
 
 import pytest
 

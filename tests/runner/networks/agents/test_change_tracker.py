@@ -1,4 +1,4 @@
-"""When a change has begun on several hosts."""
+"""Tracking when all hosts have applied a fault change."""
 
 from runner.networks.agents.change_tracker import ChangeTracker
 

@@ -1,4 +1,4 @@
-"""Clocks of hosts against ours: offsets, their errors, and every instant of the protocol moved."""
+"""Host clock offsets, their error bounds, and conversion of every protocol timestamp."""
 
 import pytest
 from hypothesis import given

@@ -1,4 +1,4 @@
-"""The agent's way into a container, tried without one: its code, how it is unpacked, and the main process."""
+"""Agent deployment, tested without a container: the archive, its extraction and the main process."""
 
 from __future__ import annotations
 

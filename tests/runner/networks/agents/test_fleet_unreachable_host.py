@@ -1,4 +1,4 @@
-"""Several hosts of which one cannot be reached: the others are asked and heard all the same."""
+"""One unreachable host does not block the requests and events of other hosts."""
 
 import time
 

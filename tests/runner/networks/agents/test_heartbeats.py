@@ -1,4 +1,4 @@
-"""Heartbeats between hosts: what was never sent was not lost."""
+"""A cross-host heartbeat that was never sent does not count as lost."""
 
 from runner.networks.agents.heartbeats import Heartbeats
 

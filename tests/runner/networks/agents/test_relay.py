@@ -1,4 +1,4 @@
-"""A link that outlives its pipe: against agents that live in this process."""
+"""The reconnecting agent link, against in-process agents."""
 
 import json
 import os

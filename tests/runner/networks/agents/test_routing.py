@@ -1,4 +1,4 @@
-"""What of a request concerns one host, and several hosts' answers put into one."""
+"""Splitting requests among hosts and merging their replies."""
 
 from hypothesis import given
 from hypothesis import strategies as st
