@@ -1,0 +1,34 @@
+about: >-
+  go-spacemesh 1.7, through gRPC, for nodes without a JSON gateway. It has the facts of the 'spacemesh' preset, and
+  reads the graph 'peers' from the private listener.
+source: https://docs.spacemesh.io and the definitions in https://github.com/spacemeshos/api (spacemesh.v2alpha1 and v1)
+tried: recorded
+observe:
+  - grpc: spacemesh.v2alpha1.NodeService/Status
+    ports: {public: 9092}
+    facts:
+      applied: applied_layer
+      reports_synced: status == 'SYNC_STATUS_SYNCED'
+      layer: current_layer
+      peers: connected_peers
+  - grpc: spacemesh.v2alpha1.LayerService/List
+    params: {limit: 50, sort_order: DESC}
+    every: 1s
+    ports: {public: 9092}
+    facts:
+      # The genesis layer has the placeholder hash rxNJ…. The status is ignored, because VERIFIED can stop advancing.
+      started: "layers && !starts_with((layers[?cumulative_state_hash] | [0].cumulative_state_hash) || '', 'rxNJufX5oaag')"
+      head:
+        each: "layers[?cumulative_state_hash && !starts_with(cumulative_state_hash, 'rxNJufX5oaag')]"
+        point: [number, base64_to_hex(cumulative_state_hash)]
+      verified:
+        each: "layers[?cumulative_state_hash && !starts_with(cumulative_state_hash, 'rxNJufX5oaag')]"
+        point: [number, base64_to_hex(cumulative_state_hash)]
+      state: {each: "layers[?state_hash]", point: [number, base64_to_hex(state_hash)]}
+  - grpc: spacemesh.v1.AdminService/PeerInfoStream
+    every: 1s
+    ports: {private: 9093}
+    graphs: {peers: "[].connections[].address"}
+  - facts:
+      height: (started == `true` && applied) || null
+      synced: started == `true` && reports_synced

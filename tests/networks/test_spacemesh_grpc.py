@@ -1,0 +1,37 @@
+"""The gRPC preset, on gRPC servers that replay the recording across the first real layer."""
+
+import json
+import sys
+
+import pytest
+
+from tests.networks.preset_facts import promised, reported_facts
+from tests.system.conftest import ROOT
+
+pytestmark = [pytest.mark.system, pytest.mark.lab, pytest.mark.timeout(240)]
+SERVER = ROOT / "tests" / "networks" / "spacemesh_grpc.py"
+RECORDING = ROOT / "scenarios" / "spacemesh" / "recording" / "recorded.tar.xz"
+REST = """  observe: {use: spacemesh-grpc, timeout: 10s}
+timeline: [{at: 0s, for: 1s, isolate: n1}]
+limits: {lose_quorum: true}
+expect:
+  - before: faults
+    within: 120s
+    that: [synced, height == 12, {agree: head}, {agree: state}, {connected: {graph: peers}}]
+"""
+
+
+def test_the_grpc_preset_reads_the_recording(trial, scenario):
+    nodes = {
+        "count": 2,
+        "run": [sys.executable, str(SERVER), str(RECORDING), "$name", "51", "60", "$peers"],
+        "lists": {"peers": {"of": "nodes", "each": "/ip4/$address/tcp/7513"}},
+        "ready": {"port": 9093, "within": "90s"},
+    }
+    running = trial(scenario(REST, network=json.dumps(nodes)), "--json")
+    ended = running.end(220)
+    assert ended.verdict["expectations"][0]["verdict"] == "held", str(ended)
+    facts = reported_facts(running)
+    assert facts.keys() == promised("spacemesh-grpc") == promised("spacemesh")
+    assert any(head.startswith("[12, '59b0585760") for head in facts["head"])
+    assert not any(head.startswith("[9,") for head in facts["head"])
