@@ -161,7 +161,7 @@ class Activities:
         self._process.handle_event(event)
 
     def on_change(self, change: PlannedChange) -> None:
-        """Start the activities that begin with this change."""
+        """Start the Chaos Toolkit activities that are scheduled for this point of the timeline."""
         for trial in self._live.scheduler.plan.trials:
             new = trial.name in change.starts and trial.name not in self._begun
             if new and isinstance(trial.fault, Activity):

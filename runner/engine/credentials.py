@@ -74,7 +74,7 @@ def preload(scenario: Scenario) -> list[str]:
 
 
 def resolve_credential(written: Any, folder: Path, put: Substitute) -> str:
-    """Resolve a literal text, ``{"env": NAME}`` or ``{"file": PATH}``. Raises Unset."""
+    """Resolve a literal text, ``{"env": NAME}`` or ``{"file": PATH}``. Raises CredentialUnavailable."""
     if isinstance(written, str):
         return put(written)
     if "env" in written:
@@ -97,7 +97,7 @@ def credential_fields(ask: Observe, folder: Path, put: Substitute) -> dict[str, 
 
 
 def headers_of(ask: Observe, folder: Path, put: Substitute) -> dict[str, str]:
-    """Return a query's HTTP headers, including authorization. Raises Unset."""
+    """Return a query's HTTP headers, including authorization. Raises CredentialUnavailable."""
     out = {name: resolve_credential(value, folder, put) for name, value in ask.headers.items()}
     if ask.login is not None:
         whole = base64.b64encode(resolve_credential(ask.login, folder, put).encode()).decode()

@@ -17,7 +17,7 @@ RESULT_GRACE_S = 2.0
 
 
 def closes_at(plan: Plan, expectations: Iterable[Expectation]) -> float | None:
-    """Return the timeline time at which the run may end; None while a step or roll is undecided.
+    """Return the timeline time at which the run may end; None while a fault is unscheduled.
 
     A fault without an end (``for: rest``) lasts until all other windows close. An unfinished activity is
     awaited until its timeout.
@@ -32,7 +32,7 @@ def closes_at(plan: Plan, expectations: Iterable[Expectation]) -> float | None:
 
 
 def _trial_end(trial: PlannedTrial) -> float:
-    """Return a trial's end time, or the deadline of an unfinished activity."""
+    """Return a fault occurrence's end time, or the deadline of an unfinished activity."""
     if trial.awaited and isinstance(trial.fault, Activity | Request):
         return trial.start_s + trial.fault.timeout_s + RESULT_GRACE_S
     return trial.start_s if trial.end_s is None else trial.end_s

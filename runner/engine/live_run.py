@@ -161,7 +161,7 @@ class LiveRun:
     # -- up to the steady state
 
     def bring_up(self) -> None:
-        """Start the network and the observation. Raises NetworkError, LinkError, Impossible."""
+        """Start the network and the observation. Raises NetworkError, LinkError, PreflightError."""
         unusable = credentials.preload(self._scenario)
         if problems := [*unusable, *self.activities.check(), *self.observation.check(), *self.loads.check()]:
             raise PreflightError(problems)
@@ -321,7 +321,7 @@ class LiveRun:
             self.switch_plan(found.plan)
 
     def switch_plan(self, plan: Plan) -> None:
-        """Switch to a new plan, and journal its new or changed trials."""
+        """Switch to a new plan, and journal its new or changed fault occurrences."""
         before = {t.name: t for t in self.scheduler.plan.trials}
         self.scheduler.set_plan(plan)
         for trial in plan.trials:

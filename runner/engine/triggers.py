@@ -45,7 +45,7 @@ class TriggerOutcome:
 
 
 class Triggers:
-    """Waits for conditions."""
+    """Evaluates the run-time conditions that start or end steps, or abort the run."""
 
     def __init__(self, clock: RunClock, watch: LiveJudge, write: Write, genesis: Genesis) -> None:
         self._clock, self._watch, self._write = clock, watch, write
@@ -234,7 +234,7 @@ def _hold(abort: Abort, plan: Plan) -> float:
 
 
 def _last_batch(trial: PlannedTrial) -> tuple[float, tuple[str, ...]]:
-    """Return the completion time and the nodes of a roll's latest batch.
+    """Return the completion time and the nodes of a rolling fault's latest batch.
 
     A batch completes when its fault ends, or at its start if the fault persists.
     """

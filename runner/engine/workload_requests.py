@@ -1,6 +1,6 @@
 """Translates a scenario's workloads into agent requests for sending and read-back.
 
-``loads`` decides when to send them.
+``runner.engine.workloads`` decides when to send them.
 """
 
 from __future__ import annotations

@@ -76,7 +76,7 @@ class FoundDriver(abc.ABC):
         """
 
     def _fleet(self, on_event: OnEvent) -> Fleet:
-        """Create the fleet, with no agents connected yet."""
+        """Create the connection manager for all hosts' agents, with none connected yet."""
         return Fleet(on_event)
 
     @abc.abstractmethod
@@ -85,7 +85,7 @@ class FoundDriver(abc.ABC):
 
     @abc.abstractmethod
     def _find(self, node: NodeInfo) -> Mapping[str, str]:
-        """Return the ``{method: value}`` by which the agent locates a node. Raises UnknownName."""
+        """Return the ``{method: value}`` by which the agent locates a node. Raises UnknownVariable."""
 
     def _programs(self, found: Mapping[str, Any]) -> Iterable[fingerprints.NodeProgram]:
         """Return the programs or images of the nodes; ``found`` is where each node is."""
@@ -186,7 +186,7 @@ class FoundDriver(abc.ABC):
 
     @property
     def agent_pid(self) -> int:
-        """The PID of the first host's daemon. If the daemon exits, its watcher undoes its faults."""
+        """The PID of the first host's daemon. If the daemon exits, its watchdog undoes its faults."""
         return int(self.link.hello["pid"])
 
     @property
@@ -219,7 +219,7 @@ class FoundDriver(abc.ABC):
         return (self._base / self._put(text, name)).resolve()
 
     def _put(self, text: str, name: str) -> str:
-        """Expand a node's variables in ``text``. Raises UnknownName."""
+        """Expand a node's variables in ``text``. Raises UnknownVariable."""
         everyone = {
             n.name: command_variables.node_variables(
                 n, run="", data="", ports=group_of(self.network, n.name).ports, saved={}

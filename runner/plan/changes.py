@@ -22,8 +22,8 @@ def model_at(
 ) -> NetworkModel:
     """Return the model at ``t`` seconds: the healthy network with all active faults applied.
 
-    ``only`` restricts this to one trial, ``among`` to the given trials. A span includes its start and
-    excludes its end.
+    ``only`` restricts this to one fault occurrence, ``among`` to the given occurrences. A span includes its
+    start and excludes its end.
     """
     model = healthy_model(plan, t)
     for trial in plan.index.within(t, t) if among is None else among:
@@ -37,7 +37,10 @@ def model_at(
 
 
 def _candidates(spans: tuple[Span, ...], t: float) -> tuple[Span, ...]:
-    """Return the spans that can be active at ``t``. Spans without units (flaps) are sorted and disjoint."""
+    """Return the fault's intervals that can be active at ``t``.
+
+    Intervals that cover all targets (those of a flapping fault) are sorted and disjoint.
+    """
     if len(spans) < 2 or spans[0].units is not None:
         return spans
     index = bisect_right(spans, t, key=lambda span: span.start_s)
@@ -45,7 +48,7 @@ def _candidates(spans: tuple[Span, ...], t: float) -> tuple[Span, ...]:
 
 
 def active_units(spans: Iterable[Span], t: float) -> dict[float, frozenset[Unit] | None]:
-    """Return the units affected at ``t``, grouped by the start of their span. None means all."""
+    """Return the nodes or links faulted at ``t``, grouped by fault start time. None means all."""
     found: dict[float, frozenset[Unit] | None] = {}
     for span in spans:
         if span.start_s <= t and (span.end_s is None or t < span.end_s):
@@ -76,7 +79,7 @@ def change_times(plan: Plan) -> list[float]:
 
 
 def change_at(plan: Plan, at: float) -> PlannedChange:
-    """Return the change at time ``at``. This computes a model, so filter the times first."""
+    """Return the scheduled network change at time ``at``. Computing its network model is slow."""
     there = plan.index.within(at, at)
     events = [
         event
@@ -145,7 +148,7 @@ def _exceeds_fraction(stake: float, total: float, share: float) -> bool:
 
 
 def active_trials(plan: Plan, t: float) -> tuple[str, ...]:
-    """Return the trials in progress at ``t``, including flapping faults that are currently off."""
+    """Return the fault occurrences in progress at ``t``, including flapping faults that are off."""
     return tuple(
         trial.name
         for trial in plan.index.within(t, t)

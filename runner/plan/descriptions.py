@@ -135,7 +135,7 @@ def _format_random_value(name: str, value: float) -> str:
 
 
 def describe_targets(trial: PlannedTrial, plan: Plan) -> list[str]:
-    """Describe a trial's sides if it has any, otherwise its targets."""
+    """Describe a fault occurrence's partition sides if it has any, otherwise its target nodes."""
     if isinstance(trial.fault, Activity):
         return []
     nodes = len(plan.nodes)
@@ -167,7 +167,7 @@ def _describe_twins(twins: Twins, plan: Plan) -> list[str]:
 
 
 def describe_churn(trial: PlannedTrial) -> list[str]:
-    """Describe when each target of a self-scheduled fault is absent or joins."""
+    """Describe when each target of a churn-like fault is absent from the network or joins it."""
     away, joins = [], []
     for span in trial.spans:
         whom = format_names(t for t in trial.chosen.targets if span.units is None or t in span.units)
@@ -180,7 +180,7 @@ def describe_churn(trial: PlannedTrial) -> list[str]:
 
 
 def describe_duration(trial: PlannedTrial) -> str:
-    """Describe a trial's start, end and duration."""
+    """Describe a fault occurrence's start, end and duration."""
     if trial.awaited and isinstance(trial.fault, Activity | Request):
         return f"at {format_time(trial.start_s)}, for {format_time(trial.fault.timeout_s)} at most"
     if trial.end_s == trial.start_s and not trial.pending:

@@ -1,7 +1,7 @@
 """Formats the final summary of one run, and the table of several runs, for the terminal.
 
 The input is the content of ``verdict.json``. The output is plain text of at most ``width`` columns, coloured
-by ``Paint``. For output during a trial, see ``progress`` and ``live``.
+by ``Paint``. For output during a trial, see ``progress`` and ``live_view``.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """Help on faults, predicates, value types and scenario sections, generated from their classes.
 
 ``explain`` returns plain data and ``text`` formats it. Descriptions come from class docstrings and fields.
-Value types have no class and are described in ``examples``.
+Value types have no class and are described in ``explain_topics``.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """Name resolution for nodes, groups, steps, sides, definitions, units and facts.
 
-Every referenced name must exist and be unique. ``times`` checks timing, and ``choices`` checks target
-selection.
+Every referenced name must exist and be unique. ``timing_checks`` checks timing, and ``target_checks`` checks
+target selection.
 """
 
 from __future__ import annotations
@@ -139,7 +139,7 @@ def name_steps(raw: Any, names: Names, context: Context) -> list[str]:
 
 
 def check_mentions(names: Names, context: Context) -> None:
-    """Validate all collected references."""
+    """Check that every node, step, unit and fact that the scenario references exists."""
     checks = {
         "target": _target,
         "step": _step,

@@ -253,5 +253,5 @@ def _quorum(raw: Mapping[str, Any], loc: Loc, context: Context) -> float:
 
 
 def members(groups: tuple[ParsedGroup, ...]) -> tuple[Group, ...]:
-    """Return the valid groups."""
+    """Return the network's node groups that parsed without errors."""
     return tuple(g.made for g in groups if g.made is not None)

@@ -113,7 +113,7 @@ class Substitution:
         return _REFERENCE.sub(put, text)
 
     def _fits(self, name: str, loc: Loc) -> bool:
-        """Count one use of a parameter, and report the use that exceeds the limit."""
+        """Count one parameter substitution toward the expansion limit; report the one that exceeds it."""
         if self._expanded <= MAX_EXPANDED_BYTES:
             self._expanded += len(str(self.values[name]))
             if self._expanded <= MAX_EXPANDED_BYTES:

@@ -66,7 +66,7 @@ def references(scenario: Scenario) -> list[Reference]:
 
 
 def _of_folders(folders: Iterable[str], scenario: Scenario) -> Iterator[Reference]:
-    """Yield folder arguments and their first small files.
+    """Yield the folders that a command names as arguments, and their first small files.
 
     Top-level folders and those that contain the scenario are skipped: they also hold unrelated output.
     """

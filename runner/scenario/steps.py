@@ -1,6 +1,6 @@
 """Parsing and validation of one timeline step: its fault, start, duration and modifiers.
 
-``names`` and ``times`` have the checks that involve several steps.
+``name_resolution`` and ``timing_checks`` have the checks that involve several steps.
 """
 
 from __future__ import annotations

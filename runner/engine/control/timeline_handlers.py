@@ -292,7 +292,7 @@ class TimelineRequests:
         self._defer(answered, reply)
 
     def _forget(self) -> None:
-        """Drop finished steps when a new session starts on a kept network."""
+        """Drop finished steps when a new client session starts on a long-lived network."""
         live = self._live
         before = live.scheduler.plan
         until = min(live.scheduler.begun_until, live.clock.timeline())
@@ -334,7 +334,7 @@ class TimelineRequests:
         self._defer(answered, reply)
 
     def _defer(self, answered: Callable[[], bool], reply: Reply) -> None:
-        """Poll ``answered`` until it replies, turning RequestRefused into an error reply."""
+        """Poll the callback ``answered`` until it replies to the client; send RequestRefused as an error."""
 
         def tried() -> bool:
             try:

@@ -105,7 +105,7 @@ class QueryState:
         return not self.answers or bool(self._read and self._read[2].error)
 
     def points(self, fact: str) -> list[Point]:
-        """Return all points of a fact in the latest sample's response, changed or not."""
+        """Return all (height, hash) pairs of a fact in the latest sample's response, changed or not."""
         points = self.fresh.get(fact, [])
         if self.asked is None and self.responded and self._read is not None:
             points = [*self._read[2].points.get(fact, ()), self.facts.get(fact)]
@@ -118,7 +118,7 @@ class QueryState:
         return "absent" if self._absent else "failed"
 
     def read_again(self) -> None:
-        """Treat the points of the next response as new, even if its body is unchanged."""
+        """Treat the blocks of the next response as new, even if its body is unchanged."""
         self._read = None
         if self.question.about is not None:
             self.facts = {}
@@ -182,7 +182,7 @@ class QueryState:
         return not was_dated
 
     def _record_history(self, facts: Mapping[str, Any]) -> dict[str, Any]:
-        """Record points fetched by height as history, and keep the highest as the fact's value."""
+        """Record blocks fetched by height as history, and keep the highest as the fact's value."""
         out = dict(facts)
         for name, value in facts.items():
             if isinstance(value, list):

@@ -107,7 +107,7 @@ class Observation:
         self._schedule = HeightSchedule(self._sampler.records)
 
     def _entries(self, driver: Driver) -> list[dict[str, Any]]:
-        """Return all ``fetch`` entries, with current credentials where available."""
+        """Return the monitor process's query definitions, with current credentials where available."""
         out = []
         self._unset = {}
         putters = node_substitutions(driver)
@@ -159,7 +159,7 @@ class Observation:
             self._sampler.restarted(event["node"], event["t"])
 
     def _pass_faults(self, t: float) -> None:
-        """Set the anchors of faults that started before ``t``; schedule checks for those that ended."""
+        """Save pre-fault blocks for faults that started before ``t``; schedule re-reads for ended faults."""
         started, ended = _pop_before(self._starts, t), _pop_before(self._ends, t)
         for record in self._sampler.records.values() if started or ended else ():
             for chain in record.chains.values():

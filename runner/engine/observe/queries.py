@@ -1,6 +1,6 @@
 """Builds the queries for nodes' facts, with endpoints and intervals, for the monitor process.
 
-Credentials come from ``credentials``, and the heights of block queries from ``heights``.
+Credentials come from ``credentials``, and the heights of block queries from ``height_schedule``.
 """
 
 from __future__ import annotations
@@ -61,14 +61,14 @@ class NodeQuery:
 
 @dataclass(frozen=True)
 class WatchedFacts:
-    """The point facts whose blocks must be read again and again, to check ``prefixes`` or find ``reorgs``."""
+    """The block-valued facts that must be re-read repeatedly, to check ``prefixes`` or find ``reorgs``."""
 
     prefixes: frozenset[str] = frozenset()
     reorgs: frozenset[str] = frozenset()
 
     @property
     def facts(self) -> frozenset[str]:
-        """The facts of both kinds."""
+        """All facts that are re-read, whether for prefix checks or for reorg detection."""
         return self.prefixes | self.reorgs
 
 
@@ -130,7 +130,7 @@ def _group_queries(
 
 
 def _height_fact(ask: Observe, observer: Observer) -> tuple[str | None, bool]:
-    """Return the point fact that a query fetches by height, and whether the height is hexadecimal."""
+    """Return the block fact that a query fetches by height, and whether the height is hexadecimal."""
     request = json.dumps([observer.path, dict(observer.request)], default=str)
     if QUERIED_HEIGHT not in request:
         return None, False
@@ -159,7 +159,7 @@ def fetch_entry(
 def entry_without_credentials(
     question: NodeQuery, round_s: float, address: str, put: Substitute
 ) -> dict[str, Any]:
-    """Build a ``fetch`` entry without credentials."""
+    """Build a query definition for the monitor process, without credentials."""
     ask, observer = question.ask, question.observer
     out = {"key": question.key, "node": question.node, **map_strings(observer.request, put)}
     if ask.command:

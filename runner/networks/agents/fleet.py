@@ -47,7 +47,7 @@ BEST_EFFORT_REQUESTS = (
 class Fleet:
     """The agents on a network's hosts. ``on_event`` receives their events in the links' threads.
 
-    Each event carries its ``host`` and that host's unconverted timestamp, ``raw``. A ``clock_offsets`` event
+    Each event carries its ``host`` and that host's unconverted timestamp, ``raw``. A ``clocks`` event
     (``{"host", "offset_s", "error_s"}``) reports an offset measurement. A permanently lost host causes a
     ``given_up`` event, or ``gone`` if it was the last host.
     """

@@ -1,6 +1,6 @@
 """Plan errors, such as conflicting faults, exceeded limits and dependency cycles.
 
-These prevent a run. Warnings are in ``doubts``.
+These prevent a run. Warnings are in ``runner.plan.validate.warnings``.
 """
 
 from __future__ import annotations
@@ -44,7 +44,7 @@ def _problem(plan: Plan, trial: PlannedTrial, text: str) -> PlanProblem:
 
 
 def _dependency_cycles(plan: Plan) -> Iterator[PlanProblem]:
-    """Report open steps whose start times form a dependency cycle."""
+    """Report unscheduled steps whose start times form a dependency cycle."""
     waits = {
         s.name: s.at.name.split(".")[0]
         for s in plan.scenario.timeline
@@ -184,7 +184,7 @@ def _blast_radius_exceeded(plan: Plan) -> Iterator[PlanProblem]:
 
 
 def _disrupted_nodes(trial: PlannedTrial, at: float) -> set[str]:
-    """Return the nodes that a trial disrupts at time ``at``.
+    """Return the nodes that a fault occurrence disrupts at time ``at``.
 
     A persistent fault, such as an upgrade, disrupts nodes only when it is applied or reverted.
     """

@@ -30,7 +30,7 @@ REQUIREMENT_BY_CLAIM = {
 
 @dataclass(frozen=True)
 class RequiredBy:
-    """The first step that has a requirement. ``line`` is 0 for ``links``, which is not a step."""
+    """The first step that needs a host capability. ``line`` is 0 for ``links``, which is not a step."""
 
     step: str
     line: int = 0

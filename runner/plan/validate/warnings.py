@@ -1,6 +1,6 @@
 """Plan warnings: ineffective faults, faults too short to verify, unsatisfiable expectations.
 
-A warning never prevents a run. Errors are in ``checks``.
+A warning never prevents a run. Errors are in ``runner.plan.validate.errors``.
 """
 
 from __future__ import annotations
@@ -92,7 +92,7 @@ def _no_op_event(plan: Plan, trial: PlannedTrial) -> str:
 
 
 def _no_op_upgrade(plan: Plan, trial: PlannedTrial) -> str:
-    """Return a reason if the trial upgrades nodes to the version they started with."""
+    """Return a reason if the fault upgrades nodes to the version they started with."""
     if "version" not in trial.fault.claims():
         return ""
     own = {m: g.version for g in plan.scenario.network.groups for m in g.members}
@@ -247,7 +247,7 @@ def _unsatisfiable(plan: Plan, predicted: Sequence[PlannedPhase]) -> Iterator[st
 
 
 def _phases_in(window: PlannedWindow, predicted: Sequence[PlannedPhase]) -> Sequence[PlannedPhase]:
-    """Return the phases that overlap a window."""
+    """Return the predicted network phases that overlap an expectation's evaluation window."""
     if window.empty:
         return ()
     first = max(0, bisect_right(predicted, window.opens_s, key=_START) - 1)

@@ -1,4 +1,4 @@
-"""Whatever a request of the eye's holds, it gets one answer, and the eye goes on."""
+"""The monitor process replies exactly once to any invalid request and keeps running."""
 
 from collections import Counter
 

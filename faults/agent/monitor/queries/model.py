@@ -1,6 +1,7 @@
 """Node queries: an HTTP request, or a command that runs in the node's network namespace.
 
-This module parses and fully validates queries before any is sent. ``fetch`` and ``commands`` execute them.
+This module parses and fully validates queries before any is sent. ``http_client`` and ``commands`` execute
+them.
 """
 
 from __future__ import annotations
