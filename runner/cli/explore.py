@@ -146,7 +146,7 @@ def explore(
         keep_going=keep_going,
     )
     if not faults and (why := why_no_disk_faults(scenario.network)):
-        search.coverage.skipped.append(f"power loss and full disks: {why}")
+        search.coverage.skipped.append(f"disk faults except wipes: {why}")
     try:
         with open_exports(export) as exports:
             search.processes = lambda: Processes(event_callback(exports), side_by_side=search.parallel > 1)

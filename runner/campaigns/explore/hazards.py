@@ -6,11 +6,22 @@ from collections.abc import Iterable, Mapping
 from typing import Any
 
 from runner.campaigns.explore.search_space import kind_of
+from runner.plan.changes import holds_quorum, twin_originals
+from runner.plan.model import Plan
 
 
 def hazards(timeline: Iterable[Mapping[str, Any]]) -> tuple[str, ...]:
     """Return the labels of the steps that exceed the usual fault model of crashes and network faults."""
     return tuple(dict.fromkeys(filter(None, map(_hazard, timeline))))
+
+
+def twin_hazards(plan: Plan | None) -> tuple[str, ...]:
+    """Return a label if a plan has more twins than its quorum tolerates. A majority quorum tolerates none."""
+    if plan is None or not (duplicated := set(twin_originals(plan).values())):
+        return ()
+    honest = sum(node.stake for node in plan.nodes if node.name not in duplicated)
+    is_quorum = holds_quorum(honest, sum(node.stake for node in plan.nodes), plan)
+    return () if is_quorum and plan.scenario.network.quorum > 1 / 2 else ("more than f twins",)
 
 
 def _hazard(step: Mapping[str, Any]) -> str:
@@ -20,4 +31,6 @@ def _hazard(step: Mapping[str, Any]) -> str:
         return "disk wipe"
     if kind == "starve" and fields.get("disk") == "full":
         return "full disk"
-    return ""
+    if kind == "fsync" and fields.get("fail"):
+        return "failing fsync"
+    return "file damage" if kind == "damage" else ""

@@ -47,7 +47,7 @@ def load_space(faults: Path | None, steps: int, scenario: Scenario) -> SearchSpa
 
 
 def why_no_disk_faults(network: Network) -> str:
-    """Return why the default space has no power loss and no full disk, or "" if it has them."""
+    """Return why the default space has no disk faults except wipes, or "" if it has them."""
     if network.driver != "local":
         return "they require 'driver: local'"
     if any(group.use == "devnet" for group in network.groups):

@@ -13,9 +13,9 @@ from typing import Any
 
 from runner.campaigns.explore.documents import finding_text, plan_timeline
 from runner.campaigns.explore.findings import FILE, Counterexample, Coverage, symptom
-from runner.campaigns.explore.hazards import hazards
+from runner.campaigns.explore.hazards import hazards, twin_hazards
 from runner.campaigns.explore.schedule_queue import MAX_GENERATION_ATTEMPTS, Budget, ScheduleQueue
-from runner.campaigns.explore.search_space import Schedule, in_rounds, rounds_of
+from runner.campaigns.explore.search_space import Schedule, in_rounds, kind_of, rounds_of
 from runner.campaigns.explore.shrink import shrink_schedule
 from runner.campaigns.explore.simulate import can_simulate, fails_in_simulation
 from runner.campaigns.explore.trials import Interrupted, SearchError, Trial, TrialRunner
@@ -28,6 +28,7 @@ __all__ = ["FOUND", "MAX_GENERATION_ATTEMPTS", "Counterexample", "Interrupted", 
 
 FOUND = "found.yaml"
 CONFIRMATION_RUNS = 3
+MAX_MISSES = 2
 SIMULATION_BUDGET_S = 180.0
 """Time limit for simulations, which matters on a busy machine."""
 
@@ -89,16 +90,26 @@ class Search(TrialRunner):
                 if trial.schedule in unfinished:
                     unfinished.remove(trial.schedule)
                     queue.put_back(rounds_of(trial.schedule)[reached:])
-                for template in trial.unsupported.keys() - queue.excluded:
-                    queue.excluded.add(template)
-                    self.coverage.skipped.append(trial.unsupported[template])
-                    self.note(f"skipping a default fault: {trial.unsupported[template]}")
                 self.coverage.add(reached, trial.faults)
+                self._skip_useless_faults(trial, queue)
                 self._save()
                 if trial.failed:
                     queue.put_back([steps for schedule in unfinished for steps in rounds_of(schedule)])
                     return trial
         return None
+
+    def _skip_useless_faults(self, trial: Trial, queue: ScheduleQueue) -> None:
+        """Drop default faults that a host refuses, or that wait for a call which the nodes never make."""
+        useless = dict(trial.unsupported)
+        for template in self.space.defaults:
+            kind = kind_of(self.space.templates[template])
+            row = self.coverage.faults.get(kind)
+            if kind in ("crash_point", "fsync") and row and row.injected >= MAX_MISSES and not row.verified:
+                useless[template] = f"{kind}: it did not take effect in {row.injected} attempts"
+        for template in sorted(useless.keys() - queue.excluded):
+            queue.excluded.add(template)
+            self.coverage.skipped.append(useless[template])
+            self.note(f"skipping a default fault: {useless[template]}")
 
     def _investigate(self, failure: Trial, queue: ScheduleQueue) -> None:
         """Record a failure as a duplicate, or shrink and confirm it."""
@@ -162,9 +173,8 @@ class Search(TrialRunner):
 
     def _finding(self, schedule: Schedule, broke: int, tried: int, after_s: float) -> Counterexample:
         timeline = self.space.timeline(schedule)
-        return Counterexample(
-            Path(), timeline, self._reasons[schedule], broke, tried, hazards(timeline), after_s
-        )
+        labels = hazards(timeline) + twin_hazards(self._plan(schedule)[0])
+        return Counterexample(Path(), timeline, self._reasons[schedule], broke, tried, labels, after_s)
 
     def _is_duplicate(self, known: Counterexample, found: Counterexample) -> bool:
         """Compare symptoms. A failure that needs fewer faults beyond the fault model is a new finding."""

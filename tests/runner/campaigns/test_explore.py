@@ -14,7 +14,7 @@ from runner.campaigns import explore
 from runner.campaigns.errors import SetupError
 from runner.campaigns.explore.documents import finding_text, plan_timeline
 from runner.campaigns.explore.findings import symptom
-from runner.campaigns.explore.hazards import hazards
+from runner.campaigns.explore.hazards import hazards, twin_hazards
 from runner.campaigns.explore.inputs import load_space
 from runner.campaigns.explore.report import read_search
 from runner.campaigns.explore.schedule_queue import Budget, ScheduleQueue
@@ -370,3 +370,27 @@ def test_one_unverified_fault_does_not_void_a_long_trial(verified, expectation, 
     expectations = (ExpectationVerdict("after faults", "after", expectation, ""),)
     verdict = Verdict("", "", {}, 1, "inconclusive", 3, ("gap",) * reasons, expectations, faults)
     assert survived_most_faults(verdict) == counts
+
+
+def test_crash_points_are_dropped_if_the_nodes_never_reach_them(tmp_path):
+    space = SearchSpace([KILL, {"for": "3s", "crash_point": {"pick": 1}}], defaults=frozenset({0, 1}))
+    one = Search(load(MISSING).scenario, space, tmp_path, 7)
+    queue = queued(one.scenario, space, 4)
+    for excluded in (set(), {1}):
+        one.coverage.add(1, [FaultVerdict(kind, kind, ("n1",)) for kind in ("kill", "crash_point")])
+        one._skip_useless_faults(Trial((), (), Result(GateTrial("explore", 1), "", "inconclusive")), queue)
+        assert queue.excluded == excluded
+    assert kinds(space.timeline(next(queue.trials(4, 1)))) == {"kill"}
+
+
+def test_only_faults_beyond_the_fault_model_are_labelled():
+    assert hazards([KILL, {"power_loss": "nodes"}, {"fsync": {"stall": True}}]) == ()
+    assert hazards([{"damage": {"flip": 1}}, {"fsync": {"fail": True}}]) == ("file damage", "failing fsync")
+
+
+@pytest.mark.parametrize(("twins", "labels"), [(["v1"], ()), (["v1", "v2"], ("more than f twins",))])
+def test_twins_are_labelled_only_above_f(twins, labels):
+    scenario = load(Path("scenarios/cometbft/twins.yaml")).scenario
+    step = scenario.resolved["timeline"][0]
+    plan, why = plan_timeline(scenario, [{**step, "twins": {**step["twins"], "of": twins}}], 7)
+    assert (why, twin_hazards(plan)) == ("", labels)
