@@ -56,7 +56,7 @@ class Activity(Fault, ActivityFields, kind="activity", momentary=True):
         return activity_timeout_s(self.activity)
 
     def choose(self, pool: Pool) -> Chosen:
-        """Select no nodes."""
+        """Select no target nodes, because an activity runs outside the network."""
         return Chosen(())
 
     def claims(self) -> frozenset[str]:

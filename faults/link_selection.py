@@ -77,7 +77,7 @@ class LinkSetFault(Fault):
         return min(chosen.sides.values(), key=len)
 
     def side_names(self) -> frozenset[str]:
-        """Return the names of the two sets."""
+        """Return the names by which other steps refer to the fault's two node sets."""
         return frozenset({"a", "b"} if self.between is not None else {"from", "to"})
 
 

@@ -50,7 +50,7 @@ class Condition:
 
     @classmethod
     def read(cls, told: Any) -> Self:
-        """Parse the output of ``describe``."""
+        """Rebuild the condition from its serialised form (see ``describe``)."""
         raise NotImplementedError
 
 

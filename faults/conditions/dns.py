@@ -27,5 +27,5 @@ class DnsFailure(OnNodes, key="dns"):
 
     @classmethod
     def read(cls, told: Iterable[str]) -> DnsFailure:
-        """Parse the output of ``describe``."""
+        """Rebuild the DNS failure from its serialised form (see ``describe``)."""
         return cls(frozenset(told))

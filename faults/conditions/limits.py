@@ -39,7 +39,7 @@ class ResourceLimits(OnNodes, key="limits"):
 
     @classmethod
     def read(cls, told: Mapping[str, Any]) -> ResourceLimits:
-        """Parse the output of ``describe``."""
+        """Rebuild the resource limits from their serialised form (see ``describe``)."""
         return cls(**told)
 
 

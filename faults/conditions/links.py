@@ -49,7 +49,7 @@ class LinkCondition(OnLinks, key="links"):
 
     @classmethod
     def read(cls, told: Mapping[str, float]) -> LinkCondition:
-        """Parse the output of ``describe``."""
+        """Rebuild the traffic shaping from its serialised form (see ``describe``)."""
         return cls(**told)
 
 

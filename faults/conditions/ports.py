@@ -35,5 +35,5 @@ class PortCut(OnLinks, key="port_cuts"):
 
     @classmethod
     def read(cls, told: Iterable[Port]) -> PortCut:
-        """Parse the output of ``describe``."""
+        """Rebuild the blocked ports from their serialised form (see ``describe``)."""
         return cls.of(told)

@@ -112,7 +112,7 @@ def before_method_control(
     secrets: dict[str, Any] | None = None,
     **_: Any,
 ) -> None:
-    """Start the timeline."""
+    """Start the fault timeline when the experiment's activities begin."""
     if (here := network_client.current_or_none()) is not None:
         try:
             here.begin(scenario_builder.schedulable_steps(_method(context, configuration, secrets, here)))

@@ -115,4 +115,4 @@ class Textfile:
         return REWRITE_EVERY_S
 
     def close(self) -> None:
-        """Leave the file in place."""
+        """Do nothing, so that the metrics file remains for node_exporter to read."""

@@ -15,7 +15,7 @@ NOT_SAMPLED = "reduce the load on the runner's machine, or allow gaps with 'miss
 
 
 class SampleResult(NamedTuple):
-    """The result at one sample."""
+    """The result of a condition at one sample of the network."""
 
     t: float
     finding: Finding

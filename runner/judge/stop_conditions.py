@@ -31,7 +31,7 @@ class WatchedCondition:
     held: bool = False
 
     def feed(self, view: View) -> None:
-        """Evaluate a sample."""
+        """Evaluate the stop condition on one sample of the network."""
         found = evaluate(self.that, view)
         self.held = found.answer is Answer.HELD
         if found.answer is not Answer.UNKNOWN:

@@ -37,7 +37,7 @@ class IntervalEstimator:
     """Whether faults have begun, so that long gaps may be their effect."""
 
     def record(self, t: float, value: float) -> None:
-        """Record a reported value."""
+        """Record a value, such as a block height, that a node reported."""
         if self.top is None:
             self.top = value
         elif value > self.top:

@@ -1,4 +1,4 @@
-"""The ``no_crash`` predicate."""
+"""The ``no_crash`` predicate: no node's program exits unless a fault stops it."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The ``log`` predicate."""
+"""The ``log`` predicate: a node logged a line that matches a pattern."""
 
 from __future__ import annotations
 

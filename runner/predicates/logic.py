@@ -11,7 +11,7 @@ _OPPOSITE = {Answer.HELD: Answer.VIOLATED, Answer.VIOLATED: Answer.HELD, Answer.
 
 
 def negation(found: Finding) -> Finding:
-    """Swap held and violated."""
+    """Negate a condition's result: held becomes violated and vice versa."""
     nodes = {n: (_OPPOSITE[answer], text) for n, (answer, text) in found.nodes.items()}
     answer = _OPPOSITE[found.answer]
     return found._replace(answer=answer, distance=None, nodes=nodes, per_node=False, confirmed=None)

@@ -1,4 +1,4 @@
-"""The ``prefix_intact`` predicate."""
+"""The ``prefix_intact`` predicate: blocks finalized before a fault stay unchanged."""
 
 from __future__ import annotations
 

@@ -28,7 +28,7 @@ class Roster:
 
     @cached_property
     def helpers(self) -> frozenset[str]:
-        """The nodes of helper groups."""
+        """The auxiliary nodes, which are excluded from default targets and the quorum."""
         return frozenset(n.name for n in self.nodes if n.helper)
 
     @cached_property

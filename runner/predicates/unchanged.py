@@ -21,7 +21,7 @@ class Unchanged(NodePredicate, name="unchanged", short="fact"):
     """Fact that must not change: a number, boolean, string or ``[height, hash]``."""
 
     def examine(self, view: View) -> Evidence:
-        """Find each target's first change."""
+        """Find the first change of the fact's value at each target node."""
         nodes = {node: self._first_change(view, node) for node in view.ran(self)}
         return Evidence(summary=f"{self.fact} did not change", nodes=nodes, share=self.share)
 

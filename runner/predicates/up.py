@@ -1,4 +1,4 @@
-"""The ``up`` predicate."""
+"""The ``up`` predicate: nodes run, respond and have passed their readiness check."""
 
 from __future__ import annotations
 

@@ -55,7 +55,7 @@ class Panel:
 
     @property
     def cells(self) -> list[Cell]:
-        """The cells of all series."""
+        """The data points of all series in this plot panel."""
         return [cell for _, cells in self.series for cell in cells]
 
 

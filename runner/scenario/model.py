@@ -203,7 +203,7 @@ class Flap(Modifier):
 
     @property
     def lasting(self) -> Duration:
-        """The active time in each period."""
+        """The time for which a flapping fault is active in each period."""
         return self.for_ or Duration(self.every.value / 2, self.every.unit)
 
 

@@ -84,7 +84,7 @@ class Registers(ctypes.Structure):
 
     @property
     def position(self) -> ThreadPosition:
-        """The thread's current position."""
+        """The thread's instruction pointer, stack pointer and link register."""
         raise NotImplementedError
 
     def set_ip(self, ip: int) -> None:

@@ -48,5 +48,5 @@ class StdioChannel:
         self._out.drain()
 
     def greeting(self) -> Mapping[str, Any]:
-        """Return no extra fields."""
+        """Return no extra fields for the reply to the ``hello`` handshake."""
         return {}

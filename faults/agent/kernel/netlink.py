@@ -192,17 +192,17 @@ def veth(name: str, address: bytes, peer: str, peer_address: bytes, peer_namespa
 
 
 def link_up(index: int) -> bytes:
-    """Set a link up."""
+    """Build a netlink request that brings a network interface up."""
     return message(RTM_NEWLINK, REQUEST | ACK, _link_header(index, IFF_UP, IFF_UP))
 
 
 def delete_group(group: int) -> bytes:
-    """Delete every link of a group."""
+    """Build a netlink request that deletes all network interfaces in an interface group."""
     return message(RTM_DELLINK, REQUEST | ACK, _link_header() + attr(_IFLA_GROUP, u32(group)))
 
 
 def address(index: int, ip: bytes, prefix: int) -> bytes:
-    """Give a link an IPv4 address."""
+    """Build a netlink request that assigns an IPv4 address to a network interface."""
     body = struct.pack("=BBBBi", socket.AF_INET, prefix, 0, 0, index) + attr(2, ip) + attr(1, ip)
     return message(RTM_NEWADDR, NEW, body)
 

@@ -115,7 +115,7 @@ def new_set(
 
 
 def rule(of: str, chain: str, *expressions: bytes, family: int = NFPROTO_IPV4) -> bytes:
-    """Append a rule."""
+    """Build the command that appends a rule to an nftables chain."""
     body = attr(1, text(of)) + attr(2, text(chain)) + nest(4, *expressions)
     return _command(_NEWRULE, CREATE | 0x800, body, family)
 
@@ -242,7 +242,7 @@ def queue(number: int, *, native: bool) -> bytes:
 
 
 def flush(of: str, name: str, *, family: int = NFPROTO_IPV4) -> bytes:
-    """Empty a set."""
+    """Build the command that empties an nftables set."""
     return _command(_DELSETELEM, 0, attr(1, text(of)) + attr(2, text(name)), family)
 
 

@@ -69,7 +69,7 @@ class _Sighting(NamedTuple):
 
 @dataclass
 class _Audit:
-    """One pass over the whole chain."""
+    """The state of one pass over a node's whole chain during the final read-back."""
 
     finds: FoundKeys
     lowest: int | None = None
@@ -152,7 +152,7 @@ class ChainReader:
         return events
 
     def close(self) -> None:
-        """Stop reading."""
+        """Stop reading blocks from the node."""
         self._steps.close()
         self._source.close()
         if self._timer is not None:

@@ -44,7 +44,7 @@ def stream_prefix(prefix: str, stream: int) -> bytes:
 
 
 def key_text(prefix: str, key: Key) -> bytes:
-    """Return a key as it is sent."""
+    """Return a workload key as the text that is sent to a node."""
     return stream_prefix(prefix, key[0]) + b"%09d" % key[1]
 
 

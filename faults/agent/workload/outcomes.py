@@ -130,7 +130,7 @@ class ResponseClassifier:
         self._needs_json = self._wanted is not None or bool(self._errors)
 
     def judge(self, status: int, body: bytes, fill: Fill = str) -> Outcome:
-        """Classify a response."""
+        """Classify an HTTP response as a success, a definite failure or an unknown outcome."""
         answer, succeeded = None, status // 100 == 2
         if self._needs_json or (len(body) < _SHORT and (self._rpc or _SUSPECT.search(body))):
             try:

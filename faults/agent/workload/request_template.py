@@ -32,7 +32,7 @@ class RandomWords:
         self._words = ["".join(source.choices(ascii_lowercase, k=_LETTERS)).encode() for _ in range(_WORDS)]
 
     def of(self, stream: int, number: int) -> bytes:
-        """Return a request's ``$word``."""
+        """Return the random value that replaces the placeholder ``$word`` in a request."""
         return self._words[(stream * 1021 + number * 1327) % _WORDS]
 
 

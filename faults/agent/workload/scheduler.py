@@ -49,7 +49,7 @@ class RequestScheduler:
         loop.watch(self._fd, select.EPOLLIN | select.EPOLLET, self._on_timer)
 
     def add(self, at: float, send: Send) -> None:
-        """Call ``send`` from ``at`` on."""
+        """Schedule the request sender ``send``, with its first call at the time ``at``."""
         heapq.heappush(self._heap, (at, next(self._order), send))
         self._arm(monotonic())
 

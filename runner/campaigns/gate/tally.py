@@ -44,7 +44,7 @@ class Tally:
 
 
 def tally(gate: Gate, series: Series, own: Sequence[Result], baseline: Baseline | None) -> Tally:
-    """Count the results of a series."""
+    """Count the outcomes of a series of identical trials."""
     faulted = [r for r in own if not r.trial.undisturbed]
     controls = [r for r in own if r.trial.undisturbed]
     held = sum(r.held for r in faulted)

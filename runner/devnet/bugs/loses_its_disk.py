@@ -18,4 +18,4 @@ class LosesItsDisk(Core):
     """Writes disk records but never replays them."""
 
     def restore(self, records: Iterable[Sequence[Any]]) -> None:
-        """Discard the disk records."""
+        """Ignore the persisted chain, so that the restarted node begins with no state."""

@@ -50,5 +50,5 @@ class RunControl:
             self._waiting.append(answered)
 
     def retry_replies(self) -> None:
-        """Retry the deferred replies."""
+        """Poll the control requests whose replies were deferred."""
         self._waiting = [answered for answered in self._waiting if not answered()]

@@ -55,7 +55,7 @@ class NodeQuery:
         return self.ask.log is None and not self.ask.is_derived
 
     def height(self, height: int) -> int | str:
-        """Format a height for this query."""
+        """Format a block height as this query expects it."""
         return f"{height:x}" if self.hexadecimal else height
 
 

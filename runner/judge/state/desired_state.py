@@ -51,7 +51,7 @@ class ModelTimeline:
             self.add(change)
 
     def add(self, change: AppliedState) -> None:
-        """Append a later change."""
+        """Append a network state that was applied after all those recorded so far."""
         self.changes.append(change)
         self._ats.append(change.at)
 
@@ -103,7 +103,7 @@ class ModelTimeline:
 
 
 def model_of(event: ModelEvent) -> AppliedState:
-    """Parse a ``model`` event."""
+    """Parse the network state that the agents applied from a ``model`` journal event."""
     at = float(event.get("at", event["t"]))
     return AppliedState(
         at,

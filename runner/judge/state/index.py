@@ -417,6 +417,6 @@ def node_of(data: Node) -> NodeInfo:
 
 
 def reply_of(event: ProbeEvent) -> Reply:
-    """Parse a ``probe`` event."""
+    """Parse a Chaos Toolkit probe's result from a ``probe`` journal event."""
     t, asked = float(event["t"]), float(event["from"] or 0.0)
     return Reply(t, asked, event.get("met"), event.get("output"), str(event.get("why") or ""))

@@ -81,7 +81,7 @@ class Cluster:
     # -- objects
 
     def get(self, kind: Kind, name: str, namespace: str = "") -> Json:
-        """Fetch one object."""
+        """Fetch one object from the Kubernetes API."""
         return self._ask("get", kind, namespace, name)
 
     def list(self, kind: Kind, namespace: str = "", labels: str = "") -> tuple[list[Json], str]:

@@ -47,7 +47,7 @@ class PodWatcher:
         return self._nodes[node]
 
     def end(self) -> None:
-        """Stop reporting changes."""
+        """Stop reporting pod changes."""
         self._done.set()
 
     def _run(self) -> None:

@@ -67,7 +67,7 @@ class ResumedEvent(FromHost):
 
 
 class WipedEvent(FromHost):
-    """A node's disk was to be wiped."""
+    """The outcome of an attempt to wipe a node's disk."""
 
     event: NotRequired[Literal["wiped"]]
     node: str

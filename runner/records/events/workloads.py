@@ -39,7 +39,7 @@ class Outcomes(TypedDict):
 
 
 class LoadEvent(Stamped):
-    """The requests of the last second."""
+    """A workload's requests and their outcomes in the last second."""
 
     event: NotRequired[Literal["load"]]
     load: str
@@ -89,7 +89,7 @@ class ReadEvent(Stamped):
 
 
 class SoughtEvent(Stamped):
-    """The final read-back ended."""
+    """The read-back of a workload's writes at the end of the run finished."""
 
     event: NotRequired[Literal["sought"]]
     load: str

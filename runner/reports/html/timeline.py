@@ -34,7 +34,7 @@ class Scale:
         return round(100 * min(max(share, 0.0), 1.0), 2)
 
     def bar(self, start_s: float, end_s: float, kind: str, title: str) -> dict[str, Any]:
-        """Return a bar between two times."""
+        """Return the geometry of a chart bar between two times."""
         left = self.left(start_s)
         return {"kind": kind, "left": left, "width": round(self.left(end_s) - left, 2), "title": title}
 

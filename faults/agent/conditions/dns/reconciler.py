@@ -190,7 +190,7 @@ class DnsReconciler:
         return {"dns": works() or True}
 
     def close(self) -> None:
-        """Remove all tables."""
+        """Remove the nftables tables that cause DNS failures."""
         self._wanted = {}
         for name in list(self._silences):
             for text in self._reconcile(name):

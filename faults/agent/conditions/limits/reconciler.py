@@ -33,7 +33,7 @@ WantedLimits = dict[str, dict[str, Any]]
 
 
 class LimitsReconciler:
-    """The limits of all nodes."""
+    """Applies the desired CPU, memory and disk limits to all nodes of a host."""
 
     part: ClassVar[str] = "limits"
 

@@ -15,7 +15,7 @@ from faults.agent.discovery.location import in_namespace
 
 
 class UndoRecorder(Protocol):
-    """UndoLog records (``undo.Undo``)."""
+    """The part of the undo log (``undo.UndoLog``) that traffic shaping uses."""
 
     def record_undo(self, what: str, **fields: Any) -> int:
         """Write an undo record before making a change. Raises OSError."""

@@ -95,7 +95,7 @@ class UdpFlows:
             yield None
 
     def read(self) -> Task[None]:
-        """Read the counters in time slices."""
+        """Read the UDP packet counters, yielding to the event loop between time slices."""
         names: dict[tuple[int, int], list[str]] = {}
         for node in self._nodes if self._counting else ():
             names.setdefault(node.identity, []).append(node.name)

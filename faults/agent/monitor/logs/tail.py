@@ -65,7 +65,7 @@ class Tail:
         return [node for node in wanted if not self._logs[node].found]
 
     def close(self) -> None:
-        """Stop following."""
+        """Stop following the nodes' log files."""
         while self._logs:
             self._logs.popitem()[1].close()
 
