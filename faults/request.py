@@ -37,6 +37,8 @@ class Request(Fault, Targets, kind="request", momentary=True):
     """The port by name, such as ``{client: 2379}``. A group's port of that name takes precedence."""
     on: Literal["address"] | None = None
     """Sends the request to the node's IP address instead of 127.0.0.1."""
+    tls: bool | dict[str, Any] | None = None
+    """Connects with TLS: ``true``, or a CA and a client certificate, as in the topic ``tls``."""
     login: dict[str, str] | None = None
     """Source of ``user:password`` for HTTP basic authentication: ``{env: NAME}`` or ``{file: PATH}``."""
     token: dict[str, str] | None = None

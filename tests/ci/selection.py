@@ -41,6 +41,7 @@ FULL_ONLY = (
     "system/test_docker.py::test_the_shipped_scenario",
     "cluster/test_scenarios.py::test_they_hold",
     # Combinations of drivers, faults and signals that are each covered separately.
+    *variants("conformance/test_queries.py::*", "attach docker kubernetes two-hosts containers-over-ssh"),
     *variants("conformance/test_contract.py::*", "two-hosts containers-over-ssh"),
     *(f"agent/test_every_fault.py::*-{number}-found]" for number in range(1, 8)),
     *variants(

@@ -41,7 +41,9 @@ network:
     - {{grpc: etcdserverpb.Maintenance/Status, descriptors: etcd.pb, tls: {TLS}, facts: {{entries: index}}}}
 workload: {{rate: 20/s, send: {{use: etcd, tls: {TLS}}}}}
 limits: {{lose_quorum: true, hit: 100%}}
-timeline: [{{at: 2s, for: 1s, kill: n1, name: crash}}]
+timeline:
+  - {{at: 1s, request: {{of: n1, http: /version, ports: {{client: 2379}}, tls: {TLS}}}, name: admin}}
+  - {{at: end of admin + 1s, for: 1s, kill: n1, name: crash}}
 expect:
   - {{after: crash, within: 30s, hold: 1s, that: [{{progress: height}}, {{progress: entries}}]}}
   - {{always: nothing_lost}}
