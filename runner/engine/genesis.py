@@ -47,7 +47,7 @@ class Genesis:
         if unix_time(source) is not None:
             return [source]
         if source.startswith("$"):
-            saved = getattr(self._driver, "saved", lambda _: {})  # only drivers that support set-up
+            saved: Any = getattr(self._driver, "saved", lambda _: {})  # only drivers that support set-up
             by_node = [saved(node.name) for node in self._driver.nodes]
         else:
             by_node = list(self._facts().values())
