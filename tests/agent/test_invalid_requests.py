@@ -17,9 +17,10 @@ from tests.system.conftest import descendants
 pytestmark = pytest.mark.lab
 
 STATE = {
-    "status": {"a": {"is": "paused"}},
+    "status": {"a": {"is": "paused", "disk": []}},
     "limits": {},
     "dns": {},
+    "syscalls": {},
     "clocks": {},
     "cuts": {"blocks": [], "cut": []},
 }

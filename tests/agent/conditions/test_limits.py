@@ -222,7 +222,7 @@ def test_a_slow_disk_is_slow_for_the_program_itself(loaded: Agent, tmp_path: Pat
     loaded.change(4)
     assert wait_for(lambda: said(tmp_path, "a")[-1].startswith("ok"))
     loaded.close()
-    assert wait_for(lambda: not any("seatrial" in line for line in _loops()))
+    assert wait_for(lambda: not any(str(tmp_path) in line for line in _loops()))
 
 
 def speeds(agent: Agent, asked: int) -> tuple[int | None, int | None, str | None]:
