@@ -78,7 +78,7 @@ def _excused(view: Instant, node: str, interrupted: float) -> Iterator[Span]:
     for start, end in view.memory.down.get(node, ()):
         if end is None:
             yield start, inf
-        elif interrupted <= end:
+        elif interrupted < end:  # a later interruption follows the first response
             yield start, max(end, _started(view, node, start, end) + STARTUP_GRACE_S)
 
 

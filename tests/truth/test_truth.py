@@ -185,3 +185,13 @@ def test_the_command_reports_a_failure_and_replays_it(monkeypatch, capsys):
     seed = capsys.readouterr().out.split("--replay ")[1].split()[0]
     assert main(["--replay", seed, "--journal"]) == 1
     assert '"event": "sample"' in capsys.readouterr().out
+
+
+def test_the_startup_grace_ends_with_the_first_response():
+    """The term changes and changes back while samples are missed, directly after a restart."""
+    nodes = ("n1", "n2", "n3")
+    fault, defect = Episode("kill", nodes, 6, 12), Episode("new_term", nodes, 15, 20)
+    world = World(Script("facts", nodes, 4, 20, fault, (defect,), startup=2))
+    visibility = Visibility(Queries("facts"), (Episode("missed samples", nodes, 15, 20),))
+    expectation = Expectation("always", {}, (Check("unchanged", {"fact": "term"}),))
+    assert observe_and_judge(world, visibility, (expectation,)).results[0].verdict == "unknown"
