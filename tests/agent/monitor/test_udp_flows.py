@@ -98,3 +98,14 @@ def test_ipv6(lab, monitor):
         sock.bind(("fd00::2", 4001))
         sock.sendto(b"x", ("fd00::1", 4001))
     assert first_traffic(monitor)["n0"] == ["far"]
+
+
+def test_automatic_counting_distrusts_a_second_protocol(lab, monitor):
+    with lab.inside(1, lambda: socket.socket(type=socket.SOCK_DGRAM)) as udp:
+        udp.bind(("", 4001))
+        observe(monitor, automatic=True)
+        send(lab, 0, 1, 4001)
+        send(lab, 2, 1, 4001)
+        assert isinstance(first_traffic(monitor)["n1"], list)
+        send(lab, 0, 1, 9000)
+        monitor.event("sample", lambda sample: "ports 4001 and 9000" in sample["udp"]["n1"])

@@ -46,6 +46,7 @@ class UdpFlows:
         """Node → the nodes from which packets have arrived since the last report."""
         self._errors: dict[str, str] = {}
         self._ambiguous: dict[str, str] = {}
+        self._first_ports: dict[str, tuple[int, int]] = {}
         self._listening: Mapping[str, list[int]] = {}
         self._counting = False
         self.configure(None)
@@ -181,15 +182,22 @@ class UdpFlows:
             return None
         if source == target:
             return None
-        if (
-            self._automatic
-            and port in self._listening.get(target, ())
-            and self._helpers.isdisjoint((source, target))
-        ):
-            self._ambiguous[target] = (
-                f"{target} also listens on TCP port {port}, so its UDP traffic may be only discovery"
-            )
+        if self._automatic and self._helpers.isdisjoint((source, target)):
+            self._check_for_discovery(target, source_port, port)
         return _Flow(source, target, f"{source_port}>{port} udp", peering)
+
+    def _check_for_discovery(self, node: str, source_port: int, port: int) -> None:
+        """Mark a node's traffic as ambiguous if the node seems to use more than one protocol."""
+        first = self._first_ports.setdefault(node, (source_port, port))
+        if port in self._listening.get(node, ()):
+            self._ambiguous[node] = (
+                f"{node} also listens on TCP port {port}, so its UDP traffic may be only discovery"
+            )
+        elif source_port not in first and port not in first:
+            text = (
+                f"{node} receives UDP traffic on ports {first[1]} and {port}, so some may be only discovery"
+            )
+            self._ambiguous.setdefault(node, text)
 
     def _owners_of(self, address: bytes, port: int) -> list[WatchedNode]:
         """Return the nodes with this address, preferring those that declare the port."""
