@@ -159,7 +159,7 @@ def evidence_cells(row: Mapping[str, Any]) -> tuple[tuple[str, str], tuple[str, 
     """Return (text, colour) for a fault's verified start and for its verified heal."""
     spans = row.get("intervals", ())
     effective = next((s["effective_s"] for s in spans if s.get("effective_s") is not None), None)
-    healed = next((s["healed_s"] for s in reversed(spans) if s.get("healed_s") is not None), None)
+    healed = max((s["healed_s"] for s in spans if s.get("healed_s") is not None), default=None)
     shown = row.get("effective")
     force = ("not verified", "yellow")
     if shown is not None:
@@ -174,7 +174,7 @@ def evidence_cells(row: Mapping[str, Any]) -> tuple[tuple[str, str], tuple[str, 
         gone = ("–", "dim")
     if row.get("healed") is not None:
         gone = (format_timestamp(healed), "green") if row["healed"] else ("NOT HEALED", "red")
-    if row.get("kind") == "activity" and shown is None and spans:
+    if row.get("kind") in ("activity", "request") and shown is None and spans:
         # An activity's effects are unknown, so its end does not count as a heal.
         force, gone = ("failed" if row.get("healed") else "unfinished", "yellow"), ("–", "dim")
     return force, gone
