@@ -24,6 +24,7 @@ sentinel down-after-milliseconds main 2000
 sentinel failover-timeout main 6000
 sentinel announce-ip $address
 END
+    sync "$data/redis.conf" "$data/sentinel.conf" "$data"  # the configuration must survive a power loss
 fi
 redis-server "$data/sentinel.conf" --sentinel &
 exec redis-server "$data/redis.conf"

@@ -1,0 +1,60 @@
+#!/usr/bin/env bash
+# Installs releases of etcd and NATS where Seatrial finds them. Needs no root.
+# Unpacks Debian's package if it has the exact version, and otherwise builds the Go module.
+set -euo pipefail
+programs=${SEATRIAL_PROGRAMS:-${XDG_CACHE_HOME:-$HOME/.cache}/seatrial/programs}
+
+usage() {
+  echo "usage: $0 NAME-VERSION...  (NAME is etcd or nats-server; for example etcd-3.5.16)" >&2
+  exit 2
+}
+
+# from_debian SUITE PACKAGE: unpack the program, using private package lists.
+from_debian() {
+  command -v apt-get >/dev/null || return 1
+  local state=$scratch/$1 keys=/usr/share/keyrings/debian-archive-keyring.gpg mirror
+  local apt=(apt-get -qq -o "Dir::State=$state" -o "Dir::Cache=$state" -o "Dir::Etc::SourceList=$state/sources.list"
+    -o Dir::Etc::SourceParts=- -o Acquire::Languages=none -o "APT::Sandbox::User=$(id -un)")
+  if [ ! -d "$state" ]; then
+    mirror=$(apt-get indextargets --format '$(REPO_URI)' 'Label: Debian' | sed -n 1p)
+    [ -n "$mirror" ] && mkdir -p "$state/lists/partial" || return 1
+    echo "deb [signed-by=$keys] $mirror $1 main" >"$state/sources.list"
+    "${apt[@]}" update || return 1
+  fi
+  "${apt[@]}" download "$2/$1" && dpkg-deb -x "$2_$version"-*.deb . && mv usr/*bin/"$name" . && "./$name" --version >/dev/null
+}
+
+from_go() {
+  command -v go >/dev/null || { echo "$release is built from source: install Go" >&2; exit 1; }
+  echo "building $release, which takes a few minutes" >&2
+  case $name in
+    nats-server) GOBIN=$PWD go install "github.com/nats-io/nats-server/v2@v$version" ;;
+    etcd)  # 'go install' rejects this module's replace directives
+      go mod init build
+      go get "go.etcd.io/etcd/server/v3@v$version"
+      go build -o etcd go.etcd.io/etcd/server/v3 ;;
+  esac
+}
+
+[ $# -gt 0 ] || usage
+mkdir -p "$programs"
+programs=$(cd "$programs" && pwd)
+scratch=$(mktemp -d "$programs/building-XXXXXX")
+trap 'rm -rf "$scratch"' EXIT
+for release; do
+  [[ $release =~ ^(etcd|nats-server)-([0-9][0-9a-z.-]*)$ ]] || usage
+  name=${BASH_REMATCH[1]} version=${BASH_REMATCH[2]}
+  if [ ! -x "$programs/$release" ]; then
+    mkdir "$scratch/$release"
+    cd "$scratch/$release"
+    case $release in
+      etcd-3.4.23 | nats-server-2.9.10) suite=bookworm ;;
+      etcd-3.5.16 | nats-server-2.10.27) suite=trixie ;;
+      etcd-3.5.30 | nats-server-2.15.1) suite=forky ;;
+      *) suite= ;;
+    esac
+    { [ -n "$suite" ] && from_debian "$suite" "${name%-server}-server"; } || from_go
+    mv "$name" "$programs/$release"
+  fi
+  echo "$programs/$release"
+done
