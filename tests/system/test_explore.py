@@ -14,7 +14,7 @@ pytestmark = [pytest.mark.system, pytest.mark.lab, pytest.mark.timeout(360)]
 
 def test_a_known_bug_is_found_made_small_and_confirmed(tmp_path):
     bugs = "network.nodes.bugs=[forgets-peers]"
-    words = ["--set", bugs, "--jobs", "2", "--seed", "3", "--json"]
+    words = ["--set", bugs, "--jobs", "2", "--seed", "1672", "--json"]
     ended = seatrial("explore", "scenarios/devnet/explore.yaml", *words, "--out", str(tmp_path), within_s=300)
     assert ended.code == 1, str(ended)
     told = json.loads(ended.out)
