@@ -78,7 +78,8 @@ class Caller:
         assert self._open is not None
         tunnel, channel = self._open
         self._began, self._link_s = time.monotonic(), tunnel.link_s
-        return channel.unary_stream(f"/{method}")(request, timeout=self._timeout_s, metadata=self._metadata)
+        invoke: grpc.UnaryStreamMultiCallable[bytes, bytes] = channel.unary_stream(f"/{method}")
+        return invoke(request, timeout=self._timeout_s, metadata=self._metadata)
 
     def _reflect(self, **field: Any) -> list[bytes]:
         request = ServerReflectionRequest(**field).SerializeToString()
