@@ -6,7 +6,7 @@ Results depend only on the graph and the step's seeded generator, which breaks t
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from faults.fields import Targets, graph_criterion
 from faults.node_pool import Adjacency, ChoiceError, Pool, Undecided
@@ -84,12 +84,12 @@ def _scores(adjacency: Adjacency, measure: str) -> Mapping[str, float]:
     return {order[index]: round(score, 12) for index, score in scores.items()}
 
 
-def _compile(adjacency: Adjacency, order: Sequence[str]) -> rx.PyGraph[str, None]:
+def _compile(adjacency: Adjacency, order: Sequence[str]) -> rx.PyGraph[Any, None]:
     """Build the subgraph induced by ``order``, with the positions as indexes."""
     import rustworkx as rx
 
     index = {name: i for i, name in enumerate(order)}
-    compiled: rx.PyGraph[str, None] = rx.PyGraph()
+    compiled: rx.PyGraph[Any, None] = rx.PyGraph()
     compiled.add_nodes_from(order)
     compiled.extend_from_edge_list(
         sorted((i, index[b]) for a, i in index.items() for b in adjacency[a] if index.get(b, -1) > i)

@@ -61,7 +61,7 @@ def up(
     if outcome.message:
         console.note(f"seatrial: {clean(outcome.message)}")
     if not outcome.exit_code:
-        console.note("the network is down")
+        console.note("the network was shut down")
     raise typer.Exit(outcome.exit_code)
 
 

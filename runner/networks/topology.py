@@ -112,7 +112,7 @@ def _generate(topology: Topology, count: int, rng: random.Random) -> nx.Graph[in
     degree, seed = _degree(topology), rng.getrandbits(64)
     graph: nx.Graph[int]
     if topology.shape == "ring":
-        graph = nx.circulant_graph(count, range(1, degree // 2 + 1))
+        graph = nx.circulant_graph(count, list(range(1, degree // 2 + 1)))
     elif topology.shape == "star":
         graph = nx.star_graph(count - 1)
     elif topology.shape == "small_world":

@@ -77,7 +77,9 @@ def evaluate(term: Term, find: Callable[[str], Any]) -> Any:
 
 
 def to_number(value: Any) -> int | float | None:
-    """Convert an operand: a point to its height, another list to its length, numeric text to its value."""
+    """Convert an operand: ``[height, hash]`` to its height, another list to its length, numeric text to its
+    value.
+    """
     if isinstance(value, list):
         return value[0] if [type(item) for item in value] == [int, str] else len(value)
     if not isinstance(value, str):
