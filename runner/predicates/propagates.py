@@ -75,9 +75,10 @@ class Propagates(NodePredicate, name="propagates", short="match"):
         gaps = [Gap(f"{node}: {gap.text}", gap.remedy) for node, gap in unread.items()]
         if view.memory.logs.arrivals[self.pattern].undated(recent, due):
             gaps.append(Gap("the logs were read too late to time the messages", _IMPRECISE))
+        has_deadline = view.phase in ("after", "before")  # a node that is still starting has not recovered
         deliveries = 0
         for message in messages:
-            receivers = [n for n in targets if not view.memory.was_down(n, message.latest)]
+            receivers = [n for n in targets if has_deadline or not view.memory.was_down(n, message.latest)]
             timely, late = self._classify(view, message, receivers, unread)
             counts = range(timely, len(receivers) - len(late) + 1)
             results = {parse_share(self.share).accepts(count, len(receivers)) for count in counts}

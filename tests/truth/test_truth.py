@@ -195,3 +195,14 @@ def test_the_startup_grace_ends_with_the_first_response():
     visibility = Visibility(Queries("facts"), (Episode("missed samples", nodes, 15, 20),))
     expectation = Expectation("always", {}, (Check("unchanged", {"fact": "term"}),))
     assert observe_and_judge(world, visibility, (expectation,)).results[0].verdict == "unknown"
+
+
+def test_propagation_has_not_recovered_while_a_restarted_node_receives_nothing():
+    fault, deaf = Episode("kill", ("n3",), 6, 12), Episode("error_line", ("n3",), 12, 41)
+    world = World(Script("log", ("n1", "n2", "n3"), 4, 40, fault, (deaf,), startup=19))
+    check = Check("propagates", {"match": r"received (\w+)", "latency": "1s"})
+    expectation = Expectation("after", {"within": "4s"}, (check,))
+    assert (
+        observe_and_judge(world, Visibility(Queries("log"), ()), (expectation,)).results[0].verdict
+        == "violated"
+    )

@@ -14,7 +14,9 @@ def propagates(scope: Scope, check: Check, tick: int) -> Truth:
     def of_message(sent: int) -> Truth:
         receivers = scope.world.receivers(sent)
         restarted = any(
-            state[n].stopped or state[n].starting for state in scope.states[sent : tick + 1] for n in targets
+            state[n].stopped or (state[n].starting and scope.phase != "after")
+            for state in scope.states[sent : tick + 1]
+            for n in targets
         )
         if restarted or not receivers or (sent <= scope.first and scope.phase != "before"):
             return BORDERLINE
