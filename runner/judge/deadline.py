@@ -10,6 +10,7 @@ from runner.judge.hold import first_hold
 from runner.judge.sample_results import EPSILON, Resolution, SampleResult, unknown
 from runner.judge.window import Frame, Track, Window
 from runner.predicates.predicate import Answer, Finding
+from runner.predicates.share import names
 from runner.predicates.visibility import exceeds_resolution
 
 _ASSUMED = Finding(Answer.HELD, "")
@@ -24,7 +25,11 @@ def resolve_deadline(window: Window, track: Track) -> Resolution:
     counted = rules.without_excused_gaps(marks, [span], window.expectation.missing, frame.sample_s)
     hold = first_hold(counted, frame.least_hold_s, frame.limit)
     if hold.complete and hold.start is not None:
-        return relapse(window, track, counted, hold.start) or _recovered(window, counted, hold.start)
+        return (
+            relapse(window, track, counted, hold.start)
+            or _masked(window, hold.start)
+            or _recovered(window, counted, hold.start)
+        )
     possible = first_hold(_optimistic(marks, frame), frame.least_hold_s, frame.limit)
     bad = [mark for mark in marks if mark.answer is Answer.VIOLATED]
     if bad and (possible.start is None or (not frame.cut_short and _lost(window, track, counted))):
@@ -60,6 +65,14 @@ def relapse(window: Window, track: Track, marks: Sequence[SampleResult], start: 
     if gap is None or not exceeds_resolution(frame.disturbed - tail[0].t, frame.sample_s):
         return None
     return unknown(f"{met}, but not seen to last: {gap.reason}", gap.remedy)
+
+
+def _masked(window: Window, start: float) -> Resolution | None:
+    """Return unknown if the condition was met only once a later fault had stopped a failing node."""
+    if nodes := sorted(node for node, t in window.stopped_unrecovered.items() if t <= start):
+        text = f"a later fault stopped {names(nodes)} before recovery was seen there"
+        return unknown(text, "start that fault later, or shorten 'within'")
+    return None
 
 
 def _tail(marks: Sequence[SampleResult]) -> list[SampleResult]:

@@ -132,6 +132,9 @@ class Window:
         self.joint = self._sampled[0] if len(self._sampled) == 1 else Track(expectation.that)
         """The conjunction of the members that are evaluated at every sample."""
         self.nodes: dict[str, NodeResults] = {}
+        self.stopped_unrecovered: dict[str, float] = {}
+        """Node → when a later fault stopped it, if it was failing then and has not complied since."""
+        self._failing: set[str] = set()
         self.finished = False
         self.end = max((end for _, end in frame.spans), default=frame.opens)
         """The time of the last sample that counts, unless a hold is extended."""
@@ -186,7 +189,20 @@ class Window:
             rules.append(self.joint.marks, t, found)
         if self.phase == "after" and found.answer is not Answer.UNKNOWN:
             self.hold.feed(t, found)
+        if recovery and self.frame.disturbed < inf:
+            self._follow_failing_nodes(view, found)
         self._record_nodes(t, found)
+
+    def _follow_failing_nodes(self, view: View, found: Finding) -> None:
+        for node, (answer, _) in found.nodes.items():
+            if answer is Answer.HELD:
+                self._failing.discard(node)
+                self.stopped_unrecovered.pop(node, None)
+            elif answer is Answer.VIOLATED:
+                self._failing.add(node)
+        for node in self._failing:
+            if not view.is_running(node):
+                self.stopped_unrecovered.setdefault(node, view.now.t)
 
     def finish(self, view: View) -> None:
         """Close the window: count events since its last sample, and decide checks that were still waiting."""

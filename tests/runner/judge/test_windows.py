@@ -603,3 +603,12 @@ def test_connections_that_nobody_could_look_at_hold_nothing():
 def run_events(events):
     """What becomes of ``connected`` in all of a run."""
     return judge(scenario(expect("always", "connected")), events).expectations[0].verdict
+
+
+@pytest.mark.parametrize(("synced_from", "expected"), [(21, "held"), (99, "unknown")])
+def test_a_later_kill_of_the_failing_node_is_no_recovery(synced_from, expected):
+    world = split_world(10, 20, back=20)
+    world.facts = lambda t, node: {"synced": node != "n3" or t >= synced_from}
+    journal = Journal(world, until=45).split(10, 20, SIDES).kill(23, 40, ["n3"])
+    after = expect("after", "synced", of="split", within="8s")
+    assert judge(scenario(after), journal.events()).expectations[0].verdict == expected
