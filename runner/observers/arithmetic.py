@@ -16,7 +16,7 @@ _OPERATORS: dict[str, Callable[[Any, Any], Any]] = {
     "+": operator.add,
     "-": operator.sub,
     "*": operator.mul,
-    "/": operator.truediv,
+    "/": lambda a, b: a / b if a % b else a // b,  # an exact quotient of large integers stays exact
     "%": operator.mod,
     "<": operator.lt,
     "<=": operator.le,

@@ -240,6 +240,9 @@ def _footer(verdict: Verdict, directory: str, width: int, paint: Paint) -> list[
         title = f"propagation of '{clean(pattern)}' ({propagation_note(found)}):"
         lines += [f"  {part}" for part in wrap(title, width - 2, lines=3)]
         lines += ["".join(f"{cell:>11}" for cell in row) for row in propagation_rows(found)]
+    for key, noun in (("reported_peers", "more graph"), ("propagation", "more propagation pattern")):
+        if (omitted := len(verdict.get(key) or ()) - MAX_GRAPHS) > 0:
+            lines.append(f"  … and {count(omitted, noun)} (verdict.json)")
     run = clean(directory)
     lines.append(f"  run: {truncate(run, width - 7)}")
     more = "  files: report.html, verdict.json, journal.jsonl, logs/"
