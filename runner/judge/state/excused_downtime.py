@@ -20,17 +20,23 @@ def excused_intervals(line: ModelTimeline, header: RunEvent) -> dict[str, list[S
         end = line.changes[index + 1].done if index + 1 < len(line.changes) else inf
         for node in change.restarted(line.changes[index - 1].state if index else {}):
             found.setdefault(node, []).append((change.at, change.done + STARTUP_GRACE_S))
-        if change.status() or change.state.get("cuts"):
+        if _stopped(change) or change.state.get("cuts"):
             for node in stakes.keys() - _with_quorum(change, stakes, needed):
                 found.setdefault(node, []).append((change.at, end + STARTUP_GRACE_S))
     return found
+
+
+def _stopped(change: AppliedState) -> set[str]:
+    """Return the nodes that are down or paused, or that a crash point or fsync fault may stop at any time."""
+    armed = change.state.get("syscalls") or {}
+    return {*change.status(), *(n for n, rules in armed.items() if any(r["do"] != "delay" for r in rules))}
 
 
 def _with_quorum(change: AppliedState, stakes: Mapping[str, float], needed: float) -> set[str]:
     """Return the running nodes that have two-way links to more than the ``needed`` stake."""
     reach = as_reach(change.state.get("cuts") or {"blocks": [], "cut": []})
     block, cut = block_of(reach), reach[1]
-    running = stakes.keys() - change.status().keys()
+    running = stakes.keys() - _stopped(change)
     stake: dict[int, float] = {}
     for node in running:
         stake[block.get(node, -1)] = stake.get(block.get(node, -1), 0.0) + stakes[node]

@@ -152,3 +152,10 @@ def test_a_workload_whose_nodes_are_all_stopped_is_not_left_out(that, verdict):
     Load(["n4"], until=39.5, name="votes").write(journal)
     [found] = judge(scenario(expect("during", that, of="crash")), journal.events()).expectations
     assert (found.verdict, "votes" in found.reason) == (verdict, verdict == "unknown")
+
+
+@pytest.mark.parametrize(("action", "verdict"), [("power_loss", "held"), ("delay", "unknown")])
+def test_a_node_need_not_serve_reads_at_a_crash_point(action, verdict):
+    journal = recorded(reads=lambda writer, reader, due: not (reader == "n2" and 36 < due < 40))
+    journal.model(35, {"syscalls": {"n2": [{"do": action}]}}).model(38, {})
+    assert always(journal, "no_stale_read").verdict == verdict
