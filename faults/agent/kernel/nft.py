@@ -101,14 +101,11 @@ def new_set(
     *,
     data: tuple[int, int] | None = None,
     flags: int = 0,
-    size: int = 0,
     family: int = NFPROTO_IPV4,
 ) -> bytes:
     """Create a set, or a map where ``data`` is given; ``key`` and ``data`` are (type, length in bytes)."""
     body = attr(1, text(of)) + attr(2, text(name)) + attr(10, _be32(number))
     body += attr(3, _be32(flags | (SET_MAP if data else 0))) + attr(4, _be32(key[0])) + attr(5, _be32(key[1]))
-    if size:
-        body += nest(9, attr(1, _be32(size)))
     if data:
         body += attr(6, _be32(data[0])) + attr(7, _be32(data[1]))
     return _command(_NEWSET, CREATE, body, family)

@@ -14,8 +14,8 @@ import struct
 
 from faults.agent.kernel import nft
 
-MAX_FLOWS = 65_536
-"""The capacity of each set."""
+MAX_FLOWS = 65_535
+"""The kernel's default capacity of a dynamic set. An explicit size would preallocate the hash table."""
 _EXPIRY_MS = 30_000
 _PRIORITY = 200
 """After the usual filters, so that dropped packets are not counted."""
@@ -92,7 +92,7 @@ class UdpCounters:
         # The kernel has a fast path for loads of up to four bytes.
         addresses = (nft.load_network(offset + at, length, first + at // 4) for at in (0, length))
         count = (
-            nft.load_meta(nft.META_L4PROTO, first),
+            nft.load_network(9, 1, first) if version == 4 else nft.load_meta(nft.META_L4PROTO, first),
             nft.same(first, bytes([socket.IPPROTO_UDP])),
             *addresses,
             nft.load_transport(0, 4, first + length // 2),
@@ -101,7 +101,7 @@ class UdpCounters:
         flags = nft.SET_TIMEOUT | nft.SET_DYNAMIC
         return [
             nft.table(self._name, family=family, owned=True),
-            nft.new_set(self._name, "flows", 1, key, flags=flags, size=MAX_FLOWS, family=family),
+            nft.new_set(self._name, "flows", 1, key, flags=flags, family=family),
             nft.chain(self._name, "input", nft.HOOK_INPUT, _PRIORITY, family=family),
             nft.rule(self._name, "input", *count, family=family),
         ]
