@@ -10,7 +10,13 @@ from runner.scenario.problems import nearest_or_all
 FOLDER = Path("scenarios")
 """Where examples are copied by default, so that the paths in the documentation apply."""
 _PORTABLE = ("halves.yaml", "gossip.yaml", "local")
-_COMPANIONS = {"gates": ("devnet",), "docker": _PORTABLE, "kubernetes": _PORTABLE, "local": _PORTABLE}
+_COMPANIONS = {
+    "gates": ("devnet",),
+    "known-bugs": ("geth", "nats", "redis"),
+    "docker": _PORTABLE,
+    "kubernetes": _PORTABLE,
+    "local": _PORTABLE,
+}
 """Files and folders outside an example's own folder that it is used with."""
 _GENERATED = {"__pycache__", "runs"}
 

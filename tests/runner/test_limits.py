@@ -9,8 +9,10 @@ from faults import churn
 from faults.agent.monitor.connections import udp_counters
 from faults.agent.monitor.queries import http_parser
 from faults.agent.monitor.queries import model as question
+from faults.damage import Damage
 from runner import input_files, limits, yaml_size
 from runner.input_files import size_text
+from runner.networks import local, tls, topology
 from runner.networks.drivers import nodes_of
 from runner.networks.inventory import allowlist, ansible
 from runner.networks.inventory.host import InventoryError
@@ -18,6 +20,8 @@ from runner.observers import peer_lists
 from runner.plan.planner import PlanError, make
 from runner.plan.validate import size_limits
 from runner.scenario import load, model, predicates, workload_fields, yaml_parser
+from runner.scenario.observe_fields import ObserveFields
+from runner.scenario.topology import MAX_FILE_BYTES, MAX_FILE_EDGES
 
 LIMITS = {
     "Scenario, network": size_text(yaml_parser.MAX_BYTES),
@@ -26,9 +30,12 @@ LIMITS = {
     "Digits": yaml_parser.MAX_DIGITS,
     "Text that aliases": size_text(yaml_size.MAX_EXPANDED_BYTES),
     "Credential file": size_text(limits.MAX_CREDENTIAL_BYTES),
+    "TLS certificate": size_text(tls._MAX_PEM_BYTES),
     "Ansible inventory": size_text(limits.MAX_INVENTORY_BYTES),
     "Terraform state": size_text(limits.MAX_DATA_BYTES),
     "Nodes": limits.MAX_NODES,
+    "A [topology]": f"{size_text(MAX_FILE_BYTES)}, {MAX_FILE_EDGES:,} edges",
+    "`degree`": topology.MAX_DEGREE,
     "Hosts": ansible.MAX_HOSTS,
     "Host entries": ansible.MAX_ENTRIES,
     "Terraform or Consul": allowlist.MAX_HOSTS,
@@ -45,6 +52,9 @@ LIMITS = {
     "Response to an observer": size_text(http_parser.MAX_BODY),
     "A node's [peer list]": f"{peer_lists.MAX_LENGTH:,} characters",
     "UDP flows": udp_counters.MAX_FLOWS,
+    "Data folder": f"{local.DISK_BYTES >> 30} GiB",
+    "Bits": Damage.model_json_schema()["properties"]["flip"]["anyOf"][0]["maximum"],
+    "`messages`": ObserveFields.model_json_schema()["properties"]["messages"]["anyOf"][0]["maximum"],
     "Prometheus": size_text(question.LARGE),
 }
 HEAD = "seatrial: 1\nnetwork: {driver: local, nodes: {count: 4, run: [x]}}\n"
