@@ -15,12 +15,12 @@ from runner.predicates.log_index import Line, Loss
 from runner.predicates.node_predicate import NodePredicate
 from runner.predicates.share import ShareField, names
 from runner.predicates.view import View
-from runner.predicates.visibility import exceeds_resolution
 
 RESOLUTION_S = 0.25
 """An expected line may precede its window by this much: nodes react before a fault is verified."""
 REPORT_LAG_S = 2.5
 """While a run is in progress, the latest report on a log may be this old."""
+_OVERWRITE_NOTICED_S = 1.0
 _NOT_READ = Gap("its log is not read", "set the node's 'log' to a regular file that the agent can read")
 _LOSSES = {
     "truncated": Gap(
@@ -166,7 +166,7 @@ def _losses(view: View, node: str, since: float) -> Iterator[Loss]:
         # A start script that overwrites the log loses nothing if the log was read after the node's exit.
         # A truncation that is noticed long after the restart may be a later one.
         restarts = (t for t in view.memory.restarts.get(node, ()) if t >= loss.start)
-        late = exceeds_resolution(loss.end - next(restarts, loss.end), view.sample_s)
+        late = loss.end - next(restarts, loss.end) > _OVERWRITE_NOTICED_S
         if (
             late
             or loss.cause != "truncated"

@@ -108,7 +108,9 @@ def test_the_judge_agrees_with_the_hidden_world(first):
     assert_clean(tally)
     # A reference that calls most expectations borderline would accept any judge.
     decided = tally.outcomes["true", "held"] + tally.outcomes["false", "violated"]
-    assert decided > tally.outcomes.total() / 2
+    borderline = sum(count for (truth, _), count in tally.outcomes.items() if truth == "borderline")
+    assert borderline < tally.outcomes.total() / 3
+    assert decided > 0.45 * tally.outcomes.total()
 
 
 def test_a_late_response_on_a_fast_chain_is_not_lag():

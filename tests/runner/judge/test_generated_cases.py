@@ -127,7 +127,7 @@ def simulated(script, view, *expectations):
 )
 def test_a_fork_in_alternating_slots_has_an_uncertain_depth(forked, bound, expected):
     defects = (Episode("alternating_fork", tuple(N), 9, 36),) if forked else ()
-    fault = Episode("kill", tuple(N), 9, 15)
+    fault = Episode("kill", tuple(N), 9, 12)  # so short that the lists of recent blocks overlap
     script = Script("chain", tuple(N), 7, 35, fault, defects, block_ticks=1, followers=("n2",), startup=1)
     shallow = Generated("always", {}, (Check("fork_depth", {"is": f"fork_depth <= {bound}"}),))
     assert simulated(script, Visibility(Queries("chain", "recent")), shallow) == [expected]
