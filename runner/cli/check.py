@@ -2,22 +2,10 @@
 
 from __future__ import annotations
 
-import json as jsonlib
-from collections.abc import Sequence
-from dataclasses import asdict
-from pathlib import Path
-from typing import TYPE_CHECKING
-
 import typer
 
-from runner.cli.shared import console, inputs
+from runner.cli.shared.file_checks import check_files
 from runner.cli.shared.options import Files, JsonFlag, NetworkFile, Params, Sets
-from runner.records import exit_codes
-from runner.reports.formatting import clean
-
-if TYPE_CHECKING:
-    from runner.scenario import Problem
-    from runner.scenario.model import Scenario
 
 EPILOG = (
     "\b\nExamples:\n"
@@ -44,57 +32,4 @@ def check(
 
     No cluster or container engine is contacted, so checks that need node discovery are skipped.
     """
-    gates = [file for file in files if inputs.is_gate(file)]
-    plain = [file for file in files if file not in gates]
-    scenarios, problems = inputs.read(plain, network=network, params=param, sets=sets)
-    planned = {str(file): inputs.plan_problems(file, scenario) for file, scenario in scenarios.items()}
-    problems += [p for found, _ in planned.values() for p in found]
-    warnings = [{"file": file, "text": text} for file, (_, told) in planned.items() for text in told]
-    good = {str(file): _describe_size(scenario) for file, scenario in scenarios.items()}
-    for file in gates:
-        found, told, size = _check_gate(file)
-        problems += found
-        warnings += [{"file": str(file), "text": text} for text in told]
-        good.update({str(file): size} if size else {})
-    if json:
-        rows = [asdict(p) for p in problems]
-        console.out(jsonlib.dumps({"problems": rows, "warnings": warnings}, indent=2, ensure_ascii=False))
-    else:
-        for problem in problems:
-            console.note(clean(str(problem)))
-        for warning in warnings:
-            console.note(clean(f"{warning['file']}: warning: {warning['text']}"))
-        bad = {p.file for p in problems}
-        for name, size in good.items():
-            if name not in bad:
-                console.out(f"{name}: ok ({size})")
-    raise typer.Exit(exit_codes.BAD_INPUT if problems else exit_codes.HELD)
-
-
-def _check_gate(file: Path) -> tuple[list[Problem], Sequence[str], str]:
-    """Return a gate file's problems (including its scenarios'), warnings and size description."""
-    from runner.campaigns.gate.baselines import check_configured_baseline
-    from runner.campaigns.gate.gate_file import read_gate
-    from runner.reports.formatting import count
-
-    read = read_gate(file)
-    inputs.print_notes(read.told)
-    if read.gate is None:
-        return list(read.problems), (), ""
-    warnings = [*read.warnings, *(p.message for p in read.missing), *check_configured_baseline(read.gate)]
-    return [], warnings, f"{len(read.gate.series)} scenarios, {count(read.gate.trials(), 'trial')}"
-
-
-def _describe_size(scenario: Scenario) -> str:
-    from runner.reports.formatting import count
-
-    nodes = sum(len(g.members) for g in scenario.network.groups)
-    activities = sum(step.kind == "activity" for step in scenario.timeline)
-    return ", ".join(
-        (
-            count(nodes, "node") if scenario.network.surveyed else "nodes discovered at run time",
-            count(len(scenario.timeline) - activities, "fault"),
-            *([count(activities, "activity", "activities")] if activities else []),
-            count(len(scenario.expect), "expectation"),
-        )
-    )
+    raise typer.Exit(check_files(files, network, param, sets, json=json))

@@ -1,6 +1,6 @@
 """The ``seatrial`` entry point and top-level exception handler.
 
-Typer is imported lazily, so that ``seatrial inject`` does not wait for it.
+Typer is imported lazily, so that ``seatrial inject`` and a plain ``seatrial check`` do not wait for it.
 """
 
 from __future__ import annotations
@@ -87,6 +87,12 @@ def _command(arguments: list[str]) -> object:
     if not arguments or arguments[0] in _SHORT_COMMANDS:
         gc.set_threshold(_GC_THRESHOLD)
         os.environ.setdefault("PYDANTIC_DISABLE_PLUGINS", "1")  # skips a scan of all installed packages
+    if arguments[:1] == ["check"] and arguments[1:] and not any(word.startswith("-") for word in arguments):
+        from pathlib import Path
+
+        from runner.cli.shared.file_checks import check_files
+
+        return check_files([Path(word) for word in arguments[1:]])
     import typer.main
 
     from runner.cli.app import app_with_commands

@@ -54,7 +54,8 @@ class Version(Values):
     With ``use: devnet``, ``v2: {}`` is the built-in network under another version name.
     """
 
-    run: Annotated[tuple[Argument, ...], Field(min_length=1, default_factory=tuple)]
+    # With ``tuple`` as the factory, pydantic would spend 10 ms on parsing its signature.
+    run: Annotated[tuple[Argument, ...], Field(min_length=1, default_factory=lambda: ())]
     """Command of this version, with the same variables as the group's ``run``."""
     env: dict[str, Argument] = Field(default_factory=dict)
     """Environment variables to add to the group's ``env``."""

@@ -9,7 +9,6 @@ from typing import Annotated, Any
 
 from pydantic import BeforeValidator, Field, model_validator
 
-from faults.agent.reply import Refused
 from faults.fields import Values
 from runner import input_files
 from runner.networks.secret_fields import SecretFields
@@ -74,6 +73,7 @@ TlsField = Annotated[
 def resolve_tls(tls: TlsFields, folder: Path, put: Callable[[str], str]) -> dict[str, Any]:
     """Read and validate the files, and return the ``tls`` field for an agent. Raises TlsUnavailable."""
     from faults.agent.monitor.queries.tls import read_tls
+    from faults.agent.reply import Refused
 
     out: dict[str, Any] = {"verify": tls.verify, "server_name": put(tls.server_name or "")}
     for name in ("ca", "cert", "key"):

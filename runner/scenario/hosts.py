@@ -5,16 +5,17 @@ from __future__ import annotations
 import os
 from collections.abc import Mapping, Sequence
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from runner import input_files
-from runner.networks.inventory.allowlist import allowed_hosts, list_names, report_lines
-from runner.networks.inventory.config import ConsulService, TerraformState
 from runner.networks.inventory.host import ALL, Host, InventoryError, hosts_by_selector
 from runner.redaction import register
 from runner.scenario.parameters import ensure_list
 from runner.scenario.parse_context import Context
 from runner.scenario.problems import Loc, nearest_or_all
+
+if TYPE_CHECKING:
+    from runner.networks.inventory.config import ConsulService
 
 SOURCES = ("inventory", "terraform", "consul")
 """The mutually exclusive ``network`` keys that specify the hosts."""
@@ -83,6 +84,8 @@ def _inventory_hosts(place: Mapping[str, Any], loc: Loc, context: Context) -> Se
 def _discover_hosts(source: str, place: Mapping[str, Any], loc: Loc, context: Context) -> Sequence[Host]:
     """Return the allowed hosts of a Terraform state or Consul catalog, and report the lookup."""
     from runner.networks.inventory import consul, terraform  # lazy: imports an HTTP client
+    from runner.networks.inventory.allowlist import allowed_hosts, list_names, report_lines
+    from runner.networks.inventory.config import ConsulService, TerraformState
 
     given, where = place[source], (*loc, source)
     try:

@@ -11,7 +11,7 @@ from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, replace
 from functools import lru_cache
 from pathlib import Path
-from typing import Annotated, Any
+from typing import TYPE_CHECKING, Annotated, Any
 
 from pydantic import BeforeValidator
 
@@ -29,7 +29,9 @@ from runner.scenario.parse_context import Context, collect
 from runner.scenario.problems import Loc, Report, misspelt, spelling_hint
 from runner.scenario.pydantic_errors import keys_of, validate_model
 from runner.scenario.verbatim_scalars import restore_source_text
-from runner.scenario.workload_fields import RequestFields
+
+if TYPE_CHECKING:
+    from runner.scenario.workload_fields import RequestFields
 
 PRESETS = Path(runner.observers.__file__).parent / "presets"
 TEST_LEVELS = {

@@ -6,7 +6,7 @@ This module defines the order of the checks. The checks themselves are in other 
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from pathlib import Path
 from typing import Any
 
@@ -38,7 +38,6 @@ from runner.scenario.timing_checks import check_phases, check_times
 from runner.scenario.top_level import TOP_KEYS, TopFields
 from runner.scenario.twin_steps import check_twins, with_twin_keys
 from runner.scenario.versions import check_upgrades
-from runner.scenario.workload import read_workload
 from runner.scenario.workload_checks import check_waiting, check_workload_predicates
 from runner.workload.config import Workload
 
@@ -82,7 +81,7 @@ class Checker:
         expected = self._list("expect", self._expectation)
         aborts = self._list("abort", lambda raw, loc: read_abort(raw, loc, self.context))
         known = parameters.names_in_commands(self.data.get("network"))
-        workload = read_workload(self.data.get("workload"), ("workload",), self.context, known)
+        workload = self._workload(known)
         limits = self._limits(top)
         parameters_ = self.origin.get("parameters", self.values)
         toolkit = read_toolkit(self.data.get(KEY), parameters_, self.context)
@@ -170,6 +169,13 @@ class Checker:
             return []
         made = (read(one, (key, i)) for i, one in enumerate(raw))
         return [m for m in made if m is not None]
+
+    def _workload(self, variables: Collection[str]) -> tuple[Workload, ...]:
+        if "workload" not in self.data:
+            return ()
+        from runner.scenario.workload import read_workload  # its models are slow to import
+
+        return read_workload(self.data["workload"], ("workload",), self.context, variables)
 
     def _links(self, read: ParsedNetwork) -> None:
         if read.complete and all(g.made is not None for g in read.groups):

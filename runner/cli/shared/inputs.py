@@ -11,8 +11,6 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-import typer
-
 from runner.cli.shared import console
 from runner.records import exit_codes
 from runner.reports.formatting import clean
@@ -54,7 +52,7 @@ def load(
     for problem in problems:
         console.note(clean(str(problem)))
     if problems:
-        raise typer.Exit(exit_codes.BAD_INPUT)
+        raise _bad_input()
     return [found[file] for file in files]
 
 
@@ -130,7 +128,7 @@ def load_network(file: Path, *, survey: Discovery | None = None) -> Network:
     for problem in loaded.problems:
         console.note(clean(str(problem)))
     if loaded.scenario is None:
-        raise typer.Exit(exit_codes.BAD_INPUT)
+        raise _bad_input()
     return loaded.scenario.network
 
 
@@ -170,7 +168,7 @@ def require_plannable(scenarios: Iterable[tuple[Path, Scenario]], seed: int | No
     for problem in problems:
         console.note(clean(str(problem)))
     if problems:
-        raise typer.Exit(exit_codes.BAD_INPUT)
+        raise _bad_input()
 
 
 def parse_pairs(option: str, texts: Sequence[str]) -> dict[str, str]:
@@ -267,7 +265,13 @@ def load_gate(file: Path, network: Path | None, *, allow_exec: bool) -> LoadedGa
     for problem in dict.fromkeys(problems):
         console.note(clean(str(problem)))
     if problems:
-        raise typer.Exit(exit_codes.BAD_INPUT) from console.ReportedError("\n".join(map(str, problems)))
+        raise _bad_input() from console.ReportedError("\n".join(map(str, problems)))
     for warning in read.warnings:
         console.note(clean(f"{file}: warning: {warning}"))
     return read
+
+
+def _bad_input() -> Exception:
+    import typer  # a plain ``seatrial check`` runs without it
+
+    return typer.Exit(exit_codes.BAD_INPUT)
