@@ -165,7 +165,7 @@ def _losses(view: View, node: str, since: float) -> Iterator[Loss]:
             continue
         # A start script that overwrites the log loses nothing if the log was read after the node's exit.
         # A truncation that is noticed long after the restart may be a later one.
-        restarts = (t for t in view.memory.restarts.get(node, ()) if t >= loss.start)
+        restarts = (t for t in view.memory.restarts.get(node, ()) if t >= loss.start - RESOLUTION_S)
         late = loss.end - next(restarts, loss.end) > _OVERWRITE_NOTICED_S
         if (
             late

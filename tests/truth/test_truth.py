@@ -126,7 +126,7 @@ def test_other_nodes_cannot_vouch_for_a_node_that_rewrote_blocks():
 
 
 def test_a_truncation_long_after_a_restart_is_a_gap_in_the_log():
-    assert_clean(run_seeds([158157]))
+    assert_clean(run_seeds([158157, 209850]))
 
 
 def test_every_predicate_and_counted_fact_has_a_generator():
