@@ -41,6 +41,8 @@ class UdpEdges:
         self._traffic: dict[Pair, _Traffic] = {}
         self._receivers: set[str] = set()
         self._counted_since = self._tcp_since = inf
+        self._read_at = self._resumed_at = -inf
+        """The last complete reading, and the first one after a gap in the readings."""
         self._is_tcp_network = self._had_edge = False
         self.edges: set[Pair] = set()
         self.status: UdpStatus | None = None
@@ -62,6 +64,9 @@ class UdpEdges:
         problems += [
             f"the UDP counters of {n} were not read" for n in sorted(self._receivers - senders.keys())
         ]
+        if not problems:
+            self._resumed_at = t if t - self._read_at > SUSTAINED_S else self._resumed_at
+            self._read_at = t
         for target, sources in senders.items():
             for source in () if isinstance(sources, str) else sources:
                 earlier = self._traffic.get((source, target))
@@ -100,8 +105,9 @@ class UdpEdges:
             if backward is None or self._order[a] > self._order[b]:
                 continue
             if min(forward.last - forward.first, backward.last - backward.first) < SUSTAINED_S:
-                continue
-            if t - min(forward.last, backward.last) <= self._idle_s:
+                if max(forward.first, backward.first) <= self._resumed_at > t - SUSTAINED_S:
+                    return [f"the UDP traffic between {a} and {b} began while it was not observed"]
+            elif t - min(forward.last, backward.last) <= self._idle_s:
                 self.edges.add((a, b))
             elif self._helpers.isdisjoint((a, b)):
                 silent.append((a, b))

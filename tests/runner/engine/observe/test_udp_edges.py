@@ -30,6 +30,7 @@ missing.
         pytest.param({"idle": "1s"}, "===....", "??EEE--", id="silence with a declared idle time"),
         pytest.param({"idle": "20s"}, "=.......=........", "????????EEEEEEEEE", id="keep-alives"),
         pytest.param(None, "===!=m=", "??E?E?E", id="unreadable counters"),
+        pytest.param(None, "===x!!===", "??E-????E", id="traffic that began during a gap"),
         pytest.param(None, "TTTTT====", "---------", id="discovery in a TCP network"),
         pytest.param(None, "T===T=", "-??EEE", id="short TCP connections"),
         pytest.param({}, "TTTTTT", "??EEEE", id="declared beside TCP"),
