@@ -90,9 +90,11 @@ def _command(arguments: list[str]) -> object:
     if arguments[:1] == ["check"] and arguments[1:] and not any(word.startswith("-") for word in arguments):
         from pathlib import Path
 
+        from runner.cli.shared.fast_imports import lazy_dataclass_methods
         from runner.cli.shared.file_checks import check_files
 
-        return check_files([Path(word) for word in arguments[1:]])
+        with lazy_dataclass_methods():
+            return check_files([Path(word) for word in arguments[1:]])
     import typer.main
 
     from runner.cli.app import app_with_commands
