@@ -208,3 +208,7 @@ def test_propagation_has_not_recovered_while_a_restarted_node_receives_nothing()
         observe_and_judge(world, Visibility(Queries("log"), ()), (expectation,)).results[0].verdict
         == "violated"
     )
+
+
+def test_udp_edges_that_form_during_a_sampling_gap_do_not_miss_the_deadline():
+    assert_clean(run_seeds([108502, 207456]))

@@ -84,7 +84,7 @@ class Sampler:
         out: SampleEvent = {"n": self._count, "key": key, "nodes": nodes}
         changed = sample.get("processes") or {}
         self._processes.update(changed)
-        self._add_graphs(out, sample, reach, key)
+        self._add_graphs(out, sample, t, reach, key)
         swept = sample.get("swept") if reach is None else sample["at"] - KNOWN_AFTER_S
         if swept is not None and sample["at"] - swept > SCAN_AGE_S:
             out["swept"] = round(t - (sample["at"] - swept), 6)
@@ -117,7 +117,12 @@ class Sampler:
         return born
 
     def _add_graphs(
-        self, out: SampleEvent, sample: Mapping[str, Any], beats: Mapping[str, Any] | None, key: bool
+        self,
+        out: SampleEvent,
+        sample: Mapping[str, Any],
+        t: float,
+        beats: Mapping[str, Any] | None,
+        key: bool,
     ) -> None:
         is_new = key or self._graph is None
         if sample.get("sockets") is not None:
@@ -126,7 +131,7 @@ class Sampler:
         if reach is not None and (key or reach != self._reach):
             out["reach"] = reach
             self._reach, is_new = reach, True
-        is_new |= self._update_udp(out, sample, key)
+        is_new |= self._update_udp(out, sample, t, key)
         if "unread_s" in sample or "problem" in (self._udp.status or ()):
             # Earlier connections are no evidence. The judge excuses short gaps.
             if key or self._graph is not None:
@@ -144,14 +149,14 @@ class Sampler:
                 out["graph"] = graph
                 self._graph = graph
 
-    def _update_udp(self, out: SampleEvent, sample: Mapping[str, Any], key: bool) -> bool:
+    def _update_udp(self, out: SampleEvent, sample: Mapping[str, Any], t: float, key: bool) -> bool:
         """Update the UDP edges, journal a change of their status, and return whether they changed."""
         udp, passes = self._udp, _passes(self._reach)
         edges, status = udp.edges, udp.status
         stopped = {name for name, state in self._processes.items() if state != "running"}
-        stopped |= self._replaced  # a new process has none of the old connections
+        udp.forget(self._replaced)
         udp.update(
-            sample["at"],
+            t,
             sample.get("udp", {}),
             self._raw_sockets["edges"] if self._raw_sockets else (),
             lambda a, b: a not in stopped and b not in stopped and passes(a, b, 0),

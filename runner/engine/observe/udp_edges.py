@@ -47,6 +47,11 @@ class UdpEdges:
         self.edges: set[Pair] = set()
         self.status: UdpStatus | None = None
 
+    def forget(self, restarted: set[str]) -> None:
+        """Drop the earlier traffic of restarted nodes: a new process has none of the old connections."""
+        if restarted:
+            self._traffic = {pair: seen for pair, seen in self._traffic.items() if restarted.isdisjoint(pair)}
+
     def update(
         self,
         t: float,
