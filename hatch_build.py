@@ -1,4 +1,4 @@
-"""Build hook: adds the command, the example scenarios and an ordered list of packages to a wheel.
+"""Build hook: adds the example scenarios and an ordered list of packages to a wheel.
 
 Chaos Toolkit looks for an extension in the first package that the metadata names. The build backend names
 none: then a wheel's have no order, and an editable install has none at all.
@@ -11,22 +11,19 @@ from typing import Any
 from hatchling.builders.hooks.plugin.interface import BuildHookInterface
 
 PACKAGES = ("runner", "faults", "seatrial")
-COMMAND = "runner/cli/seatrial.py"
-"""Installed beside the packages: it finds them where others have their names."""
 
 
 class TopLevel(BuildHookInterface):  # type: ignore[type-arg]
-    """Puts ``top_level.txt`` beside the metadata, and the command beside the packages."""
+    """Puts ``top_level.txt`` beside the metadata, and the examples into the package."""
 
     def initialize(self, version: str, build_data: dict[str, Any]) -> None:
-        """Write the file and have both included, whatever kind of wheel is built."""
+        """Write the file and include it, whatever kind of wheel is built."""
         self._folder = tempfile.TemporaryDirectory()
         names = Path(self._folder.name) / "top_level.txt"
         names.write_text("".join(f"{name}\n" for name in PACKAGES))
         place = f"{self.build_config.builder.artifact_project_id}.dist-info/{names.name}"
         for kind in ("force_include", "force_include_editable"):
             build_data[kind][str(names)] = place
-            build_data[kind][str(Path(self.root, COMMAND))] = "seatrial.py"
         build_data["force_include"].update(self._examples())
 
     def _examples(self) -> dict[str, str]:

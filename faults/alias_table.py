@@ -201,6 +201,7 @@ MODULES = {
     "runner.cli.showing": "runner.cli.shared.progress_display",
     "runner.cli.source": "runner.cli.shared.inputs",
     "runner.cli.trial": "runner.cli.run",
+    "runner.cli.seatrial": "seatrial._launcher",
     "runner.cli.trials_over": "runner.cli.shared.trial_results",
     "runner.devnet.sim": "runner.devnet.simulation",
     "runner.devnet.status": "runner.devnet.status_server",

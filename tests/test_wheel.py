@@ -17,13 +17,13 @@ def test_a_wheel_has_type_markers_and_working_examples(tmp_path):
     site = tmp_path / "site"
     with zipfile.ZipFile(wheel) as archive:
         archive.extractall(site)
-        assert {"runner/py.typed", "faults/py.typed"} <= set(archive.namelist())
+        assert {"runner/py.typed", "faults/py.typed", "seatrial/py.typed"} <= set(archive.namelist())
         assert not [name for name in archive.namelist() if "__pycache__" in name]
         assert archive.getinfo("runner/examples/attach/network.sh").external_attr >> 16 & 0o100
 
     def seatrial(*arguments):
         env = {**os.environ, "PYTHONPATH": str(site)}
-        command = [sys.executable, str(site / "seatrial.py"), *arguments]
+        command = [sys.executable, "-m", "seatrial", *arguments]
         return subprocess.check_output(command, cwd=tmp_path, env=env, text=True)
 
     assert str(site / "runner/examples/etcd/halves.yaml") in seatrial("list")

@@ -29,7 +29,7 @@ def checkout() -> Path:
     if readable(ROOT / "faults" / "agent" / "__main__.py"):
         return ROOT
     copy = _folder()
-    for part in ("runner", "faults", "scenarios"):
+    for part in ("runner", "faults", "seatrial", "scenarios"):
         shutil.copytree(ROOT / part, copy / part, ignore=shutil.ignore_patterns("__pycache__"))
     return _opened(copy)
 

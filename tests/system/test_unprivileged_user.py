@@ -51,7 +51,7 @@ def checkout(place: Path) -> Path:
     """A copy of the tree that root owns and nobody may only read."""
     copy = place / "checkout"
     copy.mkdir(mode=0o755)
-    for part in ("runner", "faults", "scenarios"):
+    for part in ("runner", "faults", "seatrial", "scenarios"):
         shutil.copytree(ROOT / part, copy / part, ignore=shutil.ignore_patterns("__pycache__"))
     subprocess.run(["chmod", "-R", "a+rX,a-w", str(copy)], check=True)
     return copy

@@ -41,7 +41,12 @@ def distributions() -> dict[str, metadata.Distribution]:
 def contents() -> dict[str, Path]:
     """Map each path in the container image to the local file that provides it."""
     code = Path(runner.__file__).resolve().parents[1]
-    own = [p for part in ("runner", "faults") for p in sorted((code / part).rglob("*")) if p.is_file()]
+    own = [
+        p
+        for part in ("runner", "faults", "seatrial")
+        for p in sorted((code / part).rglob("*"))
+        if p.is_file()
+    ]
     files = {str(p.relative_to(code)): p for p in own if p.suffix != ".pyc"}
     for one in distributions().values():
         for file in one.files or ():

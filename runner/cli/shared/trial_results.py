@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, Literal, NoReturn
 
 import typer
 
+from runner.api.trial import TrialResult as TrialResult
 from runner.cli.shared import console, manifest
 from runner.records import exit_codes
 from runner.reports.formatting import clean
@@ -40,18 +41,6 @@ class TrialOptions:
     allow_exec: bool = False
     several: bool = False
     """Whether more than one trial was requested, regardless of how many ran."""
-
-
-@dataclass(frozen=True)
-class TrialResult:
-    """A finished trial. ``label`` names it in tables; ``verdict`` is the content of verdict.json."""
-
-    label: str
-    exit_code: int
-    verdict: dict[str, Any] | None
-    directory: Path | None
-    message: str = ""
-    interrupted: bool = False
 
 
 def finish(done: list[TrialResult], options: TrialOptions, *, interrupted: bool = False) -> NoReturn:

@@ -238,12 +238,11 @@ def test_a_users_own_runner_is_not_in_the_way(tmp_path):
     (tmp_path / "faults").mkdir()
     (tmp_path / "faults" / "__init__.py").write_text("raise SystemExit(1)\n")
     env = {**os.environ, "PYTHONPATH": os.pathsep.join([str(tmp_path), str(ROOT)])}
-    command = str(ROOT / "runner" / "cli" / "seatrial.py")
     child = (
-        f"import os, runpy, sys; runpy.run_path({command!r})['_load_own_packages']({str(ROOT)!r}); "
+        "import os, sys, seatrial; seatrial.__version__; "
         "os.execv(sys.executable, [sys.executable, *sys.argv[1:]])"
     )
-    for words in ([command], ["-c", child, "-m", "runner.cli.main"]):
+    for words in (["-m", "seatrial"], ["-c", child, "-m", "runner.cli.main"]):
         argv = [sys.executable, *words, "--version"]
         done = subprocess.run(argv, cwd="/", env=env, capture_output=True, text=True, check=False)
         assert (done.returncode, done.stdout[:9]) == (0, "seatrial "), done

@@ -1,0 +1,1 @@
+"""The functions behind both the ``seatrial`` package and the command line."""
