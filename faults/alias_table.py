@@ -186,7 +186,7 @@ MODULES = {
     "runner.cli.experiments": "runner.cli.export",
     "runner.cli.exporting": "runner.cli.shared.export_targets",
     "runner.cli.files": "runner.cli.check",
-    "runner.cli.here": "runner.engine.diagnostics.cgroup_warnings",
+    "runner.cli.here": "runner.engine.diagnostics.host_warnings",
     "runner.cli.hosts": "runner.engine.diagnostics.hosts",
     "runner.cli.image": "runner.campaigns.cluster.image",
     "runner.cli.incluster": "runner.campaigns.cluster.trial_job",

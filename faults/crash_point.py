@@ -29,8 +29,9 @@ class CrashPoint(Fault, Targets, kind="crash_point", short="of"):
     """Literal text to wait for in a line of the node's output, instead of a system call."""
     nth: OrdinalField = 1
     """Number of the matching call or line at which to crash, counted from the step's start."""
-    then: Literal["kill", "power_loss"] = "kill"
-    """Kind of crash. ``power_loss`` also discards unsynced writes, and requires root."""
+    then: Literal["kill", "power_loss", "pause"] = "kill"
+    """Kind of crash. ``power_loss`` also discards unsynced writes, and requires root. ``pause`` suspends
+    the node (SIGSTOP) until the step ends, instead of restarting it."""
 
     @model_validator(mode="after")
     def _one_trigger(self) -> CrashPoint:
@@ -51,6 +52,6 @@ class CrashPoint(Fault, Targets, kind="crash_point", short="of"):
         return "a node can have only one crash point at a time" if list(nodes) else None
 
     def claims(self) -> frozenset[str]:
-        """Require evidence of the crash, and of any power loss."""
+        """Require evidence of the crash, and of any power loss or pause."""
         crash = "log_crash" if self.log else "crash_point"
-        return frozenset({crash} | ({"crash_power_loss"} if self.then == "power_loss" else set()))
+        return frozenset({crash} if self.then == "kill" else {crash, f"crash_{self.then}"})

@@ -10,7 +10,8 @@ from tests.system.conftest import Footprint
 
 pytestmark = [pytest.mark.system, pytest.mark.lab, pytest.mark.root, pytest.mark.timeout(180)]
 
-NODES = "{count: 9, run: [sh, -c, 'cd $data; while sleep 0.3; do echo record | tee -a wal; sync wal; done']}"
+WRITER = "cd $data; while sleep 0.3; do echo record | tee -a wal; sync wal; done"
+NODES = f"{{count: 13, run: [sh, -c, '{WRITER}']}}"
 FAULTS = """
 limits: {lose_quorum: true}
 expect: [{always: no_crash}]
@@ -23,7 +24,11 @@ timeline:
   - {at: 2s, for: LENGTH, damage: {of: n6, flip: 2}}
   - {at: 2s, for: LENGTH, backup: n7}
   - {at: 2s, for: LENGTH, crash_point: {of: n8, log: record}}
-  - {at: 2s, for: LENGTH, crash_point: {of: n9, files: absent}, name: missed}
+  - {at: 2s, for: LENGTH, crash_point: {of: n9, then: pause}}
+  - {at: 2s, for: LENGTH, crash_point: {of: n10, files: absent}}
+  - {at: 2s, for: LENGTH, crash_point: {of: n11, files: absent, then: pause}}
+  - {at: 2s, for: LENGTH, fsync: {of: n12, files: absent, stall: true}}
+  - {at: 2s, for: LENGTH, fsync: {of: n13, nth: 1000, fail: true}}
 """
 
 
@@ -38,14 +43,14 @@ def loop_devices(folder: Path) -> list[Path]:
 def test_only_faults_that_were_triggered_are_verified(trial, scenario):
     ended = trial(scenario(FAULTS.replace("LENGTH", "5s"), network=NODES), "--json").end()
     found = {f["targets"][0]: (f["effective"], f["healed"]) for f in ended.verdict["faults"]}
-    assert found == {**{f"n{i}": (True, True) for i in range(1, 9)}, "n9": (None, True)}, str(ended)
+    assert found == {f"n{i}": (True if i < 10 else None, True) for i in range(1, 14)}, str(ended)
     assert ended.code == 3, str(ended)
     assert "0 fsync calls matched 'absent'" in str(ended.verdict)
 
 
 def test_nothing_remains_after_sigkill_of_the_runner(trial, scenario, tmp_path):
     live = trial(scenario(FAULTS.replace("LENGTH", "100s"), network=NODES))
-    for number in range(1, 9):
+    for number in range(1, 10):
         live.wait_event("storage", node=f"n{number}")
     footprint = Footprint(live)
     assert len(loop_devices(tmp_path)) == 2

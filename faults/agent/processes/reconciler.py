@@ -70,6 +70,8 @@ class Nodes:
         self.all: dict[str, Node] = {}
         self.peers: dict[str, NodeLocation] = {}
         """Nodes on other hosts. Only their addresses and ports are known."""
+        self.suspended: set[str] = set()
+        """Nodes paused by ``suspend``. Once removed from this set, they resume at the next ``reconcile``."""
         self.volumes = Volumes()
         self.storage = DiskOperations(loop, emit, self.volumes)
         self.started: Callable[[str], None] = _ignore_follow
@@ -249,6 +251,8 @@ class Nodes:
         changed = 0
         for node in self.all.values():
             new, old = wanted.get(node.name, _RUNNING), node.want
+            if node.name in self.suspended and new.status != DOWN:
+                new = new._replace(status=PAUSED)
             if new == old:
                 continue
             node.want = new
@@ -267,6 +271,14 @@ class Nodes:
                 gone = partial(self._gone_for, "upgrade", node, False)
                 self._begin(node, TerminateTask(since, gone, signal.SIGTERM, now() + _ESCALATE_S))
         return changed
+
+    def suspend(self, node: Node) -> None:
+        """Pause a node outside the schedule. SIGSTOP reaches all its processes before this returns."""
+        self.suspended.add(node.name)
+        node.want = node.want._replace(status=PAUSED)
+        task = self._pausing(node, now())
+        self._begin(node, task)
+        task.step(self.members([node])[node.name], now())
 
     def _change_status(self, node: Node, old: str, since: float) -> None:
         new = node.want.status

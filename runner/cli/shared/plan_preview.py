@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 def make_plan(file: Path, scenario: Scenario, seed: int | None) -> Plan:
     """Plan a scenario; if that fails, print the problems and exit with code 2."""
-    from runner.engine.diagnostics import cgroup_warnings
+    from runner.engine.diagnostics import host_warnings
     from runner.networks.drivers import nodes_of
     from runner.plan.planner import make
 
@@ -25,7 +25,8 @@ def make_plan(file: Path, scenario: Scenario, seed: int | None) -> Plan:
         drawn = random.SystemRandom().randrange(1, 2**31)
     inputs.require_plannable([(file, scenario)], drawn)
     made = make(scenario, nodes_of(scenario.network), drawn)
-    return replace(made, warnings=(*made.warnings, *cgroup_warnings.controller_warnings(made)))
+    lacking = (*host_warnings.controller_warnings(made), *host_warnings.storage_warnings(made))
+    return replace(made, warnings=(*made.warnings, *lacking))
 
 
 def format_plan(planned: Plan, seed: int | None) -> str:

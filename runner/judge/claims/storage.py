@@ -10,7 +10,8 @@ from math import inf
 from faults.conditions.syscalls import SyscallRules
 from faults.model import NodeStatus
 from runner.judge.claims.claim import Claim
-from runner.judge.claims.result import ClaimResult, as_commanded
+from runner.judge.claims.process_status import process_claim
+from runner.judge.claims.result import ClaimResult, all_healed, as_commanded
 from runner.judge.state.index import JournalIndex
 from runner.judge.state.occurrences import Interval, Occurrence
 from runner.records.events.nodes import StorageEvent
@@ -99,8 +100,10 @@ def _crashes(
 
 
 def _prove_crash(account: JournalIndex, trial: Occurrence, interval: Interval) -> ClaimResult:
-    """Verify that every target reached the crash point, exited and was restarted."""
+    """Verify that every target reached the crash point and, unless it pauses, exited and was restarted."""
     result = _prove_rule("crash_point", account, trial, interval)
+    if "crash_pause" in trial.claims:
+        return result
     for node, crashed, restarted in _crashes(account, trial, interval):
         if result.effective and not any(crashed <= t <= restarted for t in _times(account, "exited", node)):
             result = replace(result, effective=None, why=f"{node} was not seen to exit at its crash point")
@@ -117,10 +120,30 @@ def _prove_crash_power_loss(account: JournalIndex, trial: Occurrence, interval: 
     return replace(_result(found, _WHILE_DOWN["power_loss"], "the agent reported no outcome"), healed=True)
 
 
+def _prove_crash_pause(account: JournalIndex, trial: Occurrence, interval: Interval) -> ClaimResult:
+    """Verify each target like a ``pause`` that begins at its crash point."""
+    results = [
+        process_claim("paused")(account, trial, replace(interval, start=t, units=frozenset({node})))
+        for node, t, _ in _crashes(account, trial, interval)
+    ]
+    if not results:
+        return _prove_rule("crash_point", account, trial, interval)
+    worst = min(results, key=lambda result: (False, None, True).index(result.effective))
+    healed, why_left = all_healed([(result.healed, result.why_left) for result in results])
+    return replace(
+        worst,
+        evidence=tuple(e for result in results for e in result.evidence),
+        healed=healed,
+        healed_at=max(result.healed_at or -inf for result in results) if healed else None,
+        why_left=why_left,
+    )
+
+
 CLAIMS = (
     *(Claim(what, partial(_prove_operation, what), NodeStatus.key) for what in _WHILE_DOWN),
     Claim("fsync", partial(_prove_rule, "fsync"), SyscallRules.key),
     Claim("crash_point", _prove_crash, SyscallRules.key),
     Claim("log_crash", _prove_crash, SyscallRules.key),
     Claim("crash_power_loss", _prove_crash_power_loss, SyscallRules.key),
+    Claim("crash_pause", _prove_crash_pause, SyscallRules.key, lapses=("paused",)),
 )

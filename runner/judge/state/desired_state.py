@@ -47,6 +47,7 @@ class ModelTimeline:
         self.changes: list[AppliedState] = []
         self._ats: list[float] = []
         self._reach: dict[int, tuple[Mapping[str, int], Reach]] = {}
+        self._crash_points: dict[str, list[float]] = {}
         for change in sorted(changes, key=lambda c: c.at):
             self.add(change)
 
@@ -54,6 +55,20 @@ class ModelTimeline:
         """Append a network state that was applied after all those recorded so far."""
         self.changes.append(change)
         self._ats.append(change.at)
+
+    def add_crash_point(self, t: float, node: str) -> None:
+        """Record that a node reached its crash point at ``t``."""
+        self._crash_points.setdefault(node, []).append(t)
+
+    def suspended(self, start: float, end: float) -> set[str]:
+        """Return the nodes that a crash point keeps paused at some time in ``[start, end]``."""
+        found = set()
+        for node, times in self._crash_points.items():
+            for t in times[max(0, bisect_right(times, start) - 1) : bisect_right(times, end)]:
+                rule = _pause_rule(self.state(t), node)
+                if rule and all(_pause_rule(state, node) == rule for state in self.states(t, start)):
+                    found.add(node)
+        return found
 
     def index(self, t: float) -> int:
         """Return the index of the change active at ``t``, or -1 before the first change."""
@@ -99,7 +114,13 @@ class ModelTimeline:
     def status(self, t: float, node: str) -> str:
         """Return a node's commanded status at ``t``: running, paused or down."""
         found = self.state(t).get("status", {}).get(node)
-        return str(found["is"]) if found else "running"
+        if found:
+            return str(found["is"])
+        return "paused" if node in self._crash_points and node in self.suspended(t, t) else "running"
+
+
+def _pause_rule(state: Mapping[str, Any], node: str) -> Mapping[str, Any] | None:
+    return next((r for r in (state.get("syscalls") or {}).get(node, ()) if r["do"] == "pause"), None)
 
 
 def model_of(event: ModelEvent) -> AppliedState:

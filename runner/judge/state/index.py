@@ -335,6 +335,8 @@ class JournalIndex(Timeline):
 
     def _storage(self, event: StorageEvent) -> None:
         self.storage.append(event)
+        if event["what"] == "crash_point":
+            self.line.add_crash_point(float(event["t"]), event["node"])
 
     def _wiped(self, event: WipedEvent) -> None:
         self.wipes.append(event)

@@ -53,6 +53,18 @@ def test_a_node_crashes_just_before_the_matching_call(agent, tmp_path, rule, fil
     assert line(log, 2) == str(left)
 
 
+def test_a_pause_begins_in_the_matching_call_and_lasts_as_long_as_its_rule(agent, tmp_path):
+    rule = {"do": "pause", "files": "*.wal", "nth": 2}
+    log = run_under(agent, tmp_path, **rule)
+    agent.event("paused")
+    agent.change(2, {"syscalls": {"a": [rule, {"do": "fail", "files": "absent"}]}})
+    assert agent.members("a")
+    assert (tmp_path / "data/a.wal").read_text() == "12"
+    agent.change(3)
+    agent.event("resumed")
+    assert line(log, 2) == "done"
+
+
 def test_calls_fail_from_the_nth_on(agent, tmp_path):
     log = run_under(agent, tmp_path, do="fail", nth=2)
     assert [line(log, n) for n in (2, 3, 4)] == ["2 Input/output error", "3 Input/output error", "done"]

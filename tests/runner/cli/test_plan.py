@@ -2,6 +2,8 @@
 
 import json
 
+import pytest
+
 
 def test_a_plan_with_a_drawn_seed_says_how_to_run_it(call, folder):
     for command in (["plan"], ["run", "--dry-run"]):
@@ -19,6 +21,28 @@ def test_a_plan_says_what_control_groups_here_cannot_do(call, folder, monkeypatc
     monkeypatch.setattr("faults.agent.conditions.limits.cgroups.find", list)
     said = " ".join(call("plan", "tight.yaml").stdout.split())
     assert "split: this machine cannot inject the fault: this machine has no cgroup controller cpu" in said
+
+
+@pytest.mark.parametrize(
+    ("fault", "warning"),
+    [
+        ("power_loss: n1", "simulate power loss: loop_device: not running as root"),
+        ("crash_point: {of: n1, log: saved, then: power_loss}", "simulate power loss"),
+        ("fsync: {of: n1, fail: true}", "intercept fsync and rename: seccomp: riscv64 is not supported"),
+        ("crash_point: {of: n1, log: saved, then: pause}", None),
+    ],
+)
+def test_a_plan_warns_of_storage_faults_that_cannot_run_here(call, folder, monkeypatch, fault, warning):
+    (folder / "disk.yaml").write_text(
+        "seatrial: 1\nname: disk\nnetwork: {driver: local, nodes: {count: 4, run: [sleep, '100']}}\n"
+        f"timeline: [{{at: 1s, for: 5s, name: disk, {fault}}}]\nexpect: [{{always: no_crash}}]\n"
+    )
+    monkeypatch.setattr("os.geteuid", lambda: 1000)
+    monkeypatch.setattr("faults.agent.kernel.seccomp._MACHINE", "riscv64")
+    done = call("plan", "disk.yaml")
+    assert done.exit_code == 0, done.output
+    text = " ".join(done.stdout.split())
+    assert f"disk: this machine cannot {warning}" in text if warning else "machine cannot" not in text
 
 
 def test_plan(call, folder):

@@ -16,7 +16,7 @@ from faults.agent.storage.log_watch import LogWatch
 from faults.agent.storage.operations import POWER_LOSS, check_operations
 from faults.agent.storage.patterns import matching_name
 
-_CRASHES = ("kill", POWER_LOSS)
+_CRASHES = ("kill", POWER_LOSS, "pause")
 _EFFECTS = {"delay": "was delayed", "stall": "was stalled", "fail": "failed with EIO"}
 
 
@@ -31,7 +31,7 @@ class _Rule(NamedTuple):
 
 
 class SyscallReconciler:
-    """Crashes nodes at matching calls, or delays, stalls or fails those calls."""
+    """Crashes or pauses nodes at matching calls, or delays, stalls or fails those calls."""
 
     part: ClassVar[str] = "syscalls"
 
@@ -89,6 +89,8 @@ class SyscallReconciler:
                 self._release(call)
         for name, counts in before.items():
             for rule in counts.keys() - self._counts.get(name, {}).keys():
+                if rule.do == "pause":
+                    self._nodes.suspended.discard(name)
                 what = "crash_point_end" if rule.do in _CRASHES else "fsync_end"
                 why = f"{counts[rule]} {rule.call} calls matched {rule.files!r}"
                 if rule.call == "log":
@@ -111,7 +113,7 @@ class SyscallReconciler:
             if rule.call == "log" and counts[rule] < rule.nth and not node.unwanted and text in lines:
                 counts[rule] += sum(text in line for line in lines.split(b"\n"))
                 if counts[rule] >= rule.nth:
-                    self._crash(node, rule, why=f"crashed after log line {rule.nth} with {rule.text!r}")
+                    self._crash(node, rule, f"after log line {rule.nth} with {rule.text!r}")
 
     def _on_call(self, name: str, call: Call) -> None:
         if call.listener in self._crashed:
@@ -122,22 +124,29 @@ class SyscallReconciler:
             if file is None or (rule.do in _CRASHES and node.unwanted):
                 continue
             counts[rule] += 1
+            if rule.do == "pause" and counts[rule] == rule.nth:
+                # A thread that waits for a reply cannot stop, so the call proceeds and stops on return.
+                self._crash(node, rule, f"in {rule.call} call {rule.nth}, on {file}", file=file)
+                break
             if rule.do in _CRASHES and counts[rule] == rule.nth:
                 self._crashed.add(call.listener)
-                why = f"crashed before {rule.call} call {rule.nth}, on {file}"
-                self._crash(node, rule, why=why, file=file)
+                self._crash(node, rule, f"before {rule.call} call {rule.nth}, on {file}", file=file)
                 return
             if rule.do in _EFFECTS and counts[rule] >= rule.nth:
                 self._impair(name, rule, call, file)
                 return
         call.reply()
 
-    def _crash(self, node: Node, rule: _Rule, **details: str) -> None:
+    def _crash(self, node: Node, rule: _Rule, point: str, **details: str) -> None:
         if rule.do == POWER_LOSS:
             self._nodes.disks.record_outside_writes([node])
             self._nodes.storage.request(node, [{"do": POWER_LOSS}])
-        self._nodes.restart([node.name], "kill", False, now())
-        self._emit("storage", node=node.name, what="crash_point", verified=True, **details)
+        if rule.do == "pause":
+            self._nodes.suspend(node)
+        else:
+            self._nodes.restart([node.name], "kill", False, now())
+        why = f"{'paused' if rule.do == 'pause' else 'crashed'} {point}"
+        self._emit("storage", node=node.name, what="crash_point", verified=True, why=why, **details)
 
     def _impair(self, name: str, rule: _Rule, call: Call, file: str) -> None:
         if rule.do != "fail":

@@ -1,0 +1,35 @@
+"""Warns if this machine lacks the cgroup controllers, privileges or kernel features that a plan needs.
+
+The check only inspects the system. A run and ``seatrial doctor`` actually exercise the mechanisms.
+"""
+
+from __future__ import annotations
+
+from faults.agent.conditions.limits.cgroup_hierarchies import CPU, IO, MEMORY
+from faults.agent.conditions.limits.cgroups import missing_controller
+from faults.agent.kernel import seccomp
+from faults.agent.storage import power
+from runner.networks.drivers import driver_keys
+from runner.plan.model import Plan
+from runner.plan.validate.host_requirements import missing_capabilities, required_capabilities
+
+_CONTROLLERS = {"starve_cpu": CPU, "starve_memory": MEMORY, "disk_rate": IO}
+
+
+def controller_warnings(plan: Plan) -> tuple[str, ...]:
+    """Return a warning for each step that this machine cannot execute."""
+    if not driver_keys(plan.scenario.network.driver).here:
+        return ()
+    wanted = ((whose.step, _CONTROLLERS.get(need)) for need, whose in required_capabilities(plan).items())
+    whys = ((step, missing_controller(controller)) for step, controller in wanted if controller)
+    return tuple(f"{step}: this machine cannot inject the fault: {why}" for step, why in whys if why)
+
+
+def storage_warnings(plan: Plan) -> tuple[str, ...]:
+    """Return a warning if this user or kernel cannot inject the plan's storage faults."""
+    wanted = {n: by for n, by in required_capabilities(plan).items() if n in ("power_loss", "intercept")}
+    found = {
+        "loop_device": power.unsupported_reason() or True,
+        "seccomp": seccomp.unsupported_reason() or True,
+    }
+    return tuple(f"{problem.step}: {problem.text}" for problem in missing_capabilities(wanted, found))
