@@ -13,7 +13,18 @@ import typer
 
 from runner.cli.shared import campaign_output, console, html_reports, inputs, manifest
 from runner.cli.shared.export_targets import event_callback, open_exports, validate_targets
-from runner.cli.shared.options import AllowExec, Export, Image, JsonFlag, NetworkFile, NoColor, Quiet, Sign
+from runner.cli.shared.options import (
+    AllowExec,
+    Export,
+    Image,
+    JsonFlag,
+    NetworkFile,
+    NoColor,
+    PodTemplate,
+    PodTimeout,
+    Quiet,
+    Sign,
+)
 from runner.limits import MAX_JOBS
 from runner.records import exit_codes
 from runner.reports.formatting import clean
@@ -96,6 +107,8 @@ def gate(
         typer.Option("--in-cluster", help="Run trials in Kubernetes pods; --jobs sets the number of pods."),
     ] = False,
     image: Image = "",
+    pod_template: PodTemplate = None,
+    pod_timeout: PodTimeout = None,
     context: Annotated[
         str,
         typer.Option(
@@ -131,7 +144,9 @@ def gate(
         asked, before = choose_baseline(baseline or "", read.gate, out, own, stored, note=_warn)
         parallel, pods = jobs or asked.parallel, None
         if in_cluster:
-            pods, image = _pod_pool_factory(read, context=context, image=image, parallel=parallel)
+            pods, image = _pod_pool_factory(
+                read, pod_template, pod_timeout, context=context, image=image, parallel=parallel
+            )
             asked = replace(asked, image=image)
         folder = GateFolder(own) if own else _create_folder(out, asked)
         listed = stored.cache.results if stored and stored.cache else ()
@@ -196,16 +211,18 @@ def _run(gate: Gate, course: CampaignScheduler, folder: GateFolder) -> dict[str,
 
 
 def _pod_pool_factory(
-    read: LoadedGate, *, context: str, image: str, parallel: int
+    read: LoadedGate, template: Path | None, timeout: str | None, *, context: str, image: str, parallel: int
 ) -> tuple[PoolFactory, str]:
     """Return a worker pod pool factory and its image. Raises SetupError if trials cannot run in pods."""
     from runner.campaigns.cluster import pod_pool
+    from runner.cli.shared.cluster_trial import pod_options
     from runner.networks.base import NetworkError
 
     assert read.gate is not None
+    options = pod_options(template, timeout)
     try:
         place = pod_pool.pod_settings(
-            read.gate, read.scenarios, context=context, image=image, parallel=parallel
+            read.gate, read.scenarios, context=context, image=image, parallel=parallel, options=options
         )
     except NetworkError as error:
         console.fail(clean(str(error)), exit_codes.ABORTED)

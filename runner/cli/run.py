@@ -21,6 +21,8 @@ from runner.cli.shared.options import (
     NetworkFile,
     NoColor,
     Params,
+    PodTemplate,
+    PodTimeout,
     Quiet,
     Seed,
     Sets,
@@ -131,6 +133,8 @@ def run(
         typer.Option("--in-cluster", help="Run as a Kubernetes Job that continues if you disconnect."),
     ] = False,
     image: Image = "",
+    pod_template: PodTemplate = None,
+    pod_timeout: PodTimeout = None,
     json: JsonFlag = False,
     quiet: Quiet = False,
     no_color: NoColor = False,
@@ -176,8 +180,9 @@ def run(
         words = [str(word) for option in given.items() if option[1] is not None for word in option]
         words += ["--allow-exec"] if allow_exec else []
         words += [w for w, wanted in also.items() if wanted]
+        pod = cluster_trial.pod_options(pod_template, pod_timeout)
         with open_exports(export) as exports:
-            cluster_trial.run(scenarios[0], replace(options, exports=exports), words, image=image)
+            cluster_trial.run(scenarios[0], replace(options, exports=exports), words, image=image, pod=pod)
     if options.keep != "never" and len(files) * repeat > 1:
         console.fail("--keep and --keep-on-violation are for a single trial")
     work = [(file, scenario) for file, scenario in zip(files, scenarios, strict=True) for _ in range(repeat)]

@@ -1,8 +1,9 @@
 """The entry point of the Job's container for ``--in-cluster``.
 
 Without arguments, it runs the trial from the environment and keeps the result for collection. Clients run
-subcommands through Kubernetes exec: ``scenario``, ``follow N`` (stream the journal after line N), ``take``
-(download the result archive), ``leave`` (confirm the download) and ``end`` (like Ctrl-C).
+subcommands through Kubernetes exec: ``receive`` (upload a trial that has files), ``scenario``, ``follow N``
+(stream the journal after line N), ``take`` (download the result archive), ``leave`` (confirm the download)
+and ``end`` (like Ctrl-C).
 
 For a gate, ``serve`` keeps the pod alive while it gets ``stay`` keep-alives or runs a ``trial``, one at a
 time.
@@ -13,6 +14,7 @@ from __future__ import annotations
 import base64
 import contextlib
 import gzip
+import io
 import json
 import os
 import select
@@ -30,9 +32,10 @@ from faults.agent.kernel import syscalls
 from runner.engine.stop_signals import LEADER
 
 TRIAL = "SEATRIAL_TRIAL"
-"""The environment variable with the trial's scenario and options."""
+"""The environment variable with the trial's scenario and options. Without it, ``receive`` provides them."""
 HOME = Path(tempfile.gettempdir(), "seatrial-run")
 RUNS, CODE, OUTPUT, DOWNLOADED, PID = (HOME / name for name in ("runs", "code", "said", "taken", "pid"))
+RECEIVED = HOME.with_name("seatrial-trial")
 KEPT_S = 3600
 """How long an uncollected result is kept."""
 POLL_S = 0.2
@@ -42,14 +45,45 @@ HEARTBEAT_S = 10.0
 """Keep-alive interval during a trial; idle connections are dropped after a few minutes."""
 
 
-def encode_trial(scenario: str, options: Sequence[str]) -> str:
-    """Encode a trial as gzipped JSON in base64."""
-    data = json.dumps({"scenario": scenario, "options": list(options)}).encode()
-    return base64.b64encode(gzip.compress(data)).decode()
+def encode_trial(scenario: str, options: Sequence[str], files: bytes = b"") -> str:
+    """Encode a trial, with a tar archive of its ``files``, as gzipped JSON in base64."""
+    trial = {"scenario": scenario, "options": list(options), "files": base64.b64encode(files).decode()}
+    return base64.b64encode(gzip.compress(json.dumps(trial).encode(), 1 if files else 9)).decode()
 
 
 def _trial() -> Mapping[str, object]:
-    return _decode_trial(os.environ[TRIAL])
+    until = time.monotonic() + KEPT_S
+    while TRIAL not in os.environ and not RECEIVED.exists() and time.monotonic() < until:
+        time.sleep(POLL_S)
+    return _decode_trial(os.environ.get(TRIAL) or RECEIVED.read_bytes())
+
+
+def _receive() -> None:
+    """Store the trial from the first line of stdin for the container's main process."""
+    line = sys.stdin.buffer.readline()
+    _extract_files(_decode_trial(line))
+    _write_atomically(RECEIVED, line.decode())
+
+
+def _extract_files(trial: Mapping[str, object], root: Path = Path("/")) -> None:
+    """Write the trial's files to the paths that they have on the client, so all references stay valid."""
+    if not trial.get("files"):
+        return
+    with tarfile.open(fileobj=io.BytesIO(base64.b64decode(str(trial["files"])))) as tar:
+        for member in tar:
+            path, source = root / member.name, tar.extractfile(member)
+            try:
+                (path.parent if source else path).mkdir(parents=True, exist_ok=True)
+                content = source.read() if source else None
+                if content is not None and not (path.is_file() and path.read_bytes() == content):
+                    path.unlink(missing_ok=True)
+                    path.touch(member.mode & 0o777 | 0o600)
+                    path.write_bytes(content)
+            except OSError as error:
+                sys.exit(
+                    f"cannot write {path} in the pod: {error.strerror}; "
+                    "mount an emptyDir at the project's folder with --pod-template"
+                )
 
 
 def _decode_trial(text: str | bytes) -> Mapping[str, object]:
@@ -89,10 +123,14 @@ def _run() -> int:
 
 
 def _write_exit_code(code: int) -> None:
-    """Write the exit code atomically, which marks the trial as finished."""
-    draft = CODE.with_suffix(".new")
-    draft.write_text(str(code))
-    draft.replace(CODE)
+    """Write the exit code, which marks the trial as finished."""
+    _write_atomically(CODE, str(code))
+
+
+def _write_atomically(path: Path, text: str) -> None:
+    draft = path.with_suffix(".new")
+    draft.write_text(text)
+    draft.replace(path)
 
 
 def _serve() -> None:
@@ -124,12 +162,16 @@ def _run_from_stdin() -> None:
     while _is_busy():  # the previous trial lost its client and is still healing
         time.sleep(POLL_S)
     shutil.rmtree(HOME, ignore_errors=True)
-    with open(0, "rb", buffering=0, closefd=False) as said:  # unbuffered: later input must stay unread
-        argv = _command(_decode_trial(said.readline()))
+    line, cancelled = _read_line()
+    trial = _decode_trial(line)
+    _extract_files(trial)
+    argv = _command(trial)
     with open(OUTPUT, "wb") as file:
         environment = {**os.environ, LEADER: str(os.getpid())}
         child = subprocess.Popen(argv, stdin=subprocess.DEVNULL, stdout=file, stderr=file, env=environment)
     PID.write_text(str(child.pid))
+    if cancelled:
+        child.send_signal(signal.SIGTERM)
     look, over = select.poll(), syscalls.pidfd_open(child.pid)
     look.register(over, select.POLLIN)
     look.register(0, select.POLLIN)
@@ -143,6 +185,17 @@ def _run_from_stdin() -> None:
             os.write(1, b"\n")
     _write_exit_code(child.wait())
     _write_archive()
+
+
+def _read_line() -> tuple[bytes, bool]:
+    """Read a line from stdin without buffering; also return whether more input came with it."""
+    data = bytearray()
+    while chunk := os.read(0, 1 << 20):
+        data += chunk
+        if b"\n" in chunk:
+            break
+    line, _, rest = bytes(data).partition(b"\n")
+    return line, bool(rest)
 
 
 def _scenario() -> None:
@@ -185,6 +238,7 @@ def _end() -> None:
 
 
 SUBCOMMANDS: Mapping[str, Callable[..., None]] = {
+    "receive": _receive,
     "scenario": _scenario,
     "follow": _follow,
     "take": _write_archive,

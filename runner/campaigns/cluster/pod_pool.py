@@ -19,11 +19,11 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import TYPE_CHECKING, Self
 
+from runner.campaigns.cluster import uploads
 from runner.campaigns.cluster.trial_job import (
     ENTRYPOINT,
     PAUSE_S,
     RETRY_WITHIN_S,
-    require_self_contained,
     serialize_trial,
     unpack,
 )
@@ -35,7 +35,7 @@ from runner.networks import drivers
 from runner.networks.base import NetworkError
 from runner.networks.kubernetes.agent_pods import agent_namespace, image_of
 from runner.networks.kubernetes.api_client import Cluster
-from runner.networks.kubernetes.job import RunnerJob
+from runner.networks.kubernetes.job import DEFAULT_OPTIONS, PodOptions, RunnerJob
 from runner.networks.kubernetes.kubeconfig import SERVICE_ACCOUNT_ONLY
 from runner.networks.kubernetes.rbac import ACCOUNT
 from runner.records.exit_codes import ABORTED, BAD_INPUT
@@ -67,6 +67,7 @@ class PodSettings:
     image: str
     count: int
     privileged: bool
+    options: PodOptions = DEFAULT_OPTIONS
 
 
 @dataclass(frozen=True)
@@ -79,7 +80,13 @@ class _Task:
 
 
 def pod_settings(
-    gate: Gate, scenarios: Mapping[str, Scenario], *, context: str, image: str, parallel: int
+    gate: Gate,
+    scenarios: Mapping[str, Scenario],
+    *,
+    context: str,
+    image: str,
+    parallel: int,
+    options: PodOptions = DEFAULT_OPTIONS,
 ) -> PodSettings:
     """Derive the pod settings. Raises SetupError if the gate cannot run in a cluster, or NetworkError."""
     places = []
@@ -91,7 +98,7 @@ def pod_settings(
             raise SetupError(
                 f"--in-cluster: pods cannot reach the network of '{scenario.name}' ({network.driver})"
             )
-        require_self_contained(scenario)
+        uploads.select(scenario)
     found = {(str(p.get("context", "")), agent_namespace(p)) for p in places}
     if len(found) > 1 or (context and any(c != context for c, _ in found)):
         raise SetupError(
@@ -102,7 +109,9 @@ def pod_settings(
     there, namespace = next(iter(found), (context, agent_namespace({})))
     own = any(not s.shares for s in gate.series)
     most = gate.trials() if own else len({s.shares for s in gate.series})
-    return PodSettings(Cluster(there), namespace, image or image_of(places[0]), min(parallel, most), own)
+    return PodSettings(
+        Cluster(there), namespace, image or image_of(places[0]), min(parallel, most), own, options
+    )
 
 
 class PodPool(TrialProcesses):
@@ -143,6 +152,7 @@ class PodPool(TrialProcesses):
             environment=SERVICE_ACCOUNT_ONLY,
             pods=place.count,
             privileged=place.privileged,
+            options=place.options,
         )
         self._job = job.name
         try:
@@ -206,7 +216,9 @@ class PodPool(TrialProcesses):
     # -- a thread for each pod
 
     def _pod(self, index: int | None = None) -> RunnerJob:
-        return RunnerJob(self._place.cluster, self._place.namespace, self._job, index)
+        return RunnerJob(
+            self._place.cluster, self._place.namespace, self._job, index, options=self._place.options
+        )
 
     def _serve(self, index: int) -> None:
         """Feed trials to the pod with this index, or to its replacement if it is lost."""
@@ -233,8 +245,8 @@ class PodPool(TrialProcesses):
             if self.stopped:
                 raise NetworkError(NOT_STARTED)
             trial = _serialize_task(task)
-        except (NetworkError, ValueError) as error:
-            code = BAD_INPUT if isinstance(error, ValueError) else ABORTED
+        except (NetworkError, SetupError, ValueError) as error:
+            code = ABORTED if isinstance(error, NetworkError) else BAD_INPUT
             self._over.put(ProcessExit(task.trial, code, "", str(error)))
             return
         try:
@@ -287,7 +299,7 @@ class PodPool(TrialProcesses):
 def _serialize_task(task: _Task) -> str:
     """Load and serialize a trial.
 
-    Raises ValueError for an invalid scenario, and NetworkError if node discovery fails.
+    Raises ValueError or SetupError for an invalid scenario, and NetworkError if node discovery fails.
     """
     series = task.series
     loaded = load(
@@ -299,7 +311,7 @@ def _serialize_task(task: _Task) -> str:
     )
     if loaded.scenario is None:
         raise ValueError(str(loaded.problems[0]))
-    return serialize_trial(loaded.scenario, ["--quiet", *task.words])
+    return serialize_trial(loaded.scenario, ["--quiet", *task.words], uploads.pack(loaded.scenario))
 
 
 def _not_started(task: _Task, why: str) -> ProcessExit[Key]:

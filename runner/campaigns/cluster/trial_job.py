@@ -13,11 +13,11 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from runner.campaigns.cluster import pod_entrypoint
+from runner.campaigns.cluster import pod_entrypoint, uploads
 from runner.campaigns.errors import SetupError
 
 if TYPE_CHECKING:
-    from runner.networks.kubernetes.job import RunnerJob
+    from runner.networks.kubernetes.job import PodOptions, RunnerJob
     from runner.scenario.model import Scenario
 
 MAX_TRIAL_BYTES = 128 * 1024 - 64
@@ -28,7 +28,9 @@ RETRY_WITHIN_S = 60.0
 PAUSE_S = 1.0
 
 
-def submit(scenario: Scenario, words: Sequence[str], *, image: str) -> tuple[RunnerJob, str]:
+def submit(
+    scenario: Scenario, words: Sequence[str], *, image: str, options: PodOptions
+) -> tuple[RunnerJob, str]:
     """Create the trial's Job; return it and its kubeconfig context. Raises SetupError or NetworkError."""
     from runner.networks.kubernetes.agent_pods import agent_namespace, image_of
     from runner.networks.kubernetes.api_client import Cluster
@@ -39,45 +41,37 @@ def submit(scenario: Scenario, words: Sequence[str], *, image: str) -> tuple[Run
     network = scenario.network
     if network.driver != "kubernetes":
         raise SetupError(f"--in-cluster is for networks with 'driver: kubernetes', not '{network.driver}'")
-    require_self_contained(scenario)
-    trial = serialize_trial(scenario, words)
-    if len(trial) > MAX_TRIAL_BYTES:
-        raise SetupError(
-            f"the scenario is too large for --in-cluster ({len(trial) >> 10} KiB): select fewer nodes"
-        )
+    files = uploads.pack(scenario)
+    trial = serialize_trial(scenario, words, files)
+    is_inline = not files and len(trial) <= MAX_TRIAL_BYTES  # files may hold keys: keep them out of the spec
     cluster = Cluster(str(network.place.get("context", "")))
-    errand = RunnerJob.send(
+    job = RunnerJob.send(
         cluster,
         agent_namespace(network.place),
         image=image or image_of(network.place),
         account=ACCOUNT,
         argv=ENTRYPOINT,
-        environment={**SERVICE_ACCOUNT_ONLY, pod_entrypoint.TRIAL: trial},
+        environment={**SERVICE_ACCOUNT_ONLY, **({pod_entrypoint.TRIAL: trial} if is_inline else {})},
+        options=options,
     )
-    return errand, cluster.context
+    if not is_inline:
+        try:
+            job.ask([*ENTRYPOINT, "receive"], f"{trial}\n".encode())
+        except BaseException:
+            job.delete()
+            raise
+    return job, cluster.context
 
 
-def serialize_trial(scenario: Scenario, words: Sequence[str]) -> str:
+def serialize_trial(scenario: Scenario, words: Sequence[str], files: bytes = b"") -> str:
     """Serialize a trial without its kubeconfig context, which is not needed inside the cluster."""
     import yaml
 
     resolved = copy.deepcopy(dict(scenario.resolved))
     resolved["network"] = {k: v for k, v in resolved["network"].items() if k != "context"}
-    return pod_entrypoint.encode_trial(yaml.safe_dump(resolved, sort_keys=False, allow_unicode=True), words)
-
-
-def require_self_contained(scenario: Scenario) -> None:
-    """Raise SetupError if the scenario needs local files, since only the scenario itself is uploaded."""
-    local = [p for p in scenario.programs if any((Path(scenario.home) / f).exists() for f in p.beside)]
-    problems = tuple(
-        f"{p.at.file}:{p.at.line}:{p.at.column}: {p.kind} '{p.name}' needs a local file ({p.runs})"
-        for p in local
+    return pod_entrypoint.encode_trial(
+        yaml.safe_dump(resolved, sort_keys=False, allow_unicode=True), words, files
     )
-    if local:
-        raise SetupError(
-            "--in-cluster uploads only the scenario: install these files in the image for --image",
-            problems,
-        )
 
 
 def stream_events(errand: RunnerJob) -> Iterator[dict[str, Any]]:

@@ -17,17 +17,31 @@ from runner.records.verdict_file import read_verdict
 from runner.reports.formatting import clean
 
 if TYPE_CHECKING:
-    from runner.networks.kubernetes.job import RunnerJob
+    from runner.networks.kubernetes.job import PodOptions, RunnerJob
     from runner.scenario.model import Scenario
 
 
-def run(scenario: Scenario, options: TrialOptions, words: Sequence[str], *, image: str) -> None:
+def pod_options(template: Path | None, timeout: str | None) -> PodOptions:
+    """Parse ``--pod-template`` and ``--pod-timeout``, or exit with an error."""
+    from runner.networks.kubernetes import pod_template
+    from runner.networks.kubernetes.job import START_WITHIN_S, PodOptions
+
+    within_s = START_WITHIN_S if timeout is None else inputs.seconds("--pod-timeout", timeout)
+    try:
+        return PodOptions(pod_template.read(template) if template else {}, within_s)
+    except ValueError as error:
+        console.fail(clean(f"--pod-template: {error}"))
+
+
+def run(
+    scenario: Scenario, options: TrialOptions, words: Sequence[str], *, image: str, pod: PodOptions
+) -> None:
     """Submit the trial, follow it, download its result and exit with the verdict's code."""
     from runner.networks.base import NetworkError
 
     try:
         with inputs.exit_on_setup_error():
-            job, context = submit(scenario, words, image=image)
+            job, context = submit(scenario, words, image=image, options=pod)
     except NetworkError as error:
         console.fail(str(error), exit_codes.ABORTED)
     if not options.quiet:

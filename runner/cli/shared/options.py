@@ -82,6 +82,20 @@ Image = Annotated[
         show_default=False,
     ),
 ]
+PodTemplate = Annotated[
+    Path | None,
+    typer.Option(
+        "--pod-template",
+        metavar="FILE",
+        help="Pod manifest with resources, tolerations, pull secrets and the like, for --in-cluster.",
+    ),
+]
+PodTimeout = Annotated[
+    str | None,
+    typer.Option(
+        "--pod-timeout", metavar="TIME", help="Time allowed for a pod of --in-cluster to start. Default: 3m."
+    ),
+]
 Evidence = Annotated[
     bool,
     typer.Option("--evidence", help="Write a manifest of file hashes (evidence.json) for 'seatrial verify'."),

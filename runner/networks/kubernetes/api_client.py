@@ -96,9 +96,15 @@ class Cluster:
                 return out, str(page["metadata"].get("resourceVersion", ""))
             query["continue"] = following
 
-    def create(self, kind: Kind, body: Json, namespace: str = "", *, dry: bool = False) -> Json:
-        """Create an object and return the server's version. ``dry`` requests a dry run."""
-        return self._ask("create", kind, namespace, query={"dryRun": "All"} if dry else {}, body=body)
+    def create(
+        self, kind: Kind, body: Json, namespace: str = "", *, dry: bool = False, strict: bool = False
+    ) -> Json:
+        """Create an object and return the server's version.
+
+        ``dry`` requests a dry run. ``strict`` rejects unknown fields, which are otherwise dropped.
+        """
+        query = {**({"dryRun": "All"} if dry else {}), **({"fieldValidation": "Strict"} if strict else {})}
+        return self._ask("create", kind, namespace, query=query, body=body)
 
     def update(self, kind: Kind, body: Json, namespace: str = "") -> Json:
         """Replace an object. Raises ApiError with status 409 if its resource version is stale."""
@@ -164,7 +170,7 @@ class Cluster:
 
     # -- streams
 
-    def execute(self, namespace: str, pod: str, argv: Sequence[str]) -> socket.socket:
+    def execute(self, namespace: str, pod: str, argv: Sequence[str], container: str = "") -> socket.socket:
         """Run a command in a pod; the socket speaks the websocket protocol, channels 0 to 3.
 
         Raises ApiError and Unreachable.
@@ -172,7 +178,7 @@ class Cluster:
         from kubernetes.stream.ws_client import create_websocket
         from websocket import WebSocketBadStatusException, WebSocketException
 
-        words = [("command", word) for word in argv]
+        words = [("command", word) for word in argv] + ([("container", container)] if container else [])
         query = urlencode([*words, ("stdin", "true"), ("stdout", "true"), ("stderr", "true")])
         path = f"/api/v1/namespaces/{quote(namespace)}/pods/{quote(pod)}/exec?{query}"
         url = "ws" + self._config.host.removeprefix("http") + path
@@ -250,7 +256,7 @@ class Cluster:
                 method,
                 url,
                 headers={"Content-Type": "application/json", **self._headers()},
-                body=None if body is None else json.dumps(body),
+                body=None if body is None else json.dumps(body, default=str),
                 timeout=urllib3.Timeout(connect=CONNECT_WITHIN_S, read=within_s),
                 retries=urllib3.Retry(
                     2, connect=1, read=0, redirect=0, status=0, other=0, respect_retry_after_header=False

@@ -6,13 +6,20 @@ import socket
 import threading
 import time
 from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
 
 from runner.networks.base import NetworkError
 from runner.networks.kubernetes.api_client import JOBS, PODS, ApiError, Cluster, Json
 from runner.networks.kubernetes.exec_stream import ExecStream, exchange
+from runner.networks.kubernetes.pod_status import obstacle
+from runner.networks.kubernetes.pod_template import merged
 
-LABEL = "batch.kubernetes.io/job-name"
+LABEL = "job-name"
+"""The label of a Job's pods. Its prefixed form exists only from Kubernetes 1.27 on."""
 INDEX = "batch.kubernetes.io/job-completion-index"
+"""The annotation with a pod's index. The label of that name exists only from Kubernetes 1.28 on."""
+CONTAINER = "run"
+LABELS = {"app.kubernetes.io/name": "seatrial-run"}
 BACKOFF_LIMIT = 100
 """The ``backoffLimit`` of an indexed Job, so that pods lost with their host are replaced."""
 MADE_WITHIN_S = 20.0
@@ -31,12 +38,31 @@ class JobEnded(NetworkError):
     """The Job's pod has ended, will not start, or is no longer needed."""
 
 
+@dataclass(frozen=True)
+class PodOptions:
+    """The user's pod template (see ``pod_template``), and the time allowed for a pod to start."""
+
+    template: Json = field(default_factory=dict)
+    start_within_s: float = START_WITHIN_S
+
+
+DEFAULT_OPTIONS = PodOptions()
+
+
 class RunnerJob:
     """A handle to the Job ``name``, or to one ``index`` of it. ``send`` creates a new Job."""
 
-    def __init__(self, cluster: Cluster, namespace: str, name: str, index: int | None = None) -> None:
+    def __init__(
+        self,
+        cluster: Cluster,
+        namespace: str,
+        name: str,
+        index: int | None = None,
+        *,
+        options: PodOptions = DEFAULT_OPTIONS,
+    ) -> None:
         self._cluster, self.namespace, self.name = cluster, namespace, name
-        self._labels = f"{LABEL}={name}" + ("" if index is None else f",{INDEX}={index}")
+        self._index, self._options = index, options
         self._pod = ""
 
     @classmethod
@@ -51,37 +77,30 @@ class RunnerJob:
         environment: Mapping[str, str],
         pods: int | None = None,
         privileged: bool = False,
+        options: PodOptions = DEFAULT_OPTIONS,
     ) -> RunnerJob:
         """Create a Job that runs a command as a service account and is deleted when it finishes.
 
         With ``pods``, create an indexed Job of that many pods, numbered from 0. Raises NetworkError.
         """
-        labels = {"app.kubernetes.io/name": "seatrial-run"}
         container = {
-            "name": "run",
+            "name": CONTAINER,
             "image": image,
             "command": list(argv),
             "env": [{"name": name, "value": value} for name, value in environment.items()],
-            "resources": {"requests": {"cpu": "250m"}},
             **({"securityContext": {"privileged": True}} if privileged else {}),
-        }
-        pod = {
-            "serviceAccountName": account,
-            "restartPolicy": "Never",
-            "terminationGracePeriodSeconds": HEAL_WITHIN_S,
-            "containers": [container],
         }
         spec = {
             "backoffLimit": 0,
             "ttlSecondsAfterFinished": 0,
-            "template": {"metadata": {"labels": labels}, "spec": pod},
+            "template": _pod(options.template, container, account),
         }
         if pods is not None:
             many = {"completionMode": "Indexed", "completions": pods, "parallelism": pods}
             spec |= {**many, "backoffLimit": BACKOFF_LIMIT}
-        job = {"metadata": {"generateName": "run-", "labels": labels}, "spec": spec}
+        job = {"metadata": {"generateName": "run-", "labels": LABELS}, "spec": spec}
         try:
-            made = cluster.create(JOBS, job, namespace)
+            made = cluster.create(JOBS, job, namespace, strict=True)
         except ApiError as error:
             if error.status != 404:
                 raise
@@ -89,7 +108,7 @@ class RunnerJob:
             raise NetworkError(
                 f"{text}: 'seatrial kube plan-rights' prints the manifest that creates it"
             ) from None
-        return cls(cluster, namespace, made["metadata"]["name"])
+        return cls(cluster, namespace, made["metadata"]["name"], options=options)
 
     def delete(self) -> None:
         """Delete the Job and its pods. Raises NetworkError."""
@@ -100,22 +119,35 @@ class RunnerJob:
         left = left or threading.Event()
         began = time.monotonic()
         while not self._pod:
-            items, _ = self._cluster.list(PODS, self.namespace, self._labels)
-            items.sort(key=lambda item: PHASES.index(item["status"].get("phase", "Pending")))
-            if items and items[0]["status"].get("phase") == "Running":
-                self._pod = items[0]["metadata"]["name"]
+            pods = self._pods()
+            if pods and pods[0]["status"].get("phase") == "Running":
+                self._pod = pods[0]["metadata"]["name"]
                 return
-            problem = _problem(items[0]) if items else ""
-            if problem or time.monotonic() > began + (START_WITHIN_S if items else MADE_WITHIN_S):
-                why = problem or ("its pod did not start in time" if items else NO_POD)
+            cause = obstacle(pods[0]) if pods else None
+            within_s = self._options.start_within_s
+            if cause and cause.final:
+                raise JobEnded(f"Job {self.namespace}/{self.name} is not running: {cause.text}")
+            if time.monotonic() > began + (within_s if pods else MADE_WITHIN_S):
+                late = f"its pod did not start within {within_s:g} s (--pod-timeout)"
+                why = f"{late}: {cause.text}" if cause else late if pods else NO_POD
                 raise JobEnded(f"Job {self.namespace}/{self.name} is not running: {why}")
             if left.wait(POLL_S):
                 raise JobEnded(f"Job {self.namespace}/{self.name} is no longer needed")
 
-    def ask(self, argv: Sequence[str]) -> bytes:
-        """Run a command in the container and return its stdout. Raises NetworkError."""
+    def _pods(self) -> list[Json]:
+        """Return the candidates, best first. A terminating pod is still ``Running``, but is skipped."""
+        pods = [
+            pod
+            for pod in self._cluster.list(PODS, self.namespace, f"{LABEL}={self.name}")[0]
+            if "deletionTimestamp" not in pod["metadata"]
+            and (self._index is None or pod["metadata"].get("annotations", {}).get(INDEX) == str(self._index))
+        ]
+        return sorted(pods, key=lambda pod: PHASES.index(pod["status"].get("phase", "Pending")))
+
+    def ask(self, argv: Sequence[str], data: bytes = b"") -> bytes:
+        """Run a command in the pod with ``data`` as stdin, and return its stdout. Raises NetworkError."""
         try:
-            return exchange(self._execute(argv), within_s=EXEC_TIMEOUT_S)
+            return exchange(self._execute(argv), data, within_s=EXEC_TIMEOUT_S)
         except ValueError as error:
             raise NetworkError(f"{self.namespace}/{self.name}: {error}") from None
 
@@ -138,20 +170,20 @@ class RunnerJob:
     def _execute(self, argv: Sequence[str]) -> socket.socket:
         self.wait()
         try:
-            return self._cluster.execute(self.namespace, self._pod, argv)
+            return self._cluster.execute(self.namespace, self._pod, argv, CONTAINER)
         except ApiError as error:
             if error.status != 404 and "container not found" not in str(error):
                 raise
             raise JobEnded(f"Job {self.namespace}/{self.name} has ended") from None
 
 
-def _problem(item: Json) -> str:
-    """Explain why a pod will never run; return an empty string if it still may."""
-    status = item["status"]
-    if status.get("phase") in ENDED:
-        return str(status.get("message") or status.get("reason") or "its pod has ended")
-    for container in status.get("containerStatuses", ()):
-        waiting = container["state"].get("waiting", {})
-        if waiting.get("reason") not in (None, "ContainerCreating", "PodInitializing", "ErrImagePull"):
-            return f"{waiting['reason']} for {container['image']}"
-    return ""
+def _pod(template: Json, container: Json, account: str) -> Json:
+    """Combine the defaults, the user's template and the required settings, in rising precedence."""
+    spec = {"serviceAccountName": account, "terminationGracePeriodSeconds": HEAL_WITHIN_S}
+    spec |= template.get("spec", {})
+    (own,) = template.get("spec", {}).get("containers", [{}])
+    runner = merged({"resources": {"requests": {"cpu": "250m"}}, **own}, container)
+    return {
+        "metadata": merged(template.get("metadata"), {"labels": LABELS}),
+        "spec": {**spec, "restartPolicy": "Never", "containers": [runner]},
+    }

@@ -101,8 +101,8 @@ def test_it_is_passed_on_into_the_cluster(call, monkeypatch):
     assert call("run", "good.yaml", "--in-cluster").exit_code == 10
 
 
-def test_what_lies_beside_the_scenario_is_not_sent_into_the_cluster(folder, capsys):
-    from runner.cli.shared import cluster_trial
+def test_local_activities_are_sent_into_the_cluster(folder):
+    from runner.campaigns.cluster import uploads
 
     (folder / "drain.sh").touch()
     (folder / "mine.py").touch()
@@ -111,9 +111,5 @@ def test_what_lies_beside_the_scenario_is_not_sent_into_the_cluster(folder, caps
     activities += ["{type: process, path: echo}", "{type: python, module: json, func: loads}"]
     steps = "".join(f"  - {{at: 1s, activity: {{provider: {a}}}}}\n" for a in activities)
     (folder / "far.yaml").write_text(f"seatrial: 1\nnetwork: {network}\ntimeline:\n{steps}")
-    with pytest.raises(typer.Exit) as ended:
-        cluster_trial.run(load(folder / "far.yaml").scenario, None, [], image="")
-    assert ended.value.exit_code == 2
-    first, second, last = capsys.readouterr().err.splitlines()
-    assert ("activity-1'" in first, "activity-2'" in second) == (True, True)
-    assert "--image" in last
+    sent = uploads.select(load(folder / "far.yaml").scenario)
+    assert sent == [str(folder / "drain.sh"), str(folder / "mine.py")]

@@ -80,7 +80,7 @@ class Job:
     made, deleted, lost, folder = {}, [], set(), None
     namespace, name = "seatrial", "run-x"
 
-    def __init__(self, cluster, namespace, name, index=None):
+    def __init__(self, cluster, namespace, name, index=None, options=None):
         self.index = index
 
     @classmethod

@@ -1,0 +1,86 @@
+"""Selects and packs the project files that a trial needs in its pod."""
+
+from __future__ import annotations
+
+import glob
+import io
+import os
+import re
+import tarfile
+from collections.abc import Iterator, Mapping
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+from runner.campaigns.errors import SetupError
+from runner.input_files import size_text
+from runner.limits import MAX_DATA_BYTES
+from runner.scenario.referenced_files import members, references
+
+if TYPE_CHECKING:
+    from runner.scenario.model import Scenario
+
+
+def select(scenario: Scenario) -> list[str]:
+    """Return the project's files and folders that the scenario references. Raises SetupError.
+
+    Anything else, such as an installed program, must be in the image.
+    """
+    roots = {_project_of(Path(os.path.abspath(folder))) for folder in (scenario.folder, scenario.home)}
+    named = [*(reference.path for reference in references(scenario)), *_credential_files(scenario)]
+    own = [path for path in named if any(_belongs_to(root, Path(path)) for root in roots)]
+    sizes = {file: os.path.getsize(file) for path in own for file in members(path)}
+    if sum(sizes.values()) > MAX_DATA_BYTES:
+        raise SetupError(
+            f"--in-cluster: the files of '{scenario.name}' exceed the upload limit of "
+            f"{size_text(MAX_DATA_BYTES)}; the largest is {max(sizes, key=sizes.__getitem__)}: "
+            "install it in the image, outside the project's folder"
+        )
+    return sorted({*sizes, *filter(os.path.isdir, own)})
+
+
+def pack(scenario: Scenario) -> bytes:
+    """Return a tar archive of the scenario's files, or no bytes if it has none. Raises SetupError."""
+    paths = select(scenario)
+    if not paths:
+        return b""
+    archive = io.BytesIO()
+    try:
+        with tarfile.open(fileobj=archive, mode="w", dereference=True) as tar:
+            for path in (*map(os.path.abspath, (scenario.home, scenario.folder)), *paths):
+                tar.add(path, recursive=False)
+    except OSError as error:
+        raise SetupError(f"--in-cluster: cannot upload {error.filename}: {error.strerror}") from None
+    return archive.getvalue()
+
+
+def _credential_files(scenario: Scenario) -> Iterator[str]:
+    """Yield existing certificates and tokens. They are not inputs, so ``references`` omits them."""
+    for written in _credential_paths(scenario.resolved):
+        pattern = re.sub(r"\$(name|index|offset)\b", "*", glob.escape(written))
+        for found in glob.glob(pattern, root_dir=scenario.folder):
+            if os.path.isfile(path := os.path.abspath(os.path.join(scenario.folder, found))):
+                yield path
+
+
+def _credential_paths(value: Any, key: str = "") -> Iterator[str]:
+    if isinstance(value, Mapping):
+        for name, inner in value.items():
+            if not isinstance(inner, str):
+                yield from _credential_paths(inner, name)
+            elif value.keys() == {"file"} or (key == "tls" and name in ("ca", "cert", "key")):
+                yield inner
+    elif isinstance(value, list | tuple):
+        for inner in value:
+            yield from _credential_paths(inner)
+
+
+def _project_of(folder: Path) -> Path:
+    """Return the Git work tree that contains the folder, else the working directory if it does."""
+    above = [path for path in (folder, *folder.parents) if path not in (Path("/"), Path.home())]
+    fallback = Path.cwd() if Path.cwd() in above else folder
+    return next((path for path in above if (path / ".git").exists()), fallback)
+
+
+def _belongs_to(project: Path, path: Path) -> bool:
+    """Return whether the path is in the project; a virtual environment works only on this machine."""
+    return path.is_relative_to(project) and not any((p / "pyvenv.cfg").exists() for p in path.parents)

@@ -1,0 +1,54 @@
+"""Explains from a pod's status why it is not running: scheduling, image pull or crash loop."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+from runner.networks.kubernetes.api_client import Json
+from runner.networks.kubernetes.pods import CRASH_LOOP_BACKOFF, TERMINAL_PHASES
+
+MAX_RESTARTS = 3
+"""Restarts that count as a crash loop. A node may crash once or twice while its peers are not up yet."""
+_STARTING = (None, "ContainerCreating", "PodInitializing")
+_PULL_FAILED = ("ImagePullBackOff", "ErrImageNeverPull", "InvalidImageName")
+
+
+class Obstacle(NamedTuple):
+    """Why a pod is not running. ``final``: waiting will not help. ``crashed``: a container that exited."""
+
+    text: str
+    final: bool = False
+    crashed: str = ""
+
+
+def obstacle(pod: Json) -> Obstacle | None:
+    """Return the obstacle that the pod's status reports, if any."""
+    status = pod.get("status", {})
+    for condition in status.get("conditions", ()):
+        if (condition["type"], condition["status"]) == ("PodScheduled", "False"):
+            # Not final: an autoscaler or a finished trial may make room.
+            return Obstacle(f"scheduling failed: {condition.get('message', condition.get('reason'))}")
+    containers = [*status.get("initContainerStatuses", ()), *status.get("containerStatuses", ())]
+    found = max(filter(None, map(_of_container, containers)), key=lambda one: one.final, default=None)
+    if status.get("phase") in TERMINAL_PHASES:
+        reason = status.get("message") or status.get("reason")
+        ended = found if found and not reason else Obstacle(str(reason or "the pod has ended"))
+        return ended._replace(final=True)
+    return found
+
+
+def _of_container(container: Json) -> Obstacle | None:
+    name, state = container["name"], container.get("state", {})
+    waiting = state.get("waiting", {})
+    reason = waiting.get("reason")
+    detail = f"{reason}: {waiting['message']}" if waiting.get("message") else reason
+    if reason in (*_PULL_FAILED, "ErrImagePull"):
+        return Obstacle(f"image pull failed for {container['image']} ({detail})", reason in _PULL_FAILED)
+    last = state.get("terminated") or container.get("lastState", {}).get("terminated", {})
+    restarts = container.get("restartCount", 0)
+    if "running" not in state and not container.get("ready") and (last.get("exitCode") or restarts):
+        cause = last.get("message") or last.get("reason")
+        text = f"container '{name}' exited with code {last.get('exitCode')} ({cause})"
+        is_loop = restarts or reason == CRASH_LOOP_BACKOFF
+        return Obstacle(f"crash loop: {text}" if is_loop else text, restarts >= MAX_RESTARTS, name)
+    return None if reason in _STARTING else Obstacle(f"container '{name}' cannot start ({detail})")
