@@ -1,5 +1,6 @@
 """A node acknowledges a transaction before persisting it."""
 
+from collections import deque
 from collections.abc import Iterable, Sequence
 from typing import Any
 
@@ -8,32 +9,32 @@ from runner.devnet.config import Config
 from runner.devnet.core import Core
 from runner.devnet.events import Now
 
-EVERY_S = 3.0
+DELAY_S = 2.0
+"""Applies to each transaction. With a periodic flush, a crash just after the flush would lose nothing."""
 
 
 @bug(
     name="accepts-before-storing",
-    about="Transactions are acknowledged at once but persisted every 3 s, so a crash loses the latest.",
+    about="Transactions are acknowledged at once but persisted 2 s later, so a crash loses the latest.",
     caught_by="scenarios/devnet/payments.yaml",
     expectation="always: nothing_lost",
     reason_has="lost: ",
 )
 class AcceptsBeforeStoring(Core):
-    """Batches disk writes."""
+    """Keeps transactions in a write-behind queue."""
 
     def __init__(self, config: Config, records: Iterable[Sequence[Any]] = ()) -> None:
-        self._unwritten: list[str] = []
-        self._written = 0.0
+        self._unwritten: deque[tuple[float, str]] = deque()
+        self._last_tick = 0.0
         super().__init__(config, records)
 
     def on_submitted(self, key: str) -> None:
         """Buffer the transaction in memory."""
-        self._unwritten.append(key)
+        self._unwritten.append((self._last_tick + DELAY_S, key))
 
     def tend(self, now: Now) -> None:
-        """Persist the buffered transactions every ``EVERY_S`` seconds."""
+        """Persist the transactions that have waited for ``DELAY_S`` seconds."""
         super().tend(now)
-        if now.mono - self._written >= EVERY_S:
-            self._written, keys, self._unwritten = now.mono, self._unwritten, []
-            for key in keys:
-                super().on_submitted(key)
+        self._last_tick = now.mono
+        while self._unwritten and self._unwritten[0][0] <= now.mono:
+            super().on_submitted(self._unwritten.popleft()[1])
