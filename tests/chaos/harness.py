@@ -112,7 +112,8 @@ def _try(place: TargetNetwork, result: Result, out: Path) -> None:
     out.mkdir()
     before = place.look()
     with _small_disk(out, rng) if injury.small_disk else contextlib.nullcontext():
-        words = ["run", str(place.scenario), "--out", str(out)]
+        scenario = place.with_long_faults() if injury.undisturbed else place.scenario
+        words = ["run", str(scenario), "--out", str(out)]
         if not injury.undisturbed:
             words += ["--lease", f"{LEASE_S[place.kind]:g}s"]
         environment = {**os.environ, "SEATRIAL_CHAOS": mark, "NO_COLOR": "1"}

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import os
+import re
 import sys
 import textwrap
 import time
@@ -42,6 +43,16 @@ class TargetNetwork:
     kind: str
     scenario: Path
     net: ExternalNetwork | None = None
+
+    def with_long_faults(self) -> Path:
+        """Return a copy of the scenario for attempts that must hold.
+
+        Attaching to the runner suspends it, and it cannot verify a fault that ends in the meantime.
+        """
+        path = self.scenario.with_stem("long-faults")
+        text = re.sub(r"for: \w+", "for: 9s", self.scenario.read_text())
+        path.write_text(text.replace("within: 2s", "within: 15s"))
+        return path
 
     def look(self) -> Mapping[str, Any]:
         """What must be the same afterwards."""

@@ -7,7 +7,7 @@ from tests.chaos.harness import run_many
 from tests.chaos.networks import GROUNDS
 
 pytestmark = [pytest.mark.system, pytest.mark.lab, pytest.mark.root, pytest.mark.timeout(400)]
-TRIES = {"runner": 6, "agent": 6, "everything": 4, "interrupt": 5}
+TRIES = {"runner": 6, "agent": 6, "everything": 4, "interrupt": 5, "clock": 2}
 KINDS = [(g, i) for i, injury in sorted(INJURIES.items()) for g in sorted(GROUNDS) if g in injury.grounds]
 
 
