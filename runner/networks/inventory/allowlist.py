@@ -35,6 +35,8 @@ class Machine:
     zone: str = ""
     groups: tuple[str, ...] = ()
     labels: Mapping[str, str] = field(default_factory=dict)
+    default_name: str = ""
+    """The name that the machine has unless the user selects another attribute. It need not be unique."""
 
 
 def to_host_name(text: str) -> str:
@@ -53,14 +55,19 @@ def allowed_hosts(machines: Sequence[Machine], patterns: Sequence[str]) -> list[
     Raises InventoryError if a pattern matches nothing, too many machines match, or a match has no address or
     a duplicate name.
     """
+    allowed: set[int] = set()
     for pattern in patterns:
-        one = matcher([pattern])
-        if not any(one.fullmatch(machine.name) for machine in machines):
+        matches = matcher([pattern]).fullmatch
+        # Default names count only as a fallback, so they never widen a pattern that matches already.
+        found = {index for index, machine in enumerate(machines) if matches(machine.name)} or {
+            index for index, machine in enumerate(machines) if matches(machine.default_name or machine.name)
+        }
+        if not found:
             raise InventoryError(
                 f"'allow' pattern '{pattern}' matches no machine (available: {list_names(machines)})"
             )
-    wanted = matcher(patterns)
-    chosen = [machine for machine in machines if wanted.fullmatch(machine.name)]
+        allowed |= found
+    chosen = [machines[index] for index in sorted(allowed)]
     if len(chosen) > MAX_HOSTS:
         raise InventoryError(
             f"'allow' matches {len(chosen)} machines, above the limit of {MAX_HOSTS}: narrow the patterns"

@@ -45,11 +45,16 @@ def read(wanted: ConsulService, token: str) -> tuple[str, list[Machine]]:
     """Return a description of the source and its machines in order. Raises InventoryError."""
     found: dict[tuple[str, str], list[Mapping[str, Any]]] = {}
     centres = [wanted.datacenter] if isinstance(wanted.datacenter, str) else wanted.datacenter or [""]
+    incomplete = False
     for centre in centres:
-        for entry in _entries(wanted, centre, token):
+        entries, hidden = _entries(wanted, centre, token)
+        incomplete |= hidden
+        for entry in entries:
             node = entry["Node"]
             found.setdefault((str(node.get("Datacenter") or centre), str(node["Node"])), []).append(entry)
     where = f"service {wanted.service} of Consul at {wanted.address}"
+    if incomplete:
+        where += " (incomplete: ACLs hide some instances; the token needs node:read for all of them)"
     try:
         return where, [_machine(node, centre, entries, wanted) for (centre, node), entries in found.items()]
     except (AttributeError, TypeError):
@@ -58,8 +63,8 @@ def read(wanted: ConsulService, token: str) -> tuple[str, list[Machine]]:
         ) from None
 
 
-def _entries(wanted: ConsulService, centre: str, token: str) -> Sequence[Mapping[str, Any]]:
-    """Return the service's instances in a datacenter that have the required tags and health."""
+def _entries(wanted: ConsulService, centre: str, token: str) -> tuple[list[Mapping[str, Any]], bool]:
+    """Return a datacenter's instances with the required tags and health, and whether ACLs hid any."""
     asked = [("dc", centre)] if centre else []
     tags = [("tag", tag) for tag in wanted.tags]
     path = f"/v1/health/service/{quote(wanted.service, safe='')}"
@@ -74,7 +79,7 @@ def _entries(wanted: ConsulService, centre: str, token: str) -> Sequence[Mapping
         entries = [entry for entry in entries if _health([entry]) != "critical"]
     if not entries:
         raise InventoryError(_no_match_message(wanted, centre, token, hidden=hidden))
-    return entries
+    return entries, hidden
 
 
 def _no_match_message(wanted: ConsulService, centre: str, token: str, *, hidden: bool) -> str:

@@ -10,8 +10,9 @@ https://developer.hashicorp.com/terraform/internals/json-format
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import lru_cache
 from ipaddress import ip_address
 from pathlib import Path
@@ -27,6 +28,10 @@ from runner.networks.inventory.host import InventoryError
 KNOWN = Path(__file__).with_name("machines.yaml")
 MAJORS = ("0", "1")
 """The supported major format versions. The format's documentation requires rejecting others."""
+
+_ELASTIC_ADDRESSES = {"aws_eip": "instance", "aws_eip_association": "instance_id"}
+"""Resource type → the attribute with the ID of the instance that has its address. The last type wins."""
+_INSTANCE_KEY = re.compile(r'\[(?:\d+|"(?:[^"\\]|\\.)*")\]')
 
 
 @dataclass(frozen=True)
@@ -78,7 +83,25 @@ def _machines(there: Sequence[_Resource], wanted: TerraformState) -> list[Machin
                 raise InventoryError(f"the state has no resource '{pattern}'")
         these = matcher(wanted.resources)
         meant = [one for one in there if these.fullmatch(one.address) or these.fullmatch(one.of)]
-    return [_machine(one, known.get(one.kind, {}), wanted) for one in meant]
+    return [_machine(one, known.get(one.kind, {}), wanted) for one in _with_elastic_addresses(meant, there)]
+
+
+def _with_elastic_addresses(selected: Sequence[_Resource], state: Sequence[_Resource]) -> Iterator[_Resource]:
+    """Replace ``public_ip`` where an elastic address is attached. AWS may have reassigned the old address."""
+    attached = {
+        address: resource.values[attribute]
+        for kind, attribute in _ELASTIC_ADDRESSES.items()
+        for resource in state
+        if resource.kind == kind and resource.values.get(attribute)
+        for address in _strings_at(resource.values, "public_ip")
+    }
+    by_instance = {instance: address for address, instance in attached.items()}
+    for resource in selected:
+        instance = str(resource.values.get("spot_instance_id") or resource.values.get("id"))
+        if instance in by_instance and attached.get(resource.values.get("public_ip", "")) != instance:
+            yield replace(resource, values={**resource.values, "public_ip": by_instance[instance]})
+        else:
+            yield resource
 
 
 @lru_cache(maxsize=1)
@@ -140,16 +163,8 @@ def _machine(one: _Resource, known: Mapping[str, Any], wanted: TerraformState) -
     places = [wanted.address] if wanted.address else known.get("address", ())
     if not places:
         raise InventoryError(f"the address attribute of {one.address} is unknown: set 'address'")
-    names = [wanted.name] if wanted.name else known.get("name", ())
-    name = next(
-        (
-            to_host_name(text)
-            for place in names
-            for text in _strings_at(one.values, place)
-            if to_host_name(text)
-        ),
-        "",
-    )
+    default_name = _name(one, known.get("name", ()))
+    name = _name(one, [wanted.name]) if wanted.name else default_name
     if wanted.name and not name:
         raise InventoryError(f"{one.address} has no attribute '{wanted.name}' to read its name from")
     addresses = (_bare_address(text) for place in places for text in _strings_at(one.values, place))
@@ -158,6 +173,7 @@ def _machine(one: _Resource, known: Mapping[str, Any], wanted: TerraformState) -
     labels = known.get("labels", "")
     given = one.values.get(labels) if labels not in hidden else None
     tags = _strings_at(one.values, known["tags"]) if "tags" in known and known["tags"] not in hidden else ()
+    paths = (one.module, one.of, _INSTANCE_KEY.sub("", one.module), _INSTANCE_KEY.sub("", one.of))
     return Machine(
         name=name or to_host_name(one.address),
         source=one.address,
@@ -165,9 +181,15 @@ def _machine(one: _Resource, known: Mapping[str, Any], wanted: TerraformState) -
         lacks=f"no usable value in {', '.join(places)}; set 'address' to another attribute",
         user=wanted.user or next(iter(_strings_at(one.values, known.get("user", ""))), None),
         zone=next(iter(_strings_at(one.values, wanted.zone or known.get("zone", ""))), ""),
-        groups=tuple(dict.fromkeys(group for group in (one.module, one.of, *tags) if group)),
+        groups=tuple(dict.fromkeys(group for group in (*paths, *tags) if group)),
         labels={str(k): str(v) for k, v in given.items()} if isinstance(given, dict) else {},
+        default_name=default_name,
     )
+
+
+def _name(resource: _Resource, attributes: Sequence[str]) -> str:
+    names = (to_host_name(text) for path in attributes for text in _strings_at(resource.values, path))
+    return next(filter(None, names), "")
 
 
 def _strings_at(value: Any, place: str) -> Sequence[str]:

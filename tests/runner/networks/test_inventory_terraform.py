@@ -258,3 +258,32 @@ def test_what_the_program_itself_writes(tmp_path, program, monkeypatch):
 def test_nothing_is_started_for_a_folder(tmp_path):
     with pytest.raises(InventoryError, match=r"is a directory: run 'terraform show -json"):
         read(tmp_path, wanted())
+
+
+def aws_instances(*names):
+    return [
+        resource(
+            "aws_instance", {"id": f"i-{i}", "public_ip": f"192.0.2.{i}", "tags": {"Name": name}}, index=i
+        )
+        for i, name in enumerate(names)
+    ]
+
+
+@pytest.mark.parametrize(("kind", "key"), [("aws_eip", "instance"), ("aws_eip_association", "instance_id")])
+def test_an_elastic_address_replaces_the_stale_public_address(kind, key):
+    elastic = resource(kind, {key: "i-1", "public_ip": "203.0.113.9"})
+    found = machines(state(*aws_instances("a", "b"), elastic), wanted())
+    assert [machine.address for machine in found] == ["192.0.2.0", "203.0.113.9"]
+
+
+def test_a_module_name_selects_all_its_instances():
+    path = 'module.eu["a]"]'
+    module = {"address": path, "resources": [resource("aws_instance", {}, module=path)]}
+    (machine,) = machines(state(modules=[module]), wanted())
+    assert {path, "module.eu", "module.eu.aws_instance.node"} <= set(machine.groups)
+
+
+@pytest.mark.parametrize(("pattern", "expected"), [("testnet-*", ["i-0", "i-1"]), ("i-0", ["i-0"])])
+def test_allow_falls_back_to_the_default_name(pattern, expected):
+    found = machines(state(*aws_instances("testnet-v", "testnet-v", "i-0")), wanted(name="id"))
+    assert [host.name for host in allowed_hosts(found, [pattern])] == expected
