@@ -18,7 +18,8 @@ from faults.fields import Targets, Values
 from faults.graph_targets import selector_graphs
 from faults.model import NetworkModel
 from faults.node_pool import ChoiceError, NodeInfo, Pool, Undecided, in_order
-from faults.registry import LazyRegistry
+from faults.plugins import PluginError
+from faults.registry import LazyRegistry, Registry
 from faults.select import select
 
 __all__ = [
@@ -190,9 +191,15 @@ class Fault(Values):
         return frozenset()
 
 
-def catalogue() -> Mapping[str, type[Fault]]:
-    """Return the fault classes by kind, sorted. Their modules are imported on demand."""
+def catalogue() -> Registry[type[Fault]]:
+    """Return the fault classes by kind, including plug-ins. Their modules are imported on demand."""
     return _catalogue
 
 
-_catalogue = LazyRegistry("faults", "kind", _kinds)
+def _plugin_class(kind: str, cls: object) -> type[Fault]:
+    if not (isinstance(cls, type) and issubclass(cls, Fault) and cls.kind == kind):
+        raise PluginError(f'it must be a subclass of faults.fault.Fault with kind="{kind}"')
+    return cls
+
+
+_catalogue = Registry("fault", LazyRegistry("faults", "kind", _kinds), _plugin_class)

@@ -1,19 +1,96 @@
-"""A lazy registry of classes that register themselves by name when they are defined.
+"""Registries that look up predicates, faults, drivers, exporters and presets by name.
 
-A scenario uses few classes, and imports are slow. So a lookup imports only the modules whose source declares
-the name. Iteration, or a name that is not found, imports all modules.
+A scenario uses few of them, and imports are slow. So a lookup imports only the built-in module that declares
+the name, and reads the installed entry points only if no built-in has that name.
 """
 
 from __future__ import annotations
 
 import pkgutil
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, MutableMapping
 from functools import cached_property
 from importlib import import_module
+from types import ModuleType
 from typing import TypeVar
 
+from faults import plugins
+from faults.plugins import Plugin, PluginError, PluginKind
+
 Class = TypeVar("Class")
+
+
+class Registry(MutableMapping[str, Class]):
+    """The built-ins of one kind, followed by the installed plug-ins, which cannot replace them.
+
+    ``validate`` returns the object of an entry point, or raises PluginError. A broken plug-in is left out, so
+    that it affects only the scenarios that name it.
+    """
+
+    def __init__(
+        self, kind: PluginKind, builtin: Mapping[str, Class], validate: Callable[[str, object], Class]
+    ) -> None:
+        self.kind, self.builtin, self._validate = kind, builtin, validate
+        self._added: dict[str, Class] = {}
+        self._plugins: dict[str, Plugin] = {}
+        self._errors: dict[str, str] = {}
+
+    def __getitem__(self, name: str) -> Class:
+        if name not in self._added and name not in self._errors:
+            if name in self.builtin:
+                return self.builtin[name]
+            if name in plugins.declared(self.kind):
+                self._load(name)
+        return self._added[name]
+
+    def __setitem__(self, name: str, value: Class) -> None:
+        self._added[name] = value
+
+    def __delitem__(self, name: str) -> None:
+        del self._added[name]
+
+    def __iter__(self) -> Iterator[str]:
+        names = dict.fromkeys([*self.builtin, *self._added, *sorted(plugins.declared(self.kind))])
+        return (name for name in names if name in self)
+
+    def __len__(self) -> int:
+        return sum(1 for _ in self)
+
+    def _load(self, name: str) -> None:
+        try:
+            loaded = plugins.load(self.kind, name)
+            self._added[name] = self._validate(name, loaded)
+            self._plugins[name] = plugins.describe(self.kind, name, loaded)
+        except PluginError as error:
+            self._errors[name] = str(error)
+
+    def plugin(self, name: str) -> Plugin | None:
+        """Return the record of the plug-in that provides a name, or None for a built-in."""
+        found = self.get(name)
+        # Importing one fault of a package also registers its other faults, bypassing their entry points.
+        is_foreign = isinstance(found, type) and not found.__module__.startswith(("faults.", "runner."))
+        if is_foreign and name not in self._plugins and name in plugins.declared(self.kind):
+            self._load(name)
+        return self._plugins.get(name)
+
+    def problem(self, name: str) -> str:
+        """Explain why an installed plug-in cannot be used; return an empty string if there is no such one."""
+        if name not in plugins.declared(self.kind) or self.plugin(name):
+            return ""
+        cause = self._errors.get(name, "a built-in has the same name")
+        source = plugins.source_of(self.kind, name)
+        return f"{self.kind} '{name}' from {source} cannot be used: {cause}; fix or uninstall the package"
+
+
+def modules_of(package: str) -> list[str]:
+    """Return the names of a package's modules, without its subpackages."""
+    found = pkgutil.iter_modules(import_module(package).__path__)
+    return [f"{package}.{module.name}" for module in found if not module.ispkg]
+
+
+def import_all(package: str) -> list[ModuleType]:
+    """Import and return the modules of a package, whose definitions register themselves."""
+    return [import_module(module) for module in modules_of(package)]
 
 
 class LazyRegistry(Mapping[str, Class]):
@@ -46,10 +123,8 @@ class LazyRegistry(Mapping[str, Class]):
         return len(self._known)
 
     @cached_property
-    def _modules(self) -> tuple[str, ...]:
-        """The names of the package's modules."""
-        inside = import_module(self._package).__path__
-        return tuple(f"{self._package}.{m.name}" for m in pkgutil.iter_modules(inside) if not m.ispkg)
+    def _modules(self) -> list[str]:
+        return modules_of(self._package)
 
     @cached_property
     def _declaring(self) -> Mapping[str, list[str]]:

@@ -9,12 +9,15 @@ from seatrial._launcher import use_own_packages as _use_own_packages
 
 _EXPORTS = {
     "runner": ("__version__",),
+    "runner.predicates.custom": ("NetworkCheck", "NodeCheck"),
 }
 """The public names, by defining module. The imports below repeat them for type checkers."""
 
 TYPE_CHECKING = False  # importing typing would delay every command
 if TYPE_CHECKING:
     from runner import __version__ as __version__
+    from runner.predicates.custom import NetworkCheck as NetworkCheck
+    from runner.predicates.custom import NodeCheck as NodeCheck
 else:
     __all__ = ["main", *(name for names in _EXPORTS.values() for name in names)]
 

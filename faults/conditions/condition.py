@@ -7,12 +7,12 @@ class registers it; a duplicate key is an error at start-up.
 
 from __future__ import annotations
 
-import importlib
-import pkgutil
 from collections.abc import Callable, Mapping
 from functools import cache
 from types import MappingProxyType
 from typing import Any, ClassVar, Self
+
+from faults.registry import import_all
 
 _kinds: dict[str, type[Condition]] = {}
 
@@ -94,10 +94,7 @@ class OnLinks(Condition):
 @cache
 def kinds() -> Mapping[str, type[Condition]]:
     """Import this package's modules and return all condition kinds by key."""
-    import faults.conditions
-
-    for module in pkgutil.iter_modules(faults.conditions.__path__):
-        importlib.import_module(f"faults.conditions.{module.name}")
+    import_all("faults.conditions")
     order = {key: place for place, key in enumerate(KEY_ORDER)}
     return MappingProxyType(
         dict(sorted(_kinds.items(), key=lambda kind: (order.get(kind[0], len(KEY_ORDER)), kind[0])))

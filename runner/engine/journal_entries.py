@@ -31,6 +31,8 @@ def header(plan: Plan, nodes: Iterable[NodeInfo], run: str) -> RunEvent:
         "units": dict(scenario.network.units),
         "versions": {"seatrial": runner.__version__},
     }
+    if scenario.plugins:
+        fields["plugins"] = [plugin._asdict() for plugin in scenario.plugins]
     return {**fields, "undisturbed": True} if scenario.undisturbed else fields
 
 

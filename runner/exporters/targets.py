@@ -7,6 +7,8 @@ import re
 from collections.abc import Callable
 from pathlib import Path
 
+from faults.plugins import PluginError
+from faults.registry import Registry
 from runner.exporters.alertmanager_silences import alertmanager
 from runner.exporters.chat import mattermost, rocketchat, slack
 from runner.exporters.elasticsearch import SECRETS, Elasticsearch
@@ -28,7 +30,8 @@ def exporter_of(text: str) -> ExporterFactory:
     kind, _, where = text.partition(":")
     if kind not in KINDS:
         raise BadTarget(
-            f"unknown exporter '{label(kind)}'; expected KIND:DESTINATION, "
+            KINDS.problem(kind)
+            or f"unknown exporter '{label(kind)}'; expected KIND:DESTINATION, "
             f"where KIND is one of {', '.join(KINDS)}"
         )
     try:
@@ -76,8 +79,14 @@ def _elasticsearch(where: str) -> ExporterFactory:
     return lambda: Elasticsearch(f"{url.scheme}://{url.netloc}{before}", stream or STREAM)
 
 
+def _plugin_parser(name: str, parser: object) -> Callable[[str], ExporterFactory]:
+    if not callable(parser):
+        raise PluginError("it must be a function that takes the destination and returns an exporter factory")
+    return parser
+
+
 STREAM = "logs-seatrial.trial-default"
-KINDS: dict[str, Callable[[str], ExporterFactory]] = {
+_BUILTIN: dict[str, Callable[[str], ExporterFactory]] = {
     "prometheus": _metrics_endpoint,
     "textfile": _textfile,
     "ecs": _lines,
@@ -90,3 +99,4 @@ KINDS: dict[str, Callable[[str], ExporterFactory]] = {
     "pagerduty": pagerduty,
     "alertmanager": alertmanager,
 }
+KINDS = Registry("exporter", _BUILTIN, _plugin_parser)

@@ -148,6 +148,7 @@ def required_facts(scenario: Scenario) -> frozenset[str]:
         for leaf in leaves(that):
             values = vars(leaf.predicate).values() if isinstance(leaf, Named) else [leaf.bound.fact]
             found.update(value for value in values if isinstance(value, str))
+            found.update(leaf.predicate.declared_facts() if isinstance(leaf, Named) else ())
             subject = leaf.predicate if isinstance(leaf, Named) else leaf
             found.update(graph_needs(vars(subject).get("graph")).facts)
     return frozenset(found)

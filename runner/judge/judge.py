@@ -109,6 +109,7 @@ def judge(scenario: Scenario, events: Iterable[Event]) -> Verdict:
         account.every(),
         bool(account.header.get("undisturbed")),
         workload=workload_stats(account),
+        plugins=tuple(header.get("plugins") or ()),
         reported_peers=peers.results(),
         propagation=propagation_stats(scenario, account, history, units),
         remedies=remedies(account, expectations, faults, untold) if verdict == "inconclusive" else (),

@@ -86,6 +86,8 @@ class Track:
     first_violated: float | None = None
     withdrawn: Finding | None = None
     """Set if the samples held provisionally, and the window closed before that was confirmed."""
+    error: str = ""
+    """The first failure of a custom predicate in the window."""
 
     @property
     def awaits_witness(self) -> bool:
@@ -111,6 +113,7 @@ class Track:
     def evaluate(self, view: View) -> Finding:
         """Evaluate the expression and record the result."""
         self.last = evaluate(self.that, view)
+        self.error = self.error or self.last.error
         if not self.cumulative:
             rules.append(self.marks, view.now.t, self.last)
         elif self.last.answer is Answer.VIOLATED and self.first_violated is None:

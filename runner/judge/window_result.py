@@ -10,6 +10,7 @@ from runner.judge.sample_results import Resolution, samples, unknown
 from runner.judge.window import Window
 from runner.predicates.logic import SEVERITY
 from runner.predicates.predicate import Answer
+from runner.predicates.soundness import FIX_CUSTOM_CODE
 
 
 def resolve(window: Window) -> Resolution:
@@ -20,7 +21,8 @@ def resolve(window: Window) -> Resolution:
     resolve_track = resolve_deadline if window.phase == "after" else resolve_invariant
     results = [resolve_track(window, track) for track in window.tracks()]
     members = results[-len(window.members) :]
-    found = worst(results)
+    errors = [unknown(track.error, FIX_CUSTOM_CODE) for track in window.members if track.error]
+    found = worst([*errors, *results])
     if window.phase == "before" and found.answer is Answer.VIOLATED:
         # A network that was unhealthy to begin with shows nothing about its fault tolerance.
         return unknown(f"no steady state: {found.reason}", "fix the network, or relax 'before: faults'")

@@ -6,9 +6,7 @@ code is a module of this package that declares an ``Observer``. Parsers are pure
 
 from __future__ import annotations
 
-import importlib
 import math
-import pkgutil
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from functools import cache
@@ -17,6 +15,7 @@ from types import MappingProxyType
 from typing import Any
 
 from faults import fact_sets
+from faults.registry import import_all
 from runner.observers.peer_lists import is_peer_fact
 from runner.observers.values import MAX_NUMBER
 
@@ -174,7 +173,4 @@ def catalogue() -> Mapping[str, Observer]:
 @cache
 def _import_observers() -> None:
     """Import all modules of this package, so that they register their observers."""
-    import runner.observers as package
-
-    for module in pkgutil.iter_modules(package.__path__):
-        importlib.import_module(f"runner.observers.{module.name}")
+    import_all("runner.observers")

@@ -94,6 +94,8 @@ class Evidence:
     """Whether the evidence is about the whole run rather than this instant."""
     confirmed: float | None = None
     """For progress: the latest start of a hold that the observed rises confirm."""
+    error: str = ""
+    """Set if custom code raised an exception or returned no result."""
 
 
 class Needs(NamedTuple):

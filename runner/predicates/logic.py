@@ -37,6 +37,7 @@ def conjunction(parts: Sequence[Finding]) -> Finding:
         caveats=tuple(dict.fromkeys(text for part in parts for text in part.caveats)),
         silent_since=min((p.silent_since for p in worst if p.silent_since is not None), default=None),
         confirmed=min((p.confirmed for p in parts if p.confirmed is not None), default=None),
+        error=next((part.error for part in parts if part.error), ""),
         polled=max(polled) if len(polled) == len(worst) else None,
     )
 

@@ -14,12 +14,14 @@ from typing import TYPE_CHECKING, Any, ClassVar, NamedTuple
 from pydantic import model_validator
 
 from faults.fields import Values
-from faults.registry import LazyRegistry
+from faults.plugins import PluginError
+from faults.registry import LazyRegistry, Registry
 from runner.predicates.evidence import Coverage, Evidence, Needs
 
 if TYPE_CHECKING:
     from runner.predicates.view import View
 
+_NOT_CUSTOM = "it must be a subclass of seatrial.NodeCheck or seatrial.NetworkCheck"
 _names: dict[str, type[Predicate]] = {}
 
 
@@ -61,6 +63,8 @@ class Finding(NamedTuple):
     """When the facts were requested, if they are polled less often than the samples."""
     confirmed: float | None = None
     """For progress: the latest start of a hold that the observed rises confirm."""
+    error: str = ""
+    """A failure of custom code. Unlike a coverage gap it is never excused, so its window cannot hold."""
 
 
 class Predicate(Values):
@@ -88,6 +92,10 @@ class Predicate(Values):
         facts = tuple(fact for name in ("fact", "per") if (fact := vars(self).get(name)))
         return Needs(facts, "history", "neither") if facts and self.cumulative else Needs(facts)
 
+    def declared_facts(self) -> tuple[str, ...]:
+        """Return the facts that an observer must provide, although no field names them."""
+        return ()
+
     def is_cumulative(self) -> bool:
         """Return whether the last sample decides the window. This may depend on the fields."""
         return self.cumulative
@@ -95,6 +103,11 @@ class Predicate(Values):
     def is_clean(self, view: View) -> bool:
         """Return True if a cheap check rules out a violation. False proves nothing."""
         return False
+
+    @classmethod
+    def validate_custom(cls, name: str) -> None:
+        """Raise PluginError unless a plug-in or a predicate file may provide this class as ``name``."""
+        raise PluginError(_NOT_CUSTOM)
 
     def __init_subclass__(cls, name: str = "", short: str | None = None, **rest: Any) -> None:
         super().__init_subclass__(**rest)
@@ -114,9 +127,19 @@ class Predicate(Values):
         return value if cls.short is None else {cls.short: value}
 
 
-_catalogue = LazyRegistry("runner.predicates", "name", _names, literal=True)
+def custom_class(name: str, cls: object) -> type[Predicate]:
+    """Return ``cls`` if it is a complete custom predicate called ``name``. Raises PluginError."""
+    if not (isinstance(cls, type) and issubclass(cls, Predicate)):
+        raise PluginError(_NOT_CUSTOM)
+    cls.validate_custom(name)
+    return cls
 
 
-def catalogue() -> Mapping[str, type[Predicate]]:
-    """Return all predicates, sorted by name. A predicate's module is imported on first use."""
+_catalogue = Registry(
+    "predicate", LazyRegistry("runner.predicates", "name", _names, literal=True), custom_class
+)
+
+
+def catalogue() -> Registry[type[Predicate]]:
+    """Return all predicates by name, including plug-ins. A predicate's module is imported on first use."""
     return _catalogue

@@ -20,6 +20,7 @@ NO_TARGETS = Finding(
     neutral=True,
     remedy="select nodes that run in this window",
 )
+FIX_CUSTOM_CODE = "fix the custom predicate, then use 'seatrial judge RUN --scenario FILE'"
 _ANSWERS = dict.fromkeys(Observed, Answer.UNKNOWN) | {
     Observed.MATCH: Answer.HELD,
     Observed.MISMATCH: Answer.VIOLATED,
@@ -36,7 +37,10 @@ def decide(evidence: Evidence, view: View, needs: Needs) -> Finding:
     found = Finding(Answer.HELD, evidence.summary)
     if evidence.nodes is not None:
         found = _over_nodes(evidence, _admissible(evidence.nodes, view, needs), view, needs)
-    if evidence.counterexample:
+    is_refuted = evidence.nodes and found.answer is (Answer.HELD if view.negated else Answer.VIOLATED)
+    if evidence.error and not is_refuted:
+        found = Finding(Answer.UNKNOWN, evidence.error, nodes=found.nodes, remedy=FIX_CUSTOM_CODE)
+    elif evidence.counterexample:
         found = Finding(Answer.VIOLATED, evidence.counterexample, nodes=found.nodes)
     elif found.answer is Answer.HELD:
         if gap := evidence.pending:
@@ -50,6 +54,7 @@ def decide(evidence: Evidence, view: View, needs: Needs) -> Finding:
         coverage=evidence.coverage + found.coverage,
         caveats=evidence.caveats + _slow_polls(view, needs.facts),
         confirmed=evidence.confirmed,
+        error=evidence.error,
     )
     return _despite_lost_host(found, view, needs) if view.now.lost else found
 

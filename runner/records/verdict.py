@@ -205,13 +205,15 @@ class Verdict:
     """Each reported graph, compared with the observed traffic; only written if a node reported one."""
     propagation: Mapping[str, Propagation] = field(default_factory=dict)
     """The figures for each pattern of ``propagates``; only written if the scenario has one."""
+    plugins: tuple[Mapping[str, str], ...] = ()
+    """The plug-ins that the run used (kind, name, source, sha256); only written if there are any."""
 
     def to_json(self) -> dict[str, Any]:
         """Return the verdict as plain data, with keys in the documented order."""
         plain = _rounded(asdict(self))
         for load in plain["workload"].values():
             load.update({key: load[older] for key, older in _WORKLOAD_KEYS.items()})
-        for optional in ("undisturbed", "workload", "remedies", "reported_peers", "propagation"):
+        for optional in ("undisturbed", "workload", "remedies", "reported_peers", "propagation", "plugins"):
             if not plain[optional]:
                 del plain[optional]
         order = ("seatrial", "schema", "run", "scenario", "seed", "verdict", "exit_code", "reasons")
@@ -231,6 +233,7 @@ class Verdict:
             known = _known(cls, data)
             known["reasons"] = tuple(known.get("reasons", ()))
             known["remedies"] = tuple(known.get("remedies", ()))
+            known["plugins"] = tuple(known.get("plugins", ()))
             known["expectations"] = tuple(map(_expectation, known.get("expectations", ())))
             known["faults"] = tuple(map(_fault, known.get("faults", ())))
             known["workload"] = {name: _load(v) for name, v in known.get("workload", {}).items()}

@@ -16,6 +16,8 @@ import runner.predicates.predicate
 from faults.activity import Activity
 from faults.chaostoolkit_fields import HttpProvider, Pauses, ProcessProvider, PythonProvider
 from faults.fields import Targets
+from faults.plugins import source_of
+from faults.registry import Registry
 from runner.networks.config import Agent, DiscoveredNode, MetadataSource, SecretFields
 from runner.networks.description import NodeList, Version
 from runner.networks.docker.config import ContainerFind
@@ -50,6 +52,7 @@ from runner.scenario.model import (
 from runner.scenario.network_fields import DISCOVERED_GROUPS, NetworkFields
 from runner.scenario.observe import TEST_LEVELS, all_presets, facts_of, preset, presets
 from runner.scenario.observe_fields import FactFields, ObserveFields
+from runner.scenario.preset_files import INSTALLED, PresetFile
 from runner.scenario.problems import nearest_or_all
 from runner.scenario.pydantic_errors import keys_of
 from runner.scenario.scenario_fields import ScenarioFields
@@ -132,7 +135,8 @@ def topics() -> dict[str, dict[str, str]]:
         "regions": {k: s.about for k, s in region_sets().items()},
         "presets": {
             k: f"{first_sentence(p.about)} ({TEST_LEVELS[p.tried]})" for k, p in all_presets().items()
-        },
+        }
+        | {k: f"Installed with {source_of('preset', k)}." for k in INSTALLED if k not in presets()},
         "networks": {"devnet": "The built-in network: a small real chain with switchable known bugs."},
     }
 
@@ -148,8 +152,10 @@ def explain(topic: str) -> dict[str, Any]:
     kinds = faults.fault.catalogue()
     names = runner.predicates.predicate.catalogue()
     topic = _REDIRECTS.get(topic, topic)
-    known = [*kinds, *names, *_PARTS, *VALUES, *region_sets(), *presets(), "devnet"]
+    known = [*kinds, *names, *_PARTS, *VALUES, *region_sets(), *presets(), *INSTALLED, "devnet"]
     if topic not in known:
+        if broken := names.problem(topic) or kinds.problem(topic) or INSTALLED.problem(topic):
+            raise UnknownTopic(broken)
         topic = topic_for(topic) or _topic_of_field(topic) or topic
     if topic == "devnet":
         return _devnet()
@@ -158,12 +164,18 @@ def explain(topic: str) -> dict[str, Any]:
     if topic in kinds:
         kind = kinds[topic]
         out = _model(topic, "fault", kind, kind.short)
-        return {**out, "momentary": kind.momentary, "example": FAULTS.get(topic, "")}
+        return {
+            **out,
+            "momentary": kind.momentary,
+            "example": FAULTS.get(topic, ""),
+            **_provider(kinds, topic),
+        }
     if topic in names:
         predicate = names[topic]
         return {
             **_model(topic, "predicate", predicate, predicate.short),
             "example": PREDICATES.get(topic, ""),
+            **_provider(names, topic),
         }
     if topic in _PARTS:
         return _model(topic, "part", _PARTS[topic], getattr(_PARTS[topic], "short", None))
@@ -172,7 +184,14 @@ def explain(topic: str) -> dict[str, Any]:
         return {"topic": topic, "kind": "value", "about": about, "examples": list(examples)}
     if topic in presets():
         return _preset(topic)
+    if topic in INSTALLED:
+        file = PresetFile(topic, INSTALLED[topic].read_text(errors="replace"))
+        return {"topic": topic, "kind": "preset", "about": file.about, "text": file.text}
     raise UnknownTopic(f"there is no topic '{topic}'{nearest_or_all(topic, known)}")
+
+
+def _provider(registry: Registry[Any], name: str) -> dict[str, str]:
+    return {"plugin": plugin.source} if (plugin := registry.plugin(name)) else {}
 
 
 def _topic_of_field(word: str) -> str | None:
@@ -241,6 +260,8 @@ def text(described: Mapping[str, Any]) -> str:
     if described["kind"] == "preset":
         return f"# 'observe: {described['topic']}' runs these queries.\n{described['text']}"
     kind = "section" if described["kind"] == "part" else described["kind"]
+    if "plugin" in described:
+        kind += f" from {described['plugin']}"
     lines = [f"{described['topic']} ({kind})", "", described["about"]]
     if described.get("examples"):
         lines.append("")

@@ -51,6 +51,7 @@ def load(
     network: str | Path | None = None,
     file: str | None = None,
     survey: Discovery | None = None,
+    allow_exec: bool = False,
 ) -> Loaded:
     """Load and validate a scenario. Invalid content yields problems, never an exception.
 
@@ -62,6 +63,8 @@ def load(
     ``survey`` (``runner.networks.drivers.survey``) discovers the nodes of a network that only has selectors;
     the scenario is then validated again with those nodes. Without it, the nodes remain unknown (see
     ``Network.surveyed``). Its exceptions propagate, except that missing nodes are reported as problems.
+
+    The files under ``predicates`` are executed only with ``allow_exec``; see ``Scenario.unavailable``.
     """
     problems: list[Problem] = []
     raw, shown_as, folder = _bytes(path_or_text, file, problems)
@@ -79,7 +82,7 @@ def load(
     origin = _origin(whole)
     sha256 = hashlib.sha256(raw).hexdigest()
     told: list[str] = []
-    scenario, found = _check(whole, params or {}, origin, sha256, told=told)
+    scenario, found = _check(whole, params or {}, origin, sha256, told=told, allow_exec=allow_exec)
     if scenario is not None and not scenario.network.surveyed and survey is not None:
         try:
             there = survey(scenario.network, folder=scenario.folder)
@@ -148,6 +151,7 @@ def _check(
     there: DiscoveredNodes | None = None,
     *,
     told: list[str] | None = None,
+    allow_exec: bool = False,
 ) -> tuple[Scenario | None, list[Problem]]:
     """Run all checks. ``there`` has the discovered nodes; inventory lookups are added to ``told``."""
     document = whole.document
@@ -179,7 +183,8 @@ def _check(
     report_null_values(data, (), report)
     if there is not None:
         data["network"] = discovery.insert_discovered(data["network"], there)
-    return Checker(whole, data, report, dict(put.values), origin, sha256).scenario(), report.found
+    checker = Checker(whole, data, report, dict(put.values), origin, sha256)
+    return checker.scenario(allow_exec=allow_exec), report.found
 
 
 def _note(data: Any, put: parameters.Substitution, loc: Loc) -> str:

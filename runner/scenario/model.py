@@ -39,6 +39,7 @@ from faults.fields import (
     parse_moment,
     problem,
 )
+from faults.plugins import Plugin
 from runner.networks.description import Group, Links, Network, Observe, Ready, Setup
 from runner.predicates.predicate import Predicate
 from runner.predicates.share import ShareField
@@ -397,3 +398,7 @@ class Scenario:
     """Whether this is a control run, whose faults have no effect."""
     programs: tuple[ForeignProgram, ...] = field(default=(), compare=False)
     """The external programs, in file order."""
+    plugins: tuple[Plugin, ...] = ()
+    """The installed plug-ins, preset files and predicate files that the scenario uses."""
+    unavailable: tuple[str, ...] = ()
+    """Why custom predicates cannot be evaluated: their package is missing, or their file was not executed."""

@@ -322,7 +322,7 @@ def check_definitions(context: Context, *, whole: bool = True) -> None:
                 "letter",
                 key=True,
             )
-        elif name in context.predicates or name in ("not", "is"):
+        elif context.reserves(name) or name in ("not", "is"):
             context.report.add(where, f"'{name}' is already the name of a predicate", key=True)
         elif name in (context.facts or ()) or name in COUNT_FACTS | TIME_FACTS:
             context.report.add(where, f"'{name}' is already the name of a fact", key=True)

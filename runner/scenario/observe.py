@@ -21,12 +21,14 @@ from runner.networks.config import SecretFields
 from runner.observers.facts import points_of
 from runner.observers.logs import groups
 from runner.observers.peer_lists import ID_FACT, PREFIX, is_peer_fact, list_fact
-from runner.scenario import observe_fields, yaml_parser
+from runner.scenario import observe_fields
 from runner.scenario.model import ForeignProgram, Group, Network, Observe
 from runner.scenario.observe_fields import QUERY_KINDS, ObserveFields, check, check_headers
 from runner.scenario.parameters import ensure_list
 from runner.scenario.parse_context import Context, collect
-from runner.scenario.problems import Loc, Report, misspelt, spelling_hint
+from runner.scenario.preset_files import INSTALLED, PresetFile, is_external, read_external
+from runner.scenario.preset_files import TEST_LEVELS as TEST_LEVELS
+from runner.scenario.problems import Loc, misspelt, spelling_hint
 from runner.scenario.pydantic_errors import keys_of, validate_model
 from runner.scenario.verbatim_scalars import restore_source_text
 
@@ -34,12 +36,6 @@ if TYPE_CHECKING:
     from runner.scenario.workload_fields import RequestFields
 
 PRESETS = Path(runner.observers.__file__).parent / "presets"
-TEST_LEVELS = {
-    "live": "tested on live nodes",
-    "recorded": "tested on recorded responses",
-    "documented": "based on the documentation, not tested",
-}
-"""The levels to which a preset can have been tested."""
 ObserveField = Annotated[
     list[ObserveFields], BeforeValidator(as_list, json_schema_input_type=ObserveFields | list[ObserveFields])
 ]
@@ -186,12 +182,8 @@ def _of_preset(fields: ObserveFields, raw: Any, loc: Loc, context: Context) -> t
         context.report.add((*loc, key), text, key=True)
     check_headers(fields, lambda text, *keys, key=True: context.report.add((*loc, *keys), text, key=key))
     use, where = str(fields.use), (*loc, "use") if isinstance(raw, dict) else loc
-    asks = _preset_queries(use)
+    asks = _preset_queries(use, where, context)
     if asks is None:
-        there = sorted([*_builtin_observers(), *presets()])
-        context.report.add(
-            where, f"'{use}' is not a known observer ({', '.join(there)}){spelling_hint(use, there)}"
-        )
         return None
     for ask in (ask for ask in asks if ask.command):
         _record_program(ask, loc, context)
@@ -199,10 +191,19 @@ def _of_preset(fields: ObserveFields, raw: Any, loc: Loc, context: Context) -> t
     return tuple(apply_overrides(ask, asks, given) for ask in asks)
 
 
-def _preset_queries(use: str) -> tuple[Observe, ...] | None:
+def _preset_queries(use: str, loc: Loc, context: Context) -> tuple[Observe, ...] | None:
+    """Return the queries of a preset. If it is unknown or invalid, report that and return None."""
     if use in _builtin_observers():
         return (Observe(use),)
-    return preset(use).asks if use in presets() else None
+    if use in presets():
+        return preset(use).asks
+    if is_external(use, context):
+        found = read_external(use, loc, context, parse_preset)
+        return found.asks if found else None
+    known = sorted([*_builtin_observers(), *presets(), *INSTALLED])
+    unknown = f"'{use}' is not a known observer ({', '.join(known)}){spelling_hint(use, known)}"
+    context.report.add(loc, INSTALLED.problem(use) or unknown)
+    return None
 
 
 def apply_overrides(ask: Observe, asks: Collection[Observe], given: Observe) -> Observe:
@@ -244,18 +245,13 @@ def presets() -> tuple[str, ...]:
 @lru_cache(maxsize=64)
 def preset(name: str) -> Preset:
     """Load a preset with the scenario parser. Raises ValueError if its file is invalid."""
-    path = PRESETS / f"{name}.yaml"
-    text = path.read_text()
-    document = yaml_parser.read(text, path.name)
-    data = document.data if isinstance(document.data, dict) else {}
-    report = Report(document.where, found=document.problems)
-    asks = read_observe(data.get("observe"), ("observe",), {}, Context(report, {}, {}))
-    told = {key: str(data.get(key) or "") for key in ("about", "source", "tried")}
-    if report.found or asks is None or not all(told.values()):
-        raise ValueError(
-            f"{path}: {'; '.join(map(str, report.found)) or 'about, source or tried is missing'}"
-        )
-    return Preset(name, told["about"], told["source"], told["tried"], asks, text)
+    return PresetFile(name, (PRESETS / f"{name}.yaml").read_text()).parse(parse_preset)
+
+
+def parse_preset(file: PresetFile) -> Preset | None:
+    """Parse the ``observe`` section of a preset file, which collects any problems."""
+    asks = read_observe(file.data["observe"], ("observe",), {}, file.context) if file.has("observe") else None
+    return Preset(file.name, file.about, file.source, file.tried, asks, file.text) if asks else None
 
 
 def all_presets() -> dict[str, Preset]:

@@ -137,7 +137,7 @@ class ObserveFields(Values):
 
     short: ClassVar[str | None] = "use"
     use: str | None = None
-    """Name of a preset."""
+    """Name of a preset, or the path of a preset file."""
     http: Annotated[str, Field(pattern=r"^/\S*$")] | None = None
     """Path of the HTTP request, or of the JSON-RPC endpoint with ``rpc``."""
     post: Any = None

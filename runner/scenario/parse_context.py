@@ -18,8 +18,10 @@ from faults.fault import Fault
 from faults.fields import Bound, Duration, Moment, Targets, graph_criterion
 from faults.partition import Partition
 from runner.networks.inventory.host import Host
-from runner.predicates.predicate import Predicate
+from runner.predicates.evidence import Gap
+from runner.predicates.predicate import Predicate, catalogue
 from runner.scenario.model import ForeignProgram, Is, That
+from runner.scenario.plugin_usage import PluginUsage
 from runner.scenario.problems import Loc, Report
 from runner.scenario.pydantic_errors import fields_of
 
@@ -72,6 +74,21 @@ class Context:
     """The external programs that the scenario runs."""
     step: int = -1
     open_definitions: tuple[str, ...] = ()
+    home: Path = Path()
+    """The scenario file's folder, which differs from ``folder`` if the network is in another file."""
+    plugins: PluginUsage = field(default_factory=PluginUsage)
+    file_predicates: frozenset[str] = frozenset()
+    """The names that the scenario's predicate files declare."""
+    unavailable: dict[str, Gap] = field(default_factory=dict)
+    """Custom predicate → why its code cannot be called."""
+    in_preset: bool = False
+
+    def reserves(self, name: str) -> bool:
+        """Return whether a predicate takes precedence over a fact or definition of the same name.
+
+        A plug-in does not, so that installing a package never changes the meaning of a valid scenario.
+        """
+        return name in self.file_predicates or name in catalogue().builtin
 
     def mention(self, kind: MentionKind, value: Any, loc: Loc) -> None:
         """Record a reference for validation after parsing."""

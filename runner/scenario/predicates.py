@@ -14,6 +14,8 @@ from pydantic_core import PydanticCustomError
 
 from faults.fields import format_value, parse_bound
 from runner.predicates.bounds import GRAPH_FACTS
+from runner.predicates.evidence import Gap
+from runner.predicates.predicate import Predicate, catalogue
 from runner.predicates.probe import Probe
 from runner.scenario.model import All, Is, Named, Not, That
 from runner.scenario.parse_context import Context, collect
@@ -53,7 +55,7 @@ def _text(raw: str, loc: Loc, context: Context) -> That | None:
     if _BARE.match(raw):
         if raw in context.defined:
             return _defined(raw, loc, context)
-        if raw in context.predicates:
+        if context.reserves(raw) or (raw not in (context.facts or ()) and _is_predicate(raw, context)):
             return _named(raw, {}, loc, context, text=raw)
         if not _is_fact(raw, context):
             context.report.add(loc, _unknown(raw, context))
@@ -74,6 +76,12 @@ def _bound(raw: Any, loc: Loc, context: Context) -> That | None:
     return Is(bound=bound)
 
 
+def _is_predicate(name: str, context: Context) -> bool:
+    """Return whether a name is that of a predicate, even if its code is unavailable."""
+    stored = context.plugins.stored("predicate", name)
+    return name in context.unavailable or name in context.predicates or stored is not None
+
+
 def _is_fact(name: str, context: Context) -> bool:
     """Return whether a bare name is a fact.
 
@@ -85,7 +93,9 @@ def _is_fact(name: str, context: Context) -> bool:
 
 
 def _unknown(word: str, context: Context) -> str:
-    known = [*context.predicates, *context.defined, *(context.facts or ()), "not", "is"]
+    if broken := catalogue().problem(word):
+        return broken
+    known = [*context.predicates, *context.unavailable, *context.defined, *(context.facts or ()), "not", "is"]
     return f"'{word}' is not a known predicate or fact" + nearest_or_all(word, dict.fromkeys(known))
 
 
@@ -163,7 +173,7 @@ def _mapping(raw: dict[str, Any], loc: Loc, context: Context) -> That | None:
         context.used_definitions.add(name)
         context.report.add(where, f"'{name}' is a definition and takes no fields: write it alone", key=True)
         return None
-    if name in context.predicates:
+    if _is_predicate(name, context):
         return _named(name, inner, where, context, text=_as_written(name, inner))
     if _BARE.match(name) and name in (context.facts or ()):
         message = f"'{name}' is a fact: write a comparison, '{name} >= 3', or {{is: {name} >= 3, of: …}}"
@@ -174,7 +184,7 @@ def _mapping(raw: dict[str, Any], loc: Loc, context: Context) -> That | None:
 
 
 def _report_key_count(raw: dict[str, Any], loc: Loc, context: Context) -> None:
-    known = [k for k in raw if k in context.predicates or k in ("not", "is")]
+    known = [k for k in raw if _is_predicate(k, context) or k in ("not", "is")]
     if not raw:
         context.report.add(loc, "the condition is an empty mapping: add a predicate")
     elif len(known) > 1:
@@ -196,8 +206,23 @@ def _report_key_count(raw: dict[str, Any], loc: Loc, context: Context) -> None:
         context.report.add((*loc, first), _unknown(first, context), key=True)
 
 
+def _unavailable(name: str, context: Context) -> Predicate:
+    """Return the placeholder for a predicate whose file was not executed or whose package is missing."""
+    from runner.predicates.custom import placeholder
+
+    if name not in context.unavailable:
+        remedy = "install a working version of the package, then judge the run again"
+        context.unavailable[name] = Gap(context.plugins.problem(catalogue(), name), remedy)
+        context.plugins.add(context.plugins.stored("predicate", name))
+    return placeholder(name, context.unavailable[name])
+
+
 def _named(name: str, raw: Any, loc: Loc, context: Context, *, text: str) -> That | None:
+    if name in context.unavailable or name not in context.predicates:
+        return Named(_unavailable(name, context), text)
     cls = context.predicates[name]
+    if name not in context.file_predicates:
+        context.plugins.add(catalogue().plugin(name))
     if raw is None or not (isinstance(raw, dict) or cls.short):
         needed = [f.alias or n for n, f in cls.model_fields.items() if f.is_required()]
         how = f": {{{', '.join(needed)}, …}}" if needed else f", or nothing: write '{name}' alone"
@@ -207,6 +232,8 @@ def _named(name: str, raw: Any, loc: Loc, context: Context, *, text: str) -> Tha
     if made is None:
         return None
     collect(made, raw, loc, context)
+    for fact in made.declared_facts():
+        context.mention("fact", fact, loc)
     if isinstance(made, Probe):
         context.record_program("probe", made.activity, loc)
         text = f"probe: {made.activity['name']}"

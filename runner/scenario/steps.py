@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from faults.activity import Activity
-from faults.fault import Fault
+from faults.fault import Fault, catalogue
 from faults.fields import Targets
 from faults.request import Request
 from runner.scenario.model import INVALID_CONDITION, Step, StepFields, That
@@ -116,12 +116,15 @@ def _one_fault(raw: Mapping[str, Any], loc: Loc, context: Context) -> str:
             names = sorted({*context.faults, *STEP_KEYS})
             context.report.add(
                 (*loc, key),
-                f"'{key}' is not a known fault or step field"
+                context.plugins.problem(catalogue(), key)
+                or f"'{key}' is not a known fault or step field"
                 + ("; did you mean 'activity'?" if key in _ACTIVITY else nearest_or_all(key, names)),
                 key=True,
             )
     if not known and not odd:
         context.report.add(loc, f"a step needs one fault: {', '.join(context.faults)}")
+    if known:
+        context.plugins.add(catalogue().plugin(known[0]))
     return known[0] if known else ""
 
 

@@ -22,6 +22,7 @@ TOP_KEYS = (
     "network",
     "workload",
     "chaostoolkit",
+    "predicates",
     "define",
     "timeline",
     "expect",
@@ -40,5 +41,7 @@ class TopFields(Values):
     """Short description of the scenario."""
     seed: Annotated[int, Field(ge=0)] | None = None
     """Random seed for target selection. ``--seed`` overrides it. Default: random."""
+    predicates: str | list[str] | None = None
+    """Python files that define custom predicates, relative to the scenario. Requires ``--allow-exec``."""
     limits: Limits | None = None
     """Safety limits, such as the blast radius and the maximum duration."""

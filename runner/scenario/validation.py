@@ -28,6 +28,7 @@ from runner.scenario.name_resolution import (
 )
 from runner.scenario.network import ParsedNetwork, read_network
 from runner.scenario.parse_context import Context
+from runner.scenario.plugin_usage import PluginUsage
 from runner.scenario.predicates import read_condition
 from runner.scenario.problems import Loc, Report, misspelt, nearest_or_all
 from runner.scenario.pydantic_errors import validate_model
@@ -68,11 +69,14 @@ class Checker:
             words=whole.document.words,
             cut=whole.document.cut,
             folder=whole.folder,
+            home=whole.home,
+            plugins=PluginUsage(origin),
         )
 
-    def scenario(self) -> Scenario | None:
+    def scenario(self, *, allow_exec: bool = False) -> Scenario | None:
         """Return the validated scenario, or None if any problem was reported."""
         top = self._top()
+        self._predicate_files(top.predicates if top else None, allow_exec=allow_exec)
         read = read_network(self.data.get("network"), ("network",), self.context)
         self.context.facts = read.facts
         names = collect_names(read.groups, read.complete, read.units or {}, self.context)
@@ -101,6 +105,7 @@ class Checker:
             if not self.origin:  # stored runs stay readable
                 check_protocol_times(read.network, self.context)
         self._links(read)
+        self.report.told += self.context.plugins.warnings
         if not self.report.found and (read.network is None or top is None):
             self.report.add(("network",), "the 'network' section is invalid: see 'seatrial explain network'")
         if self.report.found or read.network is None:
@@ -127,6 +132,12 @@ class Checker:
         self.context.free_text(("about",))
         plain = {k: v for k, v in self.data.items() if k in TopFields.model_fields}
         return validate_model(TopFields, plain, (), self.report)
+
+    def _predicate_files(self, files: str | list[str] | None, *, allow_exec: bool) -> None:
+        if files:
+            from runner.scenario.predicate_files import read_predicate_files
+
+            read_predicate_files(files, self.context, allow_exec=allow_exec)
 
     def _define(self) -> None:
         raw = self.data.get("define")
@@ -228,6 +239,7 @@ class Checker:
                     "timeline": [s.line for s in steps],
                     "expect": [e.made.line for e in expected if e.made],
                 },
+                **self.context.plugins.metadata(),
             },
         }
         return Scenario(
@@ -249,6 +261,8 @@ class Checker:
             home=home,
             file=file,
             programs=tuple(sorted(self.context.programs, key=lambda p: p.at)),
+            plugins=self.context.plugins.used(),
+            unavailable=tuple(gap.text for gap in self.context.unavailable.values()),
         )
 
 

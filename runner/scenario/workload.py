@@ -15,13 +15,13 @@ from typing import Any
 
 import runner.workload
 from faults.fields import Duration, Targets
-from runner.scenario import yaml_parser
 from runner.scenario.model import ForeignProgram
-from runner.scenario.observe import TEST_LEVELS, apply_overrides, request_of
+from runner.scenario.observe import apply_overrides, request_of
 from runner.scenario.observe_fields import check_headers
-from runner.scenario.parameters import ensure_list
+from runner.scenario.parameters import NODE_VARIABLES, ensure_list
 from runner.scenario.parse_context import Context, collect
-from runner.scenario.problems import Loc, Report, spelling_hint
+from runner.scenario.preset_files import INSTALLED, PresetFile, is_external, read_external
+from runner.scenario.problems import Loc, spelling_hint
 from runner.scenario.pydantic_errors import validate_model
 from runner.scenario.verbatim_scalars import restore_source_text
 from runner.scenario.workload_fields import (
@@ -159,12 +159,14 @@ def _preset(
             context.report.add((*at, key), text, key=True)
         check_headers(given, lambda text, *keys, key=True: context.report.add((*at, *keys), text, key=key))
         at = (*at, "use")
-    if use not in presets():
-        there = f" ({', '.join(presets())}){spelling_hint(use, presets())}"
-        context.report.add(at, f"'{use}' is not a workload preset{there}")
+    preset = _find_preset(use, at, context)
+    if preset is None:
         return None
-    preset = load_preset(use)
-    for name in sorted({*_NAMED.findall(preset.text)} - {*REQUEST_VARIABLES, *known}):
+    requests = " ".join(_request_text(r) for r in (preset.send, preset.find, preset.read) if r).replace(
+        "$$", ""
+    )
+    variables = {name for name in _NAMED.findall(requests) if not name.startswith("port_")}
+    for name in sorted(variables - {*REQUEST_VARIABLES, *NODE_VARIABLES, *known}):
         text = f"preset '{use}' needs '${name}' for each node: add a network 'setup' step with 'save: {name}'"
         context.report.add(at, text)
     if isinstance(given, str):
@@ -177,6 +179,17 @@ def _preset(
     return replace(
         preset, send=mine(preset.send), find=mine(preset.find), read=preset.read and mine(preset.read)
     )
+
+
+def _find_preset(use: str, loc: Loc, context: Context) -> WorkloadPreset | None:
+    if use in presets():
+        return load_preset(use)
+    if is_external(use, context):
+        return read_external(use, loc, context, _parse_preset)
+    known = [*presets(), *INSTALLED]
+    unknown = f"'{use}' is not a workload preset ({', '.join(known)}){spelling_hint(use, known)}"
+    context.report.add(loc, INSTALLED.problem(use) or unknown)
+    return None
 
 
 def _lookup(
@@ -315,18 +328,22 @@ def presets() -> Sequence[str]:
 @lru_cache(maxsize=64)
 def load_preset(name: str) -> WorkloadPreset:
     """Load a preset with the scenario parser. Raises ValueError if its file is invalid."""
-    path = PRESETS / f"{name}.yaml"
-    text = path.read_text()
-    document = yaml_parser.read(text, path.name)
-    data = document.data if isinstance(document.data, dict) else {}
-    report = Report(document.where, found=document.problems)
-    context = Context(report, {}, {})
+    return PresetFile(name, (PRESETS / f"{name}.yaml").read_text()).parse(_parse_preset)
+
+
+def _parse_preset(file: PresetFile) -> WorkloadPreset | None:
+    if not file.has("send", "find"):
+        return None
+    data = _restore_arguments(file.data, (), file.context)
     made: dict[str, RequestTemplate | None] = {}
     for key, cls in _REQUESTS.items():
-        fields = validate_model(cls, data[key], (key,), report) if key in data else None
-        made[key] = None if fields is None else _request(fields, data[key], (key,), context)
-    told = {key: str(data.get(key) or "") for key in ("about", "source", "tried")}
+        fields = validate_model(cls, data[key], (key,), file.report) if key in data else None
+        if isinstance(fields, ReadFields):
+            made[key] = _own_lookup(key, fields, data, (), file.context)
+        else:
+            made[key] = None if fields is None else _request(fields, data[key], (key,), file.context)
     send, find = made["send"], made["find"]
-    if report.found or send is None or find is None or told["tried"] not in TEST_LEVELS:
-        raise ValueError(f"{path}: {'; '.join(map(str, report.found)) or 'send, find or tried is missing'}")
-    return WorkloadPreset(name, told["about"], told["source"], told["tried"], send, find, made["read"], text)
+    if send is None or find is None:
+        return None
+    name = Path(file.name).stem
+    return WorkloadPreset(name, file.about, file.source, file.tried, send, find, made["read"], file.text)

@@ -6,13 +6,12 @@ that it verifies in ``CLAIMS``. Claim names must be unique.
 
 from __future__ import annotations
 
-import importlib
-import pkgutil
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from functools import cache
 from types import MappingProxyType
 
+from faults.registry import import_all
 from runner.judge.claims.measurement import Measurement
 from runner.judge.claims.result import ClaimResult
 from runner.judge.state.index import JournalIndex
@@ -39,11 +38,8 @@ class Claim:
 @cache
 def claims() -> Mapping[str, Claim]:
     """Return all claims by name. Raise TypeError on a duplicate name."""
-    import runner.judge.claims as rooms
-
     found: dict[str, Claim] = {}
-    for room in pkgutil.iter_modules(rooms.__path__):
-        module = importlib.import_module(f"{rooms.__name__}.{room.name}")
+    for module in import_all("runner.judge.claims"):
         for claim in getattr(module, "CLAIMS", ()):
             if claim.name in found:
                 raise TypeError(f"duplicate claim name {claim.name!r}")

@@ -44,6 +44,7 @@ class RunEvent(Stamped):
     quorum: float
     units: Mapping[str, float]
     versions: Mapping[str, str]
+    plugins: NotRequired[Sequence[Mapping[str, str]]]
     machine: NotRequired[Mapping[str, Any]]
     audits: NotRequired[bool]
     log_patterns: NotRequired[Sequence[str]]

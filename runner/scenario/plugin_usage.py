@@ -1,0 +1,92 @@
+"""The plug-ins and extension files of one scenario.
+
+The resolved scenario records them, with the text of each file, so that a stored run needs no other file.
+"""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Any
+
+from faults.plugins import Plugin, PluginError
+from faults.registry import Registry
+from runner.limits import MAX_PLUGIN_FILE_BYTES
+
+
+class PluginUsage:
+    """Collects the plug-ins that a scenario uses. ``origin`` is the metadata of a resolved scenario."""
+
+    def __init__(self, origin: Mapping[str, Any] | None = None) -> None:
+        rows = (origin or {}).get("plugins")
+        self._stored = {
+            (row["kind"], row["name"]): row
+            for row in (rows if isinstance(rows, list) else ())
+            if isinstance(row, dict) and all(isinstance(row.get(key), str) for key in Plugin._fields)
+        }
+        self._used: dict[Plugin, str | None] = {}
+        self.warnings: list[str] = []
+
+    def stored_plugins(self) -> list[Plugin]:
+        """Return the plug-ins that the resolved scenario lists."""
+        return [Plugin(*(row[key] for key in Plugin._fields)) for row in self._stored.values()]
+
+    def stored(self, kind: str, name: str) -> Plugin | None:
+        """Return the resolved scenario's record of a plug-in, if any."""
+        return next((p for p in self.stored_plugins() if (p.kind, p.name) == (kind, name)), None)
+
+    def problem(self, registry: Registry[Any], name: str) -> str:
+        """Explain an unknown name if its plug-in is broken or no longer installed; otherwise return ""."""
+        used = self.stored(registry.kind, name)
+        missing = (
+            f"{used.kind} '{name}' needs the package {used.source}, which is not installed" if used else ""
+        )
+        return registry.problem(name) or missing
+
+    def add(self, plugin: Plugin | None) -> None:
+        """Record the use of a plug-in; None stands for a built-in."""
+        if plugin is None or plugin in self._used:
+            return
+        self._used[plugin] = None
+        if (before := self.stored(plugin.kind, plugin.name)) and before != plugin:
+            change = "whose code has changed" if before.source == plugin.source else f"not {plugin.source}"
+            self.warnings.append(f"the run used {plugin.kind} '{plugin.name}' from {before.source}, {change}")
+
+    def stored_text(self, kind: str, name: str) -> str | None:
+        """Return the resolved scenario's copy of a file, if any, and record its use."""
+        row = self._stored.get((kind, name), {})
+        if not isinstance(text := row.get("text"), str):
+            return None
+        return self._add_text(kind, name, row["source"], text)
+
+    def read(self, kind: str, name: str, path: Path, source: str = "file") -> str:
+        """Return a file's text, preferring the stored copy, and record its use. Raises PluginError."""
+        from runner.input_files import decode, read_bytes
+
+        if (text := self.stored_text(kind, name)) is not None:
+            return text
+        try:
+            if not path.is_file():
+                raise PluginError(f"'{name}' cannot be read: there is no file {path}")
+            text = decode(read_bytes(path, MAX_PLUGIN_FILE_BYTES))
+        except OSError as error:
+            raise PluginError(f"'{name}' cannot be read: {error.strerror}") from None
+        except UnicodeDecodeError:
+            raise PluginError(f"'{name}' cannot be read: save it as UTF-8") from None
+        return self._add_text(kind, name, source, text)
+
+    def _add_text(self, kind: str, name: str, source: str, text: str) -> str:
+        self._used[Plugin(kind, name, source, hashlib.sha256(text.encode(errors="replace")).hexdigest())] = (
+            text
+        )
+        return text
+
+    def used(self) -> tuple[Plugin, ...]:
+        """Return the recorded plug-ins, sorted."""
+        return tuple(sorted(self._used))
+
+    def metadata(self) -> dict[str, Any]:
+        """Return the keys to add to the metadata of the resolved scenario."""
+        rows = [p._asdict() | ({} if self._used[p] is None else {"text": self._used[p]}) for p in self.used()]
+        return {"plugins": rows} if rows else {}
