@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from runner.cli.shared import console, inputs
-from runner.cli.shared.options import JsonFlag, NoColor, Quiet, RunFolder
+from runner.cli.shared.options import AllowPredicateFiles, JsonFlag, NoColor, Quiet, RunFolder
 
 if TYPE_CHECKING:
     pass
@@ -35,6 +35,7 @@ def judge(
         Path | None,
         typer.Option("--scenario", metavar="FILE", help="Use this file's expectations, not the stored ones."),
     ] = None,
+    allow_exec: AllowPredicateFiles = False,
     json: JsonFlag = False,
     quiet: Quiet = False,
     no_color: NoColor = False,
@@ -47,8 +48,9 @@ def judge(
 
     folder = inputs.run_folder(run)
     journal = Reader(folder / "journal.jsonl")
-    stored = inputs.stored_scenario(folder)
-    chosen = inputs.load([scenario], survey=recorded_discovery(stored))[0] if scenario else stored
+    chosen = inputs.stored_scenario(folder, allow_exec=(allow_exec and not scenario) or None)
+    if scenario:
+        [chosen] = inputs.load([scenario], survey=recorded_discovery(chosen), allow_exec=allow_exec or None)
     try:
         verdict = judged(chosen, journal).to_json()
     except JournalError as error:

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from runner.cli.shared import console
-from runner.cli.shared.options import JsonFlag
+from runner.cli.shared.options import AllowPredicateFiles, JsonFlag
 from runner.records import exit_codes
 from runner.reports.formatting import clean, count
 
@@ -49,6 +49,7 @@ def verify(
     no_judge: Annotated[
         bool, typer.Option("--no-judge", help="Skip recomputing the verdicts, which is faster.")
     ] = False,
+    allow_exec: AllowPredicateFiles = False,
     json: JsonFlag = False,
 ) -> None:
     """Verify a folder against its manifest (evidence.json): the SHA-256 hashes and the signature.
@@ -67,7 +68,9 @@ def verify(
     findings += verification.compare_files(known, found)
     notes: list[str] = []
     if not no_judge:
-        findings += verification.verify_results(found, {f.file for f in findings}, notes)
+        changed = {f.file for f in findings}
+        # Code from a folder whose hashes or signature do not match is never executed.
+        findings += verification.verify_results(found, changed, notes, allow_exec=allow_exec and not findings)
     if json:
         data = {
             "verified": not findings,

@@ -52,7 +52,7 @@ def read_predicate_files(files: str | Sequence[str], context: Context, *, allow_
             names = dict.fromkeys(re.findall(rf"\bname *= *[\"']({NAME})", text), "")
         for name in sorted(names.keys() - classes.keys()):
             context.unavailable[name] = Gap(
-                f"'{name}' is defined in {file}, which was not executed",
+                f"'{name}' is defined in {file}, which is executed only with --allow-exec",
                 "review the file (a run stores it in scenario.yaml), then pass --allow-exec",
             )
     context.predicates = ChainMap(classes, catalogue())

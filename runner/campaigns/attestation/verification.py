@@ -54,7 +54,9 @@ def compare_files(evidence: Manifest, found: FolderContent) -> Iterator[Finding]
             yield Finding(FILE, "untrue", f"the manifest's '{key}' field does not match the files")
 
 
-def verify_results(found: FolderContent, changed: Collection[str], notes: list[str]) -> Iterator[Finding]:
+def verify_results(
+    found: FolderContent, changed: Collection[str], notes: list[str], *, allow_exec: bool = False
+) -> Iterator[Finding]:
     """Yield the stored results that contradict their journals, skipping runs with ``changed`` inputs.
 
     A run of an earlier version was judged by other rules. Unless it is violated by today's, a difference is
@@ -65,7 +67,7 @@ def verify_results(found: FolderContent, changed: Collection[str], notes: list[s
         journal, scenario, verdict = (prefix + n for n in ("journal.jsonl", "scenario.yaml", "verdict.json"))
         if not all(map(found.files.get, (journal, scenario, verdict))) or {journal, scenario} & set(changed):
             continue
-        why, is_serious = _verdict_difference(found.path / run)
+        why, is_serious = _verdict_difference(found.path / run, allow_exec=allow_exec)
         if why and (is_serious or f"{prefix}inputs.json" in found.files):
             yield Finding(verdict, "untrue", why)
         elif why:
@@ -84,13 +86,14 @@ def _run_of(name: str) -> str:
     return "/".join(name.split("/")[:2]) if name.startswith(f"{gates.TRIALS}/") else ""
 
 
-def _verdict_difference(run: Path) -> tuple[str, bool]:
+def _verdict_difference(run: Path, *, allow_exec: bool) -> tuple[str, bool]:
     """Return how a verdict differs from its journal's, and whether it hides a violation or is unreadable."""
     try:
         before = Verdict.from_json(json.loads(read_bounded(run / "verdict.json") or b""))
-        now = judge(
-            stored_scenario(read_bounded(run / "scenario.yaml") or b""), Reader(run / "journal.jsonl")
-        )
+        scenario = stored_scenario(read_bounded(run / "scenario.yaml") or b"", allow_exec=allow_exec)
+        if scenario.unavailable:
+            raise ValueError(scenario.unavailable[0])
+        now = judge(scenario, Reader(run / "journal.jsonl"))
         stored, derived = _comparable_results(before), _comparable_results(now)
     except (ManifestError, VerdictError, JournalError, ValueError, TypeError, RecursionError) as error:
         return f"the run cannot be judged again: {error}", True

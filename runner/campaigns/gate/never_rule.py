@@ -74,12 +74,12 @@ def examine(
 
 
 @lru_cache(maxsize=8)
-def stored_scenario(text: bytes) -> Scenario:
+def stored_scenario(text: bytes, *, allow_exec: bool = False) -> Scenario:
     """Load a run's ``scenario.yaml`` without reading any other file. Raises ValueError."""
     data = yaml_parser.read(text, "scenario.yaml").data
     if not isinstance(data, dict) or not isinstance(data.get("network"), dict):
         raise ValueError("scenario.yaml has no inline network definition")
-    loaded = load(text, file="scenario.yaml")
+    loaded = load(text, file="scenario.yaml", allow_exec=allow_exec)
     if loaded.scenario is None:
         raise ValueError(str(loaded.problems[0]))
     return loaded.scenario

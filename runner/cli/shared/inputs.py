@@ -29,13 +29,15 @@ def load(
     params: Sequence[str] = (),
     sets: Sequence[str] = (),
     survey: Discovery | None = None,
-    allow_exec: bool = True,
+    allow_exec: bool | None = None,
 ) -> list[Scenario]:
     """Load scenario files in the given order; a file may be repeated.
 
     If any file has problems, print them all and exit with code 2. ``survey`` (default: the driver's)
-    discovers the nodes of a network defined by selectors; if discovery fails, exit with code 4. Without
-    ``allow_exec``, every external program is a problem, so that all are listed before the engine refuses one.
+    discovers the nodes of a network defined by selectors; if discovery fails, exit with code 4.
+
+    With ``allow_exec``, predicate files are executed. If it is False, every external program is a problem, so
+    that all are listed before the engine refuses one. None does neither, for commands that only read.
     """
     from runner.engine.exec_policy import exec_problems
     from runner.networks import drivers
@@ -43,11 +45,16 @@ def load(
 
     try:
         found, problems = read(
-            files, network=network, params=params, sets=sets, survey=survey or drivers.survey
+            files,
+            network=network,
+            params=params,
+            sets=sets,
+            survey=survey or drivers.survey,
+            allow_exec=bool(allow_exec),
         )
     except NetworkError as error:
         console.fail(clean(str(error)), exit_codes.ABORTED)
-    if not allow_exec:
+    if allow_exec is False:
         problems += [p for scenario in found.values() for p in exec_problems(scenario)]
     for problem in problems:
         console.note(clean(str(problem)))
@@ -77,6 +84,7 @@ def read(
     params: Sequence[str],
     sets: Sequence[str],
     survey: Discovery | None = None,
+    allow_exec: bool = False,
 ) -> tuple[dict[Path, Scenario], list[Problem]]:
     """Return the valid scenarios and the problems of the others, reading each file once.
 
@@ -90,7 +98,7 @@ def read(
     problems: list[Problem] = []
     told: tuple[str, ...] = ()
     for file in dict.fromkeys(files):
-        loaded = load(file, params=values, sets=sets, network=network, survey=survey)
+        loaded = load(file, params=values, sets=sets, network=network, survey=survey, allow_exec=allow_exec)
         if loaded.told and tuple(loaded.told) != told:
             told = tuple(loaded.told)
             print_notes(told)
@@ -239,7 +247,7 @@ def exit_on_setup_error() -> Iterator[None]:
         console.fail(str(error))
 
 
-def stored_scenario(folder: Path, *, allow_exec: bool = True) -> Scenario:
+def stored_scenario(folder: Path, *, allow_exec: bool | None = None) -> Scenario:
     """Load the resolved scenario stored in a run directory."""
     from runner.records.run_directory import RunDirectory
 

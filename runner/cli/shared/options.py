@@ -70,7 +70,13 @@ AllowExec = Annotated[
     typer.Option(
         "--allow-exec",
         help="Allow the scenario to run external programs: observer commands, workload clients, "
-        "and Chaos Toolkit activities and probes.",
+        "predicate files, and Chaos Toolkit activities and probes.",
+    ),
+]
+AllowPredicateFiles = Annotated[
+    bool,
+    typer.Option(
+        "--allow-exec", help="Execute Python predicate files. Without it, their results are unknown."
     ),
 ]
 Image = Annotated[
