@@ -59,7 +59,8 @@ class Propagates(NodePredicate, name="propagates", short="match"):
         """Check the messages whose deadline has just passed, or else the latest one before them."""
         due, interval_s = view.now.t - self.latency.seconds(view.units), self.interval.seconds(view.units)
         opened = 0.0 if view.phase == "before" else view.span_start  # the hold may be shorter than latency
-        recent = due - 2 * view.sample_s
+        # Reach back beyond the previous sample, so that no deadline falls into a sampling gap.
+        recent = due - view.sample_s - max(view.sample_s, view.now.t - view.memory.looked[0])
         since = max(opened, min(recent, due - interval_s))
         candidates = view.memory.logs.arrivals[self.pattern].between(since, due)
         messages = [message for message in candidates if message.latest > recent] or candidates[-1:]

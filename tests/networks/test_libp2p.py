@@ -46,7 +46,9 @@ def test_shipped(trial, name):
     assert [phase["reach_100_s"] is None for phase in figures["phases"].values()] == [False, True, False]
 
     receipts = running.events("log")
-    for log in (running.directory / "logs").glob("n*.log"):
+    logs = list((running.directory / "logs").glob("n*.log"))
+    assert len(logs) >= 2
+    for log in logs:
         journaled = [key for event in receipts if event["node"] == log.stem for key in event["ids"]]
         assert len(journaled) > 30
         assert journaled == re.findall(r'received "(\w+)"', log.read_text())[: len(journaled)]

@@ -10,11 +10,12 @@ NODES = names(2)
 PATTERN = "propagates: got (.+)"
 
 
-def judged(delay, *, read=NODES, sent=range(30), read_at=lambda t: t, **fields):
+def judged(delay, *, read=NODES, sent=range(30), read_at=lambda t: t, gap=(0, 0), **fields):
     """n1 sends a message every second, and n2 logs it after ``delay(t)``, or never if that is None."""
     world = World(list(NODES))
     world.reach = lambda t: {"blocks": [["n1"], ["n2"]], "cut": [[0, 1], [1, 0]] if 10 <= t < 20 else []}
     header, *events, end = Journal(world, until=30).split(10, 20, [["n1"], ["n2"]]).events()
+    events = [e for e in events if e["event"] != "sample" or not gap[0] < e["t"] < gap[1]]
     for t in sent:
         for node, after in (("n1", 0), ("n2", delay(t))):
             if after is not None and node in read:
@@ -30,6 +31,7 @@ def judged(delay, *, read=NODES, sent=range(30), read_at=lambda t: t, **fields):
     [
         pytest.param(lambda t: 1, {}, "held", id="timely"),
         pytest.param(lambda t: None if t == 22 else 0, {}, "violated", id="one message is lost"),
+        pytest.param(lambda t: None if t == 22 else 0, {"gap": (24.2, 25.4)}, "violated", id="lost in a gap"),
         pytest.param(lambda t: 3, {}, "violated", id="late"),
         pytest.param(lambda t: None, {"share": "50%"}, "held", id="share"),
         pytest.param(lambda t: 0, {"read": ["n1"]}, "unknown", id="a log is not read"),
