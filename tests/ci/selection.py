@@ -28,6 +28,7 @@ FULL_ONLY = (
     "networks/test_known_bugs.py",
     "networks/test_tls_and_grpc.py::test_blocks_are_compared",
     "networks/test_geth.py::test_shipped",
+    "networks/test_geth.py::test_signed_raw",
     "networks/test_geth.py::test_what_a_signer_took",
     "networks/test_geth.py::test_every_fact_of_the_preset",
     "networks/test_litecoin.py::test_shipped",

@@ -4,6 +4,8 @@ The nodes' logs determine which verdict is correct.
 """
 
 import re
+import shutil
+import sys
 from collections.abc import Iterator
 from datetime import datetime
 from itertools import pairwise
@@ -105,3 +107,16 @@ def test_every_fact_of_the_preset_follows_the_network(trial, tmp_path):
         live.end(240)
         found |= changed(live)
     assert found == promised("geth")
+
+
+def test_signed_raw_transactions_are_included(trial, tmp_path):
+    folder = shutil.copytree(SCENARIOS, tmp_path / "geth")
+    workload = (folder / "README.md").read_text().rpartition("```yaml\n")[2].partition("```")[0]
+    (folder / "raw.yaml").write_text(
+        "seatrial: 1\nnetwork: network.yaml\n"
+        + workload.replace("python3", sys.executable)
+        + "timeline: [{at: 1s, for: 4s, clock: {of: g1, offset: +200ms}}]\n"
+        + "expect: [{always: [nothing_lost, nothing_twice]}]\n"
+    )
+    ended = trial(folder / "raw.yaml", "--json", "--allow-exec").end(290)
+    assert ended.code == 0, str(ended)

@@ -1,6 +1,7 @@
 about: >-
   The beacon API of Ethereum consensus clients. Heights are slots. 'finalized' and 'justified' are checkpoints: an epoch
-  and the root of its first block. 'offline' is true if the execution client is unreachable.
+  and the root of its first block. 'offline' is true if the execution client is unreachable. 'version' uses the
+  deprecated v1 route, and is unknown on a client that has removed it.
 source: https://ethereum.github.io/beacon-APIs/
 tried: documented
 observe:

@@ -1,6 +1,7 @@
 about: >-
   etcd 3.4 or newer. 'leader' is true if the member is the leader. 'leader_id' is the leader that the member follows,
-  and is unknown if it has none. 'height' is the store's revision, which increases with each write.
+  and is unknown if it has none. 'height' is the store's revision, which increases with each write. With authentication
+  enabled, etcd 3.6 refuses the status request without credentials.
 source: https://etcd.io/docs/v3.4/dev-guide/api_reference_v3/ (StatusResponse), https://etcd.io/docs/v3.4/metrics/
 tried: live
 observe:

@@ -1,4 +1,7 @@
-about: Execution clients with Ethereum's JSON-RPC, such as go-ethereum, on a private chain or paired with a beacon node.
+about: >-
+  Execution clients with Ethereum's JSON-RPC, such as go-ethereum, on a private chain or paired with a beacon node.
+  Tested on go-ethereum 1.13.15. From 1.14.11, 'total_difficulty' is unknown. 'synced' is also false while a node only
+  indexes transactions.
 source: https://ethereum.github.io/execution-apis
 tried: live
 observe:

@@ -1,7 +1,7 @@
 about: >-
   Sends transactions from each node's wallet, with the key as data, to Bitcoin Core or nodes with the same RPC. Requires
   authentication: 'send: {use: bitcoind, login: {file: $data/regtest/.cookie}}'. Transactions are read back from blocks
-  at least six below the head.
+  at least six below the head. Give each wallet many coins: a node refuses chains of over 25 unconfirmed transactions.
 source: https://developer.bitcoin.org/reference/rpc
 tried: live
 # Without 'lock_unspents', two concurrent requests may spend the same coin, and the wallet acknowledges both.

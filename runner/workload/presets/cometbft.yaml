@@ -1,4 +1,7 @@
-about: Writes key-value pairs to CometBFT's example application (kvstore). A write is acknowledged once it is in a block.
+about: >-
+  Writes key-value pairs to CometBFT's example application (kvstore). A write is acknowledged once it is in a block with
+  result code 0. A pending write holds one of a node's 100 subscriptions for up to 10 s: above 10 writes per second and
+  node, raise 'rpc.max_subscription_clients'.
 source: https://docs.cometbft.com/v0.38/rpc
 tried: live
 send:
