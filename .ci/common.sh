@@ -46,7 +46,7 @@ install_packages() {
   apt_install docker.io nftables iproute2 util-linux e2fsprogs binutils gcc libc6-dev musl-tools csh user-mode-linux \
     gcc-aarch64-linux-gnu binutils-aarch64-linux-gnu libc6-dev-arm64-cross \
     chromium chromium-driver containerd runc containernetworking-plugins openssl prometheus prometheus-alertmanager \
-    etcd-server litecoind nats-server redis-server
+    etcd-server litecoind nats-server prometheus-pushgateway redis-server
   for pair in ssh:openssh-client node:nodejs kubectl:kubernetes-client systemctl:systemd; do
     command -v "${pair%:*}" >/dev/null || apt_install "${pair#*:}"
   done

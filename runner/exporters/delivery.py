@@ -32,6 +32,10 @@ class Delivery:
         self._offered = self._arrived = 0
         self._why = ""
         self._closed = False
+        self._backoff_s = FIRST_PAUSE_S
+        self._retry_at = 0.0
+        self.min_drain_s = 0.0
+        """The minimum time to keep retrying at shutdown. An exporter sets it with the same attribute."""
         self.away = ""
         """The reason that the target is currently unavailable; otherwise empty."""
         self._thread = threading.Thread(target=self._work, name=f"export {name}", daemon=True)
@@ -54,8 +58,10 @@ class Delivery:
             self._changed.notify()
 
     def wait(self, seconds: float) -> str:
-        """Wait up to ``seconds`` for delivery; describe any loss, or return an empty string."""
+        """Wait up to ``seconds``, or ``min_drain_s`` if longer. Describe any loss."""
+        began = time.monotonic()
         self._thread.join(max(seconds, 0.0))
+        self._thread.join(max(began + self.min_drain_s - time.monotonic(), 0.0))
         self._given_up.set()
         with self._changed:
             lost = self._offered - self._arrived
@@ -66,19 +72,18 @@ class Delivery:
 
     def _work(self) -> None:
         exporter: Exporter | None = None
-        pause_s = FIRST_PAUSE_S
         again_s: float | None = None
         batch: Sequence[Event] | None = None
         while not self._given_up.is_set() and (batch := batch or self._next(again_s)) is not None:
             try:
                 exporter = exporter or self._opened()
+                self.min_drain_s = getattr(exporter, "min_drain_s", 0.0)
                 again_s = exporter.send(batch)
             except (RetryableError, OSError) as error:
                 self._count(0, _describe_error(error))
                 self.away = _describe_error(error)
-                asked_s = error.after_s if isinstance(error, RetryableError) else None
-                self._pause(pause_s if asked_s is None else min(asked_s, LONGEST_PAUSE_S))
-                pause_s, again_s = min(2 * pause_s, LONGEST_PAUSE_S), 0.0
+                self._back_off(error.after_s if isinstance(error, RetryableError) else None)
+                again_s = 0.0
                 continue
             except PermanentError as error:
                 self._count(0 if error.count is None else len(batch) - error.count, str(error))
@@ -86,13 +91,16 @@ class Delivery:
                 self._count(0, f"{type(error).__name__}: {error}")
             else:
                 self._count(len(batch))
-            batch, pause_s, self.away = None, FIRST_PAUSE_S, ""
+            batch, self._backoff_s, self.away = None, FIRST_PAUSE_S, ""
         while exporter is not None:
+            if self._given_up.is_set() and time.monotonic() < self._retry_at:
+                return
             try:
                 exporter.close()
             except RetryableError as error:
                 self._count(0, str(error))
-                if not self._given_up.wait(FIRST_PAUSE_S):
+                self._back_off(error.after_s)
+                if not self._given_up.is_set():
                     continue
                 return
             except PermanentError as error:
@@ -102,11 +110,16 @@ class Delivery:
             break
         self._closed = True
 
-    def _pause(self, seconds: float) -> None:
-        """Back off before a retry, with a shorter delay during shutdown."""
-        if not self._closing.wait(seconds):
-            return
-        self._given_up.wait(min(seconds, FIRST_PAUSE_S))
+    def _back_off(self, retry_after_s: float | None) -> None:
+        """Wait before a retry. Shutdown restarts the backoff, but never shortens the server's delay."""
+        delay_s, self._backoff_s = self._backoff_s, min(2 * self._backoff_s, LONGEST_PAUSE_S)
+        if retry_after_s:
+            self._retry_at = time.monotonic() + retry_after_s
+            self._given_up.wait(min(retry_after_s, threading.TIMEOUT_MAX))
+        elif self._closing.is_set():
+            self._given_up.wait(delay_s)
+        elif self._closing.wait(delay_s):
+            self._backoff_s = FIRST_PAUSE_S
 
     def _next(self, within_s: float | None) -> Sequence[Event] | None:
         """Return the next batch: empty on timeout, and None once finished and drained."""

@@ -28,7 +28,7 @@ from runner.redaction import REGISTRY, redact, register
 TIMEOUT_S = 10.0
 MAX_ERROR_BYTES = 4096
 """The number of bytes kept from an error response."""
-RETRYABLE_STATUSES = frozenset((408, 429, 500, 502, 503, 504))
+RETRYABLE_STATUSES = frozenset((408, 429, *range(500, 600)))
 
 
 class _NoRedirects(urllib.request.HTTPRedirectHandler):

@@ -41,6 +41,7 @@ class Otlp:
         self._lacks: set[str] = set()
         self._takes = False
         self._metrics = Metrics()
+        self._started = datetime.now(UTC)
         self._traces: dict[str, RunTrace] = {}
         """The traces, keyed by the events' ``of`` field, which distinguishes concurrent runs."""
         self._fed: Sequence[Event] = ()
@@ -55,7 +56,9 @@ class Otlp:
             for event in events:
                 self._feed(event)
         if families := self._metrics.families():
-            self._post("metrics", otlp_json.metrics(self._resource, families, datetime.now(UTC)))
+            self._post(
+                "metrics", otlp_json.metrics(self._resource, families, datetime.now(UTC), self._started)
+            )
         self._send_trace()
         return RESEND_INTERVAL_S
 

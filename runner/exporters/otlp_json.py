@@ -44,9 +44,11 @@ def nanoseconds(wall: str | datetime) -> str:
     return f"{round(moment.timestamp() * 1e6)}000"
 
 
-def metrics(resource: Message, families: Iterable[Family], now: datetime) -> Message:
-    """Build a metrics request. Counters have no start time, so a decrease signals a reset."""
-    found = [_metric(family, nanoseconds(now)) for family in families]
+def metrics(
+    resource: Message, families: Iterable[Family], now: datetime, start: datetime | None = None
+) -> Message:
+    """Build a metrics request. ``start`` is the time at which the counters were zero."""
+    found = [_metric(family, nanoseconds(now), nanoseconds(start or now)) for family in families]
     return {"resourceMetrics": [{"resource": resource, "scopeMetrics": [_scope("metrics", found)]}]}
 
 
@@ -64,13 +66,15 @@ def _scope(name: str, content: Sequence[Message]) -> Message:
     return {"scope": {"name": "seatrial"}, name: content}
 
 
-def _metric(family: Family, now: str) -> Message:
+def _metric(family: Family, now: str, start: str) -> Message:
     points = [
         {"attributes": attributes(labels), "timeUnixNano": now, "asDouble": float(value)}
         for labels, value in family.samples
     ]
     told: Message = {"dataPoints": points}
     if family.kind == "counter":
+        for point in points:
+            point["startTimeUnixNano"] = start
         told |= {"aggregationTemporality": CUMULATIVE, "isMonotonic": True}
     return {
         "name": family.name,

@@ -18,6 +18,8 @@ URL = "https://events.pagerduty.com"
 KEY = "SEATRIAL_PAGERDUTY_KEY"
 MAX_SUMMARY, MAX_DEDUP_KEY = 1024, 255
 """PagerDuty's length limits, in characters."""
+MIN_DRAIN_S = 90.0
+"""How long an undelivered page delays the command's exit. PagerDuty's rate limit is per minute."""
 
 
 def pages(notices: Sequence[Notice], key: str) -> Iterable[Body]:
@@ -43,7 +45,9 @@ def pagerduty(where: str) -> Callable[[], Exporter]:
         )
     key = register(required_secret(KEY))
     path = url.path.rstrip("/") or "/v2/enqueue"
-    return lambda: Webhook(f"{url.scheme}://{url.netloc}{path}", lambda notices: pages(notices, key))
+    return lambda: Webhook(
+        f"{url.scheme}://{url.netloc}{path}", lambda notices: pages(notices, key), min_drain_s=MIN_DRAIN_S
+    )
 
 
 def _event(notice: Notice, key: str, action: str, dedup_key: str, severity: str) -> Body:

@@ -10,6 +10,7 @@ import os
 import socket
 import threading
 import time
+from abc import ABC, abstractmethod
 from collections.abc import Iterable, Mapping, Sequence
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
@@ -89,22 +90,38 @@ class MetricsEndpoint:
         self._server.server_close()
 
 
-class Textfile:
-    """Writes metrics to a file, replacing it atomically."""
+class StoredMetrics(ABC):
+    """Stores metrics that outlive the command, with a timestamp that shows when they are stale."""
 
-    def __init__(self, path: Path) -> None:
+    def __init__(self) -> None:
         self._metrics = Metrics()
-        self._path = path
         self._fed: Sequence[Event] = ()
 
     def send(self, events: Sequence[Event]) -> float:
-        """Rewrite the file, and return the seconds until it must be rewritten. Raises OSError."""
+        """Store the metrics, and return the seconds until they must be renewed."""
         for event in events if events is not self._fed else ():  # a retried batch is already counted
             self._metrics.feed(event)
         self._fed = events
         now = time.clock_gettime(time.CLOCK_REALTIME)
-        updated = Family(UPDATED, "gauge", "Time at which Seatrial last wrote this file.", (({}, now),))
-        text = exposition([*self._metrics.families(), updated])
+        updated = Family(UPDATED, "gauge", "Time at which Seatrial last wrote these metrics.", (({}, now),))
+        self._store(exposition([*self._metrics.families(), updated]))
+        return REWRITE_EVERY_S
+
+    def close(self) -> None:  # noqa: B027
+        """Do nothing, so that the metrics can still be scraped."""
+
+    @abstractmethod
+    def _store(self, text: str) -> None: ...
+
+
+class Textfile(StoredMetrics):
+    """Writes metrics to a file, replacing it atomically."""
+
+    def __init__(self, path: Path) -> None:
+        super().__init__()
+        self._path = path
+
+    def _store(self, text: str) -> None:
         beside = self._path.with_name(f".{self._path.name}.{os.getpid()}")  # the collector reads only *.prom
         try:
             beside.write_text(text, encoding="utf-8")
@@ -112,7 +129,3 @@ class Textfile:
         except OSError:
             beside.unlink(missing_ok=True)
             raise
-        return REWRITE_EVERY_S
-
-    def close(self) -> None:
-        """Do nothing, so that the metrics file remains for node_exporter to read."""

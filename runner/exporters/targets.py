@@ -19,6 +19,7 @@ from runner.exporters.json_lines import JsonLines
 from runner.exporters.otlp import otlp
 from runner.exporters.pagerduty import pagerduty
 from runner.exporters.prometheus import MetricsEndpoint, Textfile
+from runner.exporters.pushgateway import pushgateway
 from runner.exporters.webhooks import webhook
 
 ExporterFactory = Callable[[], Exporter]
@@ -89,6 +90,7 @@ STREAM = "logs-seatrial.trial-default"
 _BUILTIN: dict[str, Callable[[str], ExporterFactory]] = {
     "prometheus": _metrics_endpoint,
     "textfile": _textfile,
+    "pushgateway": pushgateway,
     "ecs": _lines,
     "elasticsearch": _elasticsearch,
     "otlp": otlp,

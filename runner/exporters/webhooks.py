@@ -7,13 +7,12 @@ from __future__ import annotations
 
 import json
 import re
-import time
 import uuid
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any
 from urllib.parse import urlsplit
 
-from runner.exporters.exporter import BadTarget, Event, Exporter, PermanentError, RetryableError
+from runner.exporters.exporter import BadTarget, Event, Exporter, PermanentError
 from runner.exporters.http_client import HttpStatusError, authorization, reason, secret, send_request
 from runner.exporters.notifications import Notice, Notices
 from runner.redaction import register
@@ -37,7 +36,9 @@ class Webhook:
         *,
         headers: Mapping[str, str] | None = None,
         rest_s: Callable[[], float] = lambda: 0.0,
+        min_drain_s: float = 0.0,
     ) -> None:
+        self.min_drain_s = min_drain_s
         self._url, self._bodies = url, bodies
         self._headers = {"Content-Type": "application/json; charset=utf-8", **(headers or {})}
         _register_address(url)
@@ -47,7 +48,6 @@ class Webhook:
         self._left: list[Body] = []
         self._refused: list[str] = []
         self._rest_s = rest_s
-        self._busy_until, self._why = 0.0, ""
 
     def send(self, events: Sequence[Event]) -> float | None:
         """Post the events' notices, or defer them if rate-limited. Raises RetryableError, PermanentError."""
@@ -71,17 +71,11 @@ class Webhook:
             raise PermanentError(refused[0], count=len(refused))
 
     def _post(self, body: Body) -> None:
-        """Post one payload, honouring any earlier ``Retry-After``."""
-        if (rest_s := self._busy_until - time.monotonic()) > 0:
-            raise RetryableError(self._why, after_s=rest_s)
         text = json.dumps(body, ensure_ascii=False, default=str).encode("utf-8", "replace")
         try:
             send_request("POST", self._url, text, self._headers)
         except HttpStatusError as error:
             self._refused.append(": ".join(t for t in (str(error), reason(error.body)) if t))
-        except RetryableError as error:
-            self._busy_until, self._why = time.monotonic() + (error.after_s or 0.0), str(error)
-            raise
 
 
 def _register_address(url: str) -> None:

@@ -18,6 +18,7 @@ def nobody():
 
 def test_nobody_answers_and_the_verdict_is_the_same(call, engine, nobody, monkeypatch):
     monkeypatch.setattr("runner.exporters.dispatcher.DRAIN_TIMEOUT_S", 0.5)
+    monkeypatch.setattr("runner.exporters.pagerduty.MIN_DRAIN_S", 0.5)
     monkeypatch.setenv("SEATRIAL_PAGERDUTY_KEY", "k" * 32)
     for kind in KINDS:
         monkeypatch.setenv(f"SEATRIAL_{kind.upper()}_URL", f"{nobody}/a-secret")

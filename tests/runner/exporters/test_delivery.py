@@ -136,3 +136,34 @@ def test_what_an_exporter_kept_to_itself_is_tried_again_at_the_end_and_told():
         "1 of 1 events did not reach it: no such channel"
     ]
     assert left(*[RetryableError("busy")] * 1000, within_s=1) == ["it did not receive the final update: busy"]
+
+
+def test_shutdown_does_not_shorten_retry_after():
+    requests, asked = [], threading.Event()
+
+    def throttle(events):
+        requests.append(events)
+        asked.set()
+        raise RetryableError("429", after_s=600)
+
+    delivery = Delivery("it", lambda: Target(throttle))
+    delivery.put({"event": "progress"})
+    asked.wait()
+    assert finish_all([delivery], 0.7) == ["1 of 1 events did not reach it: 429"]
+    assert len(requests) == 1
+
+
+def test_an_exporter_can_extend_the_drain():
+    asked = threading.Event()
+
+    def throttle_once(events):
+        if not asked.is_set():
+            asked.set()
+            raise RetryableError("429", after_s=0.3)
+
+    target = Target(throttle_once)
+    target.min_drain_s = 60
+    delivery = Delivery("pager", lambda: target)
+    delivery.put({"event": "progress"})
+    asked.wait()
+    assert finish_all([delivery], 0) == []

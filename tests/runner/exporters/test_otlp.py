@@ -133,6 +133,8 @@ def test_the_metrics_are_those_of_the_prometheus_page(server):
     assert series(server.metrics()) == {
         (f.name, *sorted(labels.items())): value for f in families for labels, value in f.samples
     }
+    points = [point for m in server.metrics() if "sum" in m for point in m["sum"]["dataPoints"]]
+    assert {int(p["startTimeUnixNano"]) < int(p["timeUnixNano"]) for p in points} == {True}
     counted = {m["name"]: m["sum"]["isMonotonic"] for m in server.metrics() if "sum" in m}
     assert counted == {f.name: True for f in families if f.kind == "counter"}
 
