@@ -30,7 +30,7 @@ EPILOG = (
     "  seatrial explore halves.yaml --budget 30m --jobs 4 --keep-going\n"
     "  seatrial explore halves.yaml --faults mine.yaml     generate schedules from these steps\n\n"
     "\b\nExit codes: 0 no violation found, 1 violation found (see found.yaml), 2 bad input,\n"
-    "3 most trials were inconclusive, 4 interrupted or could not run,\n5 a fault could not be healed."
+    "3 inconclusive, 4 interrupted or could not run,\n5 a fault could not be healed."
 )
 
 
@@ -158,7 +158,7 @@ def explore(
     except (DirectoryError, OSError) as error:
         _abort(str(error), folder, exit_codes.ABORTED)
     html_reports.write_summary(folder, summarize(find([folder])))
-    tally = read_tally(folder)
+    tally = read_tally(folder, search.evidence_gap())
     console.out(_as_json(found, search, tally) if json else _as_text(found, search, tally))
     raise typer.Exit(
         exit_codes.VIOLATED if found else exit_codes.INCONCLUSIVE if tally.doubt else exit_codes.HELD
@@ -198,6 +198,9 @@ def _as_text(found: Counterexample | None, search: Search, tally: SearchTally) -
         f"{count(sum(row.injected for row in faults), 'fault')} "
         f"({sum(row.verified for row in faults)} verified)"
     ]
+    if unverified := search.coverage.unverified():
+        lines.append(f"unverified, so not tested: {', '.join(f'{k} ({n})' for k, n in unverified.items())}")
+    lines += [f"skipped: {reason}" for reason in search.coverage.skipped]
     if found is None and tally.doubt:
         lines.append(f"INCONCLUSIVE ({tally}): {tally.doubt}; {page}")
     elif found is None:

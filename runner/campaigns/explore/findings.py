@@ -8,6 +8,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
+from runner.judge.early_result import is_proved
 from runner.records.verdict import FaultVerdict
 
 FILE = "search.json"
@@ -53,7 +54,7 @@ def symptom(reason: str, nodes: Collection[str]) -> str:
 
 @dataclass
 class FaultCoverage:
-    """How often one kind of fault was injected, how often its effect was verified, and on which nodes."""
+    """How often one kind of fault was injected, and how often and on which nodes it was verified."""
 
     injected: int = 0
     verified: int = 0
@@ -75,5 +76,12 @@ class Coverage:
         for fault in faults:
             row = self.faults.setdefault(fault.kind, FaultCoverage())
             row.injected += 1
-            row.verified += bool(fault.effective)
-            row.nodes = sorted({*row.nodes, *fault.targets})
+            if is_proved(fault):
+                row.verified += 1
+                row.nodes = sorted({*row.nodes, *fault.targets})
+
+    def unverified(self) -> dict[str, int]:
+        """Count the unverified faults by kind."""
+        return {
+            k: row.injected - row.verified for k, row in self.faults.items() if row.injected > row.verified
+        }

@@ -23,6 +23,7 @@ def read_search(folder: Path, report_folder: Path) -> dict[str, Any] | None:
         coverage = data["coverage"]
         return {
             "findings": [_finding(one, folder, report_folder) for one in data["findings"]],
+            "unresolved": list(data.get("unresolved", ())),
             "schedules": coverage["schedules"],
             "skipped": list(coverage["skipped"]),
             "faults": [

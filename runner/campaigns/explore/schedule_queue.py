@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import math
 import random
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import dataclass, replace
 
 from runner.campaigns.explore.documents import plan_timeline
@@ -17,10 +17,12 @@ MAX_GENERATION_ATTEMPTS = 200
 """The search gives up after this many consecutive duplicate or unplannable schedules."""
 FIRST_TRIAL = 4
 """Schedules in the first trial. Trials grow from there, since a short one is quicker to shrink."""
+UNTRIED_PROBABILITY = 0.9
+"""How often a schedule starts with a fault not used yet. Below 1, since that fault may be unplannable."""
 TYPICAL_SCHEDULE_S = 15.0
 """Sizes the last trials of a time budget."""
-HAZARDS_FROM = 2 / 3
-"""The part of the budget spent before default faults that a system need not survive, which hide real bugs."""
+HAZARDS_FROM = {"full disk": 1 / 3, "disk wipe": 2 / 3}
+"""The part of the budget spent before each default fault that a system need not survive."""
 
 
 @dataclass(frozen=True)
@@ -52,6 +54,7 @@ class ScheduleQueue:
         self._final: set[Schedule] = set()
         """Schedules with a lasting effect, after which a network is not reused."""
         self._used = 0
+        self._untried = set(range(len(space.templates)))
         self.excluded: set[int] = set()
         """Templates that are no longer used."""
 
@@ -85,18 +88,32 @@ class ScheduleQueue:
             schedule = self._returned.pop(0)
             if not any(step.template in self.excluded for step in schedule):
                 return schedule
-        without, why = set(self.excluded), "no fault is available"
-        if self._budget.spent(self._used) < HAZARDS_FROM:
-            without |= {n for n in self._space.defaults if hazards([self._space.templates[n]])}
+        without, why = self.excluded | self._postponed(), "no fault is available"
         for _ in range(MAX_GENERATION_ATTEMPTS if len(without) < len(self._space.templates) else 0):
-            schedule = self._space.generate(self._rng, without)
+            untried = sorted(self._untried - without)
+            first = (
+                self._rng.choice(untried) if untried and self._rng.random() < UNTRIED_PROBABILITY else None
+            )
+            schedule = self._space.generate(self._rng, without, first)
             if not (why := self._admit(schedule)):
+                self._untried -= {step.template for step in schedule}
                 return schedule
         if not self._seen:
             raise SearchError(
                 f"none of {MAX_GENERATION_ATTEMPTS} random fault schedules can be planned: {why}"
             )
         return None
+
+    def exclude_hazards(self, labels: Collection[str]) -> None:
+        """Stop using the default faults that have one of these labels."""
+        self.excluded |= self._defaults_with(labels)
+
+    def _postponed(self) -> set[int]:
+        spent = self._budget.spent(self._used)
+        return self._defaults_with([label for label, part in HAZARDS_FROM.items() if spent < part])
+
+    def _defaults_with(self, labels: Collection[str]) -> set[int]:
+        return {n for n in self._space.defaults if set(hazards([self._space.templates[n]])) & set(labels)}
 
     def _admit(self, schedule: Schedule) -> str:
         """Register a new schedule, or return why it cannot be used."""

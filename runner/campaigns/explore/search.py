@@ -14,12 +14,18 @@ from typing import Any
 from runner.campaigns.explore.documents import finding_text, plan_timeline
 from runner.campaigns.explore.findings import FILE, Counterexample, Coverage, symptom
 from runner.campaigns.explore.hazards import hazards, twin_hazards
-from runner.campaigns.explore.schedule_queue import MAX_GENERATION_ATTEMPTS, Budget, ScheduleQueue
+from runner.campaigns.explore.schedule_queue import (
+    HAZARDS_FROM,
+    MAX_GENERATION_ATTEMPTS,
+    Budget,
+    ScheduleQueue,
+)
 from runner.campaigns.explore.search_space import Schedule, in_rounds, kind_of, rounds_of
 from runner.campaigns.explore.shrink import shrink_schedule
 from runner.campaigns.explore.simulate import can_simulate, fails_in_simulation
 from runner.campaigns.explore.trials import Interrupted, SearchError, Trial, TrialRunner
 from runner.engine.clock import RunClock
+from runner.judge.early_result import is_proved
 from runner.networks.drivers import nodes_of
 from runner.plan.model import Plan
 from runner.records.run_directory import RunDirectory
@@ -42,8 +48,12 @@ class Search(TrialRunner):
     findings: list[Counterexample] = field(default_factory=list)
     """One finding per symptom, the most convincing first."""
     coverage: Coverage = field(default_factory=Coverage)
+    unresolved: list[str] = field(default_factory=list)
+    """Failed recoveries in trials with unverified faults, which no rerun turned into a violation."""
     _clock: RunClock = field(default_factory=RunClock)
     _reasons: dict[Schedule, str] = field(default_factory=dict)
+    _must_not_recover: bool = False
+    """Whether the current failure is a failed recovery, which shrinking must not trade for another bug."""
     _outcomes: dict[str, Schedule | None] = field(default_factory=dict)
     """Timeline tried while shrinking the current failure → its failing part, or None if it did not fail."""
 
@@ -58,9 +68,12 @@ class Search(TrialRunner):
             )
         queue = ScheduleQueue(self.scenario, self.space, self.seed, Budget(most, within_s, self._clock.now))
         hints = self._simulated_failures(rehearsals if can_simulate(self.scenario.network) else 0)
-        while self.keep_going or not any(finding.broke for finding in self.findings):
+        while self.keep_going or not any(map(self._ends_search, self.findings)):
             started = self.trials
-            if failure := self._next_failure(hints, queue):
+            failure = self._next_failure(hints, queue)
+            if failure and not failure.failed:
+                failure = self._retry_with_verified_faults(failure)
+            if failure:
                 self._investigate(failure, queue)
             elif self.trials == started:
                 break
@@ -72,8 +85,22 @@ class Search(TrialRunner):
         return {
             "findings": [finding.to_json() for finding in self.findings],
             "coverage": asdict(self.coverage),
+            "unresolved": self.unresolved,
             "took_s": round(self._clock.now(), 1),
         }
+
+    def evidence_gap(self) -> str:
+        """Return why the search cannot pass even if most trials held, or ""."""
+        if self.unresolved:
+            return self.unresolved[0]
+        never = [kind for kind, row in self.coverage.faults.items() if not row.verified]
+        if never and not self.space.defaults:
+            return f"requested faults were never verified: {', '.join(never)}"
+        return ""
+
+    def _ends_search(self, finding: Counterexample) -> bool:
+        """Return whether a finding is confirmed and needs no default fault beyond the fault model."""
+        return bool(finding.broke) and not (finding.hazards and self.space.defaults)
 
     def _next_failure(self, hints: Iterator[Schedule | None], queue: ScheduleQueue) -> Trial | None:
         """Run the hints and then random schedules until one fails. Schedules not reached are queued again."""
@@ -93,10 +120,26 @@ class Search(TrialRunner):
                 self.coverage.add(reached, trial.faults)
                 self._skip_useless_faults(trial, queue)
                 self._save()
-                if trial.failed:
+                if trial.failed or trial.uncounted_failure:
                     queue.put_back([steps for schedule in unfinished for steps in rounds_of(schedule)])
                     return trial
         return None
+
+    def _retry_with_verified_faults(self, trial: Trial) -> Trial | None:
+        """Rerun a failed recovery without the unverified faults, and return a violated trial if any."""
+        self.note("the network did not recover, but some faults were unverified; retrying without them")
+        last = rounds_of(trial.ran)[-1]
+        parts = (self._verified_steps(trial, last), self._verified_steps(trial, trial.ran), in_rounds([last]))
+        candidates = (part for part in dict.fromkeys(parts) if part and self._plan(part)[0])
+        with closing(self._run_schedules(candidates)) as reruns:
+            failure = next((rerun for rerun in reruns if rerun.failed), None)
+        if failure is None:
+            self.unresolved.append(f"trial {trial.result.trial.number}: {trial.uncounted_failure}")
+        return failure
+
+    def _verified_steps(self, trial: Trial, steps: Schedule) -> Schedule:
+        unverified = {fault.name.partition(".")[0] for fault in trial.faults if not is_proved(fault)}
+        return in_rounds(rounds_of(tuple(step for step in steps if self.space.name(step) not in unverified)))
 
     def _skip_useless_faults(self, trial: Trial, queue: ScheduleQueue) -> None:
         """Drop default faults that a host refuses, or that wait for a call which the nodes never make."""
@@ -120,22 +163,26 @@ class Search(TrialRunner):
         if any(known.broke and self._is_duplicate(known, found) for known in earlier):
             self.note("the failure has the symptom of an earlier finding; continuing the search")
             return
-        self.note(f"found a failure after {self.trials} trials; shrinking the fault schedule")
+        self.note(f"found a failure in trial {failure.result.trial.number}; shrinking the fault schedule")
         least, broke = self._shrink_and_confirm(failure)
-        self._record(earlier, self._finding(least, broke, CONFIRMATION_RUNS, found.after_s))
-        if broke:
-            queue.excluded |= self.space.defaults & {
-                s.template for s in least if hazards([self.space.written(s)])
-            }
-        else:
+        found = self._finding(least, broke, CONFIRMATION_RUNS, found.after_s)
+        self._record(earlier, found)
+        if not broke:
             self.note("the failure did not reproduce; continuing the search")
+        elif not self._ends_search(found):
+            queue.exclude_hazards(found.hazards if self.keep_going else HAZARDS_FROM)
+            self.note(
+                f"saved a finding beyond the usual fault model ({', '.join(found.hazards)}); continuing"
+            )
 
     def _shrink_and_confirm(self, failure: Trial) -> tuple[Schedule, int]:
         """Return the shrunk schedule, or the original if only that fails again, and its failed reruns."""
         self._outcomes.clear()
+        self._must_not_recover = failure.recovered is False
         broken = failure.ran
         rounds = [in_rounds([steps]) for steps in rounds_of(broken)]
-        suspect = next((r for r in rounds if failure.suspect in map(self.space.name, r)), rounds[-1])
+        suspects = [] if self._must_not_recover else rounds
+        suspect = next((r for r in suspects if failure.suspect in map(self.space.name, r)), rounds[-1])
         # A fresh network may elect another leader, so the role is tried before the name.
         variants = (self.space.aimed_at_leader(suspect), suspect)
         narrowed = self._first_failure([variant for variant in variants if variant != broken])
@@ -158,10 +205,9 @@ class Search(TrialRunner):
         untried = (s for key, s in distinct.items() if key not in self._outcomes and self._plan(s)[0])
         with closing(self._run_schedules(untried)) as trials:
             for trial in trials:
-                self._outcomes[repr(self.space.timeline(trial.schedule))] = (
-                    trial.ran if trial.failed else None
-                )
-                if trial.failed:
+                failed = trial.failed and not (self._must_not_recover and trial.recovered)
+                self._outcomes[repr(self.space.timeline(trial.schedule))] = trial.ran if failed else None
+                if failed:
                     self._reasons[trial.ran] = trial.reason
                     return trial.ran
         return None

@@ -17,6 +17,10 @@ AFTER_HEAL_S = (0.1, 0.3, 0.6, 0.9, 1.5)
 """Delays after the end of a fault at which nodes are still reconnecting, replaying logs or catching up."""
 AFTER_HEAL_PROBABILITY = 0.45
 SAME_VICTIM_PROBABILITY = 0.4
+RECOVERY_CRASH_PROBABILITY = 0.6
+"""The fraction of the steps just after a heal that crash a recovering node."""
+CRASHES = ("kill", "restart", "power_loss")
+_SMALLEST_SIDE = {"halves": "b", "thirds": "c", "minority": "small"}
 
 Role = Literal["", "leader", "follower"]
 _FIRST_ROLES: tuple[Role, ...] = ("leader", "leader", "follower", "")
@@ -59,18 +63,28 @@ class SearchSpace:
     defaults: frozenset[int] = frozenset()
     """Templates that the user did not request, which the search may postpone or skip."""
 
-    def generate(self, rng: random.Random, without: Collection[int] = ()) -> Schedule:
-        """Generate a random schedule, sorted by start time, from the templates not in ``without``."""
+    def generate(
+        self, rng: random.Random, without: Collection[int] = (), first: int | None = None
+    ) -> Schedule:
+        """Generate a random schedule, sorted by start time, from the templates not in ``without``.
+
+        ``first`` fixes the template of the first step.
+        """
         usable = [n for n in range(len(self.templates)) if n not in without]
+        crashes = [n for n in usable if kind_of(self.templates[n]) in CRASHES]
         sizes = range(1, self.most_steps + 1)
         # Every schedule costs one recovery, so long schedules test more in the same time.
         (size,) = rng.choices(sizes, [n * n for n in sizes])
         steps: list[GeneratedStep] = []
         for tag in rng.sample(range(1, 10_000), size):
-            template = rng.choice(usable)
             at_s = self._start_after(steps[-1], rng) if steps else 0
+            follows_heal = bool(steps) and at_s > self._end_s(steps[-1])
+            hits_recovery = follows_heal and bool(crashes) and rng.random() < RECOVERY_CRASH_PROBABILITY
+            template = rng.choice(crashes if hits_recovery else usable)
+            if not steps and first is not None:
+                template = first
             step = GeneratedStep(template, self._picks(self.templates[template], rng), at_s, tag)
-            steps.append(self._aim(step, steps, rng, is_last=len(steps) == size - 1))
+            steps.append(self._aim(step, steps, rng, is_last=len(steps) == size - 1, same=hits_recovery))
         return tuple(steps)
 
     def _picks(self, template: Mapping[str, Any], rng: random.Random) -> tuple[int, ...]:
@@ -90,13 +104,19 @@ class SearchSpace:
         return round(previous.at_s + rng.uniform(0.1, 0.7) * min(lasts_s, self.spread_s), 1)
 
     def _aim(
-        self, step: GeneratedStep, earlier: Sequence[GeneratedStep], rng: random.Random, *, is_last: bool
+        self,
+        step: GeneratedStep,
+        earlier: Sequence[GeneratedStep],
+        rng: random.Random,
+        *,
+        is_last: bool,
+        same: bool,
     ) -> GeneratedStep:
-        """Direct a step with one arbitrary target at the previous victim, or at a role."""
+        """Direct a step with one arbitrary target at a previous victim (always if ``same``), or at a role."""
         overlaps = any(self.kind(s) == self.kind(step) and self._end_s(s) >= step.at_s for s in earlier)
         if overlaps or not self._picks_any_node(step):
             return step
-        if earlier and self._picks_any_node(earlier[-1]) and rng.random() < SAME_VICTIM_PROBABILITY:
+        if earlier and self._victim_of(earlier[-1]) and (same or rng.random() < SAME_VICTIM_PROBABILITY):
             return replace(step, same_as=earlier[-1].tag, role=earlier[-1].role)
         # Waiting for an election takes an unknown time, which would reorder a step in the middle.
         if self.election_s is None or (earlier and not is_last):
@@ -119,6 +139,14 @@ class SearchSpace:
             else step
             for step in schedule
         )
+
+    def _victim_of(self, step: GeneratedStep) -> dict[str, Any]:
+        """Return a selector for one node that a step harms; empty if the step does not choose at random."""
+        if self._selects_freely(step):
+            is_single = step.role or self._picks_any_node(step)
+            return {"of": self.name(step)} | ({} if is_single else {"pick": 1})
+        side = _SMALLEST_SIDE.get(str(self.written(step).get("partition")))
+        return {"of": f"{self.name(step)}.{side}", "pick": 1} if side else {}
 
     def _picks_any_node(self, step: GeneratedStep) -> bool:
         return self._selects_freely(step) and self.written(step)[self.kind(step)]["pick"] == 1
@@ -155,13 +183,24 @@ class SearchSpace:
             first = steps[0]
             for step in steps:
                 start: dict[str, Any] = {"at": f"{step.at_s:g}s"}
-                if step is not first and (number or first.role):
+                if after_heal := self._after_heal(step, steps):
+                    start = {"at": after_heal}
+                elif step is not first and (number or first.role):
                     start = {"at": f"{self.name(first)} + {step.at_s - first.at_s:g}s"}
                 elif number:
                     start["after_recovery"] = True
                 name = {"name": self.name(step)} if step.tag else {}
                 timeline.append({**start, **self._targeted(step, steps), **name})
         return timeline
+
+    def _after_heal(self, step: GeneratedStep, steps: Schedule) -> str:
+        """Return a step's start relative to a heal just before it, or "" if there is none."""
+        for other in reversed(steps):
+            delay_s = round(step.at_s - self._end_s(other), 3)
+            is_plain = self.written(other).keys() == {"for", self.kind(other)}
+            if other.tag and is_plain and self._end_s(other) > other.at_s and delay_s in AFTER_HEAL_S:
+                return f"end of {self.name(other)} + {delay_s:g}s"
+        return ""
 
     def _targeted(self, step: GeneratedStep, steps: Schedule) -> dict[str, Any]:
         """Return a step with its random ``pick`` narrowed to another step's target, a role or its victims."""
@@ -170,8 +209,9 @@ class SearchSpace:
         if not isinstance(fault, Mapping) or "pick" not in fault or "where" in fault:
             return written
         settings = {key: value for key, value in fault.items() if key != "pick"}
-        if source := next((s for s in steps if step.same_as and s.tag == step.same_as), None):
-            return {**written, kind: {**settings, "of": self.name(source)}}
+        source = next((s for s in steps if step.same_as and s.tag == step.same_as), None)
+        if source and (victim := self._victim_of(source)):
+            return {**written, kind: {**settings, **victim}}
         if step.role:
             within_s = (self.election_s or 0) + max(map(self._end_s, steps))
             elected = {"when": {"is": "leader", "share": "any"}, "within": f"{within_s:.0f}s"}

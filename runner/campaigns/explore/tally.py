@@ -9,6 +9,7 @@ from pathlib import Path
 from runner.campaigns.explore.trials import stored_verdict
 from runner.campaigns.gate.folder import TRIALS
 from runner.campaigns.history import read_history
+from runner.judge.early_result import is_proved
 from runner.records.exit_codes import INCONCLUSIVE
 from runner.records.verdict import Verdict
 
@@ -31,7 +32,7 @@ def survived_most_faults(verdict: Verdict | None) -> bool:
     """Return whether every expectation held, and a few unverified faults are the trial's only gap."""
     if verdict is None or verdict.exit_code != INCONCLUSIVE:
         return False
-    verified = sum(bool(f.effective and (f.healed or f.permanent)) for f in verdict.faults)
+    verified = sum(map(is_proved, verdict.faults))
     return (
         {e.verdict for e in verdict.expectations} == {"held"}
         and len(verdict.reasons) == len(verdict.faults) - verified  # one reason per unverified fault
@@ -39,15 +40,15 @@ def survived_most_faults(verdict: Verdict | None) -> bool:
     )
 
 
-def read_tally(folder: Path) -> SearchTally:
-    """Count the trials in a search's folder."""
+def read_tally(folder: Path, gap: str = "") -> SearchTally:
+    """Count the trials in a search's folder. ``gap`` is the doubt if the trials raise none."""
     history = read_history(folder)
     results = history.results
     outcomes = {o: sum(r.outcome == o for r in results) for o in ("held", "violated", "inconclusive")}
     reasons = Counter("".join(r.reasons[:1]) for r in results if not r.counts)
     complete = (r for r in results if not r.counts and r.ended in ("plan", "decided"))
     survived = sum(survived_most_faults(stored_verdict(folder / TRIALS / r.run)) for r in complete)
-    doubt = ""
+    doubt = gap
     if history.problems:
         doubt = history.problems[0]
     elif outcomes["inconclusive"] - survived > outcomes["held"] + survived:

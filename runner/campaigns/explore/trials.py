@@ -20,6 +20,7 @@ from runner.campaigns.trial_processes import POLL_INTERVAL_S, Processes, Process
 from runner.campaigns.trial_records import Attempt, TrialExit
 from runner.campaigns.trial_results import read_result
 from runner.input_files import read_json
+from runner.judge.outcome import UNVERIFIED
 from runner.records.exit_codes import ABORTED, BAD_INPUT, NOT_HEALED
 from runner.records.run_directory import RunDirectory, folder_name
 from runner.records.verdict import FaultVerdict, Verdict
@@ -71,6 +72,22 @@ class Trial:
         expectations = self.verdict.expectations if self.verdict else ()
         violations = {f"{e.name}: {e.reason}" for e in expectations if e.verdict == "violated"}
         return next((r for r in self.result.reasons if r in violations), self.result.reasons[0])
+
+    @property
+    def uncounted_failure(self) -> str:
+        """A failed recovery that is not a violation only because some fault was unverified, or ""."""
+        expectations = self.verdict.expectations if self.verdict else ()
+        return next((f"{e.name}: {e.reason}" for e in expectations if e.remedy == UNVERIFIED), "")
+
+    @property
+    def recovered(self) -> bool | None:
+        """Whether the ``after`` expectations were met; None if unknown."""
+        results = (
+            {e.verdict for e in self.verdict.expectations if e.phase == "after"} if self.verdict else set()
+        )
+        if self.uncounted_failure or "violated" in results:
+            return False
+        return True if results == {"held"} else None
 
     @property
     def suspect(self) -> str:

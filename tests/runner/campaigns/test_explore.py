@@ -258,8 +258,8 @@ def test_warm_trials_aim_at_leaders_and_postpone_wipes(monkeypatch, unsupported)
     scenario = load(Path("scenarios/etcd/load.yaml")).scenario
     space = load_space(None, 3, scenario)
     assert ("power_loss" in kinds(space.templates)) == (not unsupported)
-    trials = list(queued(scenario, space, 30).trials(10, 1))
-    assert sum(len(rounds_of(trial)) for trial in trials) == 30
+    trials = list(queued(scenario, space, 36).trials(10, 1))
+    assert sum(len(rounds_of(trial)) for trial in trials) == 36
     timelines = [space.timeline(trial) for trial in trials]
     assert {plan_timeline(scenario, timeline, 7)[1] for timeline in timelines} == {""}
     assert [sum("after_recovery" in step for step in timeline) for timeline in timelines[:2]] == [3, 7]

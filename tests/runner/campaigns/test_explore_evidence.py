@@ -1,0 +1,100 @@
+"""A search credits only verified faults, and loses no failure to an unverified fault or to another bug."""
+
+import random
+from dataclasses import replace
+
+import pytest
+
+from runner.campaigns.explore.findings import Coverage, FaultCoverage
+from runner.campaigns.explore.search import Search
+from runner.campaigns.explore.search_space import GeneratedStep, SearchSpace
+from runner.campaigns.explore.trials import Trial
+from runner.campaigns.model import GateTrial, Result
+from runner.judge.outcome import UNVERIFIED
+from runner.records.verdict import ExpectationVerdict, FaultVerdict, Interval, Verdict
+from runner.scenario import load
+from tests.runner.campaigns.test_explore import KILL, MISSING, kinds
+
+PAUSE = {"for": "1s", "pause": {"pick": 1}}
+FSYNC = {"for": "1s", "fsync": {"pick": 1, "stall": True}}
+WIPE = {"restart": {"pick": 1, "wipe": True}}
+
+
+class Modelled(Search):
+    """The fault ``stalls`` prevents recovery, ``loses`` violates safety, and ``fsync`` is never verified."""
+
+    stalls = loses = ""
+
+    def _run_schedules(self, schedules):
+        for schedule in schedules:
+            self.trials += 1
+            names = {self.space.name(step): self.space.kind(step) for step in schedule}
+            faults = tuple(
+                FaultVerdict(name, kind, ("n1",), (Interval(0, 0),), effective=kind != "fsync", healed=True)
+                for name, kind in names.items()
+            )
+            used = set(names.values())
+            after = ExpectationVerdict(
+                "after", "after", "violated" if self.stalls in used else "held", "stuck"
+            )
+            if {self.stalls, "fsync"} <= used:
+                after = replace(after, verdict="unknown", remedy=UNVERIFIED)
+            outcome = "inconclusive" if "fsync" in used else after.verdict
+            outcome, reason = ("violated", "lost") if self.loses in used else (outcome, "stuck")
+            verdict = Verdict("", "", {}, 1, outcome, 0, (reason,), (after,), faults)
+            result = Result(GateTrial("explore", self.trials), "", outcome, 0, (reason,))
+            yield Trial(schedule, schedule, result, verdict)
+
+
+def modelled(folder, space, *, stalls="", loses=""):
+    search = Modelled(load(MISSING).scenario, space, folder, 7, per_network=4)
+    search.stalls, search.loses = stalls, loses
+    return search
+
+
+@pytest.mark.parametrize("gap", [{"effective": None}, {"effective": False}, {"healed": None}])
+def test_an_unverified_fault_covers_no_node(gap):
+    fault, coverage = FaultVerdict("a", "kill", ("n1",), effective=True, healed=True), Coverage()
+    coverage.add(1, [fault, replace(fault, targets=("n2",), **gap)])
+    assert coverage.faults == {"kill": FaultCoverage(2, 1, ["n1"])}
+    assert coverage.unverified() == {"kill": 1}
+
+
+def test_an_unverified_fault_does_not_hide_a_failed_recovery(tmp_path):
+    found = modelled(tmp_path, SearchSpace([KILL, FSYNC]), stalls="kill").run(most=4, within_s=None)
+    assert (kinds(found.timeline), found.broke) == ({"kill"}, 3)
+
+
+@pytest.mark.parametrize(
+    ("stalls", "gap"),
+    [("fsync", "trial 1: after: stuck"), ("", "requested faults were never verified: fsync")],
+)
+def test_a_search_cannot_pass_on_unverified_faults(tmp_path, stalls, gap):
+    search = modelled(tmp_path, SearchSpace([KILL, FSYNC]), stalls=stalls)
+    assert search.run(most=4, within_s=None) is None
+    assert search.evidence_gap() == gap
+
+
+@pytest.mark.parametrize(("stalls", "loses"), [("kill", "pause"), ("pause", "kill")])
+def test_shrinking_does_not_trade_a_failed_recovery_for_another_bug(tmp_path, stalls, loses):
+    search = modelled(tmp_path, SearchSpace([KILL, PAUSE]), stalls=stalls, loses=loses)
+    assert kinds(search.run(most=4, within_s=None).timeline) == {stalls}
+
+
+def test_a_finding_with_a_default_wipe_does_not_end_the_search(tmp_path):
+    search = modelled(tmp_path, SearchSpace([PAUSE, WIPE], defaults=frozenset({0, 1})), stalls="restart")
+    found = search.run(most=12, within_s=None)
+    assert (found.hazards, found.duplicates, search.coverage.schedules) == (("disk wipe",), 0, 12)
+
+
+@pytest.mark.parametrize(
+    "cut", [{"partition": "halves"}, {"partition": "minority"}, {"isolate": {"pick": "minority"}}]
+)
+def test_a_crash_after_a_heal_hits_the_node_that_was_cut_off(tmp_path, cut):
+    space, rng = SearchSpace([{"for": "2s", **cut}, KILL, PAUSE, FSYNC], 2), random.Random(1)
+    lasts = [space.generate(rng, first=0)[-1] for _ in range(200)]
+    assert sum(step.template == 1 and step.same_as > 0 and 2 < step.at_s < 3 for step in lasts) > 25
+    schedule = (GeneratedStep(0, (), 0, 1), GeneratedStep(1, (), 2.3, 2, same_as=1))
+    first, kill = modelled(tmp_path, space)._plan(schedule)[0].trials
+    assert kill.chosen.targets == first.fault.harmed(first.chosen)
+    assert space.timeline(schedule)[1]["at"] == f"end of {first.name} + 0.3s"
