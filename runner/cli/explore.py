@@ -158,7 +158,7 @@ def explore(
     except (DirectoryError, OSError) as error:
         _abort(str(error), folder, exit_codes.ABORTED)
     html_reports.write_summary(folder, summarize(find([folder])))
-    tally = read_tally(folder, search.evidence_gap())
+    tally = read_tally(folder, search.evidence_gap(), search.speculative_kinds())
     console.out(_as_json(found, search, tally) if json else _as_text(found, search, tally))
     raise typer.Exit(
         exit_codes.VIOLATED if found else exit_codes.INCONCLUSIVE if tally.doubt else exit_codes.HELD
@@ -204,7 +204,8 @@ def _as_text(found: Counterexample | None, search: Search, tally: SearchTally) -
     if found is None and tally.doubt:
         lines.append(f"INCONCLUSIVE ({tally}): {tally.doubt}; {page}")
     elif found is None:
-        lines.append(f"no violation found in {trials} ({tally}); {page}")
+        scope = " under the verified faults" if unverified else ""
+        lines.append(f"no violation found in {trials} ({tally}){scope}; {page}")
     for one in search.findings:
         lines += [f"VIOLATED by this schedule ({trials}):", *(f"  - {flow(step)}" for step in one.timeline)]
         lines += [one.reason, f"the violation was reproduced in {one.broke} of {one.tried} reruns"]

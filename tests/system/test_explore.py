@@ -14,7 +14,7 @@ pytestmark = [pytest.mark.system, pytest.mark.lab, pytest.mark.timeout(360)]
 
 def test_a_known_bug_is_found_made_small_and_confirmed(tmp_path):
     bugs = "network.nodes.bugs=[forgets-peers]"
-    words = ["--set", bugs, "--jobs", "2", "--seed", "1672", "--json"]
+    words = ["--set", bugs, "--jobs", "2", "--seed", "4442", "--json"]
     ended = seatrial("explore", "scenarios/devnet/explore.yaml", *words, "--out", str(tmp_path), within_s=300)
     assert ended.code == 1, str(ended)
     told = json.loads(ended.out)
@@ -38,7 +38,7 @@ expect:
   - {{after: faults, within: 5s, hold: 1s, that: {{agree: chief}}}}
 """)
     (tmp_path / "f.yaml").write_text("- {for: 1s, kill: n1}\n- {for: 1s, pause: {pick: 1}}\n")
-    words = ["--faults", str(tmp_path / "f.yaml"), "--steps", "1", "--seed", "4", "--jobs", "3", "--json"]
+    words = ["--faults", str(tmp_path / "f.yaml"), "--steps", "1", "--seed", "5", "--jobs", "3", "--json"]
     ended = seatrial(
         "explore", str(tmp_path / "s.yaml"), *words, "--out", str(tmp_path / "runs"), within_s=300
     )

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from typing import Any
 
-from runner.campaigns.explore.search_space import kind_of
+from runner.campaigns.explore.search_space import SearchSpace, kind_of
 from runner.plan.changes import holds_quorum, twin_originals
 from runner.plan.model import Plan
 
@@ -13,6 +13,18 @@ from runner.plan.model import Plan
 def hazards(timeline: Iterable[Mapping[str, Any]]) -> tuple[str, ...]:
     """Return the labels of the steps that exceed the usual fault model of crashes and network faults."""
     return tuple(dict.fromkeys(filter(None, map(_hazard, timeline))))
+
+
+def hazardous_defaults(space: SearchSpace, labels: Collection[str]) -> set[int]:
+    """Return the default templates that have one of these labels."""
+    return {n for n in space.defaults if _hazard(space.templates[n]) in labels}
+
+
+def cuts_power(step: Mapping[str, Any]) -> bool:
+    """Return whether a step, or an option of a template, discards unsynced writes."""
+    crash_point = step.get("crash_point")
+    then = crash_point.get("then", "") if isinstance(crash_point, Mapping) else ""
+    return "power_loss" in step or "power_loss" in str(then)
 
 
 def twin_hazards(plan: Plan | None) -> tuple[str, ...]:

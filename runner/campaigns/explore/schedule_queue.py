@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import math
 import random
-from collections.abc import Callable, Collection, Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
 
 from runner.campaigns.explore.documents import plan_timeline
-from runner.campaigns.explore.hazards import hazards
+from runner.campaigns.explore.hazards import hazardous_defaults, hazards
 from runner.campaigns.explore.search_space import Schedule, SearchSpace, in_rounds
 from runner.campaigns.explore.trials import SearchError
 from runner.scenario.model import Scenario
@@ -104,16 +104,11 @@ class ScheduleQueue:
             )
         return None
 
-    def exclude_hazards(self, labels: Collection[str]) -> None:
-        """Stop using the default faults that have one of these labels."""
-        self.excluded |= self._defaults_with(labels)
-
     def _postponed(self) -> set[int]:
         spent = self._budget.spent(self._used)
-        return self._defaults_with([label for label, part in HAZARDS_FROM.items() if spent < part])
-
-    def _defaults_with(self, labels: Collection[str]) -> set[int]:
-        return {n for n in self._space.defaults if set(hazards([self._space.templates[n]])) & set(labels)}
+        return hazardous_defaults(
+            self._space, [label for label, part in HAZARDS_FROM.items() if spent < part]
+        )
 
     def _admit(self, schedule: Schedule) -> str:
         """Register a new schedule, or return why it cannot be used."""

@@ -13,7 +13,7 @@ from typing import Any
 
 from runner.campaigns.explore.documents import finding_text, plan_timeline
 from runner.campaigns.explore.findings import FILE, Counterexample, Coverage, symptom
-from runner.campaigns.explore.hazards import hazards, twin_hazards
+from runner.campaigns.explore.hazards import cuts_power, hazardous_defaults, hazards, twin_hazards
 from runner.campaigns.explore.schedule_queue import (
     HAZARDS_FROM,
     MAX_GENERATION_ATTEMPTS,
@@ -35,6 +35,7 @@ __all__ = ["FOUND", "MAX_GENERATION_ATTEMPTS", "Counterexample", "Interrupted", 
 FOUND = "found.yaml"
 CONFIRMATION_RUNS = 3
 MAX_MISSES = 2
+NEED_DISK_USE = ("crash_point", "fsync", "power_loss")
 SIMULATION_BUDGET_S = 180.0
 """Time limit for simulations, which matters on a busy machine."""
 
@@ -98,6 +99,10 @@ class Search(TrialRunner):
             return f"requested faults were never verified: {', '.join(never)}"
         return ""
 
+    def speculative_kinds(self) -> tuple[str, ...]:
+        """Return the default faults that take effect only if the nodes use their disks."""
+        return NEED_DISK_USE if self.space.defaults else ()
+
     def _ends_search(self, finding: Counterexample) -> bool:
         """Return whether a finding is confirmed and needs no default fault beyond the fault model."""
         return bool(finding.broke) and not (finding.hazards and self.space.defaults)
@@ -142,12 +147,12 @@ class Search(TrialRunner):
         return in_rounds(rounds_of(tuple(step for step in steps if self.space.name(step) not in unverified)))
 
     def _skip_useless_faults(self, trial: Trial, queue: ScheduleQueue) -> None:
-        """Drop default faults that a host refuses, or that wait for a call which the nodes never make."""
+        """Drop default faults that a host refuses, or that need disk accesses which the nodes never make."""
         useless = dict(trial.unsupported)
         for template in self.space.defaults:
             kind = kind_of(self.space.templates[template])
             row = self.coverage.faults.get(kind)
-            if kind in ("crash_point", "fsync") and row and row.injected >= MAX_MISSES and not row.verified:
+            if kind in self.speculative_kinds() and row and row.injected >= MAX_MISSES and not row.verified:
                 useless[template] = f"{kind}: it did not take effect in {row.injected} attempts"
         for template in sorted(useless.keys() - queue.excluded):
             queue.excluded.add(template)
@@ -170,10 +175,16 @@ class Search(TrialRunner):
         if not broke:
             self.note("the failure did not reproduce; continuing the search")
         elif not self._ends_search(found):
-            queue.exclude_hazards(found.hazards if self.keep_going else HAZARDS_FROM)
+            queue.excluded |= hazardous_defaults(
+                self.space, found.hazards if self.keep_going else HAZARDS_FROM
+            )
             self.note(
                 f"saved a finding beyond the usual fault model ({', '.join(found.hazards)}); continuing"
             )
+        elif self.keep_going and self.space.defaults and any(map(cuts_power, found.timeline)):
+            # Nodes that sync lazily fail after most power losses, which would use up the budget.
+            queue.excluded |= {n for n in self.space.defaults if cuts_power(self.space.templates[n])}
+            self.coverage.skipped.append("further power losses and crash points: a finding needs power loss")
 
     def _shrink_and_confirm(self, failure: Trial) -> tuple[Schedule, int]:
         """Return the shrunk schedule, or the original if only that fails again, and its failed reruns."""
@@ -223,7 +234,9 @@ class Search(TrialRunner):
         return Counterexample(Path(), timeline, self._reasons[schedule], broke, tried, labels, after_s)
 
     def _is_duplicate(self, known: Counterexample, found: Counterexample) -> bool:
-        """Compare symptoms. A failure that needs fewer faults beyond the fault model is a new finding."""
+        """Compare symptoms. A failure without the known one's power loss or hazards is a new finding."""
+        if any(map(cuts_power, known.timeline)) and not any(map(cuts_power, found.timeline)):
+            return False
         nodes = {node.name for node in nodes_of(self.scenario.network)}
         is_alike = symptom(known.reason, nodes) == symptom(found.reason, nodes)
         return is_alike and set(known.hazards) <= set(found.hazards)
@@ -268,11 +281,12 @@ class Search(TrialRunner):
         Yield None after every other simulation, so that the caller can attend to running trials.
         """
         rng, told, spent_s = random.Random(self.seed), set[Schedule](), 0.0
+        postponed = hazardous_defaults(self.space, HAZARDS_FROM)
         for number in range(1, most + 1):
             if spent_s > SIMULATION_BUDGET_S:
                 return
             began_s = self._clock.now()
-            schedule: Schedule | None = self.space.generate(rng)
+            schedule: Schedule | None = self.space.generate(rng, postponed)
             if schedule and self._breaks_simulation(schedule):
                 schedule = shrink_schedule(
                     schedule, lambda some: next(filter(self._breaks_simulation, some), None)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Collection
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -28,26 +29,32 @@ class SearchTally:
         return ", ".join(f"{count} {name}" for name, count in self.outcomes.items() if count) or "no trials"
 
 
-def survived_most_faults(verdict: Verdict | None) -> bool:
-    """Return whether every expectation held, and a few unverified faults are the trial's only gap."""
+def survived_most_faults(verdict: Verdict | None, speculative: Collection[str] = ()) -> bool:
+    """Return whether every expectation held, and a few unverified faults are the trial's only gap.
+
+    Unverified faults of the ``speculative`` kinds do not count towards the limit.
+    """
     if verdict is None or verdict.exit_code != INCONCLUSIVE:
         return False
     verified = sum(map(is_proved, verdict.faults))
+    required = sum(is_proved(fault) or fault.kind not in speculative for fault in verdict.faults)
     return (
         {e.verdict for e in verdict.expectations} == {"held"}
         and len(verdict.reasons) == len(verdict.faults) - verified  # one reason per unverified fault
-        and verified >= MIN_VERIFIED * len(verdict.faults)
+        and verified >= max(1, MIN_VERIFIED * required)
     )
 
 
-def read_tally(folder: Path, gap: str = "") -> SearchTally:
+def read_tally(folder: Path, gap: str = "", speculative: Collection[str] = ()) -> SearchTally:
     """Count the trials in a search's folder. ``gap`` is the doubt if the trials raise none."""
     history = read_history(folder)
     results = history.results
     outcomes = {o: sum(r.outcome == o for r in results) for o in ("held", "violated", "inconclusive")}
     reasons = Counter("".join(r.reasons[:1]) for r in results if not r.counts)
     complete = (r for r in results if not r.counts and r.ended in ("plan", "decided"))
-    survived = sum(survived_most_faults(stored_verdict(folder / TRIALS / r.run)) for r in complete)
+    survived = sum(
+        survived_most_faults(stored_verdict(folder / TRIALS / r.run), speculative) for r in complete
+    )
     doubt = gap
     if history.problems:
         doubt = history.problems[0]

@@ -370,6 +370,8 @@ def test_one_unverified_fault_does_not_void_a_long_trial(verified, expectation, 
     expectations = (ExpectationVerdict("after faults", "after", expectation, ""),)
     verdict = Verdict("", "", {}, 1, "inconclusive", 3, ("gap",) * reasons, expectations, faults)
     assert survived_most_faults(verdict) == counts
+    assert survived_most_faults(verdict, ["link"]) == (counts or verified == 2)
+    assert not survived_most_faults(replace(verdict, faults=faults[:1]), ["link"])
 
 
 def test_crash_points_are_dropped_if_the_nodes_never_reach_them(tmp_path):

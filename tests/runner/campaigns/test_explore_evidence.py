@@ -1,6 +1,7 @@
 """A search credits only verified faults, and loses no failure to an unverified fault or to another bug."""
 
 import random
+from collections import Counter
 from dataclasses import replace
 
 import pytest
@@ -13,7 +14,7 @@ from runner.campaigns.model import GateTrial, Result
 from runner.judge.outcome import UNVERIFIED
 from runner.records.verdict import ExpectationVerdict, FaultVerdict, Interval, Verdict
 from runner.scenario import load
-from tests.runner.campaigns.test_explore import KILL, MISSING, kinds
+from tests.runner.campaigns.test_explore import KILL, MISSING, Scripted, kinds
 
 PAUSE = {"for": "1s", "pause": {"pick": 1}}
 FSYNC = {"for": "1s", "fsync": {"pick": 1, "stall": True}}
@@ -79,6 +80,17 @@ def test_a_search_cannot_pass_on_unverified_faults(tmp_path, stalls, gap):
 def test_shrinking_does_not_trade_a_failed_recovery_for_another_bug(tmp_path, stalls, loses):
     search = modelled(tmp_path, SearchSpace([KILL, PAUSE]), stalls=stalls, loses=loses)
     assert kinds(search.run(most=4, within_s=None).timeline) == {stalls}
+
+
+def test_a_loss_without_a_power_loss_is_a_separate_finding(tmp_path):
+    space = SearchSpace([{"for": "1s", "power_loss": {"pick": 1}}, PAUSE], 1, defaults=frozenset({0, 1}))
+    search = Scripted(load(MISSING).scenario, space, tmp_path, 1, keep_going=True)
+    search.breaks, search.tried = lambda steps, before: "lost", Counter()
+    search.run(most=6, within_s=None)
+    assert [(kinds(f.timeline), f.duplicates) for f in search.findings] == [
+        ({"power_loss"}, 0),
+        ({"pause"}, 2),
+    ]
 
 
 def test_a_finding_with_a_default_wipe_does_not_end_the_search(tmp_path):
