@@ -187,7 +187,7 @@ class Search(TrialRunner):
             self.coverage.skipped.append("further power losses and crash points: a finding needs power loss")
 
     def _shrink_and_confirm(self, failure: Trial) -> tuple[Schedule, int]:
-        """Return the shrunk schedule, or the original if only that fails again, and its failed reruns."""
+        """Return the shrunk schedule, or an earlier form if that fails more often, and its failed reruns."""
         self._outcomes.clear()
         self._must_not_recover = failure.recovered is False
         broken = failure.ran
@@ -199,6 +199,12 @@ class Search(TrialRunner):
         narrowed = self._first_failure([variant for variant in variants if variant != broken])
         least = shrink_schedule(narrowed or broken, self._first_failure)
         broke = self._confirm(least)
+        # Simpler values can turn a certain failure into a rare one.
+        stronger = next(s for s in (broken, *self._outcomes.values()) if s and len(s) == len(least))
+        if broke == 1 and self.space.timeline(stronger) != self.space.timeline(least):
+            self.note("the shrunk schedule rarely fails; retrying it with its original values")
+            if (again := self._confirm(stronger)) > broke:
+                return stronger, again
         if not broke and self.space.timeline(least) != self.space.timeline(broken):
             self.note("the shrunk schedule did not reproduce the failure; retrying the original schedule")
             if broke := self._confirm(broken):

@@ -93,6 +93,16 @@ def test_a_loss_without_a_power_loss_is_a_separate_finding(tmp_path):
     ]
 
 
+def test_a_simpler_value_is_undone_if_it_rarely_fails(tmp_path):
+    search = Scripted(
+        load(MISSING).scenario, SearchSpace([{**KILL, "for": {"any": ["1s", "9s"]}}]), tmp_path, 1
+    )
+    fails = iter([True, True, True, False, False, True, True, True])  # found, shrunk, 1 of 3, 3 of 3
+    search.breaks, search.tried = lambda steps, before: next(fails), Counter()
+    original = (GeneratedStep(0, (1,), 0),)
+    assert search._shrink_and_confirm(next(search._run_schedules([original]))) == (original, 3)
+
+
 def test_a_finding_with_a_default_wipe_does_not_end_the_search(tmp_path):
     search = modelled(tmp_path, SearchSpace([PAUSE, WIPE], defaults=frozenset({0, 1})), stalls="restart")
     found = search.run(most=12, within_s=None)
