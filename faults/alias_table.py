@@ -746,7 +746,11 @@ NAMES = {
         "summed": "merge_outcome",
         "together": "combine_results",
     },
-    "runner.chaostoolkit.live": {"Child": "NetworkProcess", "LOOK_S": "POLL_INTERVAL_S"},
+    "runner.chaostoolkit.live": {
+        "Child": "NetworkProcess",
+        "FINISH_WITHIN_S": "runner.engine.control.run_process:FINISH_WITHIN_S",
+        "LOOK_S": "runner.engine.control.run_process:POLL_INTERVAL_S",
+    },
     "runner.chaostoolkit.network": {
         "LOOK_S": "POLL_INTERVAL_S",
         "LOOK_SHARE": "POLL_BACKOFF_FACTOR",

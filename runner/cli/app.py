@@ -33,6 +33,7 @@ COMMANDS = (
     "sweep",
     "summary",
     "report",
+    "facts",
     "dashboard",
     "check",
     "plan",

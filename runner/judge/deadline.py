@@ -178,4 +178,4 @@ def _missed(frame: Frame, last: Finding, marks: Sequence[SampleResult]) -> Resol
 
 
 def _origin(frame: Frame) -> str:
-    return "the last fault" if frame.trial == "faults" else f"the end of {frame.trial}"
+    return frame.origin or ("the last fault" if frame.trial == "faults" else f"the end of {frame.trial}")

@@ -21,7 +21,7 @@ from runner.judge.state.index import JournalIndex
 from runner.judge.state.occurrences import Event
 from runner.judge.stop_conditions import WatchedCondition, conditions
 from runner.judge.window import Window
-from runner.judge.window_bounds import frames_of, overlaps
+from runner.judge.window_bounds import as_checked, frames_of, overlaps
 from runner.judge.window_result import resolve
 from runner.judge.workload_stats import workload_stats
 from runner.predicates.predicate import Answer
@@ -46,7 +46,7 @@ class Case:
 
 
 @contextmanager
-def _gc_disabled() -> Iterator[None]:
+def gc_disabled() -> Iterator[None]:
     """Disable the cyclic garbage collector temporarily.
 
     Judging creates no reference cycles, and the collector would repeatedly traverse the whole history.
@@ -60,7 +60,7 @@ def _gc_disabled() -> Iterator[None]:
             gc.enable()
 
 
-@_gc_disabled()
+@gc_disabled()
 def judge(scenario: Scenario, events: Iterable[Event]) -> Verdict:
     """Return the verdict on the run in ``events`` against the expectations of ``scenario``.
 
@@ -140,6 +140,7 @@ def _cases(
     proofs: Mapping[str, Proof],
     units: Mapping[str, float],
 ) -> list[Case]:
+    expectation = as_checked(expectation, account)
     frames = list(frames_of(expectation, account, proofs, units))
     cases = []
     for frame in frames:
@@ -273,7 +274,9 @@ def _verdict(
         nodes,
         frame.trial,
         stages,
-        recovery.since_planned_s(found.start, frame, account) if recovered is not None else None,
+        recovery.since_planned_s(found.start, frame, account)
+        if recovered is not None and frame.trial
+        else None,
         tuple(CoverageCount(item.unit, item.examined, item.required) for item in found.coverage),
         found.caveats,
         found.remedy if found.answer is Answer.UNKNOWN else "",

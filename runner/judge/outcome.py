@@ -67,7 +67,9 @@ def conclude(
     reasons += [f"{e.name}: {e.reason}" for e in sorted(violated, key=lambda e: e.phase != "always")]
     reasons += lost
     reasons += [
-        _unproved(f) for f in sorted(unproved, key=lambda f: f.effective is not False) if f not in stayed
+        unproved_reason(f)
+        for f in sorted(unproved, key=lambda f: f.effective is not False)
+        if f not in stayed
     ]
     reasons += [f"{e.name}: {e.reason}" for e in unknown] + untold
     verdict: Outcome = "held"
@@ -117,7 +119,8 @@ def _watched(account: JournalIndex, expectations: Sequence[ExpectationVerdict]) 
     return f"; 'always' was watched for {account.closed - account.start:.0f} s"
 
 
-def _unproved(fault: FaultVerdict) -> str:
+def unproved_reason(fault: FaultVerdict) -> str:
+    """Describe the evidence that an unverified fault lacks."""
     if fault.kind in ("activity", "request"):
         return f"{fault.kind} '{fault.name}': {fault.reason}"
     if fault.effective is False:

@@ -51,6 +51,8 @@ class Frame:
     """When the fault took effect, for each span."""
     disturbed: float = inf
     """When another fault began to affect the recovery."""
+    origin: str = ""
+    """What a deadline counts from, if not from the end of the fault."""
     tolerate_s: float = 0.0
     zero: float = 0.0
     sample_s: float = 0.5

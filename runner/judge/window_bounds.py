@@ -14,7 +14,7 @@ from runner.judge.state.index import JournalIndex
 from runner.judge.state.occurrences import Occurrence
 from runner.judge.window import Frame
 from runner.scenario.model import Expectation
-from runner.scenario.windows import HOLD_S, window_times
+from runner.scenario.windows import HOLD_S, window_times, within_and_hold
 
 NOT_STEADY = (
     "the steady state was never reached",
@@ -33,7 +33,8 @@ def frames_of(
     step.
     """
     sample_s = account.every()
-    for frame in _frames(expectation, account, proofs, units):
+    is_check = expectation.name in account.checks and expectation.phase in ("during", "after")
+    for frame in (_check_frames if is_check else _frames)(expectation, account, proofs, units):
         is_short = account.closed < frame.closes - sample_s and expectation.phase in ("during", "after")
         yield replace(
             frame,
@@ -66,6 +67,66 @@ def _frames(
                 yield _during(expectation, account, proofs[trial.name], units)
             else:
                 yield _after(expectation, account, [proofs[trial.name]], trial.name, units)
+
+
+def as_checked(expectation: Expectation, account: JournalIndex) -> Expectation:
+    """Return an expectation as it is judged: a ``check`` before any fault has a deadline, like ``after``."""
+    is_early = expectation.phase == "before" and expectation.name in account.checks
+    return replace(expectation, phase="after", of="") if is_early else expectation
+
+
+def _check_frames(
+    expectation: Expectation, account: JournalIndex, proofs: Mapping[str, Proof], units: Mapping[str, float]
+) -> Iterator[Frame]:
+    """Yield the window that a ``check`` event opened. It lasts ``within`` plus ``hold``."""
+    called = account.checks[expectation.name]
+    earlier = {t.name for t in account.trials.values() if t.end is not None and t.end <= called}
+
+    def deadline(trial: str, begun: float, opens: float) -> Frame:
+        frame = _deadline(expectation, account, trial, begun, opens, units)
+        return replace(frame, disturbed=_next_fault(account, earlier, opens), origin="the call to expect()")
+
+    if not expectation.of:
+        yield deadline("", called, called)
+        return
+    within, hold = within_and_hold(expectation, units, 2 * float(account.learnt.get("hold_s") or HOLD_S))
+    for whole in _frames(replace(expectation, within=None), account, proofs, units):
+        opens = max(called, whole.opens)
+        if whole.why_unknown:
+            yield whole
+        elif expectation.phase == "after":
+            yield deadline(whole.trial, whole.begun, opens)
+        else:
+            yield _clipped(whole, opens + within, opens + within + hold)
+
+
+def _deadline(
+    expectation: Expectation,
+    account: JournalIndex,
+    trial: str,
+    begun: float,
+    opens: float,
+    units: Mapping[str, float],
+) -> Frame:
+    times = window_times(expectation, units, begun, opens)
+    assert times.closes is not None
+    # One sample after the close shows whether the hold lasted to its end.
+    spans = ((opens, min(times.closes + account.every(), account.closed)),)
+    return Frame(trial, opens, times.limit, times.closes, times.hold_s, begun, spans)
+
+
+def _clipped(whole: Frame, opens: float, closes: float) -> Frame:
+    """Return the part of a ``during`` window between two times."""
+    spans = tuple((max(a, opens), min(b, closes)) for a, b in whole.spans if a < closes and b > opens)
+    if not spans:
+        return replace(_ended_too_soon(whole.trial), closes=closes)
+    return replace(whole, opens=spans[0][0], limit=spans[0][0], closes=closes, spans=spans)
+
+
+def _ended_too_soon(trial: str) -> Frame:
+    return _none(
+        trial, f"'{trial}' was over before its window opened", "lengthen the fault, or shorten 'within'"
+    )
 
 
 def _none(trial: str, why: str, remedy: str = "repeat the run and let it finish") -> Frame:
@@ -128,14 +189,8 @@ def _after(
         late = next(p.trial.name for p, e in zip(lasting, ends, strict=True) if e is None)
         return _none(trial, f"the run was over before '{late}' had ended")
     begun = min(p.trial.start for p in lasting)
-    times = window_times(expectation, units, begun, max(e for e in ends if e is not None))
-    assert times.closes is not None
-    # One sample after the close shows whether the hold lasted to its end.
-    spans = ((times.opens, min(times.closes + account.every(), account.closed)),)
-    disturbed = _next_fault(account, {p.trial.name for p in lasting}, times.opens)
-    return Frame(
-        trial, times.opens, times.limit, times.closes, times.hold_s, begun, spans, disturbed=disturbed
-    )
+    frame = _deadline(expectation, account, trial, begun, max(e for e in ends if e is not None), units)
+    return replace(frame, disturbed=_next_fault(account, {p.trial.name for p in lasting}, frame.opens))
 
 
 def _next_fault(account: JournalIndex, own: set[str], opens: float) -> float:
@@ -159,11 +214,7 @@ def _during(
             spans.append((a, b))
             onsets.append(start)
     if not spans:
-        return _none(
-            trial.name,
-            f"'{trial.name}' was over before its window opened",
-            "lengthen the fault, or shorten 'within'",
-        )
+        return _ended_too_soon(trial.name)
     opens, closes = spans[0][0], spans[-1][1]
     return Frame(trial.name, opens, opens, closes, 0.0, trial.start, tuple(spans), onsets=tuple(onsets))
 

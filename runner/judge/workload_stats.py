@@ -40,12 +40,7 @@ def _statistics(load: WorkloadHistory, account: JournalIndex) -> WorkloadVerdict
     worst, node = max(known, key=lambda one: one[0].to_s - one[0].from_s, default=(None, ""))
     if worst is None or (outage and worst.to_s - worst.from_s <= outage.to_s - outage.from_s + SLOT_S):
         worst = None
-    gone, again = missing(load), duplicates(load)
-    controls = load.controls["find"]
-    if not controls.finds_written:  # a lookup that never works proves no loss
-        gone = MissingWrites()
-    trusted = controls.finds_written and all(controls.rejects_unsent.values())
-    sure = trusted and load.sought is not None and not gone.unread
+    (gone, sure), again = confirmed_losses(load), duplicates(load)
     named = islice(affected_writes(load, gone.lost or again), SHOWN)
     return WorkloadVerdict(
         load.about,
@@ -62,6 +57,15 @@ def _statistics(load: WorkloadHistory, account: JournalIndex) -> WorkloadVerdict
         tuple(Anomaly(one.key, one.node, one.at - account.start, one.readers) for one in named),
         load.late_s(load.streams, -inf, inf),
     )
+
+
+def confirmed_losses(load: WorkloadHistory) -> tuple[MissingWrites, bool]:
+    """Return the missing writes, and whether the read-back was trustworthy and complete."""
+    controls = load.controls["find"]
+    if not controls.finds_written:  # a lookup that never works proves no loss
+        return MissingWrites(), False
+    gone = missing(load)
+    return gone, all(controls.rejects_unsent.values()) and load.sought is not None and not gone.unread
 
 
 def _outage(load: WorkloadHistory, streams: Sequence[Stream], zero: float) -> ClientOutage | None:

@@ -11,7 +11,7 @@ from typing import Any
 
 from pydantic_core import PydanticCustomError
 
-from faults.fields import parse_moment
+from faults.fields import Duration, parse_moment
 from runner.plan import planner as planning
 from runner.plan.dependencies import step_dependencies
 from runner.plan.model import Plan, PlannedTrial
@@ -87,6 +87,27 @@ def with_expectations(
 def without_timeline(scenario: Scenario) -> Scenario:
     """Reduce the scenario to its network and steady state, for manual fault injection."""
     return load_document(_reduced_document(scenario, []), scenario.file)
+
+
+def without_steps(scenario: Scenario) -> Scenario:
+    """Drop the timeline and its expectations, but keep invariants and ``abort``. Raises InvalidStep."""
+    expect = [e for e in scenario.resolved.get("expect") or () if "before" in e or "always" in e]
+    return load_document({**scenario.resolved, "timeline": [], "expect": expect}, scenario.file)
+
+
+def with_actual_durations(plan: Plan) -> Scenario:
+    """Return the plan's scenario with a duration for each ``for: rest`` step that has been healed."""
+    steps = _raw_steps(plan)
+    healed = [t for t in plan.trials if t.name in plan.finished and steps[t.step].get("for") == "rest"]
+    if not healed:
+        return plan.scenario
+    for trial in healed:
+        step, units = plan.steps[trial.step], plan.scenario.network.units
+        least = step.flap.every if step.flap else step.onset.over if step.onset else Duration(0)
+        # A valid step outlasts its first flap and its onset.
+        lasted_s = max(plan.finished[trial.name] - trial.start_s, least.seconds(units) + 0.001)
+        steps[trial.step]["for"] = f"{lasted_s:.3f}s"
+    return load_document({**plan.scenario.resolved, "timeline": [*steps.values()]}, plan.scenario.file)
 
 
 def _reduced_document(scenario: Scenario, timeline: list[dict[str, Any]]) -> dict[str, Any]:

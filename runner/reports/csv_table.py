@@ -8,7 +8,7 @@ from __future__ import annotations
 import csv
 import io
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
 from runner.reports.formatting import clean
@@ -33,15 +33,22 @@ PROVENANCE = (
 
 def render_csv(summary: Mapping[str, Any]) -> str:
     """Return the CSV text with a header row; parameter columns follow the scenario column."""
-    trials = summary["trials"]
+    heading, rows = tidy_table(summary["trials"])
+    return csv_line(heading) + "".join(map(csv_line, rows))
+
+
+def tidy_table(trials: Sequence[Mapping[str, Any]]) -> tuple[list[str], list[list[object]]]:
+    """Return the column names and the unescaped rows."""
     names = dict.fromkeys(name for trial in trials for name in trial["values"])
     factors = [factor(name, (trial["values"].get(name, "") for trial in trials)) for name in names]
     first, *more = TRIAL
+    return [first, *_columns(factors), *more, *EXPECTATION, *PROVENANCE], list(_rows(trials, factors))
+
+
+def csv_line(row: Iterable[object]) -> str:
+    """Format one row, with its line ending."""
     out = io.StringIO(newline="")
-    writer = csv.writer(out)
-    heading: list[object] = [first, *_columns(factors), *more, *EXPECTATION, *PROVENANCE]
-    for row in (heading, *_rows(trials, factors)):
-        writer.writerow([escape_formula(cell) if isinstance(cell, str) else cell for cell in row])
+    csv.writer(out).writerow(map(_cell, row))
     return out.getvalue()
 
 
@@ -59,7 +66,7 @@ def _columns(factors: Sequence[Factor]) -> list[str]:
 def _rows(trials: Sequence[Mapping[str, Any]], factors: Sequence[Factor]) -> Iterator[list[object]]:
     for trial in trials:
         given = [_value(f, trial["values"].get(f.name, "")) for f in factors]
-        of_trial = [trial["run"], _boolean(trial["undisturbed"]), trial["seed"], trial["verdict"]]
+        of_trial = [trial["run"], bool(trial["undisturbed"]), trial["seed"], trial["verdict"]]
         machine = trial["machine"] or {}
         made = [trial["seatrial"], _programs(trial["programs"])]
         made += [machine.get(name) for name in ("kernel", "name", "processors")]
@@ -74,8 +81,8 @@ def _expectation(found: Mapping[str, Any]) -> list[object]:
     """Return an expectation's cells; ``recovered`` is empty if not applicable or unknown."""
     recovered = None
     if found["phase"] == "after" and found["verdict"] != "unknown":
-        recovered = _boolean(found["verdict"] == "held")
-    time = found["recovery_s"] if recovered == "true" else None
+        recovered = found["verdict"] == "held"
+    time = found["recovery_s"] if recovered else None
     return [found["name"], found["phase"], found["verdict"], recovered, time, found["within_s"]]
 
 
@@ -84,8 +91,10 @@ def _value(of: Factor, given: str) -> object:
     return given if number is None else int(number) if number.is_integer() else number
 
 
-def _boolean(value: object) -> str:
-    return "true" if value else "false"
+def _cell(value: object) -> object:
+    if isinstance(value, bool):
+        return "true" if value else "false"
+    return escape_formula(value) if isinstance(value, str) else value
 
 
 def _programs(found: Sequence[Mapping[str, Any]] | None) -> str:

@@ -5,12 +5,14 @@ All problems are reported together, with exit code 2.
 
 from __future__ import annotations
 
-import os
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from runner.api.errors import InputError
+from runner.api.loading import find_run, wall_seconds, with_example_hint
+from runner.api.loading import plan_problems as plan_problems
 from runner.cli.shared import console
 from runner.records import exit_codes
 from runner.reports.formatting import clean
@@ -102,22 +104,10 @@ def read(
         if loaded.told and tuple(loaded.told) != told:
             told = tuple(loaded.told)
             print_notes(told)
-        problems += [_with_example_hint(problem) for problem in loaded.problems]
+        problems += [with_example_hint(problem) for problem in loaded.problems]
         if loaded.scenario is not None:
             found[file] = loaded.scenario
     return found, problems
-
-
-def _with_example_hint(problem: Problem) -> Problem:
-    """Add the remedy if the problem's file is an example that has not been copied here."""
-    from dataclasses import replace
-
-    from runner.scenario import bundled_examples
-
-    name = None if os.path.lexists(problem.file) else bundled_examples.example_with(Path(problem.file))
-    if name is None:
-        return problem
-    return replace(problem, message=f"{problem.message}; copy this example with: seatrial init --from {name}")
 
 
 def load_network(file: Path, *, survey: Discovery | None = None) -> Network:
@@ -144,28 +134,6 @@ def print_notes(lines: Iterable[str]) -> None:
     """Print the loader's notes on values that it looked up."""
     for line in lines:
         console.note(clean(line))
-
-
-def plan_problems(
-    file: Path, scenario: Scenario, seed: int | None = None
-) -> tuple[list[Problem], Sequence[str]]:
-    """Return planning errors (empty selections, impossible times, exceeded limits) and warnings.
-
-    Both are empty if the nodes have not been discovered.
-    """
-    from runner.networks.drivers import nodes_of
-    from runner.plan.model import PlanError
-    from runner.plan.planner import make
-    from runner.plan.validate.unchecked_faults import all_warnings
-    from runner.scenario import Problem
-
-    if not scenario.network.surveyed:
-        return [], ()
-    drawn = seed if seed is not None else scenario.seed or 0
-    try:
-        return [], all_warnings(make(scenario, nodes_of(scenario.network), drawn))
-    except PlanError as error:
-        return [Problem(str(file), p.line, 1 if p.line else 0, str(p)) for p in error.problems], ()
 
 
 def require_plannable(scenarios: Iterable[tuple[Path, Scenario]], seed: int | None) -> None:
@@ -195,30 +163,23 @@ def parse_pairs(option: str, texts: Sequence[str]) -> dict[str, str]:
 
 def seconds(option: str, text: str) -> float:
     """Parse an option's duration (``500ms``, ``10s``, ``2m``) into seconds."""
-    from pydantic_core import PydanticCustomError
-
-    from faults.fields import parse_duration
-
-    try:
-        duration = parse_duration(text)
-    except PydanticCustomError as error:
-        console.fail(f"{option}: {error.message()}")
-    if duration.is_protocol or duration.seconds() <= 0:
-        console.fail(f"{option}: '{text}' must be a positive wall-clock duration, such as 500ms, 10s or 2m")
-    return duration.seconds()
+    with exit_on_input_error():
+        return wall_seconds(option, text)
 
 
 def run_folder(run: Path) -> Path:
     """Resolve a run directory by path or by name under ``runs``; exit with code 2 if not found."""
-    from runner.records.run_directory import RunDirectory
+    with exit_on_input_error():
+        return find_run(run)
 
-    for folder in (run, Path("runs") / run):
-        if RunDirectory(folder).has_journal:
-            return folder
-    names = ("journal.jsonl", "journal.jsonl.xz", "verdict.json")
-    if run.name in names and RunDirectory(run.parent).has_journal:
-        return run.parent
-    console.fail(f"{run}: not a run directory (there is no journal.jsonl in it)")
+
+@contextmanager
+def exit_on_input_error() -> Iterator[None]:
+    """Print the API's ``InputError`` and exit with code 2."""
+    try:
+        yield
+    except InputError as error:
+        console.fail(str(error))
 
 
 def read_events(folder: Path) -> list[dict[str, Any]]:

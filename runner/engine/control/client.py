@@ -3,13 +3,14 @@
 Each connection carries one JSON request and one reply. Only the socket's owner can connect, and the run's
 event loop handles requests serially. The values of ``do``, with their other fields:
 
-- ``status``, ``heal``, ``down``.
+- ``status``, ``heal`` (optionally only ``steps``), ``down``.
 - ``exec``: ``node``, ``argv``, and FIFO paths ``stdin``, ``stdout``, ``stderr``.
 - ``wait``: ``pid``.
 - ``inject``: ``step`` (a mapping or its text) or ``steps``, and ``seed``.
 - ``begun``: ``step``. Replies once the fault is active.
 - ``await``: ``step``. Replies at the step's time.
 - ``expect``: ``expect``. Replies with the time at which it can be judged.
+- ``check``: ``expect``, without a phase. Opens its window now.
 - ``steady``, ``begin`` and ``finish`` (``why``), for externally controlled runs.
 
 ``{"do": "begin", "whose": NAME}`` opens a session and keeps the connection. When the connection ends for any

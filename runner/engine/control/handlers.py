@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
+from functools import partial
 from typing import Any, Protocol
 
 from faults.fault import ChoiceError
 from runner.engine.agent_events import AgentEvents
+from runner.engine.control.check_handler import start_check
 from runner.engine.control.state import RequestRefused
 from runner.engine.control.timeline_handlers import TimelineContext, TimelineRequests
 from runner.engine.stop_signals import Stop
@@ -50,6 +52,7 @@ class ControlRequests:
                 "exec": self._exec,
                 "wait": self._wait,
                 "down": self._down,
+                "check": partial(start_check, self._live),
                 **TimelineRequests(self._live).requests(),
             }
             known = do.get(str(message.get("do")))

@@ -170,8 +170,14 @@ class TimelineRequests:
         self._defer(answered, reply)
 
     def _heal(self, message: Mapping[str, Any], reply: Reply) -> None:
-        """End all active faults. Pending steps remain, except those of the session ``whose``."""
+        """End all active faults. Pending steps remain, except those of the session ``whose``.
+
+        With ``steps``, cancel only those.
+        """
         live, at = self._live, self._earliest_start()
+        if "steps" in message:
+            self._end_with(edits.cancel_steps(live.scheduler.plan, message["steps"], at), at, reply)
+            return
         session_steps = live.run_control.present.get(str(message.get("whose")), set())
         plan = (
             edits.cancel_steps(live.scheduler.plan, session_steps, at)
@@ -320,7 +326,7 @@ class TimelineRequests:
         why = str(message.get("why") or "")
         failed = "; ".join(map(str, message.get("failed") or ()))
         if not live.over:
-            scenario, more = live.scheduler.plan.scenario, message.get("expect") or ()
+            scenario, more = edits.with_actual_durations(live.scheduler.plan), message.get("expect") or ()
             live.judged = edits.with_expectations(scenario, more, skipped=bool(message.get("skipped")))
             if failed and not why:
                 live.write("trigger", step="", when=failed, met=False)

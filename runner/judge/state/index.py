@@ -46,6 +46,7 @@ from runner.records.events.nodes import (
 from runner.records.events.observations import SampleEvent
 from runner.records.events.run import (
     AnewEvent,
+    CheckEvent,
     EndEvent,
     HealedEvent,
     HealEvent,
@@ -73,7 +74,7 @@ HANDLED = {
     *("usage_check", "dns_check", "reset", "reset_check", "activity", "probe", "workload"),
     *("load", "found", "read", "sought", "load_control", "place", "wiped", "storage"),
     *("lapsed", "link", "blind", "problem", "trigger", "lease", "heal"),
-    *("healed", "end"),
+    *("check", "healed", "end"),
 }
 MAX_NODES_SCANNED_PER_SAMPLE = 16
 """The largest network that gets a reachability scan with every sample.
@@ -129,6 +130,8 @@ class JournalIndex(Timeline):
     """The time ranges without heartbeats because the monitor process was not running."""
     problems: list[ProblemEvent] = field(default_factory=list)
     triggers: list[TriggerEvent] = field(default_factory=list)
+    checks: dict[str, float] = field(default_factory=dict)
+    """Expectation → the time at which a client opened its window."""
     heals: list[HealEvent] = field(default_factory=list)
     healed: HealedEvent | None = None
     end: EndEvent | None = None
@@ -203,6 +206,9 @@ class JournalIndex(Timeline):
         self.nodes = tuple(map(node_of, event.get("nodes", ())))
         for node in self.nodes:
             self._looked.setdefault(node.host, [])
+
+    def _check(self, event: CheckEvent) -> None:
+        self.checks[event["name"]] = float(event["t"])
 
     def _anew(self, event: AnewEvent) -> None:
         if self.end is not None:

@@ -83,6 +83,13 @@ class AnewEvent(Stamped):
     forgotten: Sequence[str]
 
 
+class CheckEvent(Stamped):
+    """A client opened the window of the expectation ``name``."""
+
+    event: NotRequired[Literal["check"]]
+    name: str
+
+
 class StepEvent(Stamped):
     """One occurrence of a fault was planned, or its plan changed."""
 

@@ -11,6 +11,7 @@ JournalEvent = (
     | run.ProgressEvent
     | run.SteadyEvent
     | run.AnewEvent
+    | run.CheckEvent
     | run.StepEvent
     | run.ModelEvent
     | run.TriggerEvent

@@ -1,0 +1,68 @@
+"""The exceptions of the Python API."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from pathlib import Path
+
+from runner.records import exit_codes
+from runner.reports.formatting import clean
+
+
+class SeatrialError(Exception):
+    """The base of all exceptions. ``folder`` is the run directory, if there is one."""
+
+    exit_code = exit_codes.ABORTED
+    """The code with which the command line reports this error."""
+
+    def __init__(self, *reasons: str, folder: Path | None = None) -> None:
+        super().__init__(*reasons)
+        self.reasons = reasons
+        self.folder = folder
+
+    def __str__(self) -> str:
+        where = [f"run directory: {self.folder}"] if self.folder else []
+        return "\n".join(map(clean, [*self.reasons, *where]))
+
+
+class InputError(SeatrialError, ValueError):
+    """A scenario, argument or stored run is invalid. Nothing was changed."""
+
+    exit_code = exit_codes.BAD_INPUT
+
+
+class MissingExtraError(SeatrialError, ImportError):
+    """An optional dependency is not installed."""
+
+
+class RunError(SeatrialError):
+    """The network could not be started, or the run was aborted."""
+
+
+class NotHealedError(RunError):
+    """A fault could not be removed: run ``seatrial heal`` on ``folder``."""
+
+    exit_code = exit_codes.NOT_HEALED
+
+
+class NotHeldError(SeatrialError, AssertionError):
+    """An expectation or a run did not hold. Test frameworks report this as a failure."""
+
+
+class ViolatedError(NotHeldError):
+    """An expectation was violated."""
+
+    exit_code = exit_codes.VIOLATED
+
+
+class InconclusiveError(NotHeldError):
+    """An expectation could not be judged, or a fault was not verified."""
+
+    exit_code = exit_codes.INCONCLUSIVE
+
+
+def error_of(exit_code: int, reasons: Iterable[str], folder: Path | None) -> SeatrialError:
+    """Return the exception that corresponds to an exit code."""
+    kinds = (InputError, NotHealedError, ViolatedError, InconclusiveError)
+    kind = next((kind for kind in kinds if kind.exit_code == exit_code), RunError)
+    return kind(*dict.fromkeys(filter(None, reasons)), folder=folder)

@@ -1,0 +1,237 @@
+"""A live network that Python code injects faults into and checks expectations on."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field
+from typing import Any, Self, Unpack
+
+from faults.fault import catalogue
+from runner.api.errors import InconclusiveError, InputError, NotHeldError, RunError, ViolatedError, error_of
+from runner.api.running import Options, Source, abort, duration, finished_run, start, to_json
+from runner.api.stored_run import Run
+from runner.engine.control.client import ControlError, request
+from runner.engine.control.run_process import RunProcess
+from runner.judge.judge import index_of
+from runner.judge.live_check import check_status, evidence_gaps
+from runner.records.journal import Reader
+from runner.records.run_directory import RunDirectory
+from runner.records.verdict import ExpectationVerdict
+from runner.scenario import load
+
+Condition = str | Mapping[str, Any] | Sequence["Condition"]
+"""The value of a scenario's ``that``."""
+POLL_INTERVAL_S = 0.5
+POLL_BACKOFF_FACTOR = 4
+"""The least pause between two readings of the journal, as a multiple of the time that one takes."""
+EVIDENCE_WITHIN_S = 15.0
+
+
+def network(source: Source, **options: Unpack[Options]) -> Network:
+    """Start or attach to the network of a scenario or network file, and wait for its steady state.
+
+    The file's timeline and its ``during`` and ``after`` expectations are ignored. Raises InputError,
+    RunError, or InconclusiveError if there is no steady state.
+    """
+    __tracebackhide__ = True
+    process = start(source, options, led=True)
+    try:
+        if not process.await_steady():
+            with suppress(ControlError):
+                request(process.run, {"do": "begin"}, within_s=None)
+                return Network(process, allow_exec=options.get("allow_exec") is True)
+        process.stop("the network did not start")
+        process.wait()
+    except BaseException as error:
+        abort(process, error)
+        raise
+    run = finished_run(process)
+    raise error_of(run.result.exit_code, run.reasons, run.folder)
+
+
+@dataclass(frozen=True)
+class InjectedFault:
+    """An injected fault. As a context manager, it is healed at the end of the block."""
+
+    name: str
+    targets: tuple[str, ...]
+    sides: Mapping[str, tuple[str, ...]]
+    _network: Network = field(repr=False)
+
+    def heal(self) -> None:
+        """End the fault now, if it is still active."""
+        self._network._request("heal", steps=[self.name])
+
+    def wait(self) -> None:
+        """Wait until a fault with ``lasting`` has ended."""
+        self._network._request("await", step={"at": f"end of {self.name} + 100ms"})
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, kind: object, error: BaseException | None, trace: object) -> None:
+        with suppress(*([RunError] if error else [])):  # an ended run has healed, and 'error' tells more
+            self.heal()
+
+
+class Network:
+    """A running network; see ``network``. Use it from one thread at a time."""
+
+    def __init__(self, process: RunProcess, *, allow_exec: bool) -> None:
+        self._process, self._allow_exec = process, allow_exec
+        self._journal = Reader(RunDirectory(process.run).journal)
+        self._expectations: dict[str, Mapping[str, Any] | None] = {}
+        """The expectations by name; None until one has a result."""
+        self._raised: set[tuple[str, str]] = set()
+        """The name and result of each expectation for which ``expect`` has raised."""
+        self._is_closed = False
+        self.addresses: Mapping[str, str] = {
+            n["name"]: n["address"] for n in next(iter(self._journal))["nodes"]
+        }
+        """Each node's address at the start of the run."""
+
+    def __repr__(self) -> str:
+        return f"<Network {self._process.run.name}: {'closed' if self._is_closed else 'open'}>"
+
+    @property
+    def run(self) -> Run:
+        """The run that records this network. Its verdict is final once the network is closed."""
+        return Run(self._process.run)
+
+    def inject(self, *, lasting: str | float | None = None, **step: Any) -> InjectedFault:
+        """Inject a fault, written as a timeline step, and wait for evidence of its effect.
+
+        ``lasting`` is the step's ``for``; by default, the fault lasts until it is healed. Raises InputError.
+        """
+        __tracebackhide__ = True
+        faults = catalogue()
+        if lasting is not None:
+            step["for"] = duration(lasting)
+        elif any(key in faults and not (faults[key].momentary or faults[key].stays) for key in step):
+            step.setdefault("for", "rest")
+        self._await_evidence()  # the new fault could hide the previous one's heal
+        name = self._request("inject", steps=[to_json(step)])["trial"].partition(".")[0]
+        try:
+            begun = self._request("begun", step=name)
+            self._await_evidence()
+        except BaseException:
+            with suppress(RunError):
+                self._request("heal", steps=[name])
+            raise
+        sides = {side: tuple(nodes) for side, nodes in begun["sides"].items()}
+        return InjectedFault(name, tuple(begun["targets"]), sides, self)
+
+    def heal(self) -> None:
+        """End all active faults."""
+        self._request("heal")
+
+    def expect(
+        self,
+        that: Condition,
+        *,
+        within: str | float = "2s",
+        hold: str | float | None = None,
+        missing: str | None = None,
+        name: str | None = None,
+        brief: bool = False,
+    ) -> ExpectationVerdict:
+        """Require a condition to be met ``within`` a time from now, and to last for ``hold``.
+
+        The whole window is watched for a relapse; with ``brief``, a recovery returns once it has lasted.
+        Raises ViolatedError, InconclusiveError or InputError.
+        """
+        __tracebackhide__ = True
+        name = name or f"expect-{len(self._expectations) + 1}"
+        if name in self._expectations:
+            raise InputError(f"an expectation named '{name}' already exists: choose another name")
+        fields = {"name": name, "that": that, "within": duration(within)}
+        fields |= {} if hold is None else {"hold": duration(hold)}
+        fields |= {} if missing is None else {"missing": missing}
+        reply = self._request("check", expect=to_json(fields))
+        self._expectations[name] = None
+        result = self._await_result(reply["scenario"], brief=brief)
+        self._expectations[name] = reply["expect"]
+        if result.verdict == "held":
+            return result
+        self._raised.add((name, result.verdict))
+        kind = ViolatedError if result.verdict == "violated" else InconclusiveError
+        raise kind(f"{name}: {result.reason}", *filter(None, [result.remedy]), folder=self._process.run)
+
+    def close(self) -> Run:
+        """Heal, stop the nodes that Seatrial started, and judge the whole run. Repeated calls are safe.
+
+        Raises like ``Run.assert_held``, except for failures that ``expect`` has already raised.
+        """
+        __tracebackhide__ = True
+        if self._is_closed:
+            return self.run
+        self._finish("")
+        run = finished_run(self._process)
+        known = {
+            f"{e.name}: {e.reason}" for e in run.result.expectations if (e.name, e.verdict) in self._raised
+        }
+        if not known.issuperset(run.reasons):
+            run.assert_held()
+        return run
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, kind: object, error: BaseException | None, trace: object) -> None:
+        __tracebackhide__ = True
+        if error is None:
+            self.close()
+        elif not self._is_closed:
+            self._finish("" if isinstance(error, NotHeldError) and self._raised else type(error).__name__)
+            abort(self._process, error)
+
+    def _finish(self, why: str) -> None:
+        """End the run and wait for its reports. ``why`` marks it as interrupted."""
+        self._is_closed = True
+        undecided = [f"'{name}' was interrupted" for name, e in self._expectations.items() if e is None]
+        try:
+            self._process.finish(why, expect=[*filter(None, self._expectations.values())], failed=undecided)
+        finally:
+            self._process.stop("the run could not be finished")
+            self._process.wait()
+
+    def _await_result(self, document: Mapping[str, Any], *, brief: bool) -> ExpectationVerdict:
+        loaded = load(document, file="the expectation", allow_exec=self._allow_exec)
+        if loaded.scenario is None:
+            raise InputError(*(problem.message for problem in loaded.problems))
+        while True:
+            began = time.monotonic()
+            status = check_status(loaded.scenario, self._journal)
+            if status.is_final or (
+                brief and (status.result.phase, status.result.verdict) == ("after", "held")
+            ):
+                return status.result
+            self._pause(began, 0.0 if brief else status.remaining_s)
+
+    def _await_evidence(self) -> None:
+        """Wait for pending fault measurements. ``expect`` and ``close`` report any that stay missing."""
+        deadline = time.monotonic() + EVIDENCE_WITHIN_S
+        while (began := time.monotonic()) < deadline and evidence_gaps(index_of(self._journal)[0]):
+            self._pause(began)
+
+    def _pause(self, reading_began: float, least_s: float = 0.0) -> None:
+        """Wait before the next reading of the journal. Raises RunError if the run ends meanwhile."""
+        backoff_s = POLL_BACKOFF_FACTOR * (time.monotonic() - reading_began)
+        if self._process.wait(max(POLL_INTERVAL_S, backoff_s, least_s)):
+            raise self._ended()
+
+    def _request(self, do: str, **fields: Any) -> Mapping[str, Any]:
+        __tracebackhide__ = True
+        try:
+            return request(self._process.run, {"do": do, **fields}, within_s=None)
+        except ControlError as error:
+            if index_of(self._journal)[0].heals or self._process.wait(0):
+                raise self._ended() from None
+            raise (InputError if error.refused else RunError)(str(error)) from None
+
+    def _ended(self) -> RunError:
+        self._process.wait()
+        why = "the network is closed" if self._is_closed else self._process.exit_reason
+        return RunError(why, folder=self._process.run)

@@ -1,0 +1,80 @@
+"""Stored gates, sweeps and other collections of runs, as tables."""
+
+from __future__ import annotations
+
+import os
+import warnings
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from runner.api.errors import InputError
+from runner.api.stored_run import Run
+from runner.campaigns.gate import state
+from runner.campaigns.gate.decision import Decision, GateOutcome
+from runner.campaigns.gate.folder import GateFolderError
+from runner.campaigns.run_discovery import find
+from runner.campaigns.summary import summarize
+from runner.reports.csv_table import EXPECTATION, tidy_table
+from runner.reports.formatting import clean
+
+if TYPE_CHECKING:
+    import pandas as pd
+
+
+def open_sweep(folder: str | os.PathLike[str]) -> Campaign:
+    """Open a sweep, or any folder of runs, as ``seatrial summary`` does. Raises InputError."""
+    return Campaign(Path(folder).expanduser().absolute())
+
+
+def open_gate(folder: str | os.PathLike[str]) -> Gate:
+    """Open a gate's folder and derive its decision from its trials. Raises InputError."""
+    path = Path(folder).expanduser().absolute()
+    if not state.is_gate(path):
+        raise InputError(f"{folder}: not a gate's folder (there is no gate.json in it)")
+    try:
+        return Gate(path, state.load(path).decision)
+    except GateFolderError as error:
+        raise InputError(str(error)) from None
+
+
+class Campaign:
+    """The trials in a folder. Each one that cannot be read causes a warning."""
+
+    def __init__(self, folder: Path) -> None:
+        found = find([folder])
+        unread = [f"{path}: {why}" for path, why in found.unread.items()]
+        if not found.records and not state.is_gate(folder):
+            raise InputError(*unread or [f"{folder}: the folder contains no runs"])
+        self.folder = folder
+        self.runs = tuple(Run(record.folder) for record in found.records)
+        self._summary = summarize(found)
+        for text in (*unread, *self._summary["warnings"]):
+            warnings.warn(clean(text), stacklevel=3)
+
+    def __repr__(self) -> str:
+        return f"<{type(self).__name__} {self.folder.name}: {len(self.runs)} trials>"
+
+    def expectations(self) -> pd.DataFrame:
+        """Return one row per trial and expectation, with the columns of ``seatrial summary --csv``."""
+        from runner.api.frames import frame
+
+        return frame(*tidy_table(self._summary["trials"]), {"recovered": "boolean", "recovery_s": "float"})
+
+    def trials(self) -> pd.DataFrame:
+        """Return one row per trial, with its parameters and verdict."""
+        from runner.api.frames import frame
+
+        trials = [{**trial, "expectations": ()} for trial in self._summary["trials"]]
+        return frame(*tidy_table(trials), {}).drop(columns=[c for c in EXPECTATION if c != "sampled_s"])
+
+
+class Gate(Campaign):
+    """A gate's trials and its decision. It is true only for ``launch``."""
+
+    def __init__(self, folder: Path, decision: Decision) -> None:
+        super().__init__(folder)
+        self.decision: GateOutcome = decision.answer
+        self.reasons = decision.reasons
+
+    def __bool__(self) -> bool:
+        return self.decision == "launch"

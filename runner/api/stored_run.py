@@ -1,0 +1,121 @@
+"""A stored run: its verdict, and its journal as tables and graphs."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
+from functools import cached_property
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from runner.api.errors import InputError, error_of
+from runner.api.loading import find_run
+from runner.judge.judge import gc_disabled, index_of, judge
+from runner.records import exit_codes
+from runner.records.journal import JournalError, Reader
+from runner.records.run_directory import RunDirectory
+from runner.records.verdict import Outcome, Verdict, VerdictError
+from runner.records.verdict_file import read_verdict
+from runner.scenario import load
+from runner.tables import requests
+from runner.tables.facts import FactTable, fact_table
+from runner.tables.selection import SelectionError
+
+if TYPE_CHECKING:
+    import networkx as nx
+    import pandas as pd
+
+
+def open_run(folder: str | os.PathLike[str]) -> Run:
+    """Open a run directory, given its path or its name under ``runs``. Raises InputError."""
+    return Run(find_run(Path(folder).expanduser()).absolute())
+
+
+class Run:
+    """A run directory. Times are seconds since the steady state. Unreadable data raises InputError."""
+
+    def __init__(self, folder: Path) -> None:
+        self.folder = folder
+
+    def __repr__(self) -> str:
+        try:
+            return f"<Run {self.folder.name}: {self.verdict}>"
+        except InputError:
+            return f"<Run {self.folder.name}: unreadable>"
+
+    def __bool__(self) -> bool:
+        """Return whether the run held, so that ``assert seatrial.run(...)`` cannot pass by accident."""
+        return self.verdict == "held" and self.result.exit_code == exit_codes.HELD
+
+    @cached_property
+    def result(self) -> Verdict:
+        """The content of ``verdict.json``. A run that has none is judged from its journal."""
+        if (stored := read_verdict(self.folder)) is not None:
+            try:
+                return Verdict.from_json(stored)
+            except VerdictError as error:
+                raise InputError(str(error), folder=self.folder) from None
+        loaded = load(RunDirectory(self.folder).scenario)
+        if loaded.scenario is None:
+            raise InputError(*map(str, loaded.problems))
+        with _journal(self.folder) as journal:
+            return judge(loaded.scenario, journal)
+
+    @property
+    def verdict(self) -> Outcome:
+        """``held``, ``violated`` or ``inconclusive``."""
+        return self.result.verdict
+
+    @property
+    def reasons(self) -> tuple[str, ...]:
+        """The reasons for the verdict, the most important first."""
+        return self.result.reasons
+
+    def assert_held(self) -> None:
+        """Raise ViolatedError, InconclusiveError or RunError unless the run held."""
+        __tracebackhide__ = True
+        if not self:
+            raise error_of(self.result.exit_code, [*self.reasons, *self.result.remedies], self.folder)
+
+    def facts(self, *names: str, nodes: str | Sequence[str] = ()) -> pd.DataFrame:
+        """Return one row per sample and node, with a column for each named fact (default: all)."""
+        from runner.api.frames import fact_frame
+
+        return fact_frame(read_facts(self.folder, names, [nodes] if isinstance(nodes, str) else list(nodes)))
+
+    def requests(self) -> pd.DataFrame:
+        """Return one row per workload request."""
+        from runner.api.frames import frame
+
+        with _journal(self.folder) as journal:
+            rows = requests.request_rows(index_of(journal)[0])
+        return frame(requests.COLUMNS, rows, {"time_s": "float", "latency_ms": "float", "lost": "boolean"})
+
+    def graph(self, at: str | float | None = None, *, kind: str = "overlay") -> nx.Graph[str]:
+        """Return a peer graph at a time such as ``"end of split"`` (default: as last observed).
+
+        ``kind`` is ``overlay``, ``sockets``, ``reach`` or the name of a reported graph.
+        """
+        from runner.tables.graphs import graph_at
+
+        with _journal(self.folder) as journal:
+            return graph_at(journal, at, kind)
+
+
+def read_facts(folder: Path, facts: Sequence[str], nodes: Sequence[str]) -> FactTable:
+    """Tabulate a run's facts. Raises InputError."""
+    with _journal(folder) as journal:
+        return fact_table(journal, facts, nodes)
+
+
+@contextmanager
+def _journal(folder: Path) -> Iterator[Reader]:
+    journal = Reader(RunDirectory(folder).journal)
+    try:
+        with gc_disabled():
+            yield journal
+    except (JournalError, SelectionError) as error:
+        raise InputError(str(error)) from None
+    except (KeyError, TypeError, ValueError, AttributeError, IndexError) as error:
+        raise InputError(f"{journal.path}: the journal is damaged: {error!r}") from error

@@ -1,0 +1,47 @@
+"""The ``check`` request: an expectation whose window opens now, rather than at a fault's start or end."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from runner.engine.control.state import RequestRefused
+from runner.engine.control.timeline_handlers import Reply, TimelineContext
+from runner.judge.expressions import leaves, patterns, probes
+from runner.plan import edits
+from runner.plan.model import Plan
+from runner.scenario.model import Named, Scenario
+
+
+def start_check(live: TimelineContext, message: Mapping[str, Any], reply: Reply) -> None:
+    """Journal the start of the window, and reply with a scenario that has only this expectation."""
+    if live.over or live.clock.zero is None:
+        raise RequestRefused(live.why or "the run is not in progress")
+    plan = live.scheduler.plan
+    expectation = {**message["expect"], **_phase(plan, live.clock.timeline())}
+    document = {**edits.with_actual_durations(plan).resolved, "abort": [], "expect": [expectation]}
+    scenario = edits.load_document(document, "the expectation")
+    _require_observed(scenario, plan.scenario)
+    name = scenario.expect[0].name
+    if any(other.name == name for other in live.expected):
+        raise RequestRefused(f"the scenario already has an expectation named '{name}': choose another name")
+    live.write("check", name=name)
+    reply({"scenario": scenario.resolved, "expect": expectation})
+
+
+def _phase(plan: Plan, now_s: float) -> dict[str, str]:
+    """Refer to the newest active fault, or else to the one that ended last."""
+    begun = [trial for trial in plan.trials if trial.start_s <= now_s]
+    if active := [trial for trial in begun if trial.end_s is None or trial.end_s > now_s]:
+        return {"during": max(active, key=lambda trial: trial.start_s).name}
+    return {"after": max(begun, key=lambda trial: trial.last_s).name} if begun else {"before": "faults"}
+
+
+def _require_observed(wanted: Scenario, running: Scenario) -> None:
+    """Refuse conditions for which the run has no data, instead of waiting for an unknown result."""
+    remedy = "add it to the scenario file as an 'always' expectation"
+    for leaf in leaves(wanted.expect[0].that):
+        if isinstance(leaf, Named) and leaf.predicate.afterwards:
+            raise RequestRefused(f"'{leaf.predicate.name}' is decided at the end of the run: {remedy}")
+    if patterns(wanted).keys() - patterns(running).keys() or probes(wanted).keys() - probes(running).keys():
+        raise RequestRefused(f"a log pattern or probe must be known when the network starts: {remedy}")

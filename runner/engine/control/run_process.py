@@ -1,0 +1,131 @@
+"""A run in a subprocess, which heals and exits however its parent ends.
+
+The child reads its task from stdin as one JSON line. Any further input is a stop reason, and EOF means that
+the parent has finished or died. It writes JSON lines: ``run`` (the directory), ``note`` (a line for the user)
+and ``over`` (the outcome). It has its own session, so only the parent receives Ctrl-C.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import os
+import subprocess
+import sys
+import tempfile
+import threading
+from collections.abc import Callable, Mapping
+from pathlib import Path
+from typing import Any
+
+import runner
+from runner.engine.control.client import ControlError, is_listening, request
+from runner.engine.stop_signals import Stop
+
+POLL_INTERVAL_S = 0.05
+FINISH_WITHIN_S = 60.0
+
+
+class RunProcess:
+    """The parent's handle to a subprocess whose ``module`` calls ``serve``."""
+
+    def __init__(self, module: str, task: Mapping[str, Any]) -> None:
+        self._stderr = tempfile.TemporaryFile()  # noqa: SIM115 - it lives as long as the program
+        root = str(Path(runner.__file__).parents[1])
+        path = os.pathsep.join([root, *filter(None, [os.environ.get("PYTHONPATH")])])
+        self._process = subprocess.Popen(
+            [sys.executable, "-P", "-m", module],
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            stderr=self._stderr,
+            env={**os.environ, "PYTHONPATH": path},
+            start_new_session=True,
+        )
+        self.run = Path()
+        self.over: Mapping[str, Any] = {}
+        """The run's outcome: exit code, verdict, reasons and errors."""
+        self._last_error_line = "the process that runs the network exited"
+        self._exited = threading.Event()
+        assert self._process.stdin is not None
+        self._stdin = self._process.stdin
+        with contextlib.suppress(BrokenPipeError):
+            self._stdin.write(json.dumps(task).encode() + b"\n")
+            self._stdin.flush()
+        threading.Thread(target=self._listen, daemon=True).start()
+
+    def _listen(self) -> None:
+        assert self._process.stdout is not None
+        try:
+            for line in self._process.stdout:
+                with contextlib.suppress(ValueError, TypeError, OSError):  # stray output, or a closed stderr
+                    self._receive(dict(json.loads(line)))
+            self._process.wait()
+            with self._stderr, self._process.stdout:
+                self._stderr.seek(0)
+                text = self._stderr.read().decode(errors="replace").strip()
+            self._last_error_line = text.rpartition("\n")[2] or self._last_error_line
+        finally:
+            self.stop("")
+            self._exited.set()
+
+    def _receive(self, message: Mapping[str, Any]) -> None:
+        self.run = Path(message.get("run", self.run))
+        self.over = message.get("over", self.over)
+        if "note" in message:
+            print(message["note"], file=sys.stderr, flush=True)
+
+    def wait(self, timeout_s: float | None = None) -> bool:
+        """Wait until the subprocess has exited and its outcome is known; return False on timeout."""
+        return self._exited.wait(timeout_s)
+
+    def stop(self, why: str) -> None:
+        """Make the subprocess heal and exit, without waiting for it. Repeated calls are safe."""
+        with contextlib.suppress(OSError, ValueError), self._stdin:
+            self._stdin.write(why.encode() + b"\n")
+
+    @property
+    def exit_reason(self) -> str:
+        """The reason that the subprocess ended; empty while it is running."""
+        if not self.wait(0) and not self.over:
+            return ""
+        problems = [str(p) for p in self.over.get("problems", ())]
+        return (
+            "; ".join([str(self.over.get("message") or ""), *problems]).strip("; ") or self._last_error_line
+        )
+
+    def await_steady(self) -> str:
+        """Wait for the steady state; return an error message, or an empty string on success."""
+        while not (self.run.name and is_listening(self.run)):
+            if self.wait(POLL_INTERVAL_S):
+                return self.exit_reason
+        try:
+            request(self.run, {"do": "steady"}, within_s=None)
+        except ControlError as error:
+            return self.exit_reason or str(error)
+        return ""
+
+    def finish(self, why: str = "", **more: Any) -> None:
+        """Heal and judge the run. Repeated calls are safe.
+
+        ``why`` is the reason for ending early, if any. ``more`` holds additional inputs to the verdict.
+        """
+        with contextlib.suppress(ControlError):
+            request(self.run, {"do": "finish", "why": why, **more}, within_s=FINISH_WITHIN_S)
+
+
+def serve(work: Callable[[Mapping[str, Any], Stop], Mapping[str, Any]], *, orphaned: str) -> None:
+    """Run the child's side. ``orphaned`` is the stop reason for EOF."""
+    sys.stdout = sys.stderr  # keep stray output out of the protocol
+    # Not sys.stdin: a thread that is still reading it would abort the interpreter's shutdown.
+    parent = os.fdopen(os.dup(0), "rb")
+    task, stop = json.loads(parent.readline()), Stop()
+    threading.Thread(
+        target=lambda: stop.ask(parent.readline().decode().strip() or orphaned), daemon=True
+    ).start()
+    emit(over=work(task, stop))
+
+
+def emit(**what: Any) -> None:
+    """Send a message to the parent."""
+    with contextlib.suppress(BrokenPipeError):
+        print(json.dumps(what), file=sys.__stdout__, flush=True)

@@ -1,0 +1,58 @@
+"""The result so far of an expectation that a ``check`` event opened in a run that is still in progress."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import dataclass, replace
+
+from runner.judge.fault_verification import prove
+from runner.judge.judge import index_of, judge
+from runner.judge.outcome import UNVERIFIED, unproved_reason
+from runner.judge.state.index import JournalIndex
+from runner.judge.state.occurrences import Event
+from runner.judge.window_bounds import as_checked, frames_of
+from runner.records.verdict import ExpectationVerdict
+from runner.scenario.model import Scenario
+from runner.scenario.windows import HOLD_S
+
+SETTLE_S = 1.0
+"""The time after a window's close by which its last observations have arrived."""
+LATE_EVIDENCE_S = 10.0
+"""How long after the close an unknown result may still be decided by late measurements."""
+EXTRA_HOLDS = 3
+"""A recovery that awaits further blocks may outlast its window by this many default holds."""
+
+
+@dataclass(frozen=True)
+class CheckStatus:
+    """A provisional or final result, and the seconds until the window has closed."""
+
+    result: ExpectationVerdict
+    remaining_s: float
+    is_final: bool
+
+
+def check_status(scenario: Scenario, journal: Iterable[Event]) -> CheckStatus:
+    """Judge the scenario's only expectation. It does not hold while any fault is unverified."""
+    index, _ = index_of(journal)  # first, so that the verdict has seen at least as much of the journal
+    (result,) = judge(scenario, journal).expectations
+    expectation = as_checked(scenario.expect[0], index)
+    (frame,) = frames_of(expectation, index, prove(index), scenario.network.units)
+    remaining_s = max(frame.closes, index.checks[expectation.name]) + index.every() + SETTLE_S - index.last_t
+    if result.verdict == "held" and (gaps := evidence_gaps(index)):
+        result = replace(result, verdict="unknown", reason="; ".join(gaps), remedy=UNVERIFIED)
+    patience_s = max(LATE_EVIDENCE_S, EXTRA_HOLDS * float(index.learnt.get("hold_s") or HOLD_S))
+    return CheckStatus(
+        result, remaining_s, remaining_s <= (-patience_s if result.verdict == "unknown" else 0)
+    )
+
+
+def evidence_gaps(index: JournalIndex) -> list[str]:
+    """Describe the lost hosts, and the faults whose start or end has passed but is not verified."""
+    gaps = [outage.text(index.start) for outage in index.outages]
+    for proof in prove(index).values():
+        fault, trial = proof.verdict(index.start), proof.trial
+        has_ended = trial.end is not None and trial.end <= index.last_t and not fault.permanent
+        if trial.start <= index.last_t and (not proof.is_proved or (has_ended and not fault.healed)):
+            gaps.append(unproved_reason(fault))
+    return gaps

@@ -1,0 +1,116 @@
+"""The nodes' facts over time, with one row per sample and node."""
+
+from __future__ import annotations
+
+from array import array
+from collections.abc import Collection, Iterable, Iterator, Mapping
+from dataclasses import dataclass, field
+from itertools import product
+from typing import Any
+
+from faults.bounds import is_point
+from runner.judge.state.nodes import OWN_LIMITS
+from runner.observers.peer_lists import ERROR_PREFIX, is_peer_fact
+from runner.records.journal import Event
+from runner.tables.selection import require_known
+
+KEY_COLUMNS = ("time_s", "node")
+RESPONDS = "responds"
+
+
+@dataclass
+class FactTable:
+    """A dictionary-encoded table: most nodes share their state with others, or with the previous sample."""
+
+    nodes: list[str] = field(default_factory=list)
+    times_s: list[float] = field(default_factory=list)
+    """The sample times, counted from the steady state."""
+    states: dict[str, list[Any]] = field(default_factory=dict)
+    """Column → its value in each state."""
+    codes: array[int] = field(default_factory=lambda: array("I"))
+    """Each row's state, by sample and then by node."""
+
+    @property
+    def columns(self) -> list[str]:
+        """The names of all columns."""
+        return [*KEY_COLUMNS, *self.states]
+
+    def rows(self, *, changes: bool = False) -> Iterator[tuple[Any, ...]]:
+        """Yield the rows; with ``changes``, only those that differ from the node's previous row."""
+        states = list(zip(*self.states.values(), strict=True))
+        previous: dict[str, tuple[Any, ...]] = {}
+        for (time_s, node), code in zip(product(self.times_s, self.nodes), self.codes, strict=True):
+            if not changes or previous.get(node) != states[code]:
+                previous[node] = states[code]
+                yield time_s, node, *states[code]
+
+
+class _States:
+    """Applies samples, which hold only changes. ``History`` does too, but at the cost of judging."""
+
+    def __init__(self, nodes: Iterable[str]) -> None:
+        self.responds: list[bool | None] = [None]
+        self.facts: list[Mapping[str, Any]] = [{}]
+        self.current = dict.fromkeys(nodes, 0)
+
+    def apply(self, sample: Event) -> None:
+        current, is_keyframe = self.current, sample.get("key")
+        known: dict[tuple[int, int], int] = {}  # identical entries are decoded as one object
+        for node, entry in (sample.get("nodes") or {}).items():
+            if (before := current.get(node)) is None:
+                continue
+            code = known.get(transition := (before, id(entry)))
+            if code is None:
+                code = known[transition] = len(self.facts)
+                kept = {} if is_keyframe and "facts" in entry else self.facts[before]
+                self.facts.append({**kept, **(entry.get("facts") or {})})
+                unobserved = entry.get("why") in OWN_LIMITS
+                self.responds.append(None if unobserved else entry.get("answers", self.responds[before]))
+            current[node] = code
+
+
+def fact_table(
+    events: Iterable[Event], facts: Collection[str] = (), nodes: Collection[str] = ()
+) -> FactTable:
+    """Tabulate the named facts and nodes, or all. Raises SelectionError.
+
+    A node that did not respond has no values, rather than its previous ones.
+    """
+    table, states, zero = FactTable(), _States(()), 0.0
+    for event in events:
+        if event["event"] == "sample":
+            states.apply(event)
+            table.times_s.append(event["t"])
+            table.codes.extend(states.current.values())
+        elif event["event"] == "steady":
+            zero = event["zero"]
+        elif event["event"] == "run":
+            names = [node["name"] for node in event.get("nodes", ())]
+            require_known("node", nodes, names)
+            states = _States(nodes or names)
+    table.nodes = list(states.current)
+    table.times_s = [round(t - zero, 3) for t in table.times_s]
+    reported = [state if up else {} for state, up in zip(states.facts, states.responds, strict=True)]
+    table.states = {RESPONDS: states.responds, **_columns(reported, facts)}
+    return table
+
+
+def _columns(states: list[Mapping[str, Any]], wanted: Collection[str]) -> dict[str, list[Any]]:
+    """Return a column for each fact. A block becomes two: its height, and ``NAME_hash``."""
+    names = sorted(
+        n for n in set[str]().union(*states) if not is_peer_fact(n) and not n.startswith(ERROR_PREFIX)
+    )
+    derived = {"height": "head"} if "head" in names and "height" not in names else {}  # as in predicates
+    require_known("fact", wanted, [*names, *derived])
+    columns: dict[str, list[Any]] = {}
+    for name in wanted or [*names, *derived]:
+        source = derived.get(name, name)
+        values = [state.get(source) for state in states]
+        column = f"fact:{name}" if name in (*KEY_COLUMNS, RESPONDS) else name
+        columns[column] = values
+        if any(values) and all(value is None or is_point(value) for value in values):
+            columns[column] = [value and value[0] for value in values]
+            if name not in derived:
+                hashes = f"{name}:hash" if f"{name}_hash" in names else f"{name}_hash"
+                columns[hashes] = [value and value[1] for value in values]
+    return columns

@@ -1,0 +1,71 @@
+"""A run's peer graphs at one time, as networkx graphs."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from itertools import combinations, product
+
+import networkx as nx
+
+from runner.judge.judge import index_of
+from runner.judge.state.history import GAP, MIN_GAP_S, History
+from runner.observers.peer_lists import OBSERVED_GRAPHS
+from runner.predicates.snapshot import Snapshot
+from runner.records.journal import Event
+from runner.tables.selection import SelectionError, require_known, run_time
+
+
+def graph_at(journal: Iterable[Event], at: str | float | None, kind: str) -> nx.Graph[str]:
+    """Return a graph as of the last sample up to ``at``; without ``at``, as last observed.
+
+    The journal is read twice. Raises SelectionError instead of returning an unobserved graph as empty.
+    """
+    index, _ = index_of(journal)
+    until = index.closed if at is None else run_time(index, at)
+    history, found, kinds = History(index, frozenset()), None, set(OBSERVED_GRAPHS)
+    for event in journal:
+        if event["event"] == "sample" and event["t"] > until:
+            break
+        for snapshot in history.feed(event):
+            kinds.update(snapshot.reported)
+            if _edges(snapshot, kind) is not None:
+                found = snapshot
+    require_known("graph", [kind], sorted(kinds))
+    if found is None or (at is not None and until - found.t > max(GAP * index.every(), MIN_GAP_S)):
+        last = f"; it was last observed at {found.t - index.start:.1f}s" if found else " or before"
+        raise SelectionError(f"the graph '{kind}' was not observed at {until - index.start:.1f}s{last}")
+    graph: nx.Graph[str] = nx.Graph(name=kind, time_s=round(found.t - index.start, 3))
+    for node in index.nodes:
+        view = found.nodes[node.name]
+        graph.add_node(
+            node.name,
+            group=node.group,
+            zone=node.zone,
+            stake=node.stake,
+            helper=node.helper,
+            status=view.status,
+        )
+    graph.add_edges_from(_edges(found, kind) or ())
+    return graph
+
+
+def _edges(snapshot: Snapshot, kind: str) -> Iterable[tuple[str, str]] | None:
+    """Return a graph's edges, or None if any may be missing."""
+    if kind == "reach":
+        return None if snapshot.reach is None else _mutually_reachable(snapshot)
+    if kind in OBSERVED_GRAPHS:
+        if snapshot.udp and snapshot.udp.get("problem"):
+            return None
+        return snapshot.overlay if kind == "overlay" else snapshot.sockets
+    reported = snapshot.reported.get(kind)
+    return None if reported is None or reported.unknown else reported.edges
+
+
+def _mutually_reachable(snapshot: Snapshot) -> Iterable[tuple[str, str]]:
+    blocks, cut = snapshot.reach or ((), ())
+    for i, block in enumerate(blocks):
+        for j in range(i, len(blocks)):
+            if (i, j) not in cut and (j, i) not in cut:
+                yield from (
+                    combinations(sorted(block), 2) if i == j else product(sorted(block), sorted(blocks[j]))
+                )

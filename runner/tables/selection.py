@@ -1,0 +1,51 @@
+"""Resolves the names and times by which users select a run's data."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable
+from math import isfinite
+
+from pydantic_core import PydanticCustomError
+
+from faults.fields import Moment, parse_moment
+from runner.judge.state.index import JournalIndex
+from runner.scenario.problems import nearest_or_all
+
+TIME_FORMS = "write 10s (since the steady state), split + 5s or end of split"
+
+
+class SelectionError(ValueError):
+    """The run has no such node, fact, graph or time. The message is shown to the user."""
+
+
+def require_known(kind: str, names: Iterable[str], known: Collection[str]) -> None:
+    """Raise SelectionError for the first name that is not in ``known``."""
+    for name in names:
+        if name not in known:
+            hint = nearest_or_all(str(name), list(known)) if known else ""
+            raise SelectionError(f"the run has no {kind} '{name}'{hint}")
+
+
+def run_time(index: JournalIndex, at: str | float) -> float:
+    """Convert a timeline time, or seconds since the steady state, to the run's clock."""
+    if isinstance(at, int | float) and isfinite(at):
+        return index.start + at
+    try:
+        moment = parse_moment(at)
+        offset_s = moment.sign * moment.plus.seconds(index.header.get("units") or {})
+    except (PydanticCustomError, KeyError):
+        raise SelectionError(f"invalid time '{at}': {TIME_FORMS}") from None
+    return _anchor(index, moment) + offset_s
+
+
+def _anchor(index: JournalIndex, moment: Moment) -> float:
+    if moment.anchor == "steady":
+        return index.start
+    if moment.anchor not in ("start", "end"):
+        raise SelectionError(f"invalid time '{moment}' for a stored run: {TIME_FORMS}")
+    trials = index.trials.values()
+    require_known("step", [moment.name], dict.fromkeys(n for t in trials for n in (t.step, t.name)))
+    named = [t for t in trials if moment.name in (t.step, t.name)]
+    if moment.anchor == "start":
+        return min(t.start for t in named)
+    return max(index.healing if t.end is None else t.end for t in named)
