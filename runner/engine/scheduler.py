@@ -55,6 +55,8 @@ class Scheduler:
         """Keys that the agents are known to have received; an interrupted request may be lost."""
         self._begun: set[str] = set()
         self._begun_until = float("-inf")
+        self._latest: tuple[PlannedChange, float] | None = None
+        """The change that started last, and its start. An earlier, slower change may be reported after it."""
         self._last_message: list[Any] = []
         self.model = NetworkModel(tuple(n.name for n in plan.nodes))
         self.on_begun: list[Callable[[PlannedChange, float], None]] = []
@@ -180,10 +182,11 @@ class Scheduler:
         self._begun.add(event["key"])
         self._begun_until = max(self._begun_until, change.at_s)
         self._last_message = [m for m in self._last_message if m[0] != event["key"]]
-        self.model = change.model
         if change.key.startswith(PLANNED_KEY_PREFIX) and change.model != model_at(self.plan, change.at_s):
             self._right = (round_time(self._clock.timeline() + INTERACTIVE_LEAD_S),)
         asked, at, done = (self._clock.from_monotonic(event[k]) for k in ("asked", "at", "done"))
+        if self._latest is None or at >= self._latest[1]:
+            self._latest, self.model = (change, at), change.model
         zero = self._clock.zero or 0.0
         if change.at_s > float("-inf"):
             # Use the planned time: the estimate of the host's clock offset may have changed since sending.
@@ -207,6 +210,8 @@ class Scheduler:
         )
         for follow in self.on_begun:
             follow(change, at)
+            if self._latest[0] is not change:  # listeners must end on the state that is active
+                follow(*self._latest)
 
     def _send(self, coming: list[PlannedChange], again: Sequence[PlannedChange] = ()) -> None:
         """Replace the pending changes; ``again`` only repeats the current state. Raises LinkError."""

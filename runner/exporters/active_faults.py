@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from math import inf
 from typing import cast
 
 from runner.exporters.exporter import Event
@@ -21,12 +22,14 @@ class ActiveFaults:
         self.hit: dict[str, frozenset[str]] = {}
         """Active occurrence of a step → its target nodes."""
         self._healing = False
+        self._applied_until = -inf
 
     def feed(self, event: Event) -> None:
         """Process one event. On a change, ``hit`` is replaced instead of mutated."""
         match event["event"]:
             case "run":
                 self.trials, self.hit, self._healing = {}, {}, False
+                self._applied_until = -inf
             case "step":
                 self.trials[str(event["trial"])] = occurrence_of(cast("StepEvent", event))
             case "heal":
@@ -34,8 +37,9 @@ class ActiveFaults:
             case "healed" if not event.get("left"):
                 self._set_active({})
             case "model":
+                self._applied_until = max(self._applied_until, float(event.get("asked", event["t"])))
                 if not self._healing:
-                    self._set_active(self._at(float(event.get("asked", event["t"])) + SLACK_S))
+                    self._set_active(self._at(self._applied_until + SLACK_S))
                 elif not event.get("problems"):
                     self._set_active({})
 

@@ -84,6 +84,7 @@ class RunState:
     """The time at which the last known window closes."""
     healing: bool = False
     ended: Event | None = None
+    _state_since: float = float("-inf")
     _components: list[list[str]] | None = None
 
     def feed(self, event: Event) -> None:
@@ -146,7 +147,10 @@ class RunState:
         self.steps[str(event["trial"])] = event
 
     def _on_model(self, event: Event) -> None:
-        self.state = event.get("state") or {}
+        at = float(event.get("at", event["t"]))
+        if at < self._state_since:  # a slow change, which a later one has replaced
+            return
+        self.state, self._state_since = event.get("state") or {}, at
         self.cuts = Cuts.read(self.state.get("cuts"))
         self._components = None
 

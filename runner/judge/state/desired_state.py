@@ -52,9 +52,12 @@ class ModelTimeline:
             self.add(change)
 
     def add(self, change: AppliedState) -> None:
-        """Append a network state that was applied after all those recorded so far."""
-        self.changes.append(change)
-        self._ats.append(change.at)
+        """Insert a state by its start. Changes are journalled when done, so a slow one comes out of order."""
+        index = bisect_right(self._ats, change.at)
+        if index < len(self.changes):
+            self._reach.clear()
+        self.changes.insert(index, change)
+        self._ats.insert(index, change.at)
 
     def add_crash_point(self, t: float, node: str) -> None:
         """Record that a node reached its crash point at ``t``."""

@@ -193,3 +193,15 @@ def test_a_change_bears_the_moment_it_was_planned_for(scheduler, clock, written)
     began(scheduler, clock, "t1")
     [(_, told)] = written
     assert (told["asked"], told["at"]) == (pytest.approx(11.0), pytest.approx(11.012))
+
+
+def test_a_change_that_is_reported_late_does_not_replace_the_active_state(scheduler, clock):
+    followed = []
+    scheduler.on_begun.append(lambda change, at: followed.append(change.key))
+    clock.t = 31.0
+    scheduler.send_ahead()
+    began(scheduler, clock, "t21")
+    clock.t = 11.0
+    began(scheduler, clock, "t1")
+    assert scheduler.model.describe() == {}
+    assert followed == ["t21", "t1", "t21"]
