@@ -10,6 +10,7 @@ import os
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 
 from faults.agent.data_folder import wipe, write_files
+from faults.agent.event_loop import now
 from faults.agent.kernel.syscalls import syncfs
 from faults.agent.node_state import Emit, File, Node
 from faults.agent.processes.members import Member
@@ -44,6 +45,9 @@ class DiskWiper:
 
         Its declared ``files`` are restored immediately, and the output of set-up at its next start.
         """
+        if node.spec.replaceable:
+            node.wipe_due = now()
+            return
         gone, why = self._wipe(node)
         if gone is False and node.spec.data:
             self._emit("problem", text=f"the disk of {node.name} was not wiped: {why}", node=node.name)

@@ -46,6 +46,14 @@ class QueuedCommand(NamedTuple):
     ended: Callable[[str | None], None]
 
 
+class PendingReplacement(NamedTuple):
+    """A replacement that the runner is performing, and the callback that resumes the node's start."""
+
+    version: str | None
+    wiped_at: float | None
+    resume: Callable[[], None]
+
+
 class DesiredState(NamedTuple):
     """The desired state of a node's processes. ``version`` None means the node's initial version."""
 
@@ -97,6 +105,8 @@ class Spec(NamedTuple):
     ports: Ports = _NOTHING
     intercept: bool = False
     """Whether the node's ``fsync`` and ``rename`` calls pass through the agent."""
+    replaceable: bool = False
+    """Whether the runner performs wipes and upgrades, by replacing the node's container."""
 
     def program(self, version: str | None) -> Program:
         """Return the program of a version, or the initial program for None."""
@@ -108,6 +118,7 @@ class Node:
     """The runtime state of a local or attached node."""
 
     __slots__ = (
+        "absent",
         "awaited",
         "back_off",
         "bare",
@@ -126,6 +137,7 @@ class Node:
         "placed",
         "reach",
         "released_at",
+        "replacement",
         "revival",
         "settled_at",
         "silent",
@@ -138,6 +150,7 @@ class Node:
         "timer",
         "version",
         "want",
+        "wipe_due",
         "wrote",
     )  # fmt: skip
 
@@ -192,6 +205,11 @@ class Node:
         """Whether the node has ever written to its data directory."""
         self.elsewhere: tuple[str, ...] = ()
         """The files outside the data directory that the node had open for writing."""
+        self.absent = False
+        """Whether a replaceable node has not been created yet."""
+        self.wipe_due: float | None = None
+        """When a replaceable node went down for a wipe, which its next replacement performs."""
+        self.replacement: PendingReplacement | None = None
         self.bare = False
         """Whether the data directory was wiped and its set-up files are not restored yet."""
 
@@ -248,6 +266,7 @@ def read_spec(raw: Mapping[str, Any]) -> Spec:
         disk=read_disk(raw.get("disk")),
         kept=string_field(raw, "kept"),
         ports=read_ports(name, raw.get("ports")),
+        replaceable=bool(raw.get("replaceable")),
         intercept=bool(raw.get("intercept")),
     )
 

@@ -52,11 +52,12 @@ def heal(
     ] = None,
     json: JsonFlag = False,
 ) -> None:
-    """Clean up the faults, agents and cgroups that earlier runs left on this machine.
+    """Clean up the faults, agents, cgroups and deployments that earlier runs on this machine left.
 
-    Agents of running trials are not affected.
+    Running trials are not affected.
     """
     from runner.networks.agents import state_directories
+    from runner.networks.deploy import records as deployments
     from runner.networks.orphans import local_agents, remove_leftover_groups, stop_agent
     from runner.records.unfinished_runs import unfinished_runs
 
@@ -67,6 +68,7 @@ def heal(
     groups = remove_leftover_groups()
     folders = {str(folder): healed for folder, healed in state_directories.heal_all()}
     folders |= _heal_remote(network) if network else {}
+    folders |= dict(deployments.heal_all())
     dead = unfinished_runs(out)
     if json:
         console.out(

@@ -40,6 +40,9 @@ class EventConsumers(EventLoop, Protocol):
     def after_sample(self) -> None:
         """Evaluate triggers and abort conditions against the latest observations."""
 
+    def fail(self, why: str) -> None:
+        """End the run with an error that is not the network's fault."""
+
     def lease_ended(self) -> None:
         """End the run because the lease expired and the agents healed all faults."""
 
@@ -80,7 +83,8 @@ class AgentEvents:
             "gone": self._on_agent_lost,
             "link": self._link_changed,
             "given_up": self._on_host_abandoned,
-            "awaited": self._on_restart_pending,
+            **dict.fromkeys(("awaited", "replace"), self._on_restart_pending),
+            "driver_error": lambda event: live.fail(event["text"]),
             "exec-exit": self._command_ended,
             "moved": self._on_node_moved,
             "beside": lambda event: live.activities.handle_event(event),
@@ -120,7 +124,7 @@ class AgentEvents:
             reply({"code": event["code"]})
 
     def _on_restart_pending(self, event: Mapping[str, Any]) -> None:
-        self._awaited[event["node"]] = self._time(event["at"])
+        self._awaited.setdefault(event["node"], self._time(event["at"]))
 
     def _on_node_moved(self, event: Mapping[str, Any]) -> None:
         self.moved = True

@@ -41,6 +41,7 @@ from runner.engine.triggers import Triggers
 from runner.engine.workloads import WorkloadController
 from runner.judge.live import LiveJudge
 from runner.networks.agents.link import LinkError
+from runner.networks.deploy.driver import DeployedDriver
 from runner.networks.drivers import driver_of, lease_of
 from runner.plan import edits
 from runner.plan.model import Plan, PlannedTrial
@@ -97,6 +98,7 @@ class LiveRun:
             seed=plan.seed,
         )
         self.driver = driver_of(network, folder=self._scenario.folder)
+        self.deployment = self.driver if isinstance(self.driver, DeployedDriver) else None
         self.watch = LiveJudge(self._scenario)
         self.observation = Observation(self._scenario, self._names)
         self.scheduler: Scheduler
@@ -111,7 +113,7 @@ class LiveRun:
         )
         self.agent_events = AgentEvents(self)
         self.readiness = Readiness(
-            self.driver, self.clock, self.write, self._on_setup_failure, Path(self._scenario.folder)
+            self.driver, self.clock, self.write, self.fail, Path(self._scenario.folder)
         )
         genesis = Genesis(self.driver, self.clock, self.watch.facts)
         self.triggers = Triggers(self.clock, self.watch, self.write, genesis)
@@ -146,6 +148,8 @@ class LiveRun:
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
         self.tear_down()
+        if self.deployment:
+            self.deployment.remove()
         self.record.close()
 
     def _write(self, event: str, /, *, t: float | None = None, **fields: Any) -> None:
@@ -171,12 +175,17 @@ class LiveRun:
             return
         self._opened = True
         try:
+            if self.deployment:
+                self.deployment.deploy(self._directory.path, self.announce, self._raise_if_stopped)
             self.driver.open(
                 self._directory.path,
                 run=self._directory.path.name,
                 lease_s=self.lease.lasts_s,
                 on_event=self._events.put,
             )
+        except _Interrupted:
+            self.end("interrupt", self.stop.why)
+            return
         finally:
             self._write_header()
         self._plan = replace(
@@ -212,10 +221,19 @@ class LiveRun:
             header["led"] = True
         self.write("run", **header)
 
-    def _poll_during_start(self) -> None:
-        """Process events during start-up, so that a signal need not wait for the last node."""
+    def announce(self, text: str) -> None:
+        """Show progress that precedes the journal's header or follows its end."""
+        if self._listener is not None:
+            now = self.clock.now()
+            self._listener({"t": now, "wall": self.clock.wall(now), "event": "progress", "text": text})
+
+    def _raise_if_stopped(self) -> None:
         if self.stop.asked:
             raise _Interrupted
+
+    def _poll_during_start(self) -> None:
+        """Process events during start-up, so that a signal need not wait for the last node."""
+        self._raise_if_stopped()
         self.process_events(0)
         self.if_reachable(self.lease.renew_if_due)
 
@@ -357,8 +375,8 @@ class LiveRun:
             self._ended = True
             self._why = (why, detail)
 
-    def _on_setup_failure(self, why: str) -> None:
-        """End with an error, so that a node's failed set-up is not blamed on the network."""
+    def fail(self, why: str) -> None:
+        """End with an error, so that a node's failed set-up or replacement is not blamed on the network."""
         self.write("problem", text=why)
         self.end("error", why)
 

@@ -72,6 +72,8 @@ class RunOptions:
     """The name of the run directory, if a gate has recorded one. Default: the time and the scenario."""
     allow_exec: bool = False
     """Whether the scenario may run observer commands, workload clients and Chaos Toolkit code."""
+    keep_failed: bool = False
+    """Whether a deployed network outlives a run that did not hold, until ``seatrial heal``."""
 
 
 def plan_of(scenario: Scenario, options: RunOptions) -> Plan:
@@ -118,6 +120,8 @@ def run_scenario(
             early=options.early,
         ) as live,
     ):
+        if live.deployment:
+            live.deployment.defer_removal = options.keep_failed
         try:
             live.bring_up()
             inputs.after_setup()
@@ -146,9 +150,19 @@ def run_scenario(
             live.write("kept", verdict=verdict.verdict, reasons=list(verdict.reasons))
             live.keep_network()
             left = live.tear_down()
+        left += _release_deployment(live, verdict)
     left += failed
     code = NOT_HEALED if left else verdict.exit_code
     return Outcome(code, live.why or "; ".join(left), directory.path, verdict)
+
+
+def _release_deployment(live: LiveRun, verdict: Verdict) -> list[str]:
+    """Keep or remove a deployment whose removal awaited the verdict; describe any leftovers."""
+    if live.deployment is None:
+        return []
+    if verdict.verdict != "held" and not live.stop.asked and (text := live.deployment.keep()):
+        live.announce(text)
+    return live.deployment.remove()
 
 
 def _refused(error: PreflightError | Missing, left: list[str], directory: RunDirectory) -> Outcome:

@@ -66,6 +66,13 @@ class DiscoveredNode(Values):
     """Whether the node can be restarted after it is killed."""
 
 
+class ImageVersion(Values):
+    """Another image for a deployed group, for the 'upgrade' fault."""
+
+    image: Text
+    """Image that replaces the image of the node's container."""
+
+
 class GroupProblem(NamedTuple):
     """A validation error in a group: the message and the path of the offending key."""
 
@@ -101,6 +108,14 @@ class DiscoveredGroup(Values):
     """Listening ports of the nodes, by name: ``{p2p: 7000}``."""
     ready: Ready | None = None
     """Readiness check, which decides when a node has started."""
+    names: Annotated[list[Text], Field(min_length=1)] | None = None
+    """Names of the nodes that ``deploy`` creates. Required only if its files do not show them."""
+    waits: bool = False
+    """Whether the nodes stay stopped until a ``start`` or ``churn`` step. Requires ``deploy``."""
+    version: NameField | None = None
+    """Name of the initial version. Requires ``deploy``."""
+    versions: dict[NameField, ImageVersion] | None = None
+    """Other images for the ``upgrade`` fault: ``{v2: {image: "node:2"}}``. Requires ``deploy``."""
     found: list[DiscoveredNode] | None = None
     """Result of discovery. Seatrial writes it into the scenario that it stores with a run."""
 

@@ -14,6 +14,7 @@ from pydantic import Field, model_validator
 
 from faults.fields import Duration, DurationField, NamesField, SetField, Targets, Values, problem
 from faults.traffic_shaping import SHAPE_KEYS, Shape, check_shape
+from runner.networks.deploy.config import Deploy
 from runner.networks.tls import TlsField, TlsFields
 from runner.networks.topology import Topology
 
@@ -146,6 +147,8 @@ class Group:
     version: str | None = None
     """The version name of the group's initial program."""
     versions: Mapping[str, Version] = field(default_factory=dict)
+    images: Mapping[str, str] = field(default_factory=dict, kw_only=True)
+    """Version name → its image, for the ``versions`` of deployed containers and pods."""
     helper: bool = field(default=False, kw_only=True)
     waits: bool = False
     options: Mapping[str, Any] = field(default_factory=dict)
@@ -281,3 +284,10 @@ class Network:
     topology: Topology | None = field(default=None, kw_only=True)
     seed: int = field(default=0, kw_only=True)
     """The run's seed, which determines a random topology; set by the engine."""
+    deploy: Deploy | None = field(default=None, kw_only=True)
+    """How each trial deploys the network; None if it exists already or the driver starts it."""
+
+    @property
+    def replaces_nodes(self) -> bool:
+        """Whether wipes, upgrades and late starts work by replacing a deployed container or pod."""
+        return self.deploy is not None and self.deploy.backend.replaces_nodes

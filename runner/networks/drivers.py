@@ -55,6 +55,10 @@ def group_of(name: str) -> type[DiscoveredGroup] | None:
 
 def driver_of(network: Network, *, folder: str) -> Driver:
     """Construct the driver for a network, without starting or contacting anything."""
+    if network.deploy is not None:
+        from runner.networks.deploy.driver import DeployedDriver
+
+        return DeployedDriver(network, folder=folder, attach=_class_of(network.driver))
     driver: Driver = _class_of(network.driver)(network, folder=folder)
     return driver
 
@@ -65,6 +69,10 @@ def survey(network: Network, *, folder: str) -> Mapping[str, tuple[NodeInfo, ...
     This read-only step is for networks that are not ``surveyed``. A group without matches is empty. Raises
     NetworkError if the platform is unreachable, and Missing if a node lacks its zone or stake.
     """
+    if network.deploy is not None:
+        from runner.networks.deploy.backend import predict_nodes
+
+        return predict_nodes(network, folder=folder)
     found: Mapping[str, tuple[NodeInfo, ...]] = _class_of(network.driver).survey(network, folder=folder)
     return found
 
@@ -74,6 +82,8 @@ def foretell(network: Network) -> Sequence[str]:
 
     Most drivers create none. Raises NetworkError if the run would be rejected.
     """
+    if network.deploy is not None:
+        return [f"a fresh network from 'deploy.{network.deploy.kind}', and an agent on each of its hosts"]
     asked = getattr(_class_of(network.driver), "foretell", None)
     return [] if asked is None else list(asked(network))
 

@@ -54,6 +54,8 @@ class FoundDriver(abc.ABC):
         self.network = network
         self.nodes: Sequence[NodeInfo] = describe_nodes(network)
         self.link: Fleet
+        self.later_programs: Sequence[fingerprints.NodeProgram] = ()
+        """The images that upgrades may start, reported together with the running programs."""
         self._base = Path(folder)
         self._complaints: Path
         """The file that collects the stderr of agents and relays."""
@@ -127,10 +129,10 @@ class FoundDriver(abc.ABC):
         self.nodes = tuple(replace(n, address=_first(found[n.name]["addresses"])) for n in self.nodes)
         ports = {n.name: group_of(self.network, n.name).ports for n in self.nodes}
         self.link.introduce({name: place["addresses"] for name, place in found.items()}, ports)
-        for n in self.nodes:
+        for n in (n for n in self.nodes if not group_of(self.network, n.name).waits):
             place = {"event": "place", "node": n.name, **found[n.name]}
             hear({**place, "why": "found", "at": time.monotonic(), "host": n.host})
-        fingerprints.emit_programs(self._programs(found), on_event)
+        fingerprints.emit_programs([*self._programs(found), *self.later_programs], on_event)
 
     def start(self, report: Report, meanwhile: Meanwhile = nothing) -> None:
         """Wait for the groups that have a readiness check; no nodes are started."""
@@ -139,7 +141,8 @@ class FoundDriver(abc.ABC):
         report(f"attached to {len(self.nodes)} node{'s' if len(self.nodes) > 1 else ''}")
         try:
             for group in self.network.groups:
-                wait_ready(self, group, meanwhile, self._base)
+                if not group.waits:
+                    wait_ready(self, group, meanwhile, self._base)
         except LinkError as error:
             raise NetworkError(f"agent request failed: {error}") from None
 
@@ -199,11 +202,14 @@ class FoundDriver(abc.ABC):
     def _described(self, node: NodeInfo) -> dict[str, Any]:
         """Describe a node for the agent's ``attach`` request."""
         group = group_of(self.network, node.name)
-        out: dict[str, Any] = {
-            "name": node.name,
-            "find": dict(self._find(node)),
-            "ports": dict(group.ports),
-        }
+        out: dict[str, Any] = {"name": node.name, "ports": dict(group.ports)}
+        out |= {"absent": True} if group.waits else {"find": dict(self._find(node))}
+        if self.network.replaces_nodes:
+            out |= {
+                "replaceable": True,
+                "version": group.version,
+                "versions": {v: {} for v in group.versions},
+            }
         if group.addresses:
             out["addresses"] = [self._put(a, node.name) for a in group.addresses]
         if group.run:

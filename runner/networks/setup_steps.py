@@ -10,6 +10,7 @@ import time
 from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor, wait
 from pathlib import Path
+from typing import Any
 
 from faults.agent.data_folder import copy
 from faults.fields import Targets, has_selector
@@ -130,26 +131,15 @@ class SetupRunner:
         """
         limit_s = COMMAND_TIMEOUT_S if step.within is None else step.within.seconds(self._network.units)
         log, until = self._run / "logs" / "setup.log", time.monotonic() + limit_s
-        env = self._env if name is None else {**self._env, "HOME": str(self._run / "data" / name)}
         command = f"set-up command '{' '.join(words)}'" + (f" of {name}" if name else "")
         failure = ""
         while True:
             left_s = max(PAUSE_S, until - time.monotonic())
             offset = log.stat().st_size if log.exists() else 0
             try:
-                reply = self._link.request(
-                    "command",
-                    argv=words,
-                    env=env,
-                    cwd=str(self._base.resolve()),
-                    node=name,
-                    log=str(log),
-                    timeout=left_s,
-                    within_s=left_s + 10,
-                    meanwhile=meanwhile,
-                )
-            except LinkError as error:
-                if error.kind != "failed" or time.monotonic() < until - PAUSE_S:
+                reply = self._attempt(name, words, log, left_s, meanwhile)
+            except (LinkError, NetworkError) as error:
+                if getattr(error, "kind", "failed") != "failed" or time.monotonic() < until - PAUSE_S:
                     raise
                 # The deadline cut this attempt short, so an earlier attempt's error is more useful.
                 timeout = f"timed out after {limit_s:g}s{_last_line(log, offset)}"
@@ -160,6 +150,24 @@ class SetupRunner:
             if step.within is None or time.monotonic() + RETRY_INTERVAL_S > until:
                 raise NetworkError(f"{command} {failure}")
             _wait(RETRY_INTERVAL_S, meanwhile)
+
+    def _attempt(
+        self, name: str | None, words: Sequence[str], log: Path, within_s: float, meanwhile: Meanwhile
+    ) -> Mapping[str, Any]:
+        """Run a command once, with its errors in ``log``; return its exit ``code`` and stdout (``out``)."""
+        env = self._env if name is None else {**self._env, "HOME": str(self._run / "data" / name)}
+        reply: Mapping[str, Any] = self._link.request(
+            "command",
+            argv=words,
+            env=env,
+            cwd=str(self._base.resolve()),
+            node=name,
+            log=str(log),
+            timeout=within_s,
+            within_s=within_s + 10,
+            meanwhile=meanwhile,
+        )
+        return reply
 
 
 def _last_line(log: Path, offset: int) -> str:

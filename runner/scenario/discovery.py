@@ -11,7 +11,10 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
 from faults.fault import NodeInfo
-from runner.networks.config import DiscoveredGroup, MetadataSource
+from runner.networks.config import DiscoveredGroup, DiscoveredNode, MetadataSource
+from runner.networks.deploy.variables import expand
+from runner.networks.description import Version
+from runner.scenario.deploy import generated_settings, replaces_nodes
 from runner.scenario.groups import ParsedGroup, check_ready, with_observe
 from runner.scenario.model import Group
 from runner.scenario.parameters import ensure_list
@@ -36,6 +39,7 @@ UNSUPPORTED_KEYS = {
     **dict.fromkeys(("layer", "bugs", "bugs_path", "lists", "version"), _STARTED_ONLY),
 }
 """Group keys that do not apply to discovered nodes, with the reason."""
+_REPLACEMENT_KEYS = ("waits", "version", "versions")
 
 
 def read_discovered(
@@ -48,6 +52,10 @@ def read_discovered(
         context.report.add(loc, f"a group of driver {driver} must be a mapping, such as {example}")
         return None
     refused = {**UNSUPPORTED_KEYS, **kind.refused}
+    if "deploy" in network:
+        del refused["names"]
+        for key in _REPLACEMENT_KEYS if replaces_nodes(network) else ():
+            del refused[key]
     for key in (key for key in raw if key in refused):
         text = f"'{key}' is not supported for existing nodes (driver: {driver}): {refused[key]}"
         context.report.add((*loc, key), text, key=True)
@@ -62,7 +70,7 @@ def read_discovered(
     if fields is None:
         return None
     collect(fields, given, loc, context)
-    for text, way in fields.wrong(network):
+    for text, way in fields.wrong({**dict.fromkeys(generated_settings(network)), **network}):
         context.report.add((*loc, *way), text, key=True)
     _check(fields, given["find"], loc, context)
     check_ready(fields.ready, loc, context)
@@ -83,7 +91,7 @@ def _check(fields: DiscoveredGroup, find: Any, loc: Loc, context: Context) -> No
     """Check the ``find``, ``zone`` and ``stake`` fields of the group at ``loc``."""
     for keys, text in _texts(find):
         where = (*loc, "find", *keys)
-        if "$" in text:
+        if "$" in expand(text, ""):
             said = f"'{text}': 'find' selects the whole group, so it cannot use per-node '$' variables"
             context.report.add(where, said)
         elif "*" in text[:-1] or ("*" in text and keys[-1] != fields.starred):
@@ -96,6 +104,14 @@ def _check(fields: DiscoveredGroup, find: Any, loc: Loc, context: Context) -> No
     for key, mark in (("zone", fields.zone), ("stake", fields.stake)):
         if mark is not None and (mark.label is None) == (mark.annotation is None):
             context.report.add((*loc, key), f"'{key}' needs exactly one of label, annotation", key=True)
+        elif mark is not None and fields.names:
+            text = (
+                f"'{key}' cannot be read before the nodes in 'names' exist: remove it, and use several groups"
+            )
+            context.report.add((*loc, key), text, key=True)
+    if fields.version is not None and fields.version in (fields.versions or {}):
+        text = f"'{fields.version}' is the group's initial version: choose another name"
+        context.report.add((*loc, "versions", fields.version), text, key=True)
 
 
 def check_groups(groups: Sequence[ParsedGroup], context: Context) -> None:
@@ -115,13 +131,18 @@ def _texts(raw: Any, keys: tuple[str, ...] = ()) -> Iterator[tuple[tuple[str, ..
 
 
 def _make(fields: DiscoveredGroup, find: Mapping[str, Any]) -> Group:
-    found = fields.found or []
+    found = fields.found or [DiscoveredNode(name=name) for name in fields.names or ()]
+    images = {name: version.image for name, version in (fields.versions or {}).items()}
     return Group(
         name=fields.group or "nodes",
         members=tuple(one.name for one in found),
         ports=fields.ports or {},
         ready=fields.ready,
         helper=fields.helper,
+        waits=fields.waits,
+        version=fields.version,
+        versions={name: Version.model_validate({}) for name in images},
+        images=images,
         stakes=tuple(one.stake for one in found),
         zones=tuple(one.zone for one in found),
         find=dict(find),

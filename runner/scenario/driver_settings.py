@@ -9,6 +9,7 @@ from collections.abc import Mapping
 from typing import Any
 
 from runner.networks.drivers import DRIVERS, driver_keys
+from runner.scenario.deploy import generated_settings
 from runner.scenario.parse_context import Context
 from runner.scenario.problems import Loc, misspelt
 from runner.scenario.pydantic_errors import validate_model
@@ -29,8 +30,9 @@ def read_driver_settings(raw: Mapping[str, Any], loc: Loc, driver: str, context:
     """Parse a network's driver-specific keys into plain data."""
     fields = driver_keys(driver)
     own = tuple(fields.model_fields)
+    present = {*raw, *generated_settings(raw)}
     for key, about in fields.needed.items():
-        if raw.keys().isdisjoint((key, *fields.instead.get(key, ()))) and not misspelt(key, raw, own):
+        if present.isdisjoint((key, *fields.instead.get(key, ()))) and not misspelt(key, raw, own):
             context.report.add(loc, f"'{key}' is missing in the network: {about}")
     words = [k for k in own if not isinstance(raw.get(k), list)]  # list items have numeric fields
     given = restore_source_text({k: raw[k] for k in own if k in raw}, loc, words, context)

@@ -17,6 +17,7 @@ from runner.networks.drivers import DRIVERS, driver_keys, group_of
 from runner.predicates.bounds import GRAPH_FACTS
 from runner.predicates.node_bounds import COMPUTED_FACTS
 from runner.scenario import discovery, driver_settings
+from runner.scenario.deploy import read_deploy
 from runner.scenario.genesis import read_genesis
 from runner.scenario.groups import ParsedGroup, read_group, read_groups
 from runner.scenario.hosts import read_hosts
@@ -32,6 +33,7 @@ from runner.scenario.topology import read_topology
 NETWORK_KEYS = (
     "driver",
     "nodes",
+    "deploy",
     "setup",
     "observe",
     "units",
@@ -79,6 +81,7 @@ def read_network(raw: Any, loc: Loc, context: Context) -> ParsedNetwork:
         else {}
     )
     read_hosts(raw, loc, place, context)
+    deploy = read_deploy(raw, loc, driver, context)
     looks = group_of(driver or "")
 
     def read(one: Any, where: Loc) -> ParsedGroup | None:
@@ -90,7 +93,7 @@ def read_network(raw: Any, loc: Loc, context: Context) -> ParsedNetwork:
     units = _units(raw.get("units"), (*loc, "units"), groups, context)
     observe, facts = _observe(raw.get("observe"), (*loc, "observe"), groups, driver, context)
     setup = read_setup(raw.get("setup"), (*loc, "setup"), context)
-    if driver and driver in DRIVERS and not driver_keys(driver).starts_nodes and "setup" in raw:
+    if driver and not driver_keys(driver).starts_nodes and "setup" in raw and "deploy" not in raw:
         text = "'setup' applies only to networks that Seatrial starts, not to an existing network"
         context.report.add((*loc, "setup"), text, key=True)
     genesis = read_genesis(raw.get("genesis"), (*loc, "genesis"), setup, facts, context)
@@ -120,6 +123,7 @@ def read_network(raw: Any, loc: Loc, context: Context) -> ParsedNetwork:
             surveyed=complete,
             genesis=genesis,
             udp=udp,
+            deploy=deploy,
         )
     if (topology := read_topology(raw, loc, network, context)) and network:
         network = replace(network, topology=topology)

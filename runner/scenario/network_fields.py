@@ -14,6 +14,7 @@ from pydantic import BaseModel, BeforeValidator, Field, create_model
 
 from faults.fields import DurationField, Values, as_list
 from runner.networks.config import DiscoveredGroup
+from runner.networks.deploy.config import Deploy
 from runner.networks.description import UdpPeering
 from runner.networks.drivers import DRIVERS, driver_keys, group_of
 from runner.networks.topology import Topology, TopologyShape
@@ -51,6 +52,8 @@ class _Common(Values):
         Field(min_length=1),
     ]
     """One node group or a list of groups."""
+    deploy: Deploy | None = None
+    """Files or commands that deploy a fresh network for each trial."""
     setup: (
         Annotated[list[Setup], BeforeValidator(as_list, json_schema_input_type=Setup | list[Setup])] | None
     ) = None

@@ -12,6 +12,7 @@ from typing import Any
 
 from runner.limits import MAX_NODES
 from runner.networks import topology
+from runner.networks.deploy.config import VARIABLE as DEPLOYMENT
 from runner.scenario.chaostoolkit_settings import is_toolkit_syntax, variables
 from runner.scenario.problems import Loc, Report, nearest_or_all
 from runner.workload.config import REQUEST_VARIABLES
@@ -21,7 +22,7 @@ NODE_VARIABLES = ("name", "address", "index", "offset", "zone", "stake", "data",
 _REFERENCE = re.compile(r"\$(?:(\$)|(\{)|([a-z][a-z0-9_-]*)(?:\.[a-z][a-z0-9_]*)?)?")
 _COMMANDS = frozenset(
     {"run", "env", "files", "lists", "ready", "versions", "setup", "observe", "each"}
-    | {"find", "addresses", "data", "log", "send", "read", "genesis"}
+    | {"find", "addresses", "data", "log", "send", "read", "genesis", "deploy"}
 )
 _PER_NODE_SECTIONS = ("network", "workload")
 """Scenario sections whose strings may use per-node variables."""
@@ -159,6 +160,8 @@ def names_in_commands(network: Any) -> set[str]:
     names = set(NODE_VARIABLES)
     if not isinstance(network, dict):
         return names
+    if "deploy" in network:
+        names.add(DEPLOYMENT)
     if network.get("topology") is not None:
         names.add(topology.VARIABLE)
     for step in ensure_list(network.get("setup")):
@@ -182,7 +185,7 @@ def names_in_commands(network: Any) -> set[str]:
 
 _VERBATIM_KEYS = frozenset(
     {"run", "env", "files", "copy", "to", "each", "http", "log", "version"}
-    | {"find", "data", "project", "context", "namespace", "agent"}
+    | {"find", "data", "project", "context", "namespace", "agent", "up", "down", "logs"}
 )
 _VERBATIM_WORKLOAD_KEYS = frozenset({"command", "program", "env", "body"})
 """The string-valued keys of a workload. Its ``find`` is excluded because it has numeric fields."""

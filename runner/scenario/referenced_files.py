@@ -10,6 +10,7 @@ from itertools import islice
 from typing import Any, Literal
 
 from faults.agent.processes.executables import is_program
+from runner.networks.deploy.config import Deploy
 from runner.scenario.command_files import MAX_FILES, SYSTEM, CommandFiles
 from runner.scenario.model import Scenario
 
@@ -38,10 +39,12 @@ def references(scenario: Scenario) -> list[Reference]:
     names = [name for group in scenario.network.groups for name in group.members]
     folders: set[str] = set()
     mentions = list(_mentions(scenario.resolved, ()))
+    if deploy := scenario.network.deploy:
+        mentions += _deployment_mentions(deploy)
     python_path = [path for keys, paths in mentions if keys[-1] == "PYTHONPATH" for path in paths]
     for keys, written in mentions:
         release = keys[0] == "network" and "observe" not in keys
-        if release and scenario.network.driver != "local":
+        if release and scenario.network.driver != "local" and not (deploy and {"deploy", "setup"} & {*keys}):
             continue  # the driver reports what runs in an existing network
         words = [word for text in written for word in _expanded(text, names)]
         for folder in (scenario.folder,) if release else dict.fromkeys((scenario.folder, scenario.home)):
@@ -51,7 +54,8 @@ def references(scenario: Scenario) -> list[Reference]:
                 search = release and keys[-1] == "run"
                 used = CommandFiles(words, folder, search=search, python_path=python_path)
                 paths = sorted(used.files)
-                if release and "setup" not in keys:  # variables such as PATH also name system folders
+                # Variables such as PATH also name system folders.
+                if release and {"setup", "deploy"}.isdisjoint(keys):
                     folders.update(f for f in used.folders if search or f.startswith(f"{folder}/"))
             for path in paths:
                 # An observer's other arguments name what it observes, which is output.
@@ -63,6 +67,14 @@ def references(scenario: Scenario) -> list[Reference]:
             found.setdefault(path, False)
     named = [Reference(p, found[p], "program" if is_program(p) else "data") for p in sorted(found)]
     return [*named, *(one for one in _of_folders(folders, scenario) if one.path not in found)]
+
+
+def _deployment_mentions(deploy: Deploy) -> Iterator[tuple[tuple[str, ...], list[str]]]:
+    """Yield a deployment's files and commands in the form of ``_mentions``."""
+    for key in deploy.backend.files:
+        yield from _mentions(getattr(deploy, key), ("network", "deploy", "files"))
+    for words in (deploy.up, deploy.down, deploy.logs):
+        yield from _mentions(words, ("network", "deploy", "command"))
 
 
 def _of_folders(folders: Iterable[str], scenario: Scenario) -> Iterator[Reference]:

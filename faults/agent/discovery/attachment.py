@@ -49,7 +49,8 @@ class AttachedNodes:
                 node = self._read(raw, {*self._nodes.all, *(n.name for n in fresh)})
                 fresh.append(node)
                 try:
-                    self._settle(node)
+                    if not node.absent:
+                        self._settle(node)
                 except NotFound as problem:
                     missing.append(f"{node.name}: {problem}")
             if missing:
@@ -116,6 +117,8 @@ class AttachedNodes:
         return changed
 
     def _read(self, raw: Mapping[str, Any], known: set[str]) -> Node:
+        unknown = bool(raw.get("absent")) and "find" not in raw  # until a ``refind`` request
+        raw = {**raw, "find": {CONTAINER: "0" * 64}} if unknown else raw
         spec = read_spec(
             {**raw, **_container_settings(raw), "restarts": "never", "spawner": None, "files": {}}
         )
@@ -128,7 +131,11 @@ class AttachedNodes:
             addresses=[_address(spec.name, a) for a in raw.get("addresses") or ()],
         )
         node = Node(spec, place)
-        node.begun = True
+        node.absent, node.version = (
+            spec.replaceable and bool(raw.get("absent")),
+            spec.version if spec.replaceable else None,
+        )
+        node.begun, place.nothing = not node.absent, unknown
         if bool(spec.run) + bool(spec.back) + spec.supervised > 1:
             raise ValueError(
                 f"{spec.name}: 'run', 'back' and 'supervised' are mutually exclusive; specify only one"
@@ -159,7 +166,7 @@ class AttachedNodes:
     def _reject_duplicates(self, nodes: Sequence[Node]) -> None:
         """Raise ValueError if two nodes have the same processes, or a node's cannot be identified."""
         owner: dict[Any, str] = {}
-        for node in nodes:
+        for node in (node for node in nodes if not node.absent):
             place = _location(node)
             if place.shared and place.main is None:
                 raise ValueError(

@@ -108,7 +108,9 @@ def _run_next(loop: Loop, node: Node) -> None:
 
 
 def is_stopping(node: Node) -> bool:
-    """Return whether the node's ``down`` command is running, and so will stop any new process."""
+    """Return whether a replacement or the ``down`` command is running, and so will stop any new process."""
+    if node.replacement is not None:
+        return True
     return bool(node.spec.down and node.orders and node.orders[0].argv == node.spec.down)
 
 

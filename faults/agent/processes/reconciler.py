@@ -17,6 +17,7 @@ from typing import Optional
 from faults.agent.conditions.limits.volumes import Volumes
 from faults.agent.data_folder import write_files
 from faults.agent.discovery.location import NodeLocation
+from faults.agent.discovery.replacement import request_replacement
 from faults.agent.discovery.restart_commands import (
     await_supervisor,
     finish_wait,
@@ -111,7 +112,11 @@ class Nodes:
         node = self.all[name]
         node.begun = True
         tell = done or _ignore_start
-        if not node.startable:
+        if node.absent:
+            if not node.unwanted:
+                self._bring_up(node, why)
+            tell(name, None, None)
+        elif not node.startable:
             text = f"{name} was not started by Seatrial and has no 'run' command to start it with"
             tell(name, None, text)
         elif node.unwanted:
@@ -149,7 +154,7 @@ class Nodes:
             self.started(node.name)
             if node.revival:
                 node.revival.done()
-        elif error is not None and why != "first":
+        elif error is not None and (why != "first" or node.spec.replaceable):
             self._emit("problem", text=error, node=node.name)
         done(node.name, pid, error)
 
@@ -321,8 +326,12 @@ class Nodes:
         """Restart a node that the agent terminated, or wait for its supervisor to do so."""
         if not node.begun or not (node.startable or node.spec.supervised):
             return
+        if request_replacement(self._emit, node, partial(self._bring_up, node, why)):
+            return
         supervised = node.spec.supervised or node.supervisor_s is not None
-        seen = partial(self._ready, "supervisor" if supervised else why, _ignore_start, node)
+        seen = partial(
+            self._ready, "supervisor" if supervised and why != "first" else why, _ignore_start, node
+        )
         if node.place.found and node.pid is not None and is_alive(node.pid) and not is_stopping(node):
             seen(node.pid, None)  # the supervisor has already restarted it
         elif node.spec.supervised:

@@ -27,6 +27,7 @@ from runner.campaigns.gate.never_rule import checked_predicates, windowed_predic
 from runner.campaigns.gate.warnings import warnings
 from runner.campaigns.model import Gate, Reset, Rules, Series
 from runner.limits import MAX_JOBS, MAX_TRIALS
+from runner.networks.deploy.variables import is_isolated
 from runner.networks.drivers import driver_keys
 from runner.scenario import yaml_parser
 from runner.scenario.loader import Discovery, load, report_null_values
@@ -390,7 +391,7 @@ def network_file_of(file: str) -> str:
 
 def shared_network(network: Network) -> str:
     """Return an identifier of an existing network, or "" if each trial starts its own."""
-    if driver_keys(network.driver).starts_nodes:
+    if driver_keys(network.driver).starts_nodes or is_isolated(network):
         return ""
     return " ".join([network.driver, *(f"{k}={v}" for k, v in sorted(network.place.items()) if k != "agent")])
 

@@ -6,6 +6,7 @@ Node names derive from container names, which Compose reuses when it replaces a 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import replace
 
 from faults.fault import NodeInfo
 from runner.networks.agents import state_directories
@@ -33,12 +34,24 @@ def discover(engine: DockerEngine, network: Network) -> Groups:
     """
     project = network.place.get("project")
     everyone = engine.containers([f"{PROJECT}={project}"] if project else [])
+    return match_groups(everyone, network, project)
+
+
+def match_groups(everyone: Sequence[Container], network: Network, project: str | None) -> Groups:
+    """Assign containers to the network's groups. Raises Held and Missing as ``discover`` does."""
+    prefix = project or network.place.get("deployment")
+
+    def selects(group: Group, container: Container) -> bool:
+        # A deployment prefixes each ``container_name``, which ``find`` may give as the Compose file does.
+        written = replace(container, name=node_name(container.name, project)) if network.deploy else container
+        return matches(container, group.find) or matches(written, group.find)
+
     out: dict[str, dict[str, Container]] = {}
     for group in network.groups:
-        out[group.name] = {node_name(c.name, project): c for c in everyone if matches(c, group.find)}
+        out[group.name] = {node_name(c.name, prefix): c for c in everyone if selects(group, c)}
         if not out[group.name]:
             raise Missing(_no_match_message(group, project, everyone), group=group.name)
-        for problem in _not_running(out[group.name]):
+        for problem in () if group.waits else _not_running(out[group.name]):
             _raise_if_kept_down(out[group.name].values())
             raise Missing(problem, group=group.name)
     for group_name, problem in (*_duplicate_matches(out), *_shared_namespace_errors(network, out)):

@@ -87,9 +87,12 @@ class DockerDriver(FoundDriver):
     def _link_log(self, name: str, container: Container) -> None:
         """Symlink the container's log file, if it has one, into the run directory."""
         log = self._complaints.with_name(f"{name}.log")
-        if container.log:
+        path = container.log
+        if container.state == "created":  # the engine reports the path only after the first start
+            path = next((c.log.replace(c.id, container.id) for c in self._containers.values() if c.log), "")
+        if path:
             log.unlink(missing_ok=True)
-            log.symlink_to(container.log)
+            log.symlink_to(path)
 
     # -- FoundDriver hooks
 
@@ -103,7 +106,7 @@ class DockerDriver(FoundDriver):
         sought = [("docker", container.name) for container in found.values()]
         endpoint = self._engine.endpoint()
         image = _image_of(self.network)
-        if image is None and all(map(_is_local, found.values())):
+        if image is None and all(_is_local(one) for one in found.values() if one.state != "created"):
             self._client = DockerEngine(endpoint).command()
             for name, container in found.items():
                 self._link_log(name, container)
@@ -131,7 +134,7 @@ class DockerDriver(FoundDriver):
         """Add ``docker stop`` and ``docker restart`` commands, which override the restart policy."""
         name = self._containers[node.name].name
         down, back = ([*self._client, do, "--time", "0", name] for do in ("stop", "restart"))
-        return {**super()._described(node), "down": down, "back": back}
+        return {**super()._described(node), "find": dict(self._find(node)), "down": down, "back": back}
 
     # -- container replacement
 

@@ -20,6 +20,16 @@ _UNREACHABLE = re.compile(
 
 
 @dataclass(frozen=True)
+class Mount:
+    """A container's mount. ``source`` is a path on the engine's host; ``volume`` is "" for a bind mount."""
+
+    source: str
+    target: str
+    volume: str
+    writable: bool
+
+
+@dataclass(frozen=True)
 class Container:
     """A ``docker inspect`` result. ``state`` is running, paused, restarting, exited, created …"""
 
@@ -40,6 +50,7 @@ class Container:
     """The image digest, as shown by ``docker images --no-trunc``."""
     passing: bool = False
     """Whether the container is removed on exit (``--rm``)."""
+    mounts: tuple[Mount, ...] = ()
 
 
 class DockerEngine:
@@ -138,4 +149,9 @@ def _read(raw: Mapping[str, Any]) -> Container:
         image=raw["Config"].get("Image", ""),
         image_id=raw.get("Image", ""),
         passing=bool(raw["HostConfig"].get("AutoRemove")),
+        mounts=tuple(
+            Mount(m["Source"], m["Destination"], m.get("Name", ""), m["RW"])
+            for m in raw.get("Mounts") or ()
+            if m.get("Source")
+        ),
     )

@@ -12,7 +12,7 @@ def unknown_disks(plan: Plan) -> Iterator[str]:
     """Warn about faults that wipe nodes of an existing network with no ``data`` directory set."""
     network = plan.scenario.network
     keys = driver_keys(network.driver)
-    if keys.starts_nodes:
+    if keys.starts_nodes or network.replaces_nodes:
         return
     unknown = {name for group in network.groups if group.data is None for name in group.members}
     can_be_said = keys.groups is None or "data" not in keys.groups.refused

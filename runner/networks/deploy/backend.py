@@ -1,0 +1,147 @@
+"""The contract of a deployment back end. ``config.BACKENDS`` registers its implementations."""
+
+from __future__ import annotations
+
+import abc
+import importlib
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, replace
+from pathlib import Path
+from typing import Any
+
+from faults.fault import NodeInfo
+from runner.networks.base import Meanwhile, Report, nothing
+from runner.networks.deploy.config import BACKENDS
+from runner.networks.deploy.tools import ToolResult, run_tool
+from runner.networks.deploy.variables import expand, with_name
+from runner.networks.description import Group, Network
+
+LABEL = "seatrial.dev/deployment"
+"""The label on all resources that a back end creates. Its value is the deployment's name."""
+PLACEHOLDER = "seatrial-trial"
+"""The deployment name during planning, when nothing is created."""
+
+
+@dataclass(frozen=True)
+class Replacement:
+    """The evidence from replacing a node."""
+
+    wiped: bool | None = None
+    """Whether a requested wipe removed all of the node's data; None if that is unknown."""
+    why: str = ""
+    """What the wipe removed, or which data survived it."""
+
+
+class Backend(abc.ABC):
+    """One trial's deployment. The constructor does no I/O; methods raise NetworkError.
+
+    ``name`` is unique, and valid as a Compose project and as a namespace. ``folder`` is the base of paths.
+    """
+
+    def __init__(self, network: Network, *, name: str, folder: Path) -> None:
+        assert network.deploy is not None
+        self.network, self.deploy, self.name, self.folder = network, network.deploy, name, folder.absolute()
+
+    def expand(self, text: str) -> str:
+        """Expand ``$deployment`` and ``$$`` in a value of ``deploy``, or in a version's image."""
+        return str(expand(text, self.name, dollar="$"))
+
+    def image_of(self, group: Group, version: str | None) -> str | None:
+        """Return the image of one of a group's ``versions``, or None for its initial version."""
+        return self.expand(group.images[version]) if version in group.images else None
+
+    def tool(
+        self, argv: Sequence[str], *, stdin: str = "", log: Path | None = None, meanwhile: Meanwhile = nothing
+    ) -> ToolResult:
+        """Run a program with the deployment's folder, environment and timeout."""
+        within_s = self.deploy.within.seconds()
+        return run_tool(
+            argv,
+            within_s=within_s,
+            folder=self.folder,
+            env=self.env,
+            stdin=stdin,
+            log=log,
+            meanwhile=meanwhile,
+        )
+
+    @property
+    def env(self) -> dict[str, str]:
+        """The expanded ``deploy.env``, and the deployment's name in ``SEATRIAL_DEPLOYMENT``."""
+        return {**{k: self.expand(v) for k, v in self.deploy.env.items()}, "SEATRIAL_DEPLOYMENT": self.name}
+
+    @abc.abstractmethod
+    def survey(self) -> Mapping[str, tuple[NodeInfo, ...]]:
+        """Predict each group's nodes without creating anything; see ``networks.discovery``.
+
+        Raise Missing for bad input. Groups that list their nodes in ``names`` are not in ``self.network``.
+        """
+
+    @abc.abstractmethod
+    def settings(self) -> Mapping[str, Any]:
+        """Return the driver settings that select this deployment, such as its ``namespace``."""
+
+    @abc.abstractmethod
+    def undo_record(self) -> Mapping[str, Any]:
+        """Return the JSON data that ``remove`` needs in another process. It is stored before ``create``."""
+
+    @abc.abstractmethod
+    def create(self, run: Path, report: Report, meanwhile: Meanwhile) -> None:
+        """Deploy the network, and wait until all nodes run, except those of groups with ``waits``.
+
+        ``run`` is the run directory. Call ``meanwhile`` often: it raises on Ctrl-C. Errors give the cause.
+        """
+
+    @abc.abstractmethod
+    def collect_logs(self, logs: Path) -> None:
+        """Store logs in this folder, a node's as ``NAME.log``. It is also called if ``create`` failed."""
+
+    @staticmethod
+    @abc.abstractmethod
+    def remove(name: str, record: Mapping[str, Any]) -> None:
+        """Remove the resources with this deployment's ``LABEL`` and wait until they are gone. Idempotent."""
+
+    def failure_cause(self) -> str:
+        """Describe a node that has crashed since ``create``, as "NODE ended before it was ready …", or ""."""
+        return ""
+
+    def version_digests(self) -> Mapping[str, str]:
+        """Return image → digest for the groups' ``versions``. It is called after ``create``."""
+        return {}
+
+    def execute(
+        self, node: str, argv: Sequence[str], within_s: float, meanwhile: Meanwhile
+    ) -> tuple[int, str, str]:
+        """Run a node's set-up command; return its exit code, stdout and stderr.
+
+        Back ends with containers run it there. By default, it runs on the runner's machine.
+        """
+        return run_tool(argv, within_s=within_s, folder=self.folder, env=self.env, meanwhile=meanwhile)
+
+    def replace(self, node: str, *, image: str | None, wipe: bool) -> Replacement:
+        """Prepare a node's next start: its first, one with another image, or one without its data.
+
+        ``image`` is None for the initial image. Return as soon as the old container can never run again; the
+        agent then starts the node, or awaits its supervisor. Each call has its own thread.
+        """
+        raise NotImplementedError
+
+
+def backend_class(kind: str) -> type[Backend]:
+    """Import the back end that a key of ``deploy`` selects."""
+    module, _, name = BACKENDS[kind].made_by.partition(":")
+    found: type[Backend] = getattr(importlib.import_module(module), name)
+    return found
+
+
+def backend_of(network: Network, *, name: str, folder: str) -> Backend:
+    """Construct the back end of a network that has ``deploy``."""
+    assert network.deploy is not None
+    return backend_class(network.deploy.kind)(with_name(network, name), name=name, folder=Path(folder))
+
+
+def predict_nodes(network: Network, *, folder: str) -> Mapping[str, tuple[NodeInfo, ...]]:
+    """Return the nodes that a deployment will have. Raises NetworkError, Missing."""
+    listed = {g.name: tuple(NodeInfo(n, g.name, 0) for n in g.members) for g in network.groups if g.members}
+    rest = replace(network, groups=tuple(g for g in network.groups if not g.members))
+    return {**listed, **backend_of(rest, name=PLACEHOLDER, folder=folder).survey()}

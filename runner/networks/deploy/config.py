@@ -1,0 +1,96 @@
+"""Scenario syntax of ``network.deploy``, and the registry of deployment back ends."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Annotated, NamedTuple
+
+from pydantic import BeforeValidator, Field, model_validator
+
+from faults.fields import Duration, DurationField, Values, as_list, problem
+
+VARIABLE = "deployment"
+"""The scenario variable that holds a trial's unique deployment name."""
+
+Word = Annotated[
+    str, Field(pattern=r"^[^\x00]*$", json_schema_extra={"type": ["string", "number", "boolean"]})
+]
+Words = Annotated[list[Word], Field(min_length=1)]
+Paths = Annotated[Words, BeforeValidator(as_list, json_schema_input_type=str | list[str])]
+
+
+class BackendEntry(NamedTuple):
+    """The static properties of a back end, available without importing it."""
+
+    made_by: str
+    """The ``backend.Backend`` subclass, as ``module:class``."""
+    drivers: tuple[str, ...]
+    options: tuple[str, ...] = ()
+    """The keys of ``deploy`` that apply to this back end, but not to all."""
+    generated: tuple[str, ...] = ()
+    """The driver settings that it generates for each trial, and that a scenario therefore must not set."""
+    files: tuple[str, ...] = ()
+    """The keys of ``deploy`` that name input files or folders."""
+    replaces_nodes: bool = True
+    """Whether it implements ``Backend.replace``, which wipes, upgrades and late starts need."""
+
+
+BACKENDS: Mapping[str, BackendEntry] = {
+    "compose": BackendEntry(
+        "runner.networks.deploy.compose:ComposeBackend",
+        ("docker",),
+        generated=("project",),
+        files=("compose",),
+    ),
+    "up": BackendEntry(
+        "runner.networks.deploy.commands:CommandBackend",
+        ("attach", "ssh", "docker", "kubernetes"),
+        options=("down", "logs"),
+        replaces_nodes=False,
+    ),
+}
+"""The back ends, by the key of ``deploy`` that selects them."""
+
+
+class Deploy(Values):
+    """How to deploy a fresh network for each trial. Seatrial removes the network when the trial ends.
+
+    Example: ``deploy: {compose: compose.yaml, env: {TAG: $tag}}``. Values may use scenario parameters and
+    ``$deployment``, a name that is unique to the trial. Paths are relative to the network's file.
+    """
+
+    compose: Paths | None = None
+    """Compose file, or a list of files to merge (``driver: docker``)."""
+    up: Words | None = None
+    """Command that creates the network and then exits. Requires ``down`` and ``--allow-exec``."""
+    down: Words | None = None
+    """Command that removes the network. It must also succeed if the network is incomplete or absent."""
+    logs: Words | None = None
+    """Command that prints the network's logs. It runs before ``down``."""
+    env: dict[Annotated[str, Field(pattern=r"^[A-Za-z_][A-Za-z0-9_]*$")], Word] = Field(default_factory=dict)
+    """Variables for the deployment's files and commands, such as an image tag."""
+    within: DurationField = Duration(300)
+    """Timeout for deploying the network, including image pulls, and for removing it."""
+
+    @property
+    def kind(self) -> str:
+        """The key that selects the back end."""
+        return next(key for key in BACKENDS if getattr(self, key) is not None)
+
+    @property
+    def backend(self) -> BackendEntry:
+        """The properties of the selected back end."""
+        return BACKENDS[self.kind]
+
+    @model_validator(mode="after")
+    def _one_backend(self) -> Deploy:
+        if sum(getattr(self, key) is not None for key in BACKENDS) != 1:
+            raise ValueError(f"'deploy' needs exactly one of {', '.join(BACKENDS)}")
+        for key in (key for entry in BACKENDS.values() for key in entry.options):
+            if key in self.model_fields_set and key not in self.backend.options:
+                raise problem(key, "'{key}' does not apply to '{v}': remove it", key=key, v=self.kind)
+        if self.up and not self.down:
+            raise problem("up", "'up' needs 'down', the command that removes the network")
+        if self.within.is_protocol or self.within.value <= 0:
+            raise problem("within", "'within' must be a positive wall-clock duration, such as 5m")
+        return self

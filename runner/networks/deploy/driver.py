@@ -1,0 +1,161 @@
+"""The lifecycle of a deployed network, around the driver that attaches to its nodes."""
+
+from __future__ import annotations
+
+import secrets
+import time
+from collections.abc import Callable, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+from dataclasses import replace
+from pathlib import Path
+from typing import Any, ClassVar
+
+from faults.fault import NodeInfo
+from runner.networks import fingerprints
+from runner.networks.agents.fleet import MAX_CONCURRENT_REQUESTS, Fleet
+from runner.networks.agents.link import LinkError, OnEvent
+from runner.networks.base import Meanwhile, NetworkError, Report, group_of, nothing
+from runner.networks.command_variables import UnknownVariable
+from runner.networks.deploy.backend import backend_of
+from runner.networks.deploy.records import DeploymentRecord
+from runner.networks.deploy.setup_steps import DeployedSetup
+from runner.networks.description import Network
+from runner.networks.existing_base import FoundDriver
+
+
+class DeployedDriver:
+    """A network that ``deploy`` creates and ``close`` removes; see ``Driver`` for the other methods."""
+
+    lease_s: ClassVar[float] = FoundDriver.lease_s
+
+    def __init__(self, network: Network, *, folder: str, attach: Callable[..., FoundDriver]) -> None:
+        self.name = f"seatrial-{secrets.token_hex(5)}"
+        self._backend = backend = backend_of(network, name=self.name, folder=folder)
+        place = {**backend.network.place, **backend.settings(), "deployment": self.name}
+        self.network = replace(backend.network, place=place)
+        self._attached = attach(self.network, folder=folder)
+        self.nodes: Sequence[NodeInfo] = self._attached.nodes
+        self.link: Fleet
+        self.defer_removal = False
+        """Whether ``close`` leaves the deployment to a later call of ``remove`` or ``keep``."""
+        self._record: DeploymentRecord | None = None
+        self._logs: Path | None = None
+        """The folder for logs, while they remain to be collected."""
+        self._replacements = ThreadPoolExecutor(MAX_CONCURRENT_REQUESTS, thread_name_prefix="replace")
+
+    def deploy(self, folder: Path, report: Report, meanwhile: Meanwhile) -> None:
+        """Write the undo record, then create the network. Raises NetworkError; call ``close`` even then."""
+        backend, began = self._backend, time.monotonic()
+        self._record = DeploymentRecord(
+            self.name, backend.deploy.kind, backend.undo_record(), run=folder.name
+        )
+        self._logs = folder.resolve() / "logs"
+        self._logs.mkdir(exist_ok=True)
+        report(f"deploying {self.name}")
+        try:
+            backend.create(folder.resolve(), report, meanwhile)
+            digests = backend.version_digests()
+        except (NetworkError, OSError) as error:
+            raise NetworkError(f"the deployment failed: {error}") from None
+        self._took_s = time.monotonic() - began
+        self._attached.later_programs = [
+            replace(fingerprints.of_image(group.name, image, digests.get(image, "")), version=version)
+            for group in self.network.groups
+            for version in group.versions
+            if (image := backend.image_of(group, version))
+        ]
+
+    def open(self, folder: Path, *, run: str, lease_s: float, on_event: OnEvent) -> None:
+        """Attach to the deployed nodes."""
+        self._on_event = on_event
+        try:
+            self._attached.open(folder, run=run, lease_s=lease_s, on_event=self._handle_event)
+        except NetworkError as error:  # a missing node is not bad input here, and its logs are needed
+            raise NetworkError(f"the deployment failed: {self._backend.failure_cause() or error}") from None
+        finally:
+            self.nodes, self.link = self._attached.nodes, self._attached.link
+        self._setup = DeployedSetup(self._backend, self.nodes, run=folder.resolve(), link=self.link)
+
+    def start(self, report: Report, meanwhile: Meanwhile = nothing) -> None:
+        """Wait until the nodes are ready, then run the set-up steps."""
+        report(f"deployed {self.name} in {self._took_s:.1f} s")
+        self._attached.start(report, meanwhile)
+        try:
+            self._setup.after_start(report, meanwhile)
+        except UnknownVariable as error:
+            raise NetworkError(str(error)) from None
+
+    def set_up_again(self, name: str) -> None:
+        """Repeat a wiped or late node's set-up steps."""
+        try:
+            self._setup.rerun_for(name)
+        except UnknownVariable as error:
+            raise NetworkError(str(error)) from None
+
+    def close(self) -> list[str]:
+        """Heal, collect the logs, and remove the deployment."""
+        self._replacements.shutdown(cancel_futures=True)
+        left = self._attached.close()
+        logs, self._logs = self._logs, None
+        if logs is not None:
+            try:
+                self._backend.collect_logs(logs)
+            except (NetworkError, OSError) as error:
+                with suppress(OSError), (logs / "deploy.log").open("a", encoding="utf-8") as file:
+                    file.write(f"seatrial: the logs are incomplete: {error}\n")
+        return left if self.defer_removal else left + self.remove()
+
+    def remove(self) -> list[str]:
+        """Remove the deployment, and describe any leftovers."""
+        record, self._record = self._record, None
+        return record.remove_deployment() if record else []
+
+    def keep(self) -> str:
+        """Leave the deployment running; return a message for the user, or "" if nothing was deployed."""
+        record, self._record = self._record, None
+        if record is None:
+            return ""
+        record.release()
+        return f"kept the deployment {self.name}: remove it with 'seatrial heal'"
+
+    def saved(self, name: str) -> Mapping[str, str]:
+        """Return the values that set-up steps stored for a node with ``save``."""
+        return self._setup.saved(name)
+
+    def log_of(self, name: str) -> Path | None:
+        """Return a node's log file."""
+        return self._attached.log_of(name)
+
+    def data_of(self, name: str) -> Path | None:
+        """Return a node's configured data directory."""
+        return self._attached.data_of(name)
+
+    @property
+    def agent_pid(self) -> int:
+        """The PID of the first host's agent."""
+        return self._attached.agent_pid
+
+    @property
+    def genesis_at(self) -> float | None:
+        """Always None: the deployment's own files determine the genesis time."""
+        return None
+
+    def _handle_event(self, event: Mapping[str, Any]) -> None:
+        """Forward an agent's event. This runs in a link's thread, which must not block."""
+        if event["event"] == "replace":
+            with suppress(RuntimeError):  # the run has ended
+                self._replacements.submit(self._replace, event["node"], event["version"], event["wipe"])
+        elif event["event"] == "place" and event["addresses"] and hasattr(self, "_setup"):
+            self._setup.addresses[event["node"]] = event["addresses"][0]
+        self._on_event(event)
+
+    def _replace(self, node: str, version: str | None, wipe: bool) -> None:
+        """Replace a node's container. A failure ends the run, so that the network is not blamed for it."""
+        try:
+            image = self._backend.image_of(group_of(self.network, node), version)
+            result = self._backend.replace(node, image=image, wipe=wipe)
+            self.link.request("replaced", node=node, gone=result.wiped, why=result.why)
+        except Exception as error:  # the executor would discard it
+            cause = error if isinstance(error, NetworkError | LinkError | OSError) else repr(error)
+            self._on_event({"event": "driver_error", "text": f"{node} could not be replaced: {cause}"})

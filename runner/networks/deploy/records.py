@@ -1,0 +1,92 @@
+"""Undo records of deployments, from which ``seatrial heal`` removes the networks of dead runners.
+
+A record is written before anything is created. Its runner holds a lock on it, which ends with the process.
+"""
+
+from __future__ import annotations
+
+import fcntl
+import json
+import os
+from collections.abc import Iterator, Mapping
+from datetime import UTC, datetime
+from pathlib import Path
+from typing import IO, Any
+
+from runner.networks.agents.state_directories import HealResult
+from runner.networks.base import NetworkError
+from runner.networks.deploy.backend import backend_class
+
+SUFFIX = ".deployment"
+
+
+def folder() -> Path:
+    """Return the folder of this user's records. It survives a reboot, as deployments do."""
+    home = os.environ.get("XDG_STATE_HOME") or os.path.expanduser("~/.local/state")
+    return Path(os.environ.get("SEATRIAL_STATE") or Path(home, "seatrial")).absolute()
+
+
+class DeploymentRecord:
+    """A stored and locked undo record. The constructor raises NetworkError."""
+
+    def __init__(self, name: str, kind: str, undo: Mapping[str, Any], *, run: str) -> None:
+        since = datetime.now(UTC).isoformat(timespec="seconds")
+        holder = {"run": run, "owner": f"process {os.getpid()}", "since": since}
+        self._content = {"kind": kind, "undo": undo, "holder": holder}
+        self._path = folder() / f"{name}{SUFFIX}"
+        draft = self._path.with_suffix(".draft")
+        try:
+            folder().mkdir(mode=0o700, parents=True, exist_ok=True)
+            self._file = os.fdopen(os.open(draft, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600), "w")
+            fcntl.flock(self._file, fcntl.LOCK_EX)
+            json.dump(self._content, self._file)
+            self._file.flush()
+            os.fsync(self._file)
+            draft.rename(self._path)
+        except OSError as error:
+            remedy = "set SEATRIAL_STATE to a writable directory"
+            raise NetworkError(f"cannot write {self._path}: {error.strerror}; {remedy}") from None
+
+    def remove_deployment(self) -> list[str]:
+        """Remove the deployment and the record. After a failure, describe it and keep the record."""
+        with self._file:
+            return [f"{text}; retry with 'seatrial heal'" for text in _remove(self._path, self._content).left]
+
+    def release(self) -> None:
+        """Leave the deployment running until ``seatrial heal`` removes it."""
+        self._file.close()
+
+
+def heal_all() -> Iterator[tuple[str, HealResult]]:
+    """Remove every deployment whose runner has exited; yield each deployment and the result."""
+    for path in sorted(folder().glob(f"*{SUFFIX}")):
+        try:
+            with os.fdopen(os.open(path, os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK)) as file:
+                result = _heal(path, file)
+        except FileNotFoundError:
+            continue  # its run has just ended
+        except (OSError, ValueError, KeyError, TypeError) as error:
+            result = HealResult(left=(f"the record {path} is unusable ({error})",))
+        yield f"deployment {path.stem}", result
+
+
+def _heal(path: Path, file: IO[str]) -> HealResult:
+    status = os.fstat(file.fileno())
+    if status.st_uid != os.geteuid() or status.st_mode & 0o022:  # a record may hold a command
+        raise ValueError("another user can write to it")
+    content = json.load(file)
+    try:
+        fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+    except BlockingIOError:
+        return HealResult(holder=content["holder"])
+    return _remove(path, content)
+
+
+def _remove(path: Path, content: Mapping[str, Any]) -> HealResult:
+    what = f"deployment {path.stem} of run {content['holder']['run']}"
+    try:
+        backend_class(content["kind"]).remove(path.stem, content["undo"])
+        path.unlink(missing_ok=True)
+    except (NetworkError, OSError) as error:
+        return HealResult(left=(f"{what}: {error}",))
+    return HealResult(undone=(what,))

@@ -1,0 +1,62 @@
+"""Set-up steps of a deployed network."""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+from faults.fault import NodeInfo, Pool
+from faults.select import select
+from runner.networks.agents.fleet import Fleet
+from runner.networks.base import Meanwhile, group_of
+from runner.networks.command_variables import node_variables
+from runner.networks.deploy.backend import Backend
+from runner.networks.deploy.tools import run_tool
+from runner.networks.setup_steps import SetupRunner, Values
+
+
+class DeployedSetup(SetupRunner):
+    """Runs steps with targets through the back end, and other steps on the runner's machine."""
+
+    def __init__(self, backend: Backend, nodes: Sequence[NodeInfo], *, run: Path, link: Fleet) -> None:
+        pool = Pool(nodes=tuple(nodes), rng=random.Random(0), quorum=backend.network.quorum)
+        super().__init__(
+            backend.network,
+            base=backend.folder,
+            run=run,
+            link=link,
+            env=backend.env,
+            values=self._variables,
+            choose=lambda targets: select(targets, pool),
+        )
+        self._backend, self._nodes = backend, nodes
+        self.addresses = {node.name: node.address for node in nodes}
+        """The current address of each node. A replaced container may get a new one."""
+
+    def _variables(self) -> Values:
+        return {
+            node.name: node_variables(
+                replace(node, address=self.addresses[node.name]),
+                run=str(self._run),
+                data="",
+                ports=group_of(self._network, node.name).ports,
+                saved=self.saved(node.name),
+            )
+            for node in self._nodes
+        }
+
+    def _attempt(
+        self, name: str | None, words: Sequence[str], log: Path, within_s: float, meanwhile: Meanwhile
+    ) -> Mapping[str, Any]:
+        if name is None:
+            code, out, err = run_tool(
+                words, within_s=within_s, folder=self._base, env=self._env, meanwhile=meanwhile
+            )
+        else:
+            code, out, err = self._backend.execute(name, words, within_s, meanwhile)
+        with log.open("a", encoding="utf-8") as file:
+            file.write(err or (out if code else ""))
+        return {"code": code, "out": out}

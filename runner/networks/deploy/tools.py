@@ -1,0 +1,104 @@
+"""Runs the user's deployment tools, so that a timeout or Ctrl-C stops them."""
+
+from __future__ import annotations
+
+import os
+import signal
+import subprocess
+import tempfile
+import time
+from collections.abc import Mapping, Sequence
+from contextlib import ExitStack, suppress
+from pathlib import Path
+from typing import IO, NamedTuple
+
+from runner.networks.base import Meanwhile, NetworkError, nothing
+from runner.redaction import redact
+
+POLL_S = 0.1
+GRACE_S = 5.0
+"""The time between SIGTERM and SIGKILL."""
+_WATCHDOG = ("/bin/sh", "-c", "trap '' TERM; read finished || kill -KILL 0")
+"""Kills the tool's process group if the runner dies, so that nothing is created after ``heal`` has run."""
+
+
+class ToolResult(NamedTuple):
+    """A tool's exit code, stdout and stderr."""
+
+    code: int
+    out: str
+    err: str
+
+    def checked(self, what: str) -> str:
+        """Return stdout. If the tool failed, raise NetworkError with its last line of output."""
+        if self.code:
+            cause = last_line(self.err) or last_line(self.out) or "no output"
+            raise NetworkError(f"{what} failed with code {self.code}: {cause}")
+        return self.out
+
+
+def last_line(output: str) -> str:
+    """Return the last line of a program's output, redacted and shortened for a message."""
+    return redact(output.strip().rpartition("\n")[2].strip())[:500]
+
+
+def run_tool(
+    argv: Sequence[str],
+    *,
+    within_s: float,
+    folder: Path | None = None,
+    env: Mapping[str, str] | None = None,
+    stdin: str = "",
+    log: Path | None = None,
+    meanwhile: Meanwhile = nothing,
+) -> ToolResult:
+    """Run a program with ``env`` added to the environment, and append its output to ``log``.
+
+    Raises NetworkError if it cannot start or times out. Daemons that it leaves behind keep running.
+    """
+    with ExitStack() as stack:
+        given, out, err = (stack.enter_context(tempfile.TemporaryFile()) for _ in range(3))
+        os.pwrite(given.fileno(), stdin.encode(), 0)
+        watchdog = stack.enter_context(subprocess.Popen(_WATCHDOG, stdin=subprocess.PIPE, process_group=0))
+        try:
+            process = subprocess.Popen(
+                argv, cwd=folder, env={**os.environ, **(env or {})},
+                stdin=given, stdout=out, stderr=err, process_group=watchdog.pid,
+            )  # fmt: skip
+        except OSError as error:
+            raise NetworkError(f"cannot run '{argv[0]}': {error.strerror}") from None
+        try:
+            code = _wait(process, watchdog.pid, within_s, meanwhile)
+        finally:
+            printed, errors = _text(out), _text(err)
+            if log is not None:
+                with suppress(OSError), log.open("a", encoding="utf-8") as file:
+                    file.write(printed + errors)
+        if code is None:
+            last = last_line(errors) or last_line(printed) or "no output"
+            raise NetworkError(f"'{os.path.basename(argv[0])}' timed out after {within_s:g}s: {last}")
+        watchdog.communicate(b"\n")
+    return ToolResult(code, printed, errors)
+
+
+def _wait(process: subprocess.Popen[bytes], group: int, within_s: float, meanwhile: Meanwhile) -> int | None:
+    """Return the exit code, or None after a timeout. The process has ended in any case."""
+    until = time.monotonic() + within_s
+    try:
+        while time.monotonic() < until:
+            with suppress(subprocess.TimeoutExpired):
+                return process.wait(POLL_S)
+            meanwhile()
+        return None
+    finally:
+        if process.poll() is None:
+            os.killpg(group, signal.SIGTERM)
+            with suppress(subprocess.TimeoutExpired):
+                process.wait(GRACE_S)
+            process.kill()
+            process.wait()
+
+
+def _text(file: IO[bytes]) -> str:
+    file.seek(0)
+    return file.read().decode(errors="replace")

@@ -1,0 +1,43 @@
+"""Expansion of ``$deployment`` in a network description. Pure."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from dataclasses import replace
+from typing import Any
+
+from runner.networks.deploy.config import VARIABLE
+from runner.networks.description import Network
+
+_REFERENCE = re.compile(rf"\$(\$|{VARIABLE}(?![a-z0-9_]))")
+
+
+def expand(value: Any, name: str, *, dollar: str = "$$") -> Any:
+    """Expand ``$deployment`` in all strings of a value, and replace ``$$`` by ``dollar``."""
+    if isinstance(value, str):
+        return _REFERENCE.sub(lambda match: dollar if match[1] == "$" else name, value)
+    if isinstance(value, Mapping):
+        return {key: expand(inner, name, dollar=dollar) for key, inner in value.items()}
+    if isinstance(value, list | tuple):
+        return type(value)(expand(inner, name, dollar=dollar) for inner in value)
+    return value
+
+
+def with_name(network: Network, name: str) -> Network:
+    """Expand ``$deployment`` in the driver settings, groups and set-up steps. Other variables remain."""
+    groups = tuple(
+        replace(g, **{key: expand(getattr(g, key), name) for key in ("find", "run", "env", "data", "log")})
+        for g in network.groups
+    )
+    setup = tuple(step.model_copy(update={"run": expand(step.run, name)}) for step in network.setup)
+    return replace(network, groups=groups, setup=setup, place=expand(network.place, name))
+
+
+def is_isolated(network: Network) -> bool:
+    """Return whether each trial deploys nodes that no other trial can select."""
+    if network.deploy is None:
+        return False
+    named = with_name(network, "")
+    selectors_differ = all(a.find != b.find for a, b in zip(named.groups, network.groups, strict=True))
+    return bool(network.deploy.backend.generated) or named.place != network.place or selectors_differ
