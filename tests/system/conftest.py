@@ -20,6 +20,8 @@ import pytest
 ROOT = Path(__file__).resolve().parents[2]
 SCENARIOS = ROOT / "scenarios" / "devnet"
 COMMAND = [sys.executable, "-m", "runner.cli.main"]
+SEED = int(os.environ.get("SEATRIAL_TEST_SEED", "1"))
+"""The seed of a test's first shipped scenario. It fixes the victims, which can decide the verdict."""
 
 
 @dataclass
@@ -231,6 +233,10 @@ def wait_for(look: Callable[[], list], within_s: float, what: str) -> list:
     raise AssertionError(f"waited {within_s} s in vain for {what}")
 
 
+def _is_shipped_without_seed(path: Path) -> bool:
+    return path.is_relative_to(ROOT / "scenarios") and path.is_file() and "\nseed:" not in path.read_text()
+
+
 @pytest.fixture
 def trial(tmp_path: Path) -> Iterator[Callable[..., Trial]]:
     """Start ``seatrial run`` (or another command) in the background."""
@@ -239,6 +245,8 @@ def trial(tmp_path: Path) -> Iterator[Callable[..., Trial]]:
     def start(scenario: Path | str, *more: str, command: str = "run", own_group: bool = False) -> Trial:
         out = tmp_path / f"runs{len(started)}"
         words = [*COMMAND, command, str(scenario), "--out", str(out), *more]
+        if command == "run" and "--seed" not in more and _is_shipped_without_seed(ROOT / scenario):
+            words += ["--seed", str(SEED + len(started))]
         process = subprocess.Popen(
             words,
             cwd=ROOT,

@@ -9,8 +9,6 @@ from tests.system.conftest import ROOT
 
 pytestmark = [pytest.mark.system, pytest.mark.lab]
 KNOWN = {b["name"]: b for b in bugs.as_json()["bugs"]}
-SEED = "1"
-"""Fixes the victims and partition sides, which decide whether a bug is triggered."""
 
 
 def test_there_are_at_least_ten():
@@ -21,7 +19,7 @@ def test_there_are_at_least_ten():
 def test_is_caught(run, name):
     bug = KNOWN[name]
     early = ["--fail-early"] if name != "loses-its-disk" else []  # what it is known by comes a little later
-    ended = run(ROOT / bug["caught_by"], *early, "--seed", SEED, "--set", f"network.nodes.bugs=[{name}]")
+    ended = run(ROOT / bug["caught_by"], *early, "--set", f"network.nodes.bugs=[{name}]")
     assert ended.code == 1, str(ended)
     assert any(bug["reason_has"] in reason for reason in ended.verdict["reasons"]), ended.verdict["reasons"]
 
@@ -36,7 +34,6 @@ def test_a_bug_in_a_folder_of_ones_own_is_caught_as_well(run, tmp_path):
     shutil.rmtree(own / "__pycache__", ignore_errors=True)
     ended = run(
         ROOT / KNOWN[name]["caught_by"],
-        "--seed", SEED,
         "--set", f"network.nodes.bugs_path={own}",
         "--set", "network.nodes.bugs=[my-own]",
     )  # fmt: skip
