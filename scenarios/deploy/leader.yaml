@@ -7,7 +7,7 @@ workload: {send: etcd, rate: 10/s}
 timeline:
   - {at: 1s, for: 12s, isolate: {where: leader}, name: headless}
 expect:
-  - {before: faults, that: [connected, {is: leader, share: exactly 1}]}
+  - {before: faults, within: 90s, that: [connected, {is: leader, share: exactly 1}]}
   - {during: headless, within: 9s, that: {is: leader, of: headless.rest, share: exactly 1}}
   - {after: headless, within: 15s, that: [{is: leader, share: exactly 1}, {agree: leader_id}]}
   - {always: [no_crash, nothing_lost]}

@@ -4,12 +4,15 @@ from __future__ import annotations
 
 import io
 import shutil
+import subprocess
 import tarfile
 from pathlib import Path
 from typing import IO
 
 from runner.devnet.image import linked, write_image
+from tests.dockerd import Engine
 
+GOOD, FAULTY = "localhost/etcd:good", "localhost/etcd:faulty"
 SLOW_ELECTION = "ETCD_ELECTION_TIMEOUT=15000"
 """The defect of the faulty image: followers wait at least 15 s before they replace a lost leader."""
 
@@ -31,3 +34,11 @@ def archive(name: str, *, faulty: bool = False) -> bytes:
     out = io.BytesIO()
     write_image(out, name, fill=fill, command=("etcd",))
     return out.getvalue()
+
+
+def load_into(engine: Engine) -> None:
+    """Load ``GOOD`` and ``FAULTY`` into a Docker engine that lacks them."""
+    for name in (GOOD, FAULTY):
+        if not engine.docker("images", "--quiet", name):
+            content = archive(name, faulty=name == FAULTY)
+            subprocess.run(["docker", "-H", engine.host, "load"], input=content, check=True, capture_output=True)

@@ -1,0 +1,174 @@
+"""Trials on networks that real Docker Compose deploys, in a private engine."""
+
+from __future__ import annotations
+
+import json
+import shutil
+import signal
+import subprocess
+from pathlib import Path
+
+import pytest
+
+from tests.builders.etcd_image import FAULTY, GOOD, load_into
+from tests.dockerd import engine
+from tests.system.conftest import SCENARIOS, seatrial, wait_for
+
+pytestmark = [pytest.mark.system, pytest.mark.root, pytest.mark.timeout(900)]
+
+EXAMPLE = SCENARIOS.parent / "deploy"
+WITHIN_S = 400
+NODE = """\
+trap 'exit 0' TERM
+for disk in /named /anonymous /bound; do
+  [ -f $disk/used ] && kept="$kept $disk"; [ -d $disk ] && : > $disk/used
+done
+{ read line; read line; } < /usr/local/bin/etcd
+case $line in ETCD*) image=new;; *) image=old;; esac
+echo "$image$kept"
+sleep 3600 & wait
+"""
+"""A node that prints its image and the disks on which it finds data from an earlier start."""
+SERVICE = {"image": GOOD, "command": ["sh", "-c", NODE.replace("$", "$$")], "labels": {"role": "node"}}
+NODES = {"group": "main", "find": {"labels": {"role": "node"}}, "ready": {"log": "old"}}
+LONG_PAUSE = [{"at": "0s", "for": "10m", "pause": {"pick": 1}}]
+
+
+@pytest.fixture
+def docker(tmp_path, monkeypatch):
+    if not shutil.which("docker-compose") or not shutil.which("etcd"):
+        pytest.skip("needs docker-compose and etcd")
+    own = engine()
+    load_into(own)
+    monkeypatch.setenv("DOCKER_HOST", own.host)
+    monkeypatch.setenv("SEATRIAL_STATE", str(tmp_path / "state"))
+    yield own.docker
+    if list(tmp_path.glob("state/*.deployment")):
+        seatrial("heal", within_s=WITHIN_S)
+
+
+def write(folder: Path, compose: dict, timeline: list, **network) -> Path:
+    (folder / "compose.yaml").write_text(json.dumps(compose))
+    network = {"driver": "docker", "deploy": {"compose": "compose.yaml"}, "nodes": NODES, **network}
+    scenario = {"seatrial": 1, "network": network, "timeline": timeline, "expect": [{"always": "no_crash"}]}
+    (folder / "test.yaml").write_text(json.dumps(scenario))
+    return folder / "test.yaml"
+
+
+def deployments(folder: Path) -> set[str]:
+    return {log.read_text().split()[1] for log in folder.rglob("deploy.log")}
+
+
+def leftovers(docker, folder: Path) -> list[str]:
+    """List the resources and records of this test's deployments, by name rather than by label."""
+    names = tuple(deployments(folder))
+    assert names
+    found = docker("ps", "--all", "--format", "{{.Names}}").split()
+    found += [n for kind in ("network", "volume") for n in docker(kind, "ls", "--format", "{{.Name}}").split()]
+    found += [record.name for record in folder.glob("state/*.deployment")]
+    return [name for name in found if name.startswith(names)]
+
+
+def test_wipe_upgrade_late_start_and_setup(docker, trial, tmp_path):
+    precious = docker("volume", "create")
+    (tmp_path / "bound").mkdir()
+    disks = ["named:/named", "/anonymous", "./bound:/bound"]
+    services = {
+        "one": {**SERVICE, "container_name": "wiped", "volumes": disks, "restart": "always"},
+        "pair": {**SERVICE, "deploy": {"replicas": 2}, "volumes": ["/anonymous"], "ports": ["7999:80"]},
+        "late": {**SERVICE, "labels": {}},
+    }
+    file = write(
+        tmp_path,
+        {"services": services, "volumes": {"named": {"name": precious}}},
+        [
+            {"at": "1s", "restart": {"of": "wiped", "wipe": True}},
+            {"at": "1s", "upgrade": {"of": "pair-1", "to": "v2"}},
+            {"at": "1s", "start": "late-1"},
+            {"at": "2s", "for": "3s", "pause": "pair-2"},
+        ],
+        nodes=[
+            {"group": "main", "find": NODES["find"], "versions": {"v2": {"image": FAULTY}}},
+            {"group": "joiners", "find": {"service": "late"}, "waits": True},
+        ],
+        setup={"of": "pair-2", "after": "start", "run": ["sh", "-c", "echo $name $$HOME /ano* >&2"]},
+    )
+    running = trial(file)
+    result = running.end(WITHIN_S)
+    assert result.code == 0, result
+    logs = {log.stem: log.read_text().splitlines() for log in running.directory.glob("logs/*.log")}
+    assert (logs["wiped"][0], logs["wiped"][-1]) == ("old", "old")
+    assert [event["gone"] for event in running.events("wiped")] == [True]
+    assert logs["pair-1"][:2] == ["old", "new /anonymous"]
+    assert logs["pair-2"] == logs["late-1"] == ["old"]
+    assert logs["setup"] == ["pair-2 / /anonymous"]
+    digests = {f"sha256:{row['sha256']}" for row in running.events("programs")[0]["programs"]}
+    assert digests == set(docker("image", "inspect", "--format", "{{.Id}}", GOOD, FAULTY).split())
+    assert leftovers(docker, tmp_path) == []
+    assert list((tmp_path / "bound").iterdir()) == []
+    assert docker("volume", "rm", precious) == precious
+
+
+@pytest.mark.parametrize("how", ["SIGINT", "SIGKILL"])
+@pytest.mark.parametrize("phase", ["deploying", "fault"])
+def test_nothing_remains_after_a_signal(docker, trial, tmp_path, phase, how):
+    services = {"one": {**SERVICE, "volumes": ["named:/named"]}, "two": dict(SERVICE)}
+    if phase == "deploying":  # never completes
+        services["two"]["depends_on"] = {"one": {"condition": "service_completed_successfully"}}
+    running = trial(write(tmp_path, {"services": services, "volumes": {"named": {}}}, LONG_PAUSE))
+    if phase == "fault":
+        running.wait_event("paused", WITHIN_S)
+    record = wait_for(lambda: list(tmp_path.glob("state/*.deployment")), WITHIN_S, "the undo record")[0]
+    wait_for(lambda: docker("ps", "-q", "-f", f"name={record.stem}").split(), WITHIN_S, "a container")
+    running.process.send_signal(signal.Signals[how])
+    result = running.end(WITHIN_S)
+    if how == "SIGKILL":
+        assert leftovers(docker, tmp_path)
+        healed = seatrial("heal", within_s=WITHIN_S)
+        assert f"undone: deployment {record.stem}" in healed.out, healed
+    else:
+        assert result.code == 4, result
+    assert leftovers(docker, tmp_path) == []
+
+
+def test_a_crashed_node_is_reported_and_can_be_kept(docker, trial, tmp_path):
+    crashing = {**SERVICE, "command": ["sh", "-c", "echo bad genesis; exit 3"]}
+    running = trial(write(tmp_path, {"services": {"one": crashing}}, LONG_PAUSE), "--keep-failed")
+    result = running.end(WITHIN_S)
+    assert result.code == 4, result
+    assert "one-1 ended before it was ready" in running.events("end")[0]["detail"]
+    assert "bad genesis" in running.events("end")[0]["detail"]
+    assert leftovers(docker, tmp_path)
+    seatrial("heal", within_s=WITHIN_S)
+    assert leftovers(docker, tmp_path) == []
+    assert (running.directory / "logs/one-1.log").read_text() == "bad genesis\n"
+
+
+def test_a_failed_pull_is_reported(docker, trial, tmp_path):
+    running = trial(write(tmp_path, {"services": {"one": {**SERVICE, "image": "127.0.0.1:1/no"}}}, LONG_PAUSE))
+    assert running.end(WITHIN_S).code == 4
+    assert "the image pull of 127.0.0.1:1/no failed" in running.events("end")[0]["detail"]
+
+
+def test_up_and_down_commands(docker, trial, tmp_path):
+    deploy = {
+        "up": ["docker", "run", "--detach", "--name", "$deployment-solo", GOOD, "sleep", "3600"],
+        "down": ["docker", "rm", "--force", "$deployment-solo"],
+    }
+    nodes = {"find": {"name": "$deployment-*"}, "names": ["solo"]}
+    file = write(tmp_path, {}, [{"at": "1s", "for": "3s", "pause": "solo"}], deploy=deploy, nodes=nodes)
+    result = trial(file, "--allow-exec").end(WITHIN_S)
+    assert result.code == 0, result
+    assert leftovers(docker, tmp_path) == []
+
+
+@pytest.mark.parametrize(("image", "code"), [(GOOD, 0), (FAULTY, 1)], ids=["good", "faulty"])
+def test_the_shipped_gate(docker, tmp_path, image, code):
+    gate = shutil.copytree(EXAMPLE, tmp_path / "example") / "gate.yaml"
+    gate.write_text(gate.read_text().replace("quay.io/coreos/etcd:v3.5.15", image))
+    result = seatrial("gate", str(gate), "--jobs", "3", "--out", str(tmp_path / "runs"), within_s=850)
+    assert result.code == code, result
+    assert len(deployments(tmp_path)) >= (3 if code else 6)
+    digest = docker("image", "inspect", "--format", "{{.Id}}", image).removeprefix("sha256:")
+    assert digest in next(tmp_path.glob("runs/*/evidence.json")).read_text()
+    assert leftovers(docker, tmp_path) == []
