@@ -73,6 +73,8 @@ def _deployment_mentions(deploy: Deploy) -> Iterator[tuple[tuple[str, ...], list
     """Yield a deployment's files and commands in the form of ``_mentions``."""
     for key in deploy.backend.files:
         yield from _mentions(getattr(deploy, key), ("network", "deploy", "files"))
+    if deploy.compose:
+        yield ("network", "deploy", "files"), [os.path.join(os.path.dirname(deploy.compose[0]), ".env")]
     for words in (deploy.up, deploy.down, deploy.logs):
         yield from _mentions(words, ("network", "deploy", "command"))
 

@@ -41,4 +41,6 @@ def load_into(engine: Engine) -> None:
     for name in (GOOD, FAULTY):
         if not engine.docker("images", "--quiet", name):
             content = archive(name, faulty=name == FAULTY)
-            subprocess.run(["docker", "-H", engine.host, "load"], input=content, check=True, capture_output=True)
+            subprocess.run(
+                ["docker", "-H", engine.host, "load"], input=content, check=True, capture_output=True
+            )

@@ -8,6 +8,7 @@ _DEVNET = "system/test_scenarios.py::test_holds_as_it_stands"
 _BY_FOLDER = {
     ".": _DEVNET + "[../{name}]",
     "devnet": _DEVNET + "[{name}]",
+    "deploy": "system/test_deploy.py::test_the_shipped_gate",
     "known-bugs": "networks/test_known_bugs.py::test_reproduces[{name}]",
     "spacemesh/live": "networks/test_spacemesh_live.py::test_plan[{name}]",  # CI has no go-spacemesh
     "kubernetes": "cluster/test_scenarios.py::test_they_hold",  # runs its whole folder

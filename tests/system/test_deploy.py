@@ -5,16 +5,17 @@ from __future__ import annotations
 import json
 import shutil
 import signal
-import subprocess
 from pathlib import Path
 
 import pytest
 
+from runner.networks.program_lookup import path
+from tests.networks.conftest import needs
 from tests.builders.etcd_image import FAULTY, GOOD, load_into
 from tests.dockerd import engine
 from tests.system.conftest import SCENARIOS, seatrial, wait_for
 
-pytestmark = [pytest.mark.system, pytest.mark.root, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.system, pytest.mark.root, pytest.mark.timeout(900), needs("etcd"), needs("docker-compose")]
 
 EXAMPLE = SCENARIOS.parent / "deploy"
 WITHIN_S = 400
@@ -36,8 +37,7 @@ LONG_PAUSE = [{"at": "0s", "for": "10m", "pause": {"pick": 1}}]
 
 @pytest.fixture
 def docker(tmp_path, monkeypatch):
-    if not shutil.which("docker-compose") or not shutil.which("etcd"):
-        pytest.skip("needs docker-compose and etcd")
+    monkeypatch.setenv("PATH", path())
     own = engine()
     load_into(own)
     monkeypatch.setenv("DOCKER_HOST", own.host)
@@ -64,7 +64,9 @@ def leftovers(docker, folder: Path) -> list[str]:
     names = tuple(deployments(folder))
     assert names
     found = docker("ps", "--all", "--format", "{{.Names}}").split()
-    found += [n for kind in ("network", "volume") for n in docker(kind, "ls", "--format", "{{.Name}}").split()]
+    found += [
+        n for kind in ("network", "volume") for n in docker(kind, "ls", "--format", "{{.Name}}").split()
+    ]
     found += [record.name for record in folder.glob("state/*.deployment")]
     return [name for name in found if name.startswith(names)]
 
@@ -145,7 +147,9 @@ def test_a_crashed_node_is_reported_and_can_be_kept(docker, trial, tmp_path):
 
 
 def test_a_failed_pull_is_reported(docker, trial, tmp_path):
-    running = trial(write(tmp_path, {"services": {"one": {**SERVICE, "image": "127.0.0.1:1/no"}}}, LONG_PAUSE))
+    running = trial(
+        write(tmp_path, {"services": {"one": {**SERVICE, "image": "127.0.0.1:1/no"}}}, LONG_PAUSE)
+    )
     assert running.end(WITHIN_S).code == 4
     assert "the image pull of 127.0.0.1:1/no failed" in running.events("end")[0]["detail"]
 

@@ -65,12 +65,18 @@ Export = Annotated[
         show_default=False,
     ),
 ]
+KeepFailed = Annotated[
+    bool,
+    typer.Option(
+        "--keep-failed", help="Keep the deployed network of a trial that did not hold, until 'seatrial heal'."
+    ),
+]
 AllowExec = Annotated[
     bool,
     typer.Option(
         "--allow-exec",
         help="Allow the scenario to run external programs: observer commands, workload clients, "
-        "predicate files, and Chaos Toolkit activities and probes.",
+        "deploy commands, predicate files, and Chaos Toolkit activities and probes.",
     ),
 ]
 AllowPredicateFiles = Annotated[

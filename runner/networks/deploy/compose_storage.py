@@ -12,7 +12,7 @@ from runner.networks.deploy.backend import Replacement
 from runner.networks.deploy.compose_model import Model, writable_mounts
 from runner.networks.docker.engine import Container, DockerEngine, Mount
 
-SYSTEM_FOLDERS = ("/dev", "/proc", "/sys", "/run", "/var/run", "/etc", "/usr", "/lib")
+SYSTEM_FOLDERS = ("/dev", "/proc", "/sys", "/run", "/var/run", "/var/lib/docker", "/etc", "/lib")
 """Bind mounts from these folders give access to the host. They hold no node data and are not copied."""
 
 
@@ -41,9 +41,12 @@ class ComposeStorage:
         wiped, shared = ["its container"], []
         for mount in removed.mounts:
             source = Path(mount.source)
-            if not mount.writable or not (mount.volume or source.is_relative_to(self._copies)):
+            owned = bool(mount.volume) or source.is_relative_to(self._copies)
+            if not mount.writable or not (owned or source.is_dir()):
                 continue
-            if any(source.is_relative_to(other) or other.is_relative_to(source) for other in foreign):
+            if not owned or any(
+                source.is_relative_to(other) or other.is_relative_to(source) for other in foreign
+            ):
                 shared.append(mount.target)
             else:
                 self._reset(mount)
@@ -51,7 +54,7 @@ class ComposeStorage:
         if shared:
             return Replacement(
                 None,
-                f"other containers also mount {', '.join(shared)}, so it was kept: mount it read-only",
+                f"{', '.join(shared)} is shared with another container or the host, and was not wiped",
             )
         return Replacement(True, f"{' and '.join(wiped)} replaced")
 

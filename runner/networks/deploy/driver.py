@@ -52,6 +52,7 @@ class DeployedDriver:
         )
         self._logs = folder.resolve() / "logs"
         self._logs.mkdir(exist_ok=True)
+        (self._logs / "deploy.log").write_text(f"deployment {self.name}\n", encoding="utf-8")
         report(f"deploying {self.name}")
         try:
             backend.create(folder.resolve(), report, meanwhile)

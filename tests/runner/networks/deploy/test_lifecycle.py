@@ -1,0 +1,114 @@
+"""The syntax of ``deploy``, and its lifecycle with real ``up`` and ``down`` commands."""
+
+import pytest
+
+from runner.campaigns.gate.gate_file import shared_network
+from runner.campaigns.trial_identity import differences, of_scenario
+from runner.engine.run import RunOptions, run_scenario
+from runner.networks import drivers
+from runner.networks.base import NetworkError, nothing
+from runner.networks.deploy import records
+from runner.networks.deploy.tools import run_tool
+from runner.scenario import load
+
+COMMANDS = {"up": ["touch", "$deployment.$tag"], "down": ["rm", "-f", "$deployment.$tag"]}
+COMPOSE = {"driver": "docker", "deploy": {"compose": "$tag.yaml"}, "nodes": {"find": {"service": "a"}}}
+
+
+@pytest.fixture
+def read(tmp_path, monkeypatch):
+    monkeypatch.setenv("SEATRIAL_STATE", str(tmp_path / "state"))
+
+    def loaded(**changes):
+        nodes = {"count": 2, "find": {"netns": "$deployment-$name"}}
+        network = {"driver": "attach", "deploy": COMMANDS, "nodes": nodes, **changes}
+        document = {"seatrial": 1, "parameters": {"tag": "v1"}, "network": network}
+        return load(document, file=str(tmp_path / "test.yaml"))
+
+    return loaded
+
+
+def deployed(scenario, folder):
+    driver = drivers.driver_of(scenario.network, folder=scenario.folder)
+    driver.deploy(folder, print, nothing)
+    return driver
+
+
+@pytest.mark.parametrize(
+    ("changes", "message"),
+    [
+        ({"deploy": "$tag"}, "must be a mapping"),
+        ({"deploy": {**COMMANDS, "compose": "a"}}, "exactly one of"),
+        ({"deploy": {"up": ["$tag"]}}, "'up' needs 'down'"),
+        ({"deploy": {**COMMANDS, "up": ["$name"]}}, "'$name' is not available"),
+        ({"deploy": COMPOSE["deploy"]}, "needs driver docker"),
+        ({**COMPOSE, "project": "mine"}, "each trial gets its own"),
+        ({"setup": {"run": ["true"]}}, "add 'after: start'"),
+    ],
+)
+def test_invalid_input_gets_one_error(read, changes, message):
+    (problem,) = read(**changes).problems
+    assert message in problem.message
+
+
+def test_only_isolated_deployments_run_in_parallel(read):
+    assert not shared_network(read().scenario.network)
+    assert not shared_network(read(**COMPOSE).scenario.network)
+    assert shared_network(read(nodes={"find": {"netns": "fixed"}}).scenario.network)
+
+
+def test_a_stored_scenario_keeps_the_deployment_variable(read):
+    nodes = {"find": {"service": "a"}, "names": ["a-1"]}
+    scenario = read(driver="docker", project="$deployment", nodes=nodes).scenario
+    driver = drivers.driver_of(load(scenario.resolved).scenario.network, folder=".")
+    assert driver.network.place["project"] == driver.name
+
+
+@pytest.mark.parametrize("file", ["v1.yaml", ".env"])
+def test_an_edited_compose_file_changes_the_identity(read, tmp_path, file):
+    (tmp_path / file).write_text("a")
+    before = of_scenario(read(**COMPOSE).scenario)
+    (tmp_path / file).write_text("bb")
+    assert file in differences(before, of_scenario(read(**COMPOSE).scenario))[0]
+
+
+def test_commands_need_allow_exec(read, tmp_path):
+    outcome = run_scenario(read().scenario, out=tmp_path)
+    assert outcome.exit_code == 2
+    assert "--allow-exec" in outcome.problems[0]
+
+
+def test_a_failed_up_is_reported_and_undone(read, tmp_path):
+    up = ["sh", "-c", "touch $deployment.$tag; echo no quota >&2; exit 7"]
+    scenario = read(deploy={**COMMANDS, "up": up, "logs": ["ls"]}).scenario
+    outcome = run_scenario(scenario, out=tmp_path / "runs", options=RunOptions(allow_exec=True))
+    assert outcome.exit_code == 4
+    assert "'up' failed with code 7: no quota" in outcome.message
+    assert ".v1" in (outcome.directory / "logs/network.log").read_text()
+    assert [*tmp_path.glob("*.v1"), *tmp_path.glob("state/*")] == []
+
+
+def test_heal_removes_only_abandoned_deployments(read, tmp_path):
+    running, abandoned = (deployed(read().scenario, tmp_path) for _ in range(2))
+    abandoned.keep()
+    results = dict(records.heal_all())
+    assert results[f"deployment {running.name}"].holder
+    assert [file.stem for file in tmp_path.glob("*.v1")] == [running.name]
+    assert running.close() == []
+    assert list(records.heal_all()) == []
+
+
+def test_a_failed_removal_is_retried_by_heal(read, tmp_path):
+    driver = deployed(read(deploy={**COMMANDS, "down": ["rm", "token"]}).scenario, tmp_path)
+    assert "seatrial heal" in driver.close()[0]
+    (tmp_path / "token").touch()
+    (record,) = tmp_path.glob("state/*")
+    record.chmod(0o666)
+    assert "another user can write" in next(records.heal_all())[1].left[0]
+    record.chmod(0o600)
+    assert next(records.heal_all())[1].undone
+
+
+def test_a_tool_times_out():
+    with pytest.raises(NetworkError, match="'sleep' timed out"):
+        run_tool(["sleep", "600"], within_s=0.01)
