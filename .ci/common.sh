@@ -1,4 +1,4 @@
-# Set-up and stages shared by .ci/run and .ci/full. Needs root on Debian, Python 3.11 and Go.
+# Set-up and stages shared by .ci/run and .ci/full. Needs root on Debian, Python 3.11, Go and micromamba.
 set -euo pipefail
 unset PYTHONDONTWRITEBYTECODE  # tests start thousands of Python processes, and each would compile its modules again
 export DEBIAN_FRONTEND=noninteractive
@@ -61,7 +61,7 @@ install_packages() {
 set_up() {
   required install_packages
   required python3 -m tests.cluster build ../shared/kubernetes/hyperkube.xz  # built from source if the file is absent
-  required python3 -m tests.networks build cometbft geth gossip-node
+  required python3 -m tests.networks build docker-compose cometbft geth gossip-node
 }
 
 make_venv() {

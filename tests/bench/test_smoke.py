@@ -17,6 +17,7 @@ NAMES = sorted(file.stem.removeprefix("bench_") for file in HERE.glob("bench_*.p
 SMALL = {
     "activities": "1",
     "cluster": "4",
+    "deploy": "--trials 2 --pause 3",
     "explore": "forgets-peers --budget 1 --jobs 1",
     "fault_rate": "1",
     "graph": "100",
@@ -37,6 +38,7 @@ SMALL = {
 MARKS = {
     **dict.fromkeys(["cli", "graph", "journal", "judged_load", "page", "steps"], ()),
     "cluster": [pytest.mark.root, pytest.mark.cluster],
+    "deploy": [pytest.mark.root, needs("etcd"), needs("docker-compose")],
     "fault_rate": [pytest.mark.root, needs("etcd")],
     "pods": [pytest.mark.root, pytest.mark.cluster, needs("kwok")],
 }

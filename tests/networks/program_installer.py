@@ -174,6 +174,7 @@ PROGRAMS: Mapping[str, GoProgram | PackagedProgram | CondaProgram] = {
             "exporters": "github.com/open-telemetry/opentelemetry-collector-contrib/exporter/fileexporter",
         },
     ),
+    "docker-compose": CondaProgram(("docker-compose=5.5.1",), "bin/docker-compose", "half a minute"),
     "etcd": PackagedProgram("etcd-server"),
     "litecoind": PackagedProgram("litecoind"),
     "nats-server": PackagedProgram("nats-server"),

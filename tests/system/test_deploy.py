@@ -10,12 +10,18 @@ from pathlib import Path
 import pytest
 
 from runner.networks.program_lookup import path
-from tests.networks.conftest import needs
 from tests.builders.etcd_image import FAULTY, GOOD, load_into
 from tests.dockerd import engine
+from tests.networks.conftest import needs
 from tests.system.conftest import SCENARIOS, seatrial, wait_for
 
-pytestmark = [pytest.mark.system, pytest.mark.root, pytest.mark.timeout(900), needs("etcd"), needs("docker-compose")]
+pytestmark = [
+    pytest.mark.system,
+    pytest.mark.root,
+    pytest.mark.timeout(900),
+    needs("etcd"),
+    needs("docker-compose"),
+]
 
 EXAMPLE = SCENARIOS.parent / "deploy"
 WITHIN_S = 400

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import os
+import zlib
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any
 
@@ -136,6 +137,8 @@ class AttachedNodes:
             spec.version if spec.replaceable else None,
         )
         node.begun, place.nothing = not node.absent, unknown
+        if node.absent:
+            place.addresses = (_placeholder_address(spec.name),)
         if bool(spec.run) + bool(spec.back) + spec.supervised > 1:
             raise ValueError(
                 f"{spec.name}: 'run', 'back' and 'supervised' are mutually exclusive; specify only one"
@@ -220,6 +223,12 @@ def _own_namespaces() -> set[int]:
         with contextlib.suppress(OSError):
             found.add(os.stat(path).st_ino)
     return found
+
+
+def _placeholder_address(name: str) -> str:
+    """Return an address for a node that has never run. It is a loopback address, so probes reach no host."""
+    number = zlib.crc32(name.encode())
+    return f"127.{128 | number >> 16 & 127}.{number >> 8 & 255}.{number & 254}"
 
 
 def _address(name: str, value: Any) -> str:
