@@ -167,6 +167,7 @@ class Fleet:
         self._introduce_again()
         with contextlib.suppress(LinkError):  # lease expiry heals the old host
             old.link.request("leave", nodes=[node])
+        self._introduce_again()  # the old host ignored the new addresses while it still had the node
         return place
 
     @property
