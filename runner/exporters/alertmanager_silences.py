@@ -28,7 +28,7 @@ from runner.exporters.http_client import (
     reason,
     request_with_headers,
 )
-from runner.exporters.notifications import Notice, Notices, names
+from runner.exporters.notifications import Notice, Notices, describe_targets
 
 SECRETS = {"SEATRIAL_ALERTMANAGER_TOKEN": "Bearer", "SEATRIAL_ALERTMANAGER_LOGIN": "Basic"}
 SILENCE_TTL_S = 60.0
@@ -98,7 +98,7 @@ class Silences:
                 about = notice.about
                 self._on[key] = (
                     f"scenario {notice.scenario}, fault {about['trial']} ({about['kind']}) on "
-                    f"{names(about['nodes'])}, run {notice.run}"
+                    f"{describe_targets(about)}, run {notice.run}"
                 )
                 self._comment, self._fits = _comment(self._on.values()), False
                 if notice.event == "fault-done":

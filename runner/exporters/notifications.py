@@ -128,12 +128,14 @@ class _Run:
                 yield self._fault(event, "fault-done", trial, trial.touched)
 
     def _fault(self, event: Event, what: str, trial: Occurrence, hit: frozenset[str]) -> Notice:
-        nodes = sorted(hit)
+        nodes = sorted(hit & set(trial.targets) if trial.kind in ("isolate", "eclipse") else hit)
+        host_of = {node["name"]: node.get("host") for node in self.event.get("nodes") or ()}
+        about: dict[str, Any] = {"fault": trial.step, "trial": trial.name, "kind": trial.kind, "nodes": nodes}
+        if len(set(host_of.values())) > 1:
+            about["hosts"] = sorted({host for node in nodes if (host := host_of.get(node))})
         words = {"fault-began": "is active on", "fault-ended": "ended on", "fault-done": "was applied to"}
-        text = f"{trial.name} ({trial.kind}) {words[what]} {names(nodes)}"
-        return self.notice(
-            event, what, text, fault=trial.step, trial=trial.name, kind=trial.kind, nodes=nodes
-        )
+        text = f"{trial.name} ({trial.kind}) {words[what]} {describe_targets(about)}"
+        return self.notice(event, what, text, **about)
 
     def _healed(self, event: Event) -> Iterator[Notice]:
         before, self._left = self._left, [str(text) for text in event.get("left") or ()]
@@ -171,6 +173,12 @@ def names(nodes: list[str]) -> str:
     """Join node names, truncating a long list."""
     more = len(nodes) - SHOWN_NODES
     return ", ".join(nodes[:SHOWN_NODES]) + (f" and {more} more" if more > 0 else "")
+
+
+def describe_targets(about: Mapping[str, Any]) -> str:
+    """Name the nodes of a fault's notice, and their hosts if the network has several."""
+    hosts = about.get("hosts")
+    return names(about["nodes"]) + (f" (host{'s' * (len(hosts) > 1)} {names(hosts)})" if hosts else "")
 
 
 def _will_recur(trial: Occurrence, now: float) -> bool:

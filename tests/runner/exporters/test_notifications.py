@@ -37,6 +37,13 @@ def test_a_trial_is_told_in_four_lines():
     assert [n.text for n in notices] == LINES
 
 
+def test_an_isolation_names_only_the_isolated_node_and_its_host():
+    nodes = [{"name": f"v{i}", "host": f"chain-{i}"} for i in (1, 2, 3)]
+    isolate = step(targets=["v3"]) | {"kind": "isolate", "sides": {"rest": ["v1", "v2"]}}
+    _, notice = noticed(run(nodes=nodes), isolate, model(2.0))
+    assert notice.text == "one: split (isolate) is active on v3 (host chain-3)"
+
+
 def test_an_unwell_network_is_told_once_until_it_was_well_again():
     unwell, pause = event("waiting", 1.0, **UNWELL), event("waiting", 2.0, **UNWELL | {"why": "pause"})
     notices = noticed(pause, unwell, unwell, pause, unwell)
