@@ -64,10 +64,12 @@ def check_attach_group(
     context: Context,
     *,
     driver: str = "attach",
+    shortage: str = "",
 ) -> None:
     """Check the required and forbidden keys of a group of existing nodes.
 
-    ``together`` is the largest number of the group's nodes on one host.
+    ``together`` is the largest number of the group's nodes on one host, and ``shortage`` explains why
+    they share it.
     """
     for key, why in STARTED_KEYS.items():
         if key in raw:
@@ -89,6 +91,10 @@ def check_attach_group(
     for way, text in ways.items():
         if together > 1 and not any(f"${name}" in text for name in ("name", "index", "offset", "port_")):
             problem = f"'{text}' would be the same for all {together} nodes: put $name or $index into it"
+            if shortage:
+                problem = (
+                    f"{shortage}: restore the missing hosts or lower 'count'; on a shared host, {problem}"
+                )
             context.report.add((*loc, "find", way), problem)
 
 

@@ -19,7 +19,7 @@ from runner.limits import MAX_NODES
 from runner.networks.description import Argument, NodeList, PortField, Version
 from runner.networks.drivers import DRIVERS, driver_keys
 from runner.scenario.attach_fields import FindFields, check_attach_group, reject_attach_keys
-from runner.scenario.hosts import assign_hosts, resolve_path
+from runner.scenario.hosts import assign_hosts, describe_shortage, resolve_path
 from runner.scenario.model import Group, NameField, Ready
 from runner.scenario.observe import ObserveField, read_observe
 from runner.scenario.parameters import ensure_list, format_scalar
@@ -200,7 +200,9 @@ def read_group(raw: Any, loc: Loc, driver: str | None, context: Context) -> Pars
     hosts = assign_hosts(fields.host, len(members), (*loc, "host"), context)
     if not starts:
         together = max(Counter(hosts).values(), default=len(members))
-        check_attach_group(fields.find, together, given, loc, context, driver=str(driver))
+        check_attach_group(
+            fields.find, together, given, loc, context, driver=str(driver), shortage=describe_shortage(hosts)
+        )
     else:
         _check_program(fields, given, loc, context)
     check_ready(fields.ready, loc, context)

@@ -192,4 +192,25 @@ def assign_hosts(words: str | list[str] | None, count: int, loc: Loc, context: C
     first_of_each = [host for word in ensure_list(words) for host in context.hosts.get(word, ())[:1]]
     if unusable := next((h for h in (*found[:count], *first_of_each) if h in context.unusable_hosts), None):
         context.report.add(loc, f"the inventory cannot be used: {context.unusable_hosts[unusable]}")
-    return tuple(found[i % len(found)] for i in range(count)) if found else ()
+    assigned = tuple(found[i % len(found)] for i in range(count)) if found else ()
+    where = context.report.where(loc[:-1], False)
+    if count < len(found):
+        context.report.told.append(
+            f"{where.file}:{where.line}: warning: 'count' is {count}, but the group selects {len(found)} "
+            f"hosts, so it has no node on {_list_hosts(found[count:])}; "
+            f"set count: {len(found)}, or narrow 'host'"
+        )
+    return assigned
+
+
+def describe_shortage(assigned: Sequence[str]) -> str:
+    """Describe a group that has more nodes than hosts, or return an empty string."""
+    hosts = list(dict.fromkeys(assigned))
+    if len(hosts) == len(assigned):
+        return ""
+    found = "1 host was" if len(hosts) == 1 else f"{len(hosts)} hosts were"
+    return f"only {found} found for {len(assigned)} nodes ({_list_hosts(hosts)})"
+
+
+def _list_hosts(names: Sequence[str]) -> str:
+    return ", ".join(names[:5]) + (" …" if len(names) > 5 else "")

@@ -34,6 +34,19 @@ def test_nodes_are_dealt_to_the_hosts_that_their_group_names(tmp_path):
     assert hosts(text, tmp_path) == [("east", "west", "east"), ("west", "west")]
 
 
+@pytest.mark.parametrize(
+    ("keys", "warns"), [("", True), ("count: 1,", True), ("count: 2,", False), ("host: eu,", False)]
+)
+def test_selected_hosts_without_a_node_cause_a_warning(keys, warns):
+    notes = load(network(f"{{{keys} find: {{unit: chain}}}}")).told
+    assert any("no node on west; set count: 2" in note for note in notes) is warns
+
+
+def test_a_shortage_of_hosts_is_named_as_the_cause(tmp_path):
+    (problem,) = problems(network("{count: 3, find: {unit: chain}}"), tmp_path)
+    assert problem.startswith("only 2 hosts were found for 3 nodes (east, west)")
+
+
 def test_a_run_keeps_the_hosts_and_not_the_name_of_their_file(tmp_path):
     (tmp_path / "hosts.ini").write_text("[eu]\na ansible_host=192.0.2.1\nb\n")
     text = network("{count: 2, host: eu, find: {unit: chain}}", "hosts.ini")
