@@ -65,7 +65,8 @@ class ProgressReporter:
     """Generates a run's progress lines. ``scene`` exposes the current state to richer views."""
 
     scene: RunState = field(default_factory=RunState)
-    _through: dict[tuple[str, str], bool] = field(default_factory=dict)
+    _passed: dict[tuple[str, str], bool] = field(default_factory=dict)
+    """Monitored pair → whether a heartbeat has ever passed. Otherwise its silence is no evidence."""
     _proofs: list[_PendingEvidence] = field(default_factory=list)
     _seen: dict[tuple[str, Any, bool], float] = field(default_factory=dict)
     _silent: set[str] = field(default_factory=set)
@@ -172,7 +173,11 @@ class ProgressReporter:
         for claim in step.get("claims", ()) if step.get("kind") != "churn" else ():
             if claim == "cut":
                 old, new = (self._before, self.scene.cuts) if began else (self.scene.cuts, self._before)
-                waits: set[Any] = {p for p in self._through if new.severs(*p) and not old.severs(*p)}
+                waits: set[Any] = {
+                    p
+                    for p, passed in self._passed.items()
+                    if passed and new.severs(*p) and not old.severs(*p)
+                }
             elif claim in ("down", "paused", "clock"):
                 waits = set(step.get("targets", ()))
                 if not began:
@@ -229,7 +234,7 @@ class ProgressReporter:
 
     def _on_beat(self, event: Event) -> list[ProgressLine]:
         pair, through = (str(event["pair"][0]), str(event["pair"][1])), bool(event["through"])
-        self._through[pair] = through
+        self._passed[pair] = through or self._passed.get(pair, False)
         return self._record_evidence("cut", pair, began=not through, at=event.get("since"))
 
     def _on_sweep(self, event: Event) -> list[ProgressLine]:
@@ -239,6 +244,10 @@ class ProgressReporter:
         if not every or self._swept is self.scene.state:
             return []
         self._swept = self.scene.state
+        blind = sum(not passed and self.scene.cuts.severs(*pair) for pair, passed in self._passed.items())
+        if blind and both == every:
+            text = f"reachability scan: no evidence for {count(blind, 'pair')} whose probes have never passed"
+            return [self._line(text, "warn")]
         tone = "" if both == every else "bad"
         return [self._line(f"reachability scan: {both} of {every} pairs that should be cut are cut", tone)]
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from functools import partial
 from math import inf
 from typing import Any, ClassVar
@@ -78,6 +78,7 @@ def cut_claim(account: JournalIndex, trial: Occurrence, interval: Interval) -> C
     unproved = "" if swept or disproof else _unmonitored_link(account, trial, middle, seen)
     unproved = (
         unproved
+        or _never_reachable(account, trial, middle, pairs)
         or monitoring_gap(account, interval.start, end)
         or bypass_reason(account, trial, interval.start, end)
     )
@@ -124,15 +125,37 @@ def _unmonitored_link(account: JournalIndex, trial: Occurrence, t: float, seen: 
 
     Each ordered pair of partition blocks needs at least one observed node pair.
     """
+    for senders, receivers in _cut_links(account, trial, t):
+        if not any(a in senders and b in receivers for a, b in seen):
+            here, there = names(sorted(senders), 3), names(sorted(receivers), 3)
+            return f"no heartbeat or reachability scan confirmed that {here} could not reach {there}"
+    return ""
+
+
+def _never_reachable(account: JournalIndex, trial: Occurrence, t: float, pairs: list[Heartbeats]) -> str:
+    """Describe a link cut at ``t`` whose probes never passed in the whole run, or return an empty string.
+
+    A firewall may block the probes but pass the nodes' traffic, so their silence is no evidence.
+    """
+    for senders, receivers in _cut_links(account, trial, t):
+        watched = [w for w in pairs if w.pair[0] in senders and w.pair[1] in receivers]
+        if watched and not any(w.passed_before(inf) for w in watched):
+            return (
+                f"probes {names([w.name for w in watched], 3)} never passed, even without the partition; "
+                "check that no firewall blocks UDP ports 9 and 19"
+            )
+    return ""
+
+
+def _cut_links(
+    account: JournalIndex, trial: Occurrence, t: float
+) -> Iterator[tuple[frozenset[str], frozenset[str]]]:
+    """Yield the (senders, receivers) blocks that are cut at ``t`` and involve the fault occurrence."""
     cuts = account.line.state(t).get("cuts") or {}
     blocks = [frozenset(b) for b in cuts.get("blocks", ())]
     for i, j in cuts.get("cut", ()):
-        if not (blocks[i] | blocks[j]) & trial.touched or (i == j and len(blocks[i]) < 2):
-            continue
-        if not any(a in blocks[i] and b in blocks[j] for a, b in seen):
-            here, there = (names(sorted(blocks[k]), 3) for k in (i, j))
-            return f"no heartbeat or reachability scan confirmed that {here} could not reach {there}"
-    return ""
+        if (blocks[i] | blocks[j]) & trial.touched and (i != j or len(blocks[i]) > 1):
+            yield blocks[i], blocks[j]
 
 
 def bypass_reason(account: JournalIndex, trial: Occurrence, start: float, end: float) -> str:

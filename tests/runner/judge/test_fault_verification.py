@@ -104,6 +104,22 @@ def test_pairs_that_were_unreachable_before_are_left_out_and_listed():
     assert fault(alone)[0].effective is None
 
 
+def test_a_scan_whose_probes_never_passed_does_not_verify_a_partition():
+    journal = commanded(plain())
+    for pair in PAIRS:
+        journal.add("beat", 1.0, pair=list(pair), through=False, since=1.0)
+    found, _ = fault(journal.add("sweep", 15.0, at=15.0, reach={"blocks": [list(N)], "cut": [[0, 0]]}))
+    assert found.effective is None
+    assert "never passed" in found.reason
+
+
+def test_a_direction_whose_probes_never_passed_is_not_verified():
+    journal = commanded(plain()).beats(PAIRS[:1], (10.04, False), (20.06, True))
+    found, verdict = fault(journal.add("beat", 1.0, pair=["n4", "n2"], through=False, since=1.0))
+    assert "probes n4→n2 never passed" in found.reason
+    assert verdict.exit_code == 3
+
+
 def test_a_direction_that_nobody_watched_is_not_proved():
     found, verdict = fault(commanded(plain()).beats(PAIRS[:1], (10.04, False), (20.06, True)))
     assert found.effective is None

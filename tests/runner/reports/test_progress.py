@@ -33,6 +33,13 @@ def test_a_cut_that_is_not_complete_is_said(run):
     assert any("12 of 18 pairs that should be cut are cut" in line for line in told(run))
 
 
+def test_probes_that_never_passed_are_not_reported_as_cut(run):
+    text = "\n".join(told([{**e, "through": False} if e["event"] == "beat" else e for e in run]))
+    assert "no evidence for 4 pairs whose probes have never passed" in text
+    assert "pairs cut" not in text
+    assert "are cut" not in text
+
+
 def test_healed_is_not_said_while_another_fault_goes_on(run):
     """A node that two faults hold down is not expected to start when one of them ends."""
     from tests.runner.reports.example_run import model, step
