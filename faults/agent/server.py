@@ -18,6 +18,7 @@ from faults.agent.conditions.limits.reconciler import LimitsReconciler
 from faults.agent.conditions.limits.usage import Usage
 from faults.agent.conditions.registry import make_reconcilers
 from faults.agent.discovery.attachment import AttachedNodes
+from faults.agent.discovery.location import host_addresses
 from faults.agent.discovery.lookup import read_description
 from faults.agent.discovery.remote_nodes import read_peers
 from faults.agent.discovery.tracker import NodeTracker, describe
@@ -182,6 +183,7 @@ class Server:
             "now": now(),
             "wall_ns": time.clock_gettime_ns(time.CLOCK_REALTIME),
             "capabilities": {**ours, **self._facts},
+            "addresses": host_addresses(),
             "rootless": self._rootless,
             "generation": self._timeline.generation,
             **self._channel.greeting(),

@@ -100,8 +100,10 @@ def _check_driver(driver: str, file: Path | None) -> Iterator[Capability]:
     if able and file is None:
         hint = "add --network FILE to discover a network's nodes and check their hosts"
         yield Capability(f"{node_term(driver)} and hosts", False, False, "not checked", hint)
-    elif able and file is not None:
-        yield from check_hosts(inputs.load_network(file, survey=drivers.survey))
+    elif able and file is not None and network is not None:
+        yield from check_hosts(
+            network if network.surveyed else inputs.load_network(file, survey=drivers.survey)
+        )
 
 
 def _print(findings: Iterable[Capability], able: bool, driver: str, *, color: bool) -> None:

@@ -27,7 +27,7 @@ if TYPE_CHECKING:
 EPILOG = (
     "\b\nExamples:\n"
     "  seatrial heal                stop orphaned agents and revert their faults\n"
-    "  seatrial heal --out ci-runs  list unfinished runs in this directory\n"
+    "  seatrial heal --out ci-runs  list this directory's unfinished runs, and heal their SSH hosts\n"
     "  seatrial heal --network testnet.yaml   also heal that network's cluster or hosts"
 )
 
@@ -67,7 +67,7 @@ def heal(
     running = [a for a in found if a.runner is not None]
     groups = remove_leftover_groups()
     folders = {str(folder): healed for folder, healed in state_directories.heal_all()}
-    folders |= _heal_remote(network) if network else {}
+    folders |= _heal_remote(out, network)
     folders |= dict(deployments.heal_all())
     dead = unfinished_runs(out)
     if json:
@@ -98,13 +98,21 @@ def heal(
     raise typer.Exit(exit_codes.NOT_HEALED if unhealed else exit_codes.HELD)
 
 
-def _heal_remote(file: Path) -> dict[str, state_directories.HealResult]:
-    """Heal a network's remote hosts and return the results."""
-    from runner.networks import drivers
+def _heal_remote(runs: Path, file: Path | None) -> dict[str, state_directories.HealResult]:
+    """Heal the SSH hosts that dead runs recorded, and the network in ``file`` unless one of them used it."""
+    from runner.networks import drivers, host_records, ssh
     from runner.networks.base import NetworkError
 
+    records = dict(host_records.abandoned_records(runs, file))
+    healed: dict[str, state_directories.HealResult] = {}
+    for path, record in records.items():
+        healed = ssh.heal_recorded(path, record) | healed
+    if file is None or any(record.used(file) for record in records.values()):
+        return healed
+    if healed:  # report this now, because discovery may fail
+        console.note(f"checked {len(healed)} recorded hosts of unfinished runs in {runs}")
     try:
-        return dict(drivers.heal(inputs.load_network(file)))
+        return dict(drivers.heal(inputs.load_network(file))) | healed
     except NetworkError as error:
         console.fail(clean(str(error)), exit_codes.ABORTED)
 

@@ -282,6 +282,8 @@ class Network:
     udp: UdpPeering | None = None
     """None: UDP traffic forms edges only if the nodes do not peer over TCP."""
     topology: Topology | None = field(default=None, kw_only=True)
+    file: str = field(default="", kw_only=True, compare=False, repr=False)
+    """The absolute path of the file that defines the network."""
     seed: int = field(default=0, kw_only=True)
     """The run's seed, which determines a random topology; set by the engine."""
     deploy: Deploy | None = field(default=None, kw_only=True)

@@ -10,23 +10,29 @@ from __future__ import annotations
 import os
 import shlex
 import shutil
+import socket
+import subprocess
 from collections.abc import Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from dataclasses import replace
 from ipaddress import ip_address
 from pathlib import Path, PurePosixPath
 from typing import Any
 
+from faults.agent.monitor.node_registry import is_address
 from faults.fault import NodeInfo
 from runner.networks import fingerprints
 from runner.networks.agents import deployment, state_directories
-from runner.networks.agents.fleet import MAX_CONCURRENT_REQUESTS, Fleet
+from runner.networks.agents.fleet import MAX_CONCURRENT_REQUESTS
 from runner.networks.agents.link import LinkError, OnEvent
+from runner.networks.agents.probe_routes import survey_routes
 from runner.networks.agents.transports import CommandTransport
 from runner.networks.attach import AttachDriver
 from runner.networks.base import NetworkError
 from runner.networks.capability import Capability
 from runner.networks.description import Network
+from runner.networks.host_records import HostRecord, this_process
 from runner.networks.inventory.host import Host
 
 CONNECT_WITHIN_S = 10
@@ -52,6 +58,7 @@ class SshDriver(AttachDriver):
     def __init__(self, network: Network, *, folder: str) -> None:
         super().__init__(network, folder=folder)
         self._complaints = Path(os.devnull)
+        self._record: Path | None = None
         self._hosts = {one["name"]: Host(**one) for one in network.place["inventory"]}
 
     @staticmethod
@@ -72,10 +79,14 @@ class SshDriver(AttachDriver):
                 deployment.bootstrap_command(["heal", "--state", f"{deployment.STATE}/none"]),
             )
             healed = state_directories.run_heal_command(
-                argv, Path(one["name"]), deployment.bootstrap_payload()
+                argv, Path(one["name"]), deployment.bootstrap_payload(), failure="cannot be used"
             )
-            detail = healed.left[0] if healed.left else "SSH login works and the agent can run as root"
-            yield Capability(f"host {one['name']}", not healed.left, True, detail, "")
+            name = f"host {one['name']}"
+            if healed.left:
+                remedy = "check that 'ssh' logs in without a prompt, as root or with passwordless sudo"
+                yield Capability(name, False, True, healed.left[0], remedy)
+            else:
+                yield Capability(name, True, True, "SSH login works and the agent can run as root")
 
     @staticmethod
     def foretell(network: Network) -> Iterator[str]:
@@ -86,30 +97,79 @@ class SshDriver(AttachDriver):
     @staticmethod
     def heal(network: Network) -> Iterator[tuple[str, state_directories.HealResult]]:
         """Undo the faults that a dead run left on the hosts; see ``drivers.heal``."""
-        ways = SshDriver(network, folder="/")._ways().values()
-        with ThreadPoolExecutor(MAX_CONCURRENT_REQUESTS) as pool:
-            healed = pool.map(
-                lambda way: state_directories.run_heal_command(way.heal, way.state, way.sent), ways
-            )
-            yield from zip((str(way.state) for way in ways), healed, strict=True)
+        return _heal_hosts(SshDriver(network, folder="/")._used_hosts(), network.place)
 
     @property
     def agent_pid(self) -> int:
         """Always 0, because all agents are remote."""
         return 0
 
+    def open(self, folder: Path, *, run: str, lease_s: float, on_event: OnEvent) -> None:
+        """Attach to the nodes, and find out how probes can pass the firewalls between their hosts."""
+
+        def with_nat_addresses(event: Mapping[str, Any]) -> None:
+            if event["event"] == "place" and event["addresses"]:  # peer lists may use any of the addresses
+                known = self.link.known_addresses().get(event["node"], ())
+                event = {**event, "addresses": list(dict.fromkeys([*event["addresses"], *known]))}
+            on_event(event)
+
+        super().open(folder, run=run, lease_s=lease_s, on_event=with_nat_addresses)
+        with suppress(OSError):  # without a record, 'heal --network' discovers the hosts again
+            self._record = HostRecord(
+                run_directory=str(folder.resolve()),
+                network_file=self.network.file,
+                runner=this_process(),
+                ssh_config=self.network.place.get("ssh_config"),
+                hosts=self._used_hosts(),
+            ).save()
+        if self.link.several:
+            hosts = {node.name: node.host for node in self.nodes}
+            ports = {
+                name: set(group.ports.values()) for group in self.network.groups for name in group.members
+            }
+            try:
+                self.link.probe_routes = survey_routes(self.link.request, hosts, ports)
+            except LinkError as error:
+                raise self._unreached(error) from None
+
+    def close(self) -> list[str]:
+        """Heal and disconnect. Keep the record of the hosts only if something is left on them."""
+        left = super().close()
+        record, self._record = self._record, None
+        if record and not left:
+            record.unlink(missing_ok=True)
+        return left
+
     # -- FoundDriver hooks
 
-    def _fleet(self, on_event: OnEvent) -> Fleet:
-        fleet = super()._fleet(on_event)
-        fleet.public_addresses = {name: a for name, host in self._hosts.items() if (a := _ip_address(host))}
-        return fleet
+    def _attach(self, nodes: Sequence[Mapping[str, Any]]) -> Mapping[str, Any]:
+        """Find the nodes, and the addresses that NAT gives them.
+
+        A cloud host appears under its public address, and a bridged container also under its host's own.
+        """
+        found = super()._attach(nodes)
+        with ThreadPoolExecutor(MAX_CONCURRENT_REQUESTS) as pool:
+            public = {
+                h.name: pool.submit(login_addresses, h, self.network.place) for h, _ in self._used_hosts()
+            }
+        self.link.nat_addresses = {
+            node.host: [
+                *(() if found[node.name]["shared"] else self.link.interface_addresses(node.host)),
+                *public[node.host].result(),
+            ]
+            for node in self.nodes
+        }
+        return found
 
     def _ways(self) -> Mapping[str, CommandTransport]:
+        return {host.name: self._way(host.name, key) for host, key in self._used_hosts()}
+
+    def _used_hosts(self) -> list[tuple[Host, str]]:
+        """Return each host that has nodes, with the name of its agent's state directory."""
         sought: dict[str, list[tuple[str, str]]] = {}
         for node in self.nodes:
             sought.setdefault(node.host, [("host", node.host)]).extend(self._find(node).items())
-        return {host: self._way(host, state_directories.key_for(items)) for host, items in sought.items()}
+        return [(self._hosts[host], state_directories.key_for(items)) for host, items in sought.items()]
 
     def _way(self, host: str, key: str) -> CommandTransport:
         state = f"{deployment.STATE}/{key}"
@@ -142,16 +202,44 @@ class SshDriver(AttachDriver):
         return super()._unreached(error)
 
 
-def _ip_address(host: Host) -> str | None:
-    """Return the host's inventory address, unless it is a name or has only a local meaning.
+def heal_recorded(path: Path, record: HostRecord) -> dict[str, state_directories.HealResult]:
+    """Heal the hosts of a dead run, and remove its record at ``path`` if all of them are clean."""
+    healed = dict(_heal_hosts(record.hosts, {"ssh_config": record.ssh_config}))
+    if not any(one.left or one.holder for one in healed.values()):
+        path.unlink(missing_ok=True)
+    hint = f" (if the host no longer exists, delete {path})"
+    return {k: replace(one, left=tuple(text + hint for text in one.left)) for k, one in healed.items()}
 
-    Names are not resolved: behind a jump host, they may mean another machine here than there.
+
+def _heal_hosts(
+    hosts: Sequence[tuple[Host, str]], place: Mapping[str, Any]
+) -> Iterator[tuple[str, state_directories.HealResult]]:
+    def heal(host: Host, key: str) -> tuple[str, state_directories.HealResult]:
+        state = f"{deployment.STATE}/{key}"
+        argv = command(host, place, deployment.bootstrap_command(["heal", "--state", state]))
+        where = f"{host.name}:{state}"
+        return where, state_directories.run_heal_command(argv, Path(where), deployment.bootstrap_payload())
+
+    with ThreadPoolExecutor(MAX_CONCURRENT_REQUESTS) as pool:
+        yield from pool.map(lambda one: heal(*one), hosts)
+
+
+def login_addresses(host: Host, place: Mapping[str, Any]) -> list[str]:
+    """Return the IP addresses at which ``ssh`` reaches a host, except those with only a local meaning.
+
+    Behind a jump host or proxy, a DNS name is not resolved, because it may mean another machine here.
     """
-    try:
-        address = ip_address(host.address or host.name)
-    except ValueError:
-        return None
-    return None if address.is_loopback or address.is_link_local else str(address)
+    found = [host.address or host.name]
+    program, *arguments = command(host, place, ["true"])
+    with suppress(OSError, UnicodeError, KeyError, subprocess.SubprocessError):
+        argv = [program, "-G", *arguments]  # prints the configuration without connecting
+        done = subprocess.run(argv, input="", capture_output=True, text=True, timeout=30, check=True)
+        config = {key: value for key, _, value in (line.partition(" ") for line in done.stdout.splitlines())}
+        found.append(config["hostname"])
+        if not config.keys() & {"proxyjump", "proxycommand"}:
+            found += [str(info[4][0]) for info in socket.getaddrinfo(config["hostname"], None)]
+    addresses = dict.fromkeys(ip_address(text) for text in found if is_address(text))
+    return [str(one) for one in addresses if not (one.is_loopback or one.is_link_local)]
 
 
 def command(host: Host, place: Mapping[str, Any], words: Sequence[str]) -> list[str]:

@@ -5,6 +5,7 @@ Drivers start and manage the network itself.
 
 from __future__ import annotations
 
+import os
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from typing import Annotated, Any
@@ -123,6 +124,7 @@ def read_network(raw: Any, loc: Loc, context: Context) -> ParsedNetwork:
             surveyed=complete,
             genesis=genesis,
             udp=udp,
+            file=os.path.realpath(context.report.where((*loc, "driver"), True).file),
             deploy=deploy,
         )
     if (topology := read_topology(raw, loc, network, context)) and network:

@@ -20,17 +20,18 @@ PATIENCE_S = 0.4
 
 @dataclass(frozen=True)
 class Spot:
-    """Where a node is: the path of its network namespace, its address."""
+    """Where a node is: the path of its network namespace, its address, and its address after NAT."""
 
     namespace: str
     address: str
+    public: str = ""
 
 
 def reach(spots: Mapping[str, Spot]) -> set[tuple[str, str]]:
     """The ordered pairs of nodes of which a datagram arrives; nothing is waited for once all have."""
     mark, seen = os.urandom(8), set[tuple[str, str]]()
     most = len(spots) * (len(spots) - 1)
-    owner = {spot.address: name for name, spot in spots.items()}
+    owner = {spot.public or spot.address: name for name, spot in spots.items()}
     with ExitStack() as stack:
         socks = {}
         for name, spot in spots.items():
@@ -42,7 +43,7 @@ def reach(spots: Mapping[str, Spot]) -> set[tuple[str, str]]:
                 for other, spot in spots.items():
                     if other != name:
                         with suppress(OSError):
-                            sock.sendto(mark, (spot.address, PORT))
+                            sock.sendto(mark, (spot.public or spot.address, PORT))
         until = time.monotonic() + PATIENCE_S
         while len(seen) < most and (left := until - time.monotonic()) > 0:
             ready, _, _ = select.select(list(socks), [], [], left)

@@ -3,17 +3,21 @@
 from __future__ import annotations
 
 import shutil
+from contextlib import ExitStack, closing
 from dataclasses import replace
+from typing import Any
 
 import pytest
 
 from runner.networks.base import Driver
 from runner.networks.description import Network
 from runner.networks.ssh import SshDriver
+from tests import cloud
+from tests.conformance import packet_probes
 from tests.conformance.attach_bench import AttachBench
 from tests.conformance.cuttable_pipes import Cuttable
 from tests.conformance.docker_bench import DockerBench, start
-from tests.external_network import ExternalNetwork
+from tests.external_network import ExternalNetwork, of_process
 from tests.sshd import Hosts
 
 NAMES = ("east", "west")
@@ -77,6 +81,51 @@ class Behind(SshBench):
         east, west = (self.hosts.addresses[name] for name in NAMES)
         jump = f"Host {west}\n    ProxyJump {east}\n    ProxyUseFdpass no\n"
         self.hosts.config.write_text(jump + self.hosts.config.read_text())
+
+
+class CloudBench(AttachBench):
+    """Five hosts behind 1:1 NAT and a firewall, each with a plain process, probed by public address."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        made, (group,) = self.made_by_hand, self._network.groups
+        with ExitStack() as stack:
+            stack.callback(made.close)
+            self.hosts = stack.enter_context(closing(Hosts(made, self.names)))
+            cloud.route_through_nat(made)
+            cloud.add_firewall(made, group.ports.values(), [packet_probes.PORT])
+            self._stack = stack.pop_all()
+        group = replace(
+            group,
+            find={"pidfile": f"{made.folder}/$name.pid"},
+            hosts=self.names,
+            ports={**group.ports, "datagrams": packet_probes.PORT},
+            run=(*group.run, made.mark),
+        )
+        place = {"inventory": cloud.public_inventory(self.hosts), "ssh_config": str(self.hosts.config)}
+        self._network = Network("ssh", (group,), place=place)
+
+    def driver(self) -> Driver:
+        """A new ssh driver, whose pipes can be cut."""
+        return _OverSsh(self, self._network)
+
+    def _spots(self) -> dict[str, packet_probes.Spot]:
+        return {n: replace(spot, public=cloud.public_address(n)) for n, spot in super()._spots().items()}
+
+    def _pids(self, node: str) -> list[int]:
+        """Return the node's processes, without sshd and the agent, which share its namespace."""
+        mark = self.made_by_hand.mark
+        marked = packet_probes.marked(mark)
+        return [pid for pid in super()._pids(node) if mark in marked.get(pid, ())]
+
+    def footprint(self) -> Any:
+        """Return the network state of every host, and the state of the nodes' processes."""
+        processes = {node: [of_process(pid) for pid in self._pids(node)] for node in self.names}
+        return {**super().footprint(), "processes": processes}
+
+    def close(self) -> None:
+        """Remove the hosts and the network."""
+        self._stack.close()
 
 
 class _OverSsh(Cuttable, SshDriver):

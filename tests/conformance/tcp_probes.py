@@ -80,7 +80,7 @@ class Streams:
         """Raises TimeoutError."""
         sock = self._socket(a)
         try:
-            sock.connect((self._spots[b].address, self._port))
+            sock.connect((self._spots[b].public or self._spots[b].address, self._port))
         except BaseException:
             sock.close()
             raise

@@ -7,6 +7,7 @@ namespace's interfaces.
 from __future__ import annotations
 
 import contextlib
+import functools
 import os
 import re
 import socket
@@ -256,6 +257,13 @@ class NodeLocation:
             return bool(_names_of(self.inode))
         except OSError:
             return True
+
+
+@functools.cache
+def host_addresses() -> tuple[str, ...]:
+    """Return the global addresses of the agent's own network namespace."""
+    with contextlib.closing(Netlink(buffer=1 << 16)) as links:
+        return _addresses(links)[0]
 
 
 def _addresses(links: Netlink) -> tuple[tuple[str, ...], tuple[str, ...]]:

@@ -21,7 +21,9 @@ from faults.agent.monitor.probes.dns import resolve
 from faults.agent.monitor.probes.heartbeats import Heartbeats
 from faults.agent.monitor.probes.link_measurement import MeasurementRequest as Measured
 from faults.agent.monitor.probes.link_measurement import Measurer
+from faults.agent.monitor.probes.port_routes import read_routes
 from faults.agent.monitor.probes.reachability_scan import WAIT_S, ReachabilityScanner
+from faults.agent.monitor.probes.route_survey import RouteSurvey
 from faults.agent.monitor.probes.tcp_connect import probe
 from faults.agent.monitor.probes.tolerances import ProbeTolerances
 from faults.agent.monitor.process_state import summarize_processes
@@ -48,6 +50,7 @@ class Monitor:
         self._nodes = WatchedNodes()
         self._beats = Heartbeats(loop, self._nodes, self._heartbeat)
         self._sweeper = ReachabilityScanner(loop, self._nodes)
+        self._survey = RouteSurvey(self._nodes)
         self._sockets = Sockets(self._nodes)
         self._udp = UdpFlows(self._nodes)
         self._measurer = Measurer(loop, self._nodes)
@@ -70,6 +73,7 @@ class Monitor:
             "nodes": self._do_nodes,
             "watch": self._do_watch,
             "sweep": self._do_sweep,
+            "survey": self._do_survey,
             "sockets": self._do_sockets,
             "streams": self._do_streams,
             "fetch": self._do_fetch,
@@ -98,7 +102,7 @@ class Monitor:
         self._loads.close()
         self._observer.observe(None)
         parts = (self._beats, self._measurer, self._tail, self._asker, self._sweeper, self._sockets)
-        for part in (*parts, self._forwarder, self._udp, self._nodes):
+        for part in (*parts, self._survey, self._forwarder, self._udp, self._nodes):
             part.close()
 
     def _handle_line(self, line: bytes) -> None:
@@ -127,7 +131,8 @@ class Monitor:
             (str(a), str(b), read_port_references([port])[0])
             for a, b, port in request.fields.get("ports") or ()
         ]
-        request.ok({"pairs": self._beats.watch(pairs, hz, patience, mark, ports)})
+        routes = read_routes(request.fields.get("routes"))
+        request.ok({"pairs": self._beats.watch(pairs, hz, patience, mark, ports, routes)})
         self._sweeper.patience = patience
 
     def _do_processes(self, request: Request) -> None:
@@ -135,7 +140,14 @@ class Monitor:
         seen = summarize_processes(self._nodes.select(request.fields.get("nodes")), self._nodes.home)
         request.ok({"at": at, "nodes": {n: look.state for n, look in seen.items()}})
 
+    def _do_survey(self, request: Request) -> None:
+        arrived = self._survey.step(request.fields["pairs"])
+        if request.fields.get("last"):
+            self._survey.close()
+        request.ok({"arrived": arrived})
+
     def _do_sweep(self, request: Request) -> None:
+        self._sweeper.routes = read_routes(request.fields.get("routes"))
         self._sweeper.scan(
             request.fields.get("nodes"),
             lambda swept: request.ok(swept.describe()),

@@ -7,7 +7,9 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Any
 
+from runner.engine.verifiability import LINKS_UNMEASURED, OPEN_PORTS, describe_unreachable
 from runner.networks import drivers
+from runner.networks.agents.probe_routes import ProbeRoutes
 from runner.networks.base import NetworkError
 from runner.networks.capability import Capability
 from runner.plan.validate.host_requirements import (
@@ -45,6 +47,24 @@ def check_hosts(network: Network) -> Iterator[Capability]:
             )
         ]
         yield Capability(f"host {host}", not problems, False, "; ".join(problems) or "supports every fault")
+    if len(able) > 1:
+        yield from _check_verification(driver.link.probe_routes, alone=len(able) == len(driver.nodes))
+
+
+def _check_verification(routes: ProbeRoutes, *, alone: bool) -> Iterator[Capability]:
+    """Report obstacles to verifying faults between hosts. ``alone`` means that each host has one node."""
+    name = "verification of partitions"
+    if routes.unreachable:
+        yield Capability(name, False, False, describe_unreachable(routes.unreachable), OPEN_PORTS)
+    elif routes.routed:
+        ports = sorted({port for targets in routes.routed.values() for _, _, port in targets})
+        detail = (
+            f"UDP ports 9 and 19 are blocked, so probes use the nodes' ports: {', '.join(map(str, ports))}"
+        )
+        yield Capability(name, True, False, detail)
+    if alone:
+        remedy = "link faults can be injected, but their trials cannot hold"
+        yield Capability("verification of link faults", False, False, LINKS_UNMEASURED, remedy)
 
 
 def settings_for_used_hosts(network: Network) -> Mapping[str, Any]:

@@ -14,6 +14,7 @@ from faults.conditions.ports import PortCut
 from faults.model import NetworkModel
 from runner.engine.clock import RunClock
 from runner.engine.observe.fault_measurements import Measurements
+from runner.engine.verifiability import unverifiable
 from runner.judge.claims.link_sampling import link_tolerances
 from runner.judge.claims.measurement import SETTLE_S, Probe
 from runner.networks.agents.fleet import Fleet
@@ -98,6 +99,7 @@ class ReachabilityMonitor:
         self._patience: dict[str, Any] | None = None
         self._model = NetworkModel(names)
         self._silent: list[Pair | Probe] = []
+        self._checked: set[str] = set()
         self.beats: dict[Pair, bool] = {}
         self.changed_at = float("-inf")
         """When a heartbeat last changed state, on the runner's CLOCK_MONOTONIC."""
@@ -112,6 +114,7 @@ class ReachabilityMonitor:
 
         ``anew`` resends an unchanged configuration, because nodes have moved.
         """
+        self._warn_if_unverifiable(plan)
         models = [c.model for c in changes(plan)]
         pairs = watched_pairs(models or [NetworkModel(self._names)], self._names, self._seed)
         coming = self._measurements.probes(plan, models)
@@ -128,6 +131,14 @@ class ReachabilityMonitor:
         self._link.request("watch", eye=True, pairs=asked, hz=20, patience=slow, within_s=20, **ports)
         self._watched, self._probed, self._patience = wanted, probes, slow
         self._expect_silence(resend=anew)
+
+    def _warn_if_unverifiable(self, plan: Plan) -> None:
+        """Announce each new fault occurrence that cannot be verified on these hosts."""
+        new = [t for t in plan.trials if t.name not in self._checked] if self._link.several else []
+        self._checked.update(trial.name for trial in new)
+        found = (unverifiable(plan, trial, self._link.probe_routes, self._link.host_of) for trial in new)
+        for text in dict.fromkeys(one.text for one in found if one):
+            self._write("progress", text=f"warning: {text}")
 
     def _expect_silence(self, *, resend: bool = False) -> None:
         """Notify the agents of the heartbeats that the active partitions should drop.
@@ -150,6 +161,7 @@ class ReachabilityMonitor:
     def forget(self, trials: Collection[str]) -> None:
         """Discard these fault occurrences' state, so that later ones with the same names are measured."""
         self._measurements.forget(trials)
+        self._checked.difference_update(trials)
 
     def on_heartbeat(self, event: Mapping[str, Any]) -> None:
         """Record and journal a change in a heartbeat's state."""

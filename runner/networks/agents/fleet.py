@@ -22,6 +22,7 @@ from runner.networks.agents.clock_offsets import convert_reply, convert_timestam
 from runner.networks.agents.heartbeats import Heartbeats
 from runner.networks.agents.host import Host
 from runner.networks.agents.link import Link, LinkError, OnEvent
+from runner.networks.agents.probe_routes import ProbeRoutes
 
 EXCHANGE_EVERY_S = 10.0
 if TYPE_CHECKING:
@@ -57,8 +58,9 @@ class Fleet:
         self._hosts: dict[str, Host] = {}
         self._host_of: dict[str, str] = {}
         self._lock = threading.Lock()
-        self.public_addresses: Mapping[str, str] = {}
-        """Host → an IP address by which other hosts may reach it through NAT."""
+        self.nat_addresses: Mapping[str, Sequence[str]] = {}
+        """Host → the IP addresses under which NAT may make its nodes appear to other hosts."""
+        self.probe_routes = ProbeRoutes()
         self._addresses: dict[str, list[str]] = {}
         self._ports: dict[str, dict[str, int]] = {}
         self._introducing = threading.Lock()
@@ -92,7 +94,7 @@ class Fleet:
         try:
             host.measure_offset()
             if self._addresses:  # desired states refer to nodes on all hosts
-                known = self._known_addresses()
+                known = self.known_addresses()
                 host.link.request("peers", peers=known, ports=self._ports)
         except LinkError:
             host.link.close()
@@ -122,14 +124,15 @@ class Fleet:
         self._ports = {n: dict(p) for n, p in (ports or {}).items()}
         self._introduce()
 
-    def _known_addresses(self) -> dict[str, list[str]]:
-        addresses = routing.with_public_addresses(self._addresses, self.public_addresses, self.host_of)
+    def known_addresses(self) -> dict[str, list[str]]:
+        """Return the addresses by which other hosts know each node."""
+        addresses = routing.with_host_addresses(self._addresses, self.nat_addresses, self.host_of)
         return routing.own_addresses(addresses, self.host_of)
 
     def _introduce(self) -> None:
         with self._introducing:
             asked: dict[str, Callable[[], Any]] = {}
-            known = self._known_addresses()
+            known = self.known_addresses()
             for host in self._hosts.values() if self.several else ():
                 peers = {n: a for n, a in known.items() if self.host_of(n) != host.name}
                 fields = {"peers": peers, "ports": self._ports}
@@ -214,6 +217,10 @@ class Fleet:
         """Host → the capabilities in its agent's ``hello`` reply."""
         return {h.name: h.link.hello.get("capabilities", {}) for h in self._hosts.values()}
 
+    def interface_addresses(self, host: str) -> Sequence[str]:
+        """Return the addresses of a host's own network namespace."""
+        return list(self._hosts[host].link.hello.get("addresses", ()))
+
     def wall(self, node: str, at: float) -> float:
         """Convert a runner monotonic time to unskewed wall time (s) on the node's host."""
         return self._hosts[self.host_of(node)].offset.wall(at)
@@ -251,6 +258,8 @@ class Fleet:
             fields[part] = [self._grpc_entry(do, one) if "grpc" in one else one for one in fields[part]]
         if do in SYNCHRONIZED_REQUESTS and self.several:
             fields |= {"at": time.monotonic() + LEAD_TIME_S, "mark": random.getrandbits(31)}
+            if do != "observe" and self.probe_routes.routed:
+                fields["routes"] = self.probe_routes.rows()
             if do == "watch":
                 self._heartbeats = Heartbeats()
             elif do == "observe":

@@ -53,8 +53,8 @@ def request_for_host(do: str, fields: Mapping[str, Any], host: str, host_of: Hos
     if do == "heights":
         out["of"] = {key: height for key, height in fields["of"].items() if host_of(key) == host}
         concerned = bool(out["of"])
-    if do == "watch" and "ports" in fields:
-        out["ports"] = [p for p in fields["ports"] if host in (host_of(p[0]), host_of(p[1]))]
+    for part in fields.keys() & {"ports", "routes"} if do in ("watch", "sweep") else ():
+        out[part] = [p for p in fields[part] if host in (host_of(p[0]), host_of(p[1]))]
     if "pairs" in fields:
         ends = (1,) if do == "measure" else (0, 1)
         out["pairs"] = [p for p in fields["pairs"] if any(host_of(p[end]) == host for end in ends)]
@@ -75,17 +75,17 @@ def own_addresses(addresses: Mapping[str, Sequence[str]], host_of: HostOf) -> di
     return {node: [a for a in own if len(hosts[a]) == 1] or list(own) for node, own in addresses.items()}
 
 
-def with_public_addresses(
-    addresses: Mapping[str, Sequence[str]], public: Mapping[str, str], host_of: HostOf
+def with_host_addresses(
+    addresses: Mapping[str, Sequence[str]], hosts: Mapping[str, Sequence[str]], host_of: HostOf
 ) -> dict[str, list[str]]:
-    """Add each host's public address, which NAT hides from the host itself, to the host's only node.
+    """Add to each host's only node the addresses under which NAT makes it appear to other hosts.
 
-    The address of a host with several nodes does not identify one of them, and is left out.
+    An address does not identify a node if its host has several nodes, or if another host has it too.
     """
     nodes_on = Counter(map(host_of, addresses))
-    taken = {address for own in addresses.values() for address in own}
-    usable = {host: [a] for host, a in public.items() if nodes_on[host] == 1 and a not in taken}
-    return {node: [*own, *usable.get(host_of(node), ())] for node, own in addresses.items()}
+    uses = Counter(address for own in (*addresses.values(), *hosts.values()) for address in set(own))
+    usable = {host: [a for a in own if uses[a] == 1] for host, own in hosts.items() if nodes_on[host] == 1}
+    return {n: list(dict.fromkeys([*own, *usable.get(host_of(n), ())])) for n, own in addresses.items()}
 
 
 def _change(change: Mapping[str, Any], host: str, host_of: HostOf) -> dict[str, Any]:
@@ -141,6 +141,8 @@ def merge_graphs(parts: Sequence[Reply], order: Sequence[str]) -> dict[str, Any]
         for p in parts
         for a, b, ports, ack, acked in p.get("far", ())
     }
+    listening = {n: ports for p in parts for n, ports in p.get("listening", {}).items()}
+    far = _with_inner_ports(far, listening)
     between: dict[tuple[str, str], list[int]] = {}
     half: dict[tuple[str, str], None] = {}
     for (a, b, ports), (ack, acked) in far.items():
@@ -161,8 +163,25 @@ def merge_graphs(parts: Sequence[Reply], order: Sequence[str]) -> dict[str, Any]
             *(h for p in parts for h in p.get("half", ())),
             *halves,
         ],
-        "listening": {n: ports for p in parts for n, ports in p.get("listening", {}).items()},
+        "listening": listening,
     }
+
+
+def _with_inner_ports(
+    far: Mapping[tuple[str, str, str], Any], listening: Mapping[str, Collection[int]]
+) -> dict[tuple[str, str, str], Any]:
+    """Match the endpoints of connections to a port that is published under another number.
+
+    Both endpoints agree only on the client's port. The client's key gets the port that the server sees.
+    """
+    ends = {(a, b, *ports.split(">")): seen for (a, b, ports), seen in far.items()}
+    unmatched = {(a, b, here, there) for a, b, here, there in ends if (b, a, there, here) not in ends}
+    inner = {(b, a, there): here for a, b, here, there in unmatched}
+    renamed = {}
+    for (a, b, here, there), seen in ends.items():
+        is_client = (a, b, here, there) in unmatched and int(here) not in listening.get(a, ())
+        renamed[a, b, f"{here}>{inner.get((a, b, here), there) if is_client else there}"] = seen
+    return renamed
 
 
 def merge_reach(parts: Mapping[str, Reply], order: Sequence[str], host_of: HostOf) -> dict[str, Any]:

@@ -160,16 +160,18 @@ def heal(folder: Path) -> HealResult:
     return run_heal_command([sys.executable, "-E", "-s", str(AGENT), "heal", "--state", str(folder)], folder)
 
 
-def run_heal_command(argv: Sequence[str], folder: Path, sent: bytes = b"") -> HealResult:
+def run_heal_command(
+    argv: Sequence[str], folder: Path, sent: bytes = b"", *, failure: str = "could not be healed"
+) -> HealResult:
     """Run a local or remote ``heal`` command with ``sent`` on stdin, and return its result."""
     try:
         done = subprocess.run(argv, input=sent, capture_output=True, timeout=HEAL_WITHIN_S, check=False)
         return parse_heal_result(done.stdout)
     except (OSError, subprocess.TimeoutExpired) as error:
-        return HealResult(left=(f"{folder} could not be healed: {error}",))
+        return HealResult(left=(f"{folder} {failure}: {error}",))
     except (ValueError, AttributeError):
         why = done.stderr.decode(errors="replace").strip().splitlines()[-1:] or [f"code {done.returncode}"]
-        return HealResult(left=(f"{folder} could not be healed: {why[0].removeprefix('seatrial: ')}",))
+        return HealResult(left=(f"{folder} {failure}: {why[0].removeprefix('seatrial: ')}",))
 
 
 def parse_heal_result(text: str | bytes) -> HealResult:

@@ -21,7 +21,9 @@ CUT = {"blocks": [["n0"], ["n1"]], "cut": [[0, 1]]}
 PATIENCE = {"blocks": [["n0"], ["n1"]], "pairs": [[0, 1, 0.1, 1]]}
 REQUESTS = {
     "watch": {"pairs": [["n0", "n1"]], "hz": 20, "mark": 1, "patience": PATIENCE},
-    "sweep": {"nodes": ["n0"], "wait": 0.01, "mark": 1, "at": 0},
+    "watch ": {"pairs": [["n0", "n1"]], "routes": [["n0", "n1", 6, [["127.0.0.1", 1]]]]},
+    "survey": {"pairs": [["n0", "n1", 1]], "last": True},
+    "sweep": {"nodes": ["n0"], "wait": 0.01, "mark": 1, "at": 0, "routes": [["n0", "n1", 6, []]]},
     "sockets": {"nodes": ["n0"], "since": 0},
     "streams": {"of": CUT},
     "fetch": {"gets": [ASKED], "timeout": 0.1},

@@ -12,6 +12,7 @@ from collections import deque
 from collections.abc import Callable, Iterator
 
 from faults.agent.monitor.probes.port_packets import Path, PortProbe
+from faults.agent.monitor.probes.port_routes import Route
 
 LOST_AFTER_S = 0.25
 _EARLY_S = 0.005  # tolerance for tick jitter, which would otherwise postpone a timeout by a whole tick
@@ -34,8 +35,8 @@ class Pair:
     """
 
     __slots__ = (
-        *("a", "b", "destination", "due", "first", "key", "missing", "next_sent", "path", "row", "sequence"),
-        *("cut", "since", "slack", "through", "waiting", "way"),
+        *("a", "b", "destination", "due", "first", "key", "missing", "next_sent", "paths", "row", "sequence"),
+        *("cut", "latest", "route", "since", "slack", "through", "waiting", "way"),
     )
 
     def __init__(
@@ -46,7 +47,9 @@ class Pair:
         self.key = random.Random(f"{mark} {a} {b}{which}").getrandbits(64)
         """The pair's ID in heartbeats. All hosts derive the same ID from the same ``mark``."""
         self.destination = ("", 0)
-        self.path: Path | None = None
+        self.route: Route | None = None
+        self.paths: list[Path] = []
+        """The paths of crafted packets. A heartbeat passes if it arrives on any of them."""
         self.slack, self.row = patience
         self.cut = False
         """Whether a fault drops these heartbeats now. Their loss is then reported whatever ``row`` is."""
@@ -56,13 +59,15 @@ class Pair:
         self.first = 0  # sequence number of the oldest pending heartbeat
         self.waiting: deque[Heartbeat] = deque()
         self.through: bool | None = None
+        self.latest: float | None = None  # sending time of the last remote heartbeat that arrived
         self.due = 0.0  # when a remote sender's next heartbeat is due, in own time
         self.next_sent: float | None = None  # the same, on the sender's clock
 
     @property
     def protocol(self) -> int:
-        """The IP protocol of a port probe, or 0 for ordinary UDP heartbeats."""
-        return 0 if self.way is None else self.way.protocol
+        """The IP protocol of crafted packets, or 0 for ordinary UDP heartbeats."""
+        crafted = self.way or self.route
+        return crafted.protocol if crafted else 0
 
     def event_fields(self) -> dict[str, object]:
         """Return the event fields that identify this pair."""
@@ -101,6 +106,9 @@ class Pair:
 
     def arrive_remote(self, number: int, sent: float, own: float, period: float) -> None:
         """Record the arrival of a remote heartbeat and resynchronise the expected schedule."""
+        if sent == self.latest:
+            return  # a copy that took another path
+        self.latest = sent
         place = number - self.first
         if self.next_sent is not None and place < 0 and sent < self.next_sent - LOST_AFTER_S - self.slack:
             return  # too late: it was already counted as lost

@@ -6,6 +6,7 @@ monitor process's *own time*, which excludes its stalls, so that a stall is not 
 
 For a pair on two hosts, the sending host reports how long it has sent without a gap, and the receiving host
 evaluates. Node ports are probed in the same way, with crafted packets (``port_packets``).
+Behind a firewall, all heartbeats are crafted packets (``port_routes``).
 """
 
 from __future__ import annotations
@@ -24,6 +25,7 @@ from faults.agent.monitor.node_registry import AddressUnavailable, WatchedNodes
 from faults.agent.monitor.probes import port_packets
 from faults.agent.monitor.probes.heartbeat_pair import LOST_AFTER_S, Pair
 from faults.agent.monitor.probes.port_packets import TCP, UDP, Path, PortProbe
+from faults.agent.monitor.probes.port_routes import Routes, queued_packets
 from faults.agent.monitor.probes.tolerances import ProbeTolerances
 from faults.agent.ports import Port, number_of
 from faults.agent.reply import Refused
@@ -94,6 +96,7 @@ class Heartbeats:
         patience: ProbeTolerances = _NO_PATIENCE,
         mark: str | int | None = None,
         ports: Iterable[tuple[str, str, Port]] = (),
+        routes: Routes | None = None,
     ) -> int:
         """Replace the watched ordered pairs and ports, and return their count.
 
@@ -115,6 +118,8 @@ class Heartbeats:
             for a, b, p in by_port
             for way in self._port_probes(a, b, p)
         ]
+        for pair in watched:
+            pair.route = (routes or {}).get((pair.a, pair.b))
         needed = self._local_endpoints(watched)
         fresh: dict[_Key, _Endpoint] = {}
         try:
@@ -152,12 +157,21 @@ class Heartbeats:
             raise Refused(f"neither {a} nor {b} has a port {port!r}")
         return [PortProbe(port, protocol, to) for protocol in (TCP, UDP) for to in theirs]
 
-    def _path(self, pair: Pair, way: PortProbe) -> Path:
-        """Return a probe's endpoints: the probed port at one node, the heartbeat port at the other."""
-        here, there = (self._nodes.far.get(name) or self._nodes.get(name) for name in (pair.a, pair.b))
+    def _paths(self, pair: Pair) -> list[Path]:
+        """Return the paths of a local sender's crafted packets.
+
+        The other end of a port probe is the heartbeat port, or on a route any other open port.
+        """
+        here, there = self._nodes.get(pair.a), self._nodes.far.get(pair.b) or self._nodes.get(pair.b)
+        way, route = pair.way, pair.route
+        if way is None:
+            return route.paths(self._nodes, here, here.port(PORT)) if route else []
         port = number_of(self._nodes.ports_of(pair.b if way.to else pair.a), way.port) or 0
-        ends = (here.port(PORT), port) if way.to else (port, there.port(PORT))
-        return Path(way.protocol, here.address, ends[0], there.address, ends[1])
+        source, target = (here.port(PORT), port) if way.to else (port, there.port(PORT))
+        if route and route.protocol == way.protocol:
+            blocked = number_of(self._nodes.ports_of(pair.b), way.port)
+            return [p for p in route.paths(self._nodes, here, source) if (p.to_port == blocked) == way.to]
+        return [Path(way.protocol, here.address, source, there.address, target)]
 
     def _open_endpoint(self, key: _Key) -> _Endpoint | None:
         """Open an endpoint. Return None if the node has no address; its heartbeats count as lost."""
@@ -209,8 +223,8 @@ class Heartbeats:
         far = self._nodes.far
         for pair in self._pairs:
             pair.destination = self._destination(pair.b)
-            if pair.way:
-                pair.path, pair.destination = self._path(pair, pair.way), (pair.destination[0], 0)
+            if pair.protocol and pair.a not in far:
+                pair.paths = self._paths(pair)
             pair.due = max(pair.due, self._own_s)
         self._stale = False
         self._needed = len(self._local_endpoints(self._pairs))
@@ -249,27 +263,23 @@ class Heartbeats:
         beat = pair.sent(at, self._own_s)
         end = self._ends.get((pair.a, pair.protocol))
         data = _BEAT.pack(pair.key, number, at)
-        try:
-            if end:
-                end.sock.sendto(pair.path.encapsulate(data) if pair.path else data, pair.destination)
-        except OSError as error:  # counts as loss, unless local overload caused it
-            if error.errno in OURS:
-                beat.doubt, self._steady = True, at
+        for path in pair.paths if pair.protocol else (None,):
+            try:
+                if end and path:
+                    path.send(end.sock, data)
+                elif end:
+                    end.sock.sendto(data, pair.destination)
+            except OSError as error:  # counts as loss, unless local overload caused it
+                if error.errno in OURS:
+                    beat.doubt, self._steady = True, at
         if pair.b in self._nodes.far:
             pair.forget()
 
     def _drain(self) -> None:
         by_key, far = self._by_key, self._nodes.far
         for (name, protocol), sock in self._receivers:
-            while True:
-                try:
-                    data = sock.recv(port_packets.MOST)
-                except BlockingIOError:
-                    break
-                except OSError:
-                    break
-                if protocol:
-                    data = port_packets.probe_payload(protocol, sock.family, data)
+            for packet in queued_packets(sock):
+                data = port_packets.probe_payload(protocol, sock.family, packet) if protocol else packet
                 if len(data) != _BEAT.size:
                     continue
                 key, number, sent = _BEAT.unpack(data)

@@ -3,24 +3,27 @@
 To a packet filter they look like the node's own TCP or UDP traffic. A raw socket at the destination receives
 a copy, and the kernel discards the original: the TCP segment belongs to no connection (nor does the resulting
 RST), and the UDP datagram has a bad checksum. So a port can be probed with or without a listener.
+A listener responds to a SYN, but the sender's kernel resets the handshake before a program can accept it.
 """
 
 from __future__ import annotations
 
+import contextlib
 import ctypes
-import errno
 import socket
 import struct
 from typing import NamedTuple
 
-from faults.agent.monitor.node_registry import AddressUnavailable, WatchedNode, WatchedNodes
+from faults.agent.monitor.node_registry import WatchedNode, WatchedNodes
 
 TCP, UDP = int(socket.IPPROTO_TCP), int(socket.IPPROTO_UDP)
 _NAMES = {TCP: "tcp", UDP: "udp"}
 _HEAD = {TCP: 20, UDP: 8}
 _MARK = b"SeaT"
 """The payload prefix of probe packets."""
-_ACK = 0x10
+SYN, _ACK = 0x02, 0x10
+_IP_PKTINFO, _SO_RCVBUFFORCE = 8, 33
+_BUFFER = 4 << 20
 _ATTACH_FILTER = 26  # SO_ATTACH_FILTER
 _WRONG = 0x5A5A
 MOST = 60 + 20 + 64
@@ -41,19 +44,30 @@ class PortProbe(NamedTuple):
 
 
 class Path(NamedTuple):
-    """Both ends of a packet: addresses and ports."""
+    """Both ends of a packet: addresses and ports. ``flags`` apply to TCP."""
 
     protocol: int
     here: str
     from_port: int
     there: str
     to_port: int
+    flags: int = _ACK
 
-    def encapsulate(self, data: bytes) -> bytes:
+    def send(self, sock: socket.socket, data: bytes, prefix: bytes = _MARK) -> None:
+        """Send a probe through a raw socket. Raises OSError."""
+        source = socket.inet_pton(sock.family, self.here)
+        if sock.family == socket.AF_INET:
+            info = (socket.IPPROTO_IP, _IP_PKTINFO, bytes(4) + source + bytes(4))
+        else:
+            info = (socket.IPPROTO_IPV6, socket.IPV6_PKTINFO, source + bytes(4))
+        sock.sendmsg([self.encapsulate(data, prefix)], [info], 0, (self.there, 0))
+
+    def encapsulate(self, data: bytes, prefix: bytes = _MARK) -> bytes:
         """Prepend the transport header and the probe prefix to ``data``."""
-        data = _MARK + data
+        data = prefix + data
         if self.protocol == TCP:
-            made = struct.pack(">HHIIBBHHH", self.from_port, self.to_port, 1, 1, 5 << 4, _ACK, 1024, 0, 0)
+            ports, acknowledged = (self.from_port, self.to_port), int(self.flags == _ACK)
+            made = struct.pack(">HHIIBBHHH", *ports, 1, acknowledged, 5 << 4, self.flags, 1024, 0, 0)
             return made[:16] + self._checksum(made + data) + made[18:] + data
         made = struct.pack(">HHHH", self.from_port, self.to_port, 8 + len(data), 0)
         (right,) = struct.unpack(">H", self._checksum(made + data))
@@ -71,35 +85,34 @@ class Path(NamedTuple):
         return struct.pack(">H", ~total & 0xFFFF)
 
 
-def probe_payload(protocol: int, family: int, packet: bytes) -> bytes:
+def probe_payload(protocol: int, family: int, packet: bytes, prefix: bytes = _MARK) -> bytes:
     """Return the payload of a probe packet, or empty bytes for any other packet."""
     start = 4 * (packet[0] & 15) if family == socket.AF_INET and packet else 0
     carried = packet[start + _HEAD[protocol] :]
-    return carried[len(_MARK) :] if carried.startswith(_MARK) else b""
+    return carried[len(prefix) :] if carried.startswith(prefix) else b""
 
 
-def open_raw_socket(nodes: WatchedNodes, node: WatchedNode, protocol: int) -> socket.socket:
-    """Open a raw socket that sends and receives probes at the node's address.
+def open_raw_socket(
+    nodes: WatchedNodes, node: WatchedNode, protocol: int, prefix: bytes = _MARK
+) -> socket.socket:
+    """Open a raw socket that sends and receives probes in the node's network namespace.
 
     Raises Refused, or OSError if raw sockets are not permitted.
     """
     sock = nodes.open(node, node.family, socket.SOCK_RAW, protocol)
     try:
-        _attach_probe_filter(sock, protocol)
-        sock.bind((node.address, 0))
-    except OSError as error:
+        _attach_probe_filter(sock, protocol, prefix)
+    except OSError:
         sock.close()
-        if error.errno == errno.EADDRNOTAVAIL:
-            raise AddressUnavailable(
-                f"node {node.name} does not currently have the address {node.address}", "failed"
-            ) from None
         raise
+    with contextlib.suppress(PermissionError):
+        sock.setsockopt(socket.SOL_SOCKET, _SO_RCVBUFFORCE, _BUFFER)
     return sock
 
 
-def _attach_probe_filter(sock: socket.socket, protocol: int) -> None:
+def _attach_probe_filter(sock: socket.socket, protocol: int, prefix: bytes) -> None:
     """Attach a BPF filter that accepts only probes. Raw IPv4 sockets also see the IP header."""
-    place, (mark,) = _HEAD[protocol], struct.unpack(">I", _MARK)
+    place, (mark,) = _HEAD[protocol], struct.unpack(">I", prefix)
     load = [(0x20, 0, 0, place)]  # ld [place]
     if sock.family == socket.AF_INET:
         load = [(0xB1, 0, 0, 0), (0x40, 0, 0, place)]  # ldx 4*([0]&0xf); ld [x + place]

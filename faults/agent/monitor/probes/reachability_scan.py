@@ -12,6 +12,7 @@ from __future__ import annotations
 import contextlib
 import random
 import socket
+import struct
 import sys
 import zlib
 from collections.abc import Callable, Container, Iterable, Sequence
@@ -23,6 +24,7 @@ from faults.agent.monitor.event_loop import SLICE_S, MonitorLoop, Task
 from faults.agent.monitor.node_registry import AddressUnavailable, WatchedNode, WatchedNodes
 from faults.agent.monitor.probes.heartbeats import OURS, dropped
 from faults.agent.monitor.probes.mmsg import Receiver, Sender
+from faults.agent.monitor.probes.port_routes import Routes, RouteSockets
 from faults.agent.monitor.probes.reachability_matrix import compress
 from faults.agent.monitor.probes.tolerances import ProbeTolerances
 from faults.agent.reply import Refused
@@ -34,6 +36,7 @@ APART_S = 0.1
 _STALL_S = 0.1
 _MOST_AGAIN = 64
 _NO_FD = -1
+_ROUTED = struct.Struct(">QQ")  # the numbers of the sender and the receiver
 
 
 @dataclass(frozen=True)
@@ -79,6 +82,8 @@ class ReachabilityScanner:
         self._socks: dict[str, socket.socket] = {}
         self._groups: dict[tuple[str, ...], _Group] = {}
         self._receiver = Receiver()
+        self._raw = RouteSockets(nodes, b"SeaS", PORT)
+        self.routes: Routes = {}
         self._waiting: list[Callable[[], None]] = []
         self._busy = False
         self.latest: ScanResult | None = None
@@ -108,6 +113,7 @@ class ReachabilityScanner:
         def finished(call: Callable[[Any], Any]) -> Callable[[Any], None]:
             def then(value: Any) -> None:
                 self._busy = False
+                self._raw.close()
                 call(value)
                 if self._waiting and not self._busy:
                     self._waiting.pop(0)()
@@ -125,6 +131,7 @@ class ReachabilityScanner:
 
     def _replaced(self, names: frozenset[str]) -> None:
         self._groups.clear()
+        self._raw.close()
         for name in names & self._socks.keys():
             self._socks.pop(name).close()
 
@@ -146,6 +153,9 @@ class ReachabilityScanner:
 
     def _task(self, names: list[str] | None, wait_s: float, mark: int | None, at: float) -> Task[ScanResult]:
         group = self._group(names)  # bind first: other hosts may start slightly earlier
+        for pair, route in self.routes.items():
+            for name in set(pair).intersection(group.names):
+                self._raw.listen(name, route.protocol)
         if at > monotonic():
             yield at
             self._check_namespaces(group)
@@ -158,6 +168,8 @@ class ReachabilityScanner:
         for i in [i for i in range(len(group.names)) if i not in group.far]:
             failed = group.sender.to_others(group.fds[i], i, seen.number(i))
             doubt = doubt or any(code in OURS for _, code in failed)
+            for j in group.far:
+                self._send_routed(group, seen, i, j)
             if monotonic() >= until:
                 self._drain(group, seen)
                 yield None
@@ -198,6 +210,8 @@ class ReachabilityScanner:
         until = monotonic() + SLICE_S
         for (i, j), copies in pairs:
             number, sock = seen.number(i).to_bytes(8, sys.byteorder), group.socks[i]
+            for _ in range(copies):
+                self._send_routed(group, seen, i, j)
             with contextlib.suppress(OSError):  # the pair stays unreachable
                 for _ in range(copies if sock else 0):
                     sock.sendto(number, group.hosts[j])  # type: ignore[union-attr]
@@ -207,6 +221,10 @@ class ReachabilityScanner:
                 self._check_namespaces(group)
                 until = monotonic() + SLICE_S
 
+    def _send_routed(self, group: _Group, seen: _Arrivals, i: int, j: int) -> None:
+        if route := self.routes.get((group.names[i], group.names[j])):
+            self._raw.send(group.names[i], route, _ROUTED.pack(seen.number(i), seen.number(j)))
+
     def _check_namespaces(self, group: _Group) -> None:
         if group not in self._groups.values():
             raise Refused("a node's network namespace was replaced during the reachability scan", "failed")
@@ -215,6 +233,11 @@ class ReachabilityScanner:
         take = self._receiver.receive
         for j in seen.open():
             seen.add(j, take(group.fds[j]))
+        for name, data in self._raw.receive():
+            if len(data) == _ROUTED.size:
+                (sender, receiver), j = _ROUTED.unpack(data), group.names.index(name)
+                if receiver == seen.number(j):
+                    seen.add(j, [sender])
 
 
 class _Arrivals:

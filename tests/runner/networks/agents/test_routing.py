@@ -10,6 +10,7 @@ from runner.networks.agents.routing import (
     merge_reach,
     own_addresses,
     request_for_host,
+    with_host_addresses,
 )
 
 HOSTS = {"a": "east", "b": "east", "c": "west", "d": "west"}
@@ -202,3 +203,19 @@ def test_one_hosts_samples_pass_as_they_are():
     samples = SampleMerger(["here"], NAMES)
     told = sample(1.0, {"a": True}, sockets={"edges": []}, stamps={"a": 0.9})
     assert samples.take("here", told) == [told]
+
+
+def test_a_bridged_container_is_known_by_the_unique_addresses_of_its_host():
+    host_of = {"a": "east", "b": "west", "c": "west"}.get
+    inner = {"a": ["172.17.0.2"], "b": ["172.17.0.2"], "c": ["172.17.0.3"]}
+    hosts = {"east": ["172.17.0.1", "192.0.2.1"], "west": ["172.17.0.1", "192.0.2.2"]}
+    assert own_addresses(with_host_addresses(inner, hosts, host_of), host_of) == inner | {"a": ["192.0.2.1"]}
+
+
+def test_a_connection_to_a_remapped_port_is_matched_by_its_client_port():
+    def edges(client_port):
+        client = {"at": 1, "far": [["a", "c", "40000>12380", 5, 1]], "listening": {"a": [2380]}}
+        server = {"at": 1, "far": [["c", "a", f"2380>{client_port}", 5, 2]], "listening": {"c": [2380]}}
+        return merge_graphs([client, server], NAMES)["edges"]
+
+    assert (edges(40000), edges(40001)) == ([["a", "c", 5, 3]], [])

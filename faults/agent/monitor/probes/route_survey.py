@@ -1,0 +1,96 @@
+"""Tests which probes pass between hosts, before any fault. The runner drives all hosts in lockstep."""
+
+from __future__ import annotations
+
+import contextlib
+import socket
+import struct
+import zlib
+from collections.abc import Iterable, Sequence
+from typing import Any
+
+from faults.agent.monitor.node_registry import WatchedNode, WatchedNodes, is_address, probe_ports
+from faults.agent.monitor.probes.heartbeats import PORT
+from faults.agent.monitor.probes.port_packets import TCP, UDP
+from faults.agent.monitor.probes.port_routes import Route, RouteSockets, queued_packets
+from faults.agent.ports import numbers, read_port_references
+from faults.agent.reply import Refused
+
+DATAGRAM = 0
+"""The protocol number that stands for the ordinary UDP heartbeats and scans."""
+_HEADER = struct.Struct(">IIBH")  # sender, receiver, protocol, port; the destination address follows as text
+
+
+class RouteSurvey:
+    """The sockets of a survey. It must end before heartbeats or scans start, since it binds their ports."""
+
+    def __init__(self, nodes: WatchedNodes) -> None:
+        self._nodes = nodes
+        self._raw = RouteSockets(nodes, b"SeaR", PORT)
+        self._udp: dict[tuple[str, int], socket.socket] = {}
+
+    def step(self, pairs: Iterable[Sequence[Any]]) -> list[list[Any]]:
+        """Listen, probe the pairs that have a local sender, and return the arrivals since the last step.
+
+        A pair is ``[sender, receiver, port, …]``; without ports, it gets the ordinary UDP probes.
+        An arrival is ``[sender, receiver, protocol, address, port]``, with the destination before any NAT.
+        """
+        self._listen()
+        for a, b, *ports in pairs:
+            if b in self._nodes.far and ports:
+                self._probe_ports(
+                    self._nodes.get(a), self._nodes.far[b], numbers({}, read_port_references(ports))
+                )
+            elif b in self._nodes.far:
+                self._send_datagrams(self._nodes.get(a), self._nodes.far[b])
+        return self._arrivals()
+
+    def close(self) -> None:
+        """Close all sockets."""
+        self._raw.close()
+        while self._udp:
+            self._udp.popitem()[1].close()
+
+    def _listen(self) -> None:
+        """Open the missing sockets. If one is unavailable, its probes do not pass."""
+        for node in self._nodes:
+            for port in (p for p in (0, *probe_ports(1)) if (node.name, p) not in self._udp):
+                with contextlib.suppress(Refused):
+                    self._udp[node.name, port] = self._nodes.udp(node, port, "probes")
+            for protocol in (TCP, UDP):
+                with contextlib.suppress(OSError):
+                    self._raw.listen(node.name, protocol)
+
+    def _send_datagrams(self, a: WatchedNode, b: WatchedNode) -> None:
+        """Send from an ephemeral port: mutual probes between equal ports briefly open stateful firewalls."""
+        if sock := self._udp.get((a.name, 0)):
+            for port in probe_ports(1):
+                with contextlib.suppress(OSError):
+                    sock.sendto(_payload(a, b, DATAGRAM, b.address, port), (b.address, b.port(port)))
+
+    def _probe_ports(self, a: WatchedNode, b: WatchedNode, ports: frozenset[int]) -> None:
+        for address in (one for one in (b.address, *b.others) if (":" in one) == (":" in a.address)):
+            for port in ports:
+                for protocol in (TCP, UDP):
+                    route = Route(protocol, [(address, port)])
+                    self._raw.send(a.name, route, _payload(a, b, protocol, address, port))
+
+    def _arrivals(self) -> list[list[Any]]:
+        senders = {_node_id(name): name for name in self._nodes.far}
+        datagrams = [(name, data) for (name, _), sock in self._udp.items() for data in queued_packets(sock)]
+        rows = []
+        for name, data in (*datagrams, *self._raw.receive()):
+            address = data[_HEADER.size :].decode(errors="replace")
+            if is_address(address):
+                sender, receiver, protocol, port = _HEADER.unpack_from(data)
+                if sender in senders and receiver == _node_id(name):
+                    rows.append([senders[sender], name, protocol, address, port])
+        return rows
+
+
+def _node_id(name: str) -> int:
+    return zlib.crc32(name.encode())
+
+
+def _payload(a: WatchedNode, b: WatchedNode, protocol: int, address: str, port: int) -> bytes:
+    return _HEADER.pack(_node_id(a.name), _node_id(b.name), protocol, port) + address.encode()

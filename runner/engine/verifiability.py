@@ -1,0 +1,78 @@
+"""Predicts which faults cannot be verified on a network's hosts, so that users learn it in advance. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterator
+from itertools import permutations
+from typing import NamedTuple
+
+from faults.agent.ports import numbers
+from faults.conditions.ports import PortCut
+from faults.model import NetworkModel
+from runner.judge.claims.link_sampling import own_effect
+from runner.networks.agents.probe_routes import Pair, ProbeRoutes
+from runner.plan.model import Plan, PlannedTrial
+from runner.plan.ports import ports_of
+from runner.predicates.share import names
+
+OPEN_PORTS = (
+    "declare an open or published TCP port under 'ports', or open UDP ports 9 and 19 between the hosts"
+)
+LINKS_UNMEASURED = "latency, packet loss and bandwidth are measured only between nodes on the same host"
+
+
+class Unverifiable(NamedTuple):
+    """A message about a fault occurrence. ``fixable`` is whether opening a port would allow verification."""
+
+    text: str
+    fixable: bool
+
+
+def describe_unreachable(pairs: Collection[Pair]) -> str:
+    """Describe node pairs that no probe reaches."""
+    return f"no probe passes {names([f'{a}→{b}' for a, b in sorted(pairs)], 5)} even without a fault"
+
+
+def unverifiable(
+    plan: Plan, trial: PlannedTrial, routes: ProbeRoutes, host_of: Callable[[str], str]
+) -> Unverifiable | None:
+    """Return why a fault occurrence on several hosts cannot be verified, or None."""
+    nodes = [node.name for node in plan.nodes]
+    prefix = f"step '{trial.step}' cannot be verified"
+    effects = (own_effect(trial, nodes, span.start_s) for span in trial.spans)
+    if "shaped" in trial.fault.claims():
+        local = [(a, b) for a, b in permutations(nodes, 2) if host_of(a) == host_of(b)]
+        if not any(effect.link(*pair) for effect in effects for pair in local):
+            return Unverifiable(f"{prefix}: {LINKS_UNMEASURED}", fixable=False)
+    elif routes.routed or routes.unreachable:
+        for effect in effects:
+            for why in _partition_problems(plan, effect, routes):
+                return Unverifiable(f"{prefix}: {why}", fixable=True)
+    return None
+
+
+def _partition_problems(plan: Plan, effect: NetworkModel, routes: ProbeRoutes) -> Iterator[str]:
+    """Yield a reason for each link between node groups on which no pair can show the partition."""
+    blocks = effect.blocks()
+    for pairs in ([(a, b) for a in one for b in other if a != b] for one in blocks for other in blocks):
+        closed = effect.on_link(*pairs[0], PortCut) if pairs else None
+        if not pairs or not (closed or effect.is_cut(*pairs[0])):
+            continue
+        reachable = [pair for pair in pairs if pair not in routes.unreachable]
+        if not reachable:
+            yield f"{describe_unreachable(pairs)}; {OPEN_PORTS}"
+        elif closed and all(pair in routes.routed for pair in reachable):
+            declared = ports_of(plan)
+            if not any(
+                _has_control_port(routes, pair, set(numbers(declared[pair[1]], closed.ports)))
+                for pair in reachable
+            ):
+                a, b = min(reachable)
+                yield (
+                    f"the blocked ports and one other port must be open from {a} to {b}, to show that other "
+                    f"traffic still passes; {OPEN_PORTS}"
+                )
+
+
+def _has_control_port(routes: ProbeRoutes, pair: Pair, blocked: set[int]) -> bool:
+    return blocked < {port for _, _, port in routes.routed[pair]}
