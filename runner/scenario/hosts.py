@@ -149,19 +149,14 @@ def _token(service: ConsulService, loc: Loc, context: Context) -> str:
 
 
 def _from_file(path: str, loc: Loc, context: Context) -> Sequence[Host]:
-    from runner.networks.inventory import ansible, ansible_files
+    from runner.networks.inventory import ansible_source
 
     # Variable folders lie beside the inventory's own name, even if that is a symbolic link.
-    files = ansible_files.VariableFiles(resolve_path(os.path.dirname(path), loc, context))
+    source = resolve_path(os.path.dirname(path), loc, context) / os.path.basename(path)
     try:
-        hosts, context.unusable_hosts = ansible.parse(
-            ansible_files.read_text(resolve_path(path, loc, context)), files
-        )
-        context.report.told += [
-            f"{file} is encrypted and was skipped; if it sets an address, port or user, "
-            "use the output of 'ansible-inventory --list' as the inventory"
-            for file in files.encrypted
-        ]
+        loaded = ansible_source.load(source)
+        hosts, context.unusable_hosts = loaded.hosts, loaded.unusable
+        context.report.told += loaded.notices
     except OSError as error:
         text = (
             f"the inventory '{path}' cannot be read ({error.strerror}); to name a host directly, write a "

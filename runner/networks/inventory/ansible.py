@@ -13,7 +13,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from itertools import islice, product
 from typing import Any
 
-from runner.networks.inventory.ansible_files import VariableFiles, load_yaml
+from runner.networks.inventory.ansible_files import UnsafeInventory, VariableFiles, load_yaml
 from runner.networks.inventory.ansible_variables import UNGROUPED, Group, resolve_hosts
 from runner.networks.inventory.host import ALL, Host, InventoryError
 
@@ -43,7 +43,7 @@ def parse(text: str, files: VariableFiles) -> tuple[list[Host], dict[str, str]]:
     """Return all hosts, and the reason for each host whose settings are unusable. Raises InventoryError."""
     inventory = _Inventory()
     if text.startswith("#!"):
-        raise InventoryError(_DYNAMIC)
+        raise UnsafeInventory(_DYNAMIC)
     if _is_ini(text):
         _read_ini(text, inventory)
         return resolve_hosts(inventory.groups, inventory.host_variables, files)
@@ -51,7 +51,7 @@ def parse(text: str, files: VariableFiles) -> tuple[list[Host], dict[str, str]]:
     if not isinstance(data, dict):
         raise InventoryError("the file defines no groups: write all: {hosts: {chain-1: {}}}")
     if isinstance(data.get("plugin"), str):
-        raise InventoryError(_DYNAMIC)
+        raise UnsafeInventory(_DYNAMIC)
     if "_meta" in data:
         data, files = _from_listing(data), VariableFiles(None)  # Ansible has applied the variable files
     for name, group in data.items():
@@ -164,24 +164,24 @@ class _Inventory:
             group.hosts.append(host)
             self.host_variables.setdefault(host, dict(port)).update(variables)
         if len(self.host_variables) > MAX_HOSTS:
-            raise InventoryError(f"its {len(self.host_variables):,} hosts exceed the limit of {MAX_HOSTS:,}")
+            raise UnsafeInventory(f"its {len(self.host_variables):,} hosts exceed the limit of {MAX_HOSTS:,}")
 
     def _expand(self, pattern: str) -> Iterator[str]:
         """Expand ``chain-[01:20]`` to twenty names, ``db-[a:c]`` to three. Raises InventoryError."""
         if len(pattern) > _MAX_PATTERN:
-            raise InventoryError(f"'{pattern[:40]}…' is too long for a host name")
+            raise UnsafeInventory(f"'{pattern[:40]}…' is too long for a host name")
         parts: list[list[str]] = []
         count, done = 1, 0
         for found in _RANGE.finditer(pattern):
             parts += [[pattern[done : found.start()]], list(islice(_range(found), MAX_HOSTS + 1))]
             count, done = count * len(parts[-1]), found.end()
             if count > MAX_HOSTS:
-                raise InventoryError(
+                raise UnsafeInventory(
                     f"'{pattern}' exceeds the limit of {MAX_HOSTS:,} hosts: narrow the range"
                 )
         self._entries += max(count, *map(len, parts), 1)
         if self._entries > MAX_ENTRIES:
-            raise InventoryError(f"its groups exceed the limit of {MAX_ENTRIES:,} entries at '{pattern}'")
+            raise UnsafeInventory(f"its groups exceed the limit of {MAX_ENTRIES:,} entries at '{pattern}'")
         return map("".join, product(*parts, [pattern[done:]]))
 
 

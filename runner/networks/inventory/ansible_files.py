@@ -17,6 +17,10 @@ VAULT = "$ANSIBLE_VAULT"
 _SUFFIXES = ("", ".yml", ".yaml", ".json")
 
 
+class UnsafeInventory(InventoryError):
+    """The inventory is executable or exceeds a limit, so it is not passed to Ansible either."""
+
+
 class _Loader(yaml.CSafeLoader):
     """Accepts Ansible's tags. Its errors quote no lines, which may hold passwords."""
 
@@ -35,7 +39,7 @@ def load_yaml(text: str, problem: str) -> Any:
         yaml_size.check(text)
         return yaml.load(text, Loader=_Loader)
     except yaml_size.TooLarge as error:
-        raise InventoryError(str(error)) from None
+        raise UnsafeInventory(str(error)) from None
     except (yaml.YAMLError, ValueError) as error:
         raise InventoryError(f"{problem}: {' '.join(str(error).split())}") from None
 
