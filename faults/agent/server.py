@@ -21,6 +21,7 @@ from faults.agent.discovery.attachment import AttachedNodes
 from faults.agent.discovery.location import host_addresses
 from faults.agent.discovery.lookup import read_description
 from faults.agent.discovery.remote_nodes import read_peers
+from faults.agent.discovery.replacement import finish_replacement
 from faults.agent.discovery.tracker import NodeTracker, describe
 from faults.agent.event_loop import Loop, now
 from faults.agent.host.channel import Channel
@@ -244,6 +245,12 @@ class Server:
         self._follow.rediscover(
             {name: None if raw is None else read_description(raw) for name, raw in request["nodes"].items()}
         )
+        return {}
+
+    def _do_replaced(self, request: Mapping[str, Any], reply: Reply) -> dict[str, Any]:
+        """Resume the start of a node whose container the runner has replaced."""
+        self._timeline.require_nodes([request["node"]])
+        finish_replacement(self.emit, self._nodes[request["node"]], request["gone"], str(request["why"]))
         return {}
 
     def _do_describe(self, request: Mapping[str, Any], reply: Reply) -> dict[str, Any]:

@@ -58,6 +58,7 @@ GOOD: dict[str, dict[str, Any]] = {
     "reconcile": {"generation": 1, "changes": [CHANGE]},
     "peers": {"peers": {}, "ports": {}},
     "attach": {"nodes": []},
+    "replaced": {"node": "a", "gone": None, "why": ""},
     "refind": {"nodes": {}},
     "leave": {"nodes": []},
 }

@@ -18,6 +18,7 @@ from faults.agent.discovery.attachment import AttachedNodes
 from faults.agent.discovery.location import NodeLocation
 from faults.agent.discovery.lookup import Description, command_line
 from faults.agent.discovery.remote_nodes import peer
+from faults.agent.discovery.replacement import kill_obsolete
 from faults.agent.event_loop import Loop, now
 from faults.agent.node_state import DOWN, PAUSED, Emit, Node
 from faults.agent.processes.members import Member, start_time
@@ -131,7 +132,9 @@ class NodeTracker:
 
     def _any_down(self) -> bool:
         """Return whether any node must stay down, in which case its supervisor may restart it."""
-        return any(n.place.found and n.want.status == DOWN for n in self._nodes.all.values())
+        return any(
+            n.place.found and (n.want.status == DOWN or n.replacement) for n in self._nodes.all.values()
+        )
 
     def poll(self) -> None:
         """Poll every discovered node once."""
@@ -205,6 +208,7 @@ class NodeTracker:
     def _check_processes(self, node: Node, members: list[Member], why: str | None) -> None:
         fresh = [m for m in members if self._nodes.is_new(node, m)]
         strangers = [m for m in fresh if m.parent not in (*node.known, self._us)]
+        kill_obsolete(node, (m.pid for m in fresh))
         first = not node.known
         node.known = {m.pid: m.started for m in members}
         self._detect_supervisor(node, strangers, members)
