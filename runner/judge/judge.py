@@ -262,6 +262,7 @@ def _verdict(
     stages: dict[str, float | None] = {}
     if case.stages:
         stages = {"flow_s": flow, **recovery.stages_of(case.stages)}
+    ends = frame.limit if window.phase == "after" else frame.closes
     return ExpectationVerdict(
         case.name,
         expectation.phase,
@@ -280,6 +281,7 @@ def _verdict(
         tuple(CoverageCount(item.unit, item.examined, item.required) for item in found.coverage),
         found.caveats,
         found.remedy if found.answer is Answer.UNKNOWN else "",
+        window_s=(frame.opens - frame.zero, ends - frame.zero) if frame.origin else None,
     )
 
 

@@ -20,6 +20,7 @@ NOT_STEADY = (
     "the steady state was never reached",
     "check the nodes' logs, or raise 'within' of 'before: faults'",
 )
+CALL = "the call to expect()"
 EDGE_S = 0.3
 """Margin at window edges. A sample's data can be this old, and sampling takes time."""
 
@@ -84,7 +85,7 @@ def _check_frames(
 
     def deadline(trial: str, begun: float, opens: float) -> Frame:
         frame = _deadline(expectation, account, trial, begun, opens, units)
-        return replace(frame, disturbed=_next_fault(account, earlier, opens), origin="the call to expect()")
+        return replace(frame, disturbed=_next_fault(account, earlier, opens), origin=CALL)
 
     if not expectation.of:
         yield deadline("", called, called)
@@ -120,7 +121,7 @@ def _clipped(whole: Frame, opens: float, closes: float) -> Frame:
     spans = tuple((max(a, opens), min(b, closes)) for a, b in whole.spans if a < closes and b > opens)
     if not spans:
         return replace(_ended_too_soon(whole.trial), closes=closes)
-    return replace(whole, opens=spans[0][0], limit=spans[0][0], closes=closes, spans=spans)
+    return replace(whole, opens=spans[0][0], limit=spans[0][0], closes=closes, spans=spans, origin=CALL)
 
 
 def _ended_too_soon(trial: str) -> Frame:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import math
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass, field
 from typing import Any, Literal
 
@@ -76,6 +76,8 @@ class ExpectationVerdict:
     """Limits of the evidence that did not prevent the result."""
     remedy: str = ""
     """How to close the gap behind an unknown result."""
+    window_s: Sequence[float] | None = None
+    """The start and the end or deadline, in timeline seconds; only written for ``Network.expect``."""
 
 
 @dataclass(frozen=True)
@@ -213,6 +215,9 @@ class Verdict:
         plain = _rounded(asdict(self))
         for load in plain["workload"].values():
             load.update({key: load[older] for key, older in _WORKLOAD_KEYS.items()})
+        for expectation in plain["expectations"]:
+            if expectation["window_s"] is None:
+                del expectation["window_s"]
         for optional in ("undisturbed", "workload", "remedies", "reported_peers", "propagation", "plugins"):
             if not plain[optional]:
                 del plain[optional]

@@ -282,6 +282,8 @@ def window(
     row: Mapping[str, Any], faults: Sequence[Mapping[str, Any]], start_s: float, end_s: float
 ) -> tuple[float, float]:
     """Return an expectation's window in timeline seconds, from its phase and its fault's intervals."""
+    if bounds := row.get("window_s"):
+        return bounds[0], min(bounds[1], end_s)
     phase, of = row.get("phase"), row.get("of") or ""
     if phase == "before":
         return start_s, 0.0

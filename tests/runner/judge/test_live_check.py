@@ -4,7 +4,7 @@ import pytest
 
 from runner.judge.judge import judge
 from runner.judge.live_check import check_status
-from tests.builders.journals import Journal, World, chain, expect, names, scenario
+from tests.builders.journals import ZERO, Journal, World, chain, expect, names, scenario
 
 
 def journal(synced, called, *, until=60, watched=True):
@@ -51,6 +51,8 @@ def test_the_window_counts_from_the_call(phase, called, synced, result):
 def test_a_result_is_final_only_once_the_window_has_closed(phase, called):
     early, late = (check_status(wanted(phase), journal(bool, called, until=called + s)) for s in (8, 11))
     assert (early.is_final, late.is_final, late.result.verdict) == (False, True, "held")
+    bounds = [t + ZERO - called for t in late.result.window_s]
+    assert bounds == ([6, 9] if phase == "during" else [0, 6])
 
 
 @pytest.mark.parametrize(("phase", "called"), PHASES[1:])
