@@ -37,6 +37,7 @@ COMMANDS = (
     "dashboard",
     "check",
     "plan",
+    "probe",
     "schema",
     "init",
     "list",

@@ -29,6 +29,7 @@ _NEED_LINUX = (
     "gate",
     "heal",
     "inject",
+    "probe",
     "replay",
     "run",
     "sweep",

@@ -137,6 +137,9 @@ def run(
     pod_timeout: PodTimeout = None,
     json: JsonFlag = False,
     quiet: Quiet = False,
+    verbose: Annotated[
+        bool, typer.Option("--verbose", "-v", help="Write logs/diagnostic.log in the run directory.")
+    ] = False,
     no_color: NoColor = False,
 ) -> None:
     """Run trials: start the network, inject the timeline's faults, heal them and report a verdict.
@@ -152,6 +155,7 @@ def run(
         timeout_s=None if timeout is None else inputs.seconds("--timeout", timeout),
         json=json,
         quiet=quiet,
+        verbose=verbose,
         color=not no_color,
         early="decided" if brief else "violated" if fail_early else "",
         undisturbed=undisturbed,
@@ -168,7 +172,7 @@ def run(
     if dry_run:
         _print_dry_run(zip(files, scenarios, strict=True), seed)
         return
-    also = {"--brief": brief, "--fail-early": fail_early, "--undisturbed": undisturbed}
+    also = {"--brief": brief, "--fail-early": fail_early, "--undisturbed": undisturbed, "--verbose": verbose}
     if in_cluster:
         from runner.cli.shared import cluster_trial
 

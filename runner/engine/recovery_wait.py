@@ -28,6 +28,8 @@ class RecoveryWait:
 
     def __init__(self, plan: Plan, watch: LiveJudge, began_s: float, ended_s: float) -> None:
         self._watch, self._began_s, self._ended_s = watch, began_s, ended_s
+        self.unmet = ""
+        """Why a condition did not hold at the latest sample; empty if all did."""
         self._holds = []
         for expectation in plan.scenario.expect:
             if (expectation.phase, expectation.of) == ("after", "faults"):
@@ -36,9 +38,12 @@ class RecoveryWait:
 
     def check(self, now: float) -> tuple[bool, str]:
         """Take the latest sample. Return whether the network has recovered, and why it no longer can."""
+        self.unmet = ""
         for expectation, hold in self._holds:
             found = self._watch.evaluate_recovery(expectation.that, self._began_s, self._ended_s)
             hold.feed(now, found)
+            if hold.start is None:
+                self.unmet = self.unmet or found.reason
             # A hold that waits for a block gets as long again as the deadline allowed.
             extra_s = hold.limit - self._ended_s if hold.is_open else 0.0
             if not hold.complete and now > hold.limit + hold.length_s + LATE_WINDOW_S + extra_s:

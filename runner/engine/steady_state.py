@@ -2,19 +2,16 @@
 
 from __future__ import annotations
 
-import re
 from typing import Any, Protocol
 
 from runner.engine.agent_events import AgentEvents
 from runner.engine.clock import RunClock
 from runner.engine.control.state import RunControl
+from runner.engine.wait_notices import WaitNotices
 from runner.engine.workloads import WorkloadController
 from runner.judge.live import LiveJudge
 from runner.networks.base import Driver, group_of
 from runner.records.events.writing import Write
-
-ANNOUNCE_AFTER_S = 3.0
-"""A shorter wait is not announced, and announcements are at least this far apart."""
 
 
 class SteadyStateContext(Protocol):
@@ -47,14 +44,13 @@ class SteadyStateWait:
         self._warm_up_s = 0.0
         """The time spent waiting for workloads, which does not count against the network's deadline."""
         self._warming_since: float | None = None
-        self._announced = ""
-        self._announced_at: float | None = None
+        self._notices = WaitNotices()
 
     def check(self) -> None:
         """Begin the timeline if the steady state is reached, and end a run that cannot reach it."""
         live = self._live
         now = live.clock.now()
-        _fail_on_exited_nodes(live)
+        fail_on_exited_nodes(live)
         if self._warming_since is not None:
             self._warm_up_s += now - self._warming_since
         state = live.watch.steady(now - self._warm_up_s)
@@ -73,15 +69,11 @@ class SteadyStateWait:
             self._announce(now, workload or state.reason)
 
     def _announce(self, now: float, reason: str) -> None:
-        subject = re.sub(r"[0-9.]+", "", reason)  # a counter that advances is no news
-        if self._announced_at is None:
-            self._announced_at = now
-        elif subject != self._announced and now - self._announced_at >= ANNOUNCE_AFTER_S:
-            self._announced, self._announced_at = subject, now
+        if self._notices.is_due("steady state", reason, now):
             self._live.write("progress", text=f"waiting for the steady state: {reason}", awaited=reason)
 
 
-def _fail_on_exited_nodes(live: SteadyStateContext) -> None:
+def fail_on_exited_nodes(live: SteadyStateContext) -> None:
     """End the run if a node exited before the steady state, since results would be meaningless."""
     gone = [n for n, runs in live.agent_events.runs.items() if not runs]
     gone = [n for n in gone if group_of(live.driver.network, n).restarts != "always"]

@@ -15,6 +15,7 @@ from runner.engine.clock import RunClock
 from runner.engine.genesis import WAIT_S, Genesis
 from runner.engine.recovery_wait import RecoveryWait, earlier_faults
 from runner.engine.scheduler import LEAD_S
+from runner.engine.wait_notices import WaitNotices
 from runner.judge.live import LiveJudge
 from runner.plan import planner as planning
 from runner.plan.model import Plan, PlanError, PlannedTrial
@@ -56,6 +57,7 @@ class Triggers:
         self._recoveries: dict[str, RecoveryWait] = {}
         self._graph_unknown_since: dict[str, float] = {}
         self._recovered_at: dict[str, float] = {}
+        self._notices = WaitNotices()
 
     def abandon_reason(self, step: str) -> str:
         """Return why a conditional step was abandoned, or "" if it started or still may."""
@@ -132,7 +134,13 @@ class Triggers:
                 f"'{step.name}' was never started: its condition was not met within {step.within} "
                 f"({finding.reason})",
             )
+        self._announce(f"start '{step.name}'", finding.reason, now)
         return plan, ""
+
+    def _announce(self, action: str, reason: str, now: float) -> None:
+        """Report from time to time why a step's condition is not met."""
+        if reason and self._notices.is_due(action, reason, now):
+            self._write("progress", text=f"waiting to {action}: {reason}")
 
     def _await_genesis(self, step: str, now: float) -> str:
         """Return why a step stops waiting for the genesis time, or "" while it still waits."""
@@ -155,6 +163,8 @@ class Triggers:
             self._recovered_at[step] = now
         if recovered or missed:
             self._write("trigger", step=step, when=missed or "the network has recovered", met=recovered)
+        else:
+            self._announce(f"start '{step}'", self._recoveries[step].unmet, now)
         return missed and f"'{step}' was never started: {missed}"
 
     def _awaits_graph(self, step: Step, now: float) -> bool:
@@ -195,6 +205,8 @@ class Triggers:
             if finding.answer is Answer.HELD:
                 self._write("trigger", step=step.name, when=f"until: {finding.reason}", met=True)
                 plan = planning.finish(plan, trial.name, now + LEAD_S)
+            else:
+                self._announce(f"end '{trial.name}'", finding.reason, now)
         return plan
 
     def _roll(self, plan: Plan, step: Step, condition: That, now: float) -> tuple[Plan, str]:
@@ -215,6 +227,7 @@ class Triggers:
                     f"the rolling fault '{step.name}' stopped at {', '.join(names)}: its 'next' condition"
                     f" was not met within {within} ({finding.reason})",
                 )
+            self._announce(f"continue '{step.name}' after {names[-1]}", finding.reason, now)
         return plan, ""
 
     def _abort(self, plan: Plan, now: float) -> str:

@@ -124,7 +124,7 @@ class WorkloadRequests:
                     "stream": sending.senders.index(name),
                     "phase": sending.phase(name),
                     "number": of.get(name, 0),
-                    **self._build_request(load.send, name),
+                    **self.build(load.send, name),
                 }
                 for name in senders
             ],
@@ -137,7 +137,7 @@ class WorkloadRequests:
                 self.read_back_request(load, name) for name in sending.readers if name in nodes and not walks
             ],
             "reads": [
-                {"node": name, **self._build_request(load.read, name)}
+                {"node": name, **self.build(load.read, name)}
                 for name in sending.read_at
                 if load.read and name in nodes
             ],
@@ -147,14 +147,12 @@ class WorkloadRequests:
 
     def headers(self, load: Workload, node: str) -> list[Any]:
         """Return a node's request headers with its current credentials. Raises NetworkError."""
-        return [
-            self._build_request(one, node).get("headers") for one in (load.send, load.find, load.read) if one
-        ]
+        return [self.build(one, node).get("headers") for one in (load.send, load.find, load.read) if one]
 
     def read_back_request(self, load: Workload, node: str) -> dict[str, Any]:
         """Return a node's read-back request. Raises NetworkError."""
         assert load.find is not None
-        out = {"node": node, **self._build_request(load.find, node)}
+        out = {"node": node, **self.build(load.find, node)}
         if load.find.by_height:
             out |= {"behind": load.find.behind, "coded": load.find.coded}
         if load.find.hash is not None:
@@ -163,7 +161,8 @@ class WorkloadRequests:
             out["post"] = json.loads(json.dumps(out["post"]).replace("$hash", "$height"))
         return out
 
-    def _build_request(self, request: RequestTemplate, name: str) -> dict[str, Any]:
+    def build(self, request: RequestTemplate, name: str) -> dict[str, Any]:
+        """Return a request to one node, with its placeholders left in. Raises NetworkError."""
         try:
             out = self._transport_fields(request, self._nodes[name], self._puts[name])
         except (CredentialUnavailable, ValueError) as error:

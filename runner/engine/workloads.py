@@ -7,7 +7,7 @@ This module handles timing and journalling. ``workload_requests`` builds the req
 from __future__ import annotations
 
 import random
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
 from hashlib import blake2b
 from pathlib import Path
@@ -76,6 +76,8 @@ class WorkloadController:
         """Nodes that rejected the credentials."""
         self._over = False
         """Whether sending has stopped."""
+        self.on_other_event: Callable[[Mapping[str, Any]], None] = lambda event: None
+        """Receives the events of workloads that were started elsewhere, as by ``seatrial probe``."""
 
     def check(self) -> list[str]:
         """Return a problem for each unset environment variable that the workloads need."""
@@ -143,9 +145,9 @@ class WorkloadController:
                 "st" + blake2b(f"{self._run} {load.name}".encode(), digest_size=3).hexdigest(),
                 max(zero, self._live.clock.now()) + START_DELAY_S,
                 load.timeout.seconds(self._live.driver.network.units),
-                self._select_nodes(load.to),
-                self._select_nodes(load.at) if load.find else (),
-                read_at=self._select_nodes(load.read_at or load.at) if load.read else (),
+                self.select_nodes(load.to),
+                self.select_nodes(load.at) if load.find else (),
+                read_at=self.select_nodes(load.read_at or load.at) if load.read else (),
                 several_hosts=self._live.driver.link.several,
             )
             self._warm_ups[load.name] = self._warm_up(sending)
@@ -160,7 +162,8 @@ class WorkloadController:
         first = [node for node in sending.senders if sending.phase(node) < FIRST_REQUESTS_S]
         return WarmUp(sending.at, first, controls, load.within.seconds(self._live.driver.network.units))
 
-    def _select_nodes(self, targets: Targets) -> tuple[str, ...]:
+    def select_nodes(self, targets: Targets) -> tuple[str, ...]:
+        """Return the nodes that a workload's ``to`` or ``at`` selects."""
         nodes = tuple(self._live.driver.nodes)
         pool = Pool(nodes=nodes, rng=random.Random(self._seed), quorum=self._live.driver.network.quorum)
         return select(targets, pool, avoid_busy=False)
@@ -226,6 +229,7 @@ class WorkloadController:
         """Journal request outcomes and read-back results."""
         sending = self._sending.get(event["load"])
         if sending is None:
+            self.on_other_event(event)
             return
         warm_up = self._warm_ups[sending.load.name]
         warm_up.handle_event(event)

@@ -120,6 +120,8 @@ class FactHistory:
         self.audits = False
         """Whether the journal's version has a final audit."""
         self.audited: set[str] = set()
+        self.fact_errors: dict[str, Mapping[str, str] | None] = {}
+        """Node → missing fact → the current error of its query. None: the node's ``why`` covers all facts."""
         self.audit_failures: dict[tuple[str, str], str] = {}
         """Fact and node → why the final audit read no block."""
         self.selections: dict[tuple[Bound, float], dict[str, Observed]] = {}

@@ -92,6 +92,9 @@ class View(Instant):
         """Describe a node that does not report a fact, with the cause if it is known."""
         why = self.node(name).why
         needed = observations.DERIVED_FROM.get(fact, fact).split(" ")[0]
+        if self.node(name).answers and (errors := self.memory.fact_errors.get(name)) is not None:
+            sources = (fact, needed, "head" if needed == "height" else needed)
+            why = next((errors[source] for source in sources if source in errors), "")
         if not why and needed not in self.memory.known:
             why = f"no node ever did: map {needed} in 'observe'"
         return Observed.GAP, f"does not report {fact}" + (f" ({why})" if why else "")

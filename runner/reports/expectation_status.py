@@ -1,80 +1,166 @@
-"""The status of each expectation during a run, as rows for the live view and progress lines.
+"""The status of each expectation during a run, for the live view and the progress lines.
 
-A row is ``{"name", "answer": held|violated|unknown, "reason", "settled": bool, "told": bool, "closes":
-run-clock time or None, "recovery_s"}``. ``runner.judge.live`` evaluates the expectations; this module only
-prepares the results for display.
+A ``standing`` event has a row ``{name, answer, reason, settled, closes}`` for each open or finished window,
+and ``notices``: the (text, tone) of each change to print. ``runner.judge.live`` evaluates the expectations.
+Its results are provisional, so no notice says *held*: only the verdict does.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from typing import TYPE_CHECKING, Any
+from collections.abc import Iterator, Mapping
+from dataclasses import replace
+from math import inf
+from typing import Any
 
-if TYPE_CHECKING:
-    from runner.judge.live import ExpectationStatus as Pending
-    from runner.judge.live import LiveJudge
-    from runner.scenario.model import Scenario
+from runner.engine.wait_notices import WaitNotices
+from runner.judge.expressions import awaits_witness, conjuncts, is_cumulative, leaves
+from runner.judge.live import ExpectationStatus as Pending
+from runner.judge.live import LiveJudge
+from runner.judge.window_bounds import EDGE_S
+from runner.predicates.predicate import Answer
+from runner.predicates.visibility import RESOLUTION_S
+from runner.reports.formatting import format_duration
+from runner.scenario.model import All, Expectation, Named, Scenario, That
+from runner.scenario.windows import within_and_hold
 
 EVERY_S = 1.0
-"""Evaluation interval. Evaluating all expectations costs more than consuming events."""
+"""Evaluation interval for more than ``SMALL_NETWORK`` nodes. Smaller ones are evaluated at every sample."""
+SMALL_NETWORK = 50
+Notice = tuple[str, str]
 
 
 class ExpectationStatus:
     """Consumes a run's events and periodically reports the status of its expectations."""
 
     def __init__(self, scenario: Scenario) -> None:
-        from runner.judge.expressions import leaves
-        from runner.judge.live import LiveJudge
-        from runner.scenario.model import Named
-        from runner.scenario.windows import within_and_hold
-
-        self._watch: LiveJudge = LiveJudge(scenario)
-        units = scenario.network.units
-        self._longest = {
-            e.name: sum(within_and_hold(e, units)) for e in scenario.expect if e.phase != "before"
-        }
-        self._afterwards = {
-            e.name
-            for e in scenario.expect
-            for leaf in leaves(e.that)
-            if isinstance(leaf, Named) and leaf.predicate.afterwards
-        }
-        """Expectations that can be evaluated only after the run."""
-        self._asked = float("-inf")
+        applicable = [e for e in scenario.expect if not (scenario.undisturbed and e.phase == "during")]
+        parts = (part for e in applicable for part in _live_parts(e))
+        self._parts = {str(index): part for index, part in enumerate(parts)}
+        expect = tuple(replace(part, name=key) for key, part in self._parts.items())
+        self._watch = LiveJudge(replace(scenario, expect=expect))
+        self._units = scenario.network.units
+        windows = (sum(within_and_hold(e, self._units)) for e in scenario.expect if e.phase != "before")
+        self._longest_s = max(windows, default=0.0)
+        self._every_s = EVERY_S if sum(len(g.members) for g in scenario.network.groups) > SMALL_NETWORK else 0
+        self._evaluated = -inf
+        self._waits = WaitNotices()
+        self._announced: dict[str, str] = {}
+        self._failing_since: dict[str, float] = {}
+        self._is_over = False
 
     def feed(self, event: Mapping[str, Any]) -> dict[str, Any] | None:
-        """Process one journal event; return a status update (``standing`` event) if one is due, else None."""
+        """Process one journal event; return a ``standing`` event if one is due."""
         self._watch.feed(event)
-        if event["event"] != "sample" or event["t"] - self._asked < EVERY_S:
+        now = event["t"]
+        self._is_over |= event["event"] == "heal"
+        if self._is_over or event["event"] != "sample" or now - self._evaluated < self._every_s:
             return None
-        self._asked = event["t"]
-        pending = [p for p in self._watch.pending(event["t"]) if p.state != "waits"]
-        # A closed 'during' window was shown while open; its final result is left to the verdict.
-        rows = [self._row(p, event["t"]) for p in pending if (p.phase, p.state) != ("during", "closed")]
-        return {"t": event["t"], "event": "standing", "expectations": rows, "until": self._until()}
+        self._evaluated = now
+        pending = [p for p in self._watch.pending(now) if p.state != "waits"]
+        pending = [p for p in pending if (p.phase, p.state) != ("during", "closed")]
+        return {
+            "t": now,
+            "event": "standing",
+            "notices": [notice for p in pending for notice in self._notices(p, now)],
+            "expectations": [self._row(p, now) for p in pending],
+            "until": self._until(),
+        }
 
     def _until(self) -> float | None:
         """Return when the last known window closes, which is the end of the displayed timeline."""
         ends = [t.end for t in self._watch.history.trials.values() if t.end is not None]
-        return max(ends) + max(self._longest.values(), default=0.0) if ends else None
+        return max(ends) + self._longest_s if ends else None
+
+    def _name(self, pending: Pending) -> str:
+        name = self._parts[pending.name].name
+        return name if pending.trial == "faults" or pending.trial in name else f"{name} ({pending.trial})"
 
     def _row(self, pending: Pending, now: float) -> dict[str, Any]:
-        settled = pending.phase == "after" and pending.state in ("held", "closed")
-        about = pending.trial not in ("", "faults") and pending.trial not in pending.name
-        left = pending.left_s
+        name = self._name(pending)
+        has_failed = self._announced.get(name) in ("violated", "missed")
+        settled = has_failed or (pending.state != "open" and not pending.left_s)
         return {
-            "name": f"{pending.name} ({pending.trial})" if about else pending.name,
-            "answer": "held" if pending.state == "held" else pending.answer.value,
+            "name": name,
+            "answer": "violated"
+            if has_failed
+            else "held"
+            if pending.state == "held"
+            else pending.answer.value,
             "reason": pending.reason,
-            "settled": settled or (pending.phase in ("before", "during") and pending.state != "open"),
-            "told": settled and (pending.state == "held" or pending.name not in self._afterwards),
-            "closes": None if left is None or settled else now + left,
-            "recovery_s": self._recovery(pending) if pending.state == "held" else None,
+            "settled": settled,
+            "closes": None if pending.left_s is None or settled else now + pending.left_s,
         }
 
-    def _recovery(self, pending: Pending) -> float | None:
-        """Return the seconds from the opening of an ``after`` window until it began to hold, if known."""
-        if pending.phase != "after" or not pending.left_s:
-            return None
-        opened_for = self._longest[pending.name] - pending.left_s
-        return max(opened_for - pending.held_for_s, 0.0)
+    def _notices(self, pending: Pending, now: float) -> Iterator[Notice]:
+        name, part = self._name(pending), self._parts[pending.name]
+        if pending.phase == "after":
+            yield from self._recovery(name, pending, now)
+        elif pending.phase == "before" or name in self._announced:
+            return
+        elif _can_still_occur(part.that):
+            yield from self._waiting(name, pending, now)
+        elif pending.answer is not Answer.VIOLATED or not self._is_faulted(pending, now):
+            self._failing_since.pop(name, None)
+        else:
+            failing_s = now - self._failing_since.setdefault(name, now)
+            if part.tolerate is None or failing_s > part.tolerate.seconds(self._units):
+                self._announced[name] = "violated"
+                yield f"{name} is violated: {pending.reason}", "bad"
+
+    def _is_faulted(self, pending: Pending, now: float) -> bool:
+        """Return whether a ``during`` fault has taken effect and is not between two flaps."""
+        if pending.phase != "during":
+            return True
+        history = self._watch.history
+        delay_s = within_and_hold(self._parts[pending.name], self._units)[0] + EDGE_S
+        spans = [(one.start, one.end or inf) for one in history.trials[pending.trial].intervals]
+        if spans and (start := max(a for a, _ in spans)) < (end := min(b for _, b in spans)):
+            spans = [(start, end)]  # a gradual fault counts once it has reached all its targets
+        changes = (history.line.near(start) for start, end in spans if start <= now <= end - EDGE_S)
+        return any(change and change.done + delay_s <= now for change in changes)
+
+    def _recovery(self, name: str, pending: Pending, now: float) -> Iterator[Notice]:
+        before = self._announced.get(name)
+        if pending.state == "held":
+            self._failing_since.pop(name, None)
+            if before != "met":
+                self._announced[name] = "met"
+                left = (
+                    f"; watching for a relapse for {format_duration(pending.left_s)}"
+                    if pending.left_s
+                    else ""
+                )
+                yield f"{name} is met so far{left}", "good"
+        elif before == "met":
+            # As in the verdict, a brief failure such as a block in transit is no relapse.
+            if now - self._failing_since.setdefault(name, now) >= RESOLUTION_S:
+                self._announced[name] = "relapsed"
+                yield f"{name} is no longer met: {pending.reason}", "bad"
+        elif before is None and pending.state == "open":
+            yield from self._waiting(name, pending, now)
+        elif before is None:
+            is_unknown = pending.answer is Answer.UNKNOWN
+            self._announced[name] = "unknown" if is_unknown else "missed"
+            why = "it was met too late or too briefly" if pending.answer is Answer.HELD else pending.reason
+            yield f"{name} was not confirmed in time: {why}", "warn" if is_unknown else "bad"
+
+    def _waiting(self, name: str, pending: Pending, now: float) -> Iterator[Notice]:
+        if pending.answer is not Answer.HELD and self._waits.is_due(name, pending.reason, now):
+            left = f" ({format_duration(pending.left_s)} left)" if pending.left_s else ""
+            yield f"waiting for '{name}'{left}: {pending.reason}", ""
+
+
+def _live_parts(expectation: Expectation) -> Iterator[Expectation]:
+    """Split off the conditions that await an event, and drop those that only the end of the run decides."""
+    if expectation.phase == "before":
+        yield expectation
+        return
+    groups: dict[bool, list[That]] = {}
+    for that in conjuncts(expectation.that):
+        if not any(isinstance(leaf, Named) and leaf.predicate.afterwards for leaf in leaves(that)):
+            groups.setdefault(expectation.phase != "after" and _can_still_occur(that), []).append(that)
+    yield from (replace(expectation, that=All(tuple(group))) for group in groups.values())
+
+
+def _can_still_occur(that: That) -> bool:
+    return is_cumulative(that) and awaits_witness(that)

@@ -29,6 +29,7 @@ LIMITS = {
     "Nesting depth": yaml_size.MAX_DEPTH,
     "Digits": yaml_parser.MAX_DIGITS,
     "Text that aliases": size_text(yaml_size.MAX_EXPANDED_BYTES),
+    "Preset or predicate": size_text(limits.MAX_PLUGIN_FILE_BYTES),
     "Credential file": size_text(limits.MAX_CREDENTIAL_BYTES),
     "TLS certificate": size_text(tls._MAX_PEM_BYTES),
     "Ansible inventory": size_text(limits.MAX_INVENTORY_BYTES),

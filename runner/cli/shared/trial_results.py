@@ -41,6 +41,7 @@ class TrialOptions:
     allow_exec: bool = False
     several: bool = False
     """Whether more than one trial was requested, regardless of how many ran."""
+    verbose: bool = False
 
 
 def finish(done: list[TrialResult], options: TrialOptions, *, interrupted: bool = False) -> NoReturn:

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
+from contextlib import ExitStack
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from runner.api.trial import complete_trial
@@ -14,7 +16,6 @@ from runner.reports.formatting import clean
 
 if TYPE_CHECKING:
     from runner.engine.run import Outcome
-    from runner.exporters.dispatcher import Exports
     from runner.scenario.model import Scenario
 
 Listener = Callable[[Mapping[str, Any]], None]
@@ -40,13 +41,20 @@ def engine(scenario: Scenario, options: TrialOptions, listener: Listener) -> Out
 
 def run_trial(label: str, scenario: Scenario, options: TrialOptions) -> TrialResult:
     """Run one trial in this process, show its progress on stderr, and write its reports."""
+    from runner.cli.shared.diagnostic_log import diagnostic_log
     from runner.cli.shared.progress_display import show_progress
     from runner.records.journal import JournalError
     from runner.records.run_directory import DirectoryError
 
     try:
-        with show_progress(scenario, quiet=options.quiet, color=options.color) as listener:
-            outcome = engine(scenario, options, _with_exports(listener, options.exports))
+        with ExitStack() as stack:
+            listeners: list[Listener] = [options.exports.feed] if options.exports else []
+            if options.verbose:
+                listeners.append(stack.enter_context(diagnostic_log(scenario, options.out)))
+            listeners.append(
+                stack.enter_context(show_progress(scenario, quiet=options.quiet, color=options.color))
+            )
+            outcome = engine(scenario, options, partial(_broadcast, listeners))
     except (DirectoryError, JournalError) as error:
         return TrialResult(label, exit_codes.ABORTED, None, None, directory_error(error))
     for problem in outcome.problems:
@@ -57,15 +65,9 @@ def run_trial(label: str, scenario: Scenario, options: TrialOptions) -> TrialRes
     return result
 
 
-def _with_exports(listener: Listener, exports: Exports | None) -> Listener:
-    if exports is None:
-        return listener
-
-    def listen(event: Mapping[str, Any]) -> None:
-        exports.feed(event)
+def _broadcast(listeners: list[Listener], event: Mapping[str, Any]) -> None:
+    for listener in listeners:
         listener(event)
-
-    return listen
 
 
 def directory_error(error: Exception) -> str:

@@ -145,7 +145,7 @@ class QueryState:
         self.responded = True
         # A repeated body has the same timestamp, so its clock offset must be recomputed.
         stamp = sample.get("stamps", {}).get(key, sample.get("at"))
-        facts = _facts(reading, self.question.node, stamp, wall_of)
+        facts = facts_at(reading, self.question.node, stamp, wall_of)
         known, now = (of.get("clock_error") for of in (self.facts, facts))
         if known is not None and now is not None and abs(now - known) < CLOCK_JITTER_S:
             facts["clock_error"] = known
@@ -158,7 +158,7 @@ class QueryState:
 
     def add_log_line(self, line: str, t: float, wall_of: WallOf) -> None:
         """Extract facts from a matching log line."""
-        found = _facts(self.question.observer.reading(line), self.question.node, t, wall_of)
+        found = facts_at(self.question.observer.reading(line), self.question.node, t, wall_of)
         self.facts |= found
         self._logged |= dict.fromkeys(found, t)
 
@@ -207,7 +207,7 @@ def _number(height: Any) -> int | None:
     return int(height, 16) if isinstance(height, str) else height
 
 
-def _facts(reading: Reading, node: str, stamp: float | None, wall_of: WallOf) -> dict[str, Any]:
+def facts_at(reading: Reading, node: str, stamp: float | None, wall_of: WallOf) -> dict[str, Any]:
     """Return a reading's facts, with timestamps converted to clock offset and ages in seconds."""
     facts = {name: value for name, value in reading.facts.items() if value is not None}
     if stamp is not None and reading.wall_s is not None:
@@ -235,8 +235,25 @@ def incomplete_reason(said: Sequence[QueryState]) -> str:
         return first.why
     for one in said[1:]:
         if one.why and not one.question.on_demand and not all(map(is_peer_fact, one.question.observer.facts)):
-            return one.why if one.answers else f"query {one.question.observer.name} failed: {one.why}"
+            return _query_error(one)
     return ""
+
+
+def _query_error(query: QueryState) -> str:
+    return query.why if query.answers else f"query {query.question.observer.name} failed: {query.why}"
+
+
+def fact_errors(queries: Sequence[QueryState], facts: Mapping[str, Any]) -> dict[str, str]:
+    """Return, for each missing fact, the error of the query that provides it or one of its inputs."""
+    errors: dict[str, str] = {}
+    for query in _by_precedence(queries):
+        ask = query.question.ask
+        for name in (n for n in query.question.observer.facts if n not in facts and not is_peer_fact(n)):
+            if ask.is_derived and (failed := inputs_of(ask.facts[name], errors)):
+                errors.setdefault(name, errors[failed[0]])
+            elif query.why and not query.question.on_demand:
+                errors.setdefault(name, _query_error(query))
+    return errors
 
 
 def _by_precedence(said: Sequence[QueryState]) -> list[QueryState]:

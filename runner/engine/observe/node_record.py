@@ -7,7 +7,14 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from runner.engine.observe.node_chain import NodeChain
-from runner.engine.observe.node_facts import QueryState, WallOf, event_times, incomplete_reason, merge_facts
+from runner.engine.observe.node_facts import (
+    QueryState,
+    WallOf,
+    event_times,
+    fact_errors,
+    incomplete_reason,
+    merge_facts,
+)
 from runner.engine.observe.queries import WatchedFacts
 from runner.records.events.observations import NodeEntry
 
@@ -33,6 +40,7 @@ class NodeRecord:
         self.restarted_at = math.inf
         """When the node restarted, until the first sample after that."""
         self._status: tuple[bool | None, str] | None = None
+        self._fact_errors: dict[str, str] | None = None
         self._observed: dict[str, float] = {}
         self._repeat_facts = False
 
@@ -67,11 +75,14 @@ class NodeRecord:
         for chain in self.chains.values():
             chain.update(facts if answers else {}, t)
         entry: NodeEntry = {}
-        if key or status != self._status:
+        errors = fact_errors(self.queries, facts) if answers and why and len(self.queries) > 1 else None
+        if key or status != self._status or errors != self._fact_errors:
             entry["answers"] = answers
             if why:
                 entry["why"] = why
-        self._status = status
+            if errors is not None:
+                entry["fact_errors"] = errors
+        self._status, self._fact_errors = status, errors
         if answers and (changed := self._changed_facts(facts, key)):
             entry["facts"] = changed
         if answers and (observed := self._changed_times(key)):

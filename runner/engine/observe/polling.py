@@ -173,6 +173,15 @@ class Observation:
         records = {node: self._sampler.records[node] for node in nodes}
         return audit(records, {request["key"]: request for request in self._sent}, fetch)
 
+    def queries_of(self, node: str) -> list[tuple[queries.NodeQuery, Mapping[str, Any] | None]]:
+        """Return a node's regular queries with their ``fetch`` entries; None for one that sends nothing."""
+        entries = {entry["key"]: entry for entry in self._sent}
+        return [(query, entries.get(query.key)) for query in self._asked[node] if not query.on_demand]
+
+    def credential_problem(self, query: queries.NodeQuery) -> str:
+        """Return why a query is sent without its credentials, or an empty string."""
+        return self._unset.get(query.key, "")
+
     def add_log_line(self, event: Mapping[str, Any], link: Fleet) -> bool:
         """Consume a log line if it matched an observer's pattern; return whether it did."""
         if event["pattern"] not in self.patterns:

@@ -53,6 +53,7 @@ class ParsedEntry(NamedTuple):
     toggled: Sequence[str]
     """The facts that have appeared or disappeared."""
     confirms: bool
+    fact_errors: Mapping[str, str] | None
 
     @classmethod
     def of(cls, before: Mapping[str, Any], entry: NodeEntry, *, key: bool) -> ParsedEntry:
@@ -85,6 +86,7 @@ class ParsedEntry(NamedTuple):
             (shown + STALE_S if isinstance(shown, NUMBERS) else inf) if routine else -inf,
             toggled,
             "confirmed" in entry,
+            entry.get("fact_errors"),
         )
 
 
@@ -256,6 +258,7 @@ class NodeTracker:
             self._date_facts(t, name, said)
         if said.why is not None:
             self._whys[name] = said.why
+            self._memory.fact_errors[name] = said.fact_errors
         why = self._whys.get(name, "")
         if answers and (shown := said.clock_error) is not None:
             usual = self._usual.get(name)

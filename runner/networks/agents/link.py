@@ -7,6 +7,7 @@ reconnection is in ``relay``.
 from __future__ import annotations
 
 import json
+import logging
 import os
 import threading
 import time
@@ -15,6 +16,8 @@ from typing import Any, Protocol
 
 from runner.networks.agents import redaction
 from runner.redaction import redact
+
+_log = logging.getLogger("seatrial")
 
 MEANWHILE_S, STEP_S = 0.1, 0.5
 MAX_LINE_BYTES = 1 << 26
@@ -104,6 +107,7 @@ class AgentLink:
         message = {"id": number, "do": do, **fields}
         if eye:
             message["eye"] = True
+        sent = time.monotonic()
         try:
             self._send(message)
             if not _await(done, within_s, meanwhile):
@@ -111,6 +115,9 @@ class AgentLink:
         finally:
             with self._lock:
                 self._waiting.pop(number, None)
+            # Without the request's fields, which may hold credentials.
+            outcome = box[0].get("error", "ok") if box else "no reply"
+            _log.debug("agent request '%s' took %.0f ms: %s", do, (time.monotonic() - sent) * 1e3, outcome)
         if not box:
             raise LinkError(f"the agent exited before it responded to '{do}'", "lost")
         reply = box[0]

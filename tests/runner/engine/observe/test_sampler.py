@@ -6,9 +6,11 @@ import pytest
 
 from runner.engine.observe.queries import NodeQuery, build_queries
 from runner.engine.observe.sampler import Sampler
+from runner.judge.judge import judge
 from runner.observers.http_json import http, rpc
 from runner.observers.observer import catalogue
 from runner.scenario import load
+from tests.builders import journals
 
 NAMES = ("n1", "n2", "n3")
 
@@ -200,7 +202,8 @@ def test_the_first_question_tells_whether_a_node_answers_and_another_only_of_its
     sampler = asked(STATUS, PEERS)
     take(sampler, said([True, True], n1={"height": 5, "leader": "a"}, n1_1={"n": 3, "leader": "b"}))
     out = take(sampler, said([True, "timeout"]))["nodes"]["n1"]
-    assert out == {"answers": True, "why": "query /peers failed: timeout", "facts": {"peers": None}}
+    why = "query /peers failed: timeout"
+    assert out == {"answers": True, "why": why, "fact_errors": {"peers": why}, "facts": {"peers": None}}
     out = take(sampler, said(["refused", True]))["nodes"]["n1"]
     assert out == {"answers": False, "why": "refused"}
 
@@ -372,3 +375,14 @@ def test_limits_of_seatrial_are_not_held_against_the_node(ask, limit):
     entry = take(observing(ask), said([limit]))["nodes"]["n1"]
     assert entry["answers"] is None
     assert limit in entry["why"]
+
+
+def test_a_missing_fact_quotes_only_the_error_of_its_own_query():
+    entry = take(asked(STATUS, PEERS), said([True, "timeout"], n1={"leader": "a"}))["nodes"]["n1"]
+    events = journals.Journal(journals.World(["n1"]), 12).events()
+    events = [{**e, "nodes": {"n1": entry}} if e["event"] == "sample" else e for e in events]
+    expected = (journals.expect("always", f"{fact} > 0", name=fact) for fact in ("height", "peers"))
+    height, peers = judge(journals.scenario(*expected), events).expectations
+    assert "does not report height" in height.reason
+    assert "/peers" not in height.reason
+    assert "query /peers failed: timeout" in peers.reason

@@ -1,0 +1,1 @@
+"""``seatrial probe``: tries observers and workloads against live nodes, without injecting faults."""

@@ -1,0 +1,49 @@
+"""Sends a probe's requests through a live run's agents, while keeping its event loop going."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+from runner.engine.live_run import LiveRun
+from runner.engine.steady_state import fail_on_exited_nodes
+from runner.networks.base import NetworkError
+
+_REPLY_MARGIN_S = 30.0
+
+
+class ProbeClient:
+    """All methods raise LinkError, and NetworkError once the run has ended or was interrupted."""
+
+    def __init__(self, live: LiveRun) -> None:
+        self.live = live
+
+    def pause(self, seconds: float) -> None:
+        """Let time pass, in which nodes can become ready."""
+        until = self.live.clock.now() + seconds
+        while self.live.clock.now() < until:
+            self.live.process_events()
+            self._poll()
+            self.live.readiness.poll()
+            fail_on_exited_nodes(self.live)
+
+    def request(self, do: str, takes_s: float = 0.0, **fields: Any) -> Any:
+        """Send a request to the monitor processes, and handle the events that precede its reply."""
+        within_s = takes_s + _REPLY_MARGIN_S
+        reply = self.live.driver.link.request(do, eye=True, within_s=within_s, meanwhile=self._poll, **fields)
+        self._poll()
+        return reply
+
+    def fetch(self, queries: Sequence[Mapping[str, Any]]) -> list[Mapping[str, Any]]:
+        """Send queries to nodes concurrently, and return their replies in the same order."""
+        gets = [{**query, "key": str(index)} for index, query in enumerate(queries)]
+        longest_s = max((query.get("timeout", 0.0) for query in queries), default=0.0)
+        replies = self.request("fetch", longest_s, gets=gets) if gets else {}
+        return [replies.get(get["key"]) or {"status": 0, "why": "its host is unreachable"} for get in gets]
+
+    def _poll(self) -> None:
+        live = self.live
+        live.process_events(0)
+        if live.stop.asked or live.agent_lost or live.over:
+            raise NetworkError(live.stop.why or live.agent_events.gone or live.why)
+        live.if_reachable(live.lease.renew_if_due)

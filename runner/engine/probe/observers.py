@@ -1,0 +1,122 @@
+"""Sends each observer query once, and parses the response as a run does."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+from typing import Any
+
+from runner.engine.observe.node_facts import OWN_LIMITS, facts_at
+from runner.engine.observe.queries import NodeQuery, at_height
+from runner.engine.probe.client import ProbeClient
+from runner.engine.probe.exchange import Exchange, MissingFact, exchange_of
+from runner.observers.commands import parse_output
+from runner.observers.observer import InvalidResponse, Reading
+from runner.observers.path_hints import explain_missing, nearest_series
+
+_ROLE = "observe"
+_BLOCKS_BACK = 4
+"""How many heights a query by height tries, because a slot may be empty."""
+
+
+class ObserverProbe:
+    """One attempt at the observers of some nodes. ``listening`` has each node's open TCP ports."""
+
+    def __init__(self, client: ProbeClient, listening: Mapping[str, Sequence[int]]) -> None:
+        self._client, self._listening = client, listening
+        self._sampled = client.live.watch.facts()
+
+    def exchanges(self, nodes: Sequence[str]) -> list[Exchange]:
+        """Return the result of each query, by node and in the scenario's order."""
+        queries = [pair for node in nodes for pair in self._client.live.observation.queries_of(node)]
+        results = self._send([(query, entry, None) for query, entry in queries if entry and not query.about])
+        pending = [(query, entry) for query, entry in queries if entry and query.about]
+        for back in range(_BLOCKS_BACK):
+            results |= self._send([(query, entry, self._height(query, back)) for query, entry in pending])
+            pending = [(query, entry) for query, entry in pending if not results[query.key].ok]
+        found = [results.get(query.key) or self._unpolled(query) for query, _ in queries]
+        provided = {(one.node, fact) for one in found for fact in one.facts}
+        return [
+            replace(one, missing={f: why for f, why in one.missing.items() if (one.node, f) not in provided})
+            for one in found
+        ]
+
+    def _height(self, query: NodeQuery, back: int) -> int:
+        facts = self._sampled.get(query.node, {})
+        block = facts.get(query.about or "")
+        top = block[0] if isinstance(block, list | tuple) else facts.get("height")
+        return max(1, top - back) if isinstance(top, int) else 1 + back
+
+    def _send(
+        self, queries: Sequence[tuple[NodeQuery, Mapping[str, Any], int | None]]
+    ) -> dict[str, Exchange]:
+        requests = [entry if h is None else at_height(entry, query.height(h)) for query, entry, h in queries]
+        replies = self._client.fetch(requests)
+        return {
+            query.key: self._parse(query, request, reply, height)
+            for (query, _, height), request, reply in zip(queries, requests, replies, strict=True)
+        }
+
+    def _parse(
+        self, query: NodeQuery, request: Mapping[str, Any], reply: Mapping[str, Any], height: int | None
+    ) -> Exchange:
+        exchange, failure = exchange_of(_ROLE, request, reply), self._failure(query, reply)
+        if failure and not (reply["status"] and query.observer.tells_errors):
+            return replace(exchange, error=failure)
+        try:
+            reading = query.observer.reading(reply["body"], height)
+        except InvalidResponse as error:
+            return replace(exchange, error=failure or str(error))
+        facts = facts_at(reading, query.node, reply["at"], self._client.live.driver.link.wall)
+        if reading.error:
+            return replace(exchange, facts=facts, error=reading.why)
+        absent = {name: path for name, path in query.ask.facts.items() if name not in facts}
+        if not absent:
+            return replace(exchange, facts=facts)
+        if query.ask.prometheus is not None:
+            return replace(exchange, facts=facts, missing=self._missing_series(absent, request, reading))
+        document = parse_output(reply["body"])
+        document = document.get("result") if query.ask.rpc else document
+        hints = {name: explain_missing(document, name, path, height) for name, path in absent.items()}
+        missing = {name: MissingFact(why or reading.why, path) for name, (why, path) in hints.items()}
+        return replace(exchange, facts=facts, missing=missing)
+
+    def _failure(self, query: NodeQuery, reply: Mapping[str, Any]) -> str:
+        """Describe a failed request with its likely remedy; return an empty string for a success."""
+        if reply["status"] // 100 == 2:
+            return ""
+        why = str(reply.get("why") or f"status {reply['status']}")
+        if why == "refused":
+            ports = self._listening.get(query.node, ())
+            if query.observer.port in ports:
+                return "connection refused; the port is bound to another address: set or remove 'on: address'"
+            return f"connection refused; the node listens on {', '.join(map(str, ports)) or 'no TCP port'}"
+        if unavailable := self._client.live.observation.credential_problem(query):
+            return f"{why}: {unavailable}"
+        if reply["status"] in (401, 403):
+            return f"{why}; check 'login', 'token' and 'headers'"
+        return "timeout; increase 'timeout'" if why == "timeout" else OWN_LIMITS.get(why, why)
+
+    def _missing_series(
+        self, selectors: Mapping[str, str], request: Mapping[str, Any], reading: Reading
+    ) -> dict[str, MissingFact]:
+        """Scrape all metrics for suggestions, because the query itself returns only the selected ones."""
+        [reply] = self._client.fetch([{key: value for key, value in request.items() if key != "keep"}])
+        return {
+            name: MissingFact(
+                reading.why if f"'{selector}'" in reading.why else f"no single series matches '{selector}'",
+                nearest_series(selector, reply.get("body", "")),
+            )
+            for name, selector in selectors.items()
+        }
+
+    def _unpolled(self, query: NodeQuery) -> Exchange:
+        """Report the sampled values of facts that come from the log or from other facts."""
+        known, log = self._sampled.get(query.node, {}), query.ask.log
+        missing = {
+            name: MissingFact("no log line has matched" if log else f"'{path}' has no value")
+            for name, path in query.ask.facts.items()
+            if name not in known
+        }
+        facts = {name: known[name] for name in query.ask.facts if name in known}
+        return Exchange(query.node, _ROLE, f"log {log}" if log else "derived", facts=facts, missing=missing)

@@ -1,0 +1,145 @@
+"""Brings a network up, probes it, and tears it down."""
+
+from __future__ import annotations
+
+import shutil
+import tempfile
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass, field, replace
+from pathlib import Path
+
+from runner.engine.exec_policy import exec_problems
+from runner.engine.live_run import LiveRun
+from runner.engine.preflight import PreflightError
+from runner.engine.probe.client import ProbeClient
+from runner.engine.probe.exchange import Exchange
+from runner.engine.probe.observers import ObserverProbe
+from runner.engine.probe.workloads import WorkloadProbe
+from runner.engine.run import RunOptions, plan_of
+from runner.engine.stop_signals import Stop
+from runner.networks.agents.link import LinkError
+from runner.networks.base import Missing, NetworkError
+from runner.plan.model import PlanError
+from runner.predicates.share import grouped
+from runner.records import exit_codes
+from runner.records.run_directory import RunDirectory, folder_name
+from runner.scenario.model import Scenario, Toolkit
+from runner.scenario.observe import queries_of
+from runner.scenario.problems import nearest_or_all
+
+NODES_PER_GROUP = 10
+START_S = 30.0
+"""The default wait for nodes to start."""
+SETTLE_S = 5.0
+"""The default wait for missing facts once the nodes have started."""
+_RETRY_S = 1.0
+
+
+@dataclass
+class ProbeResult:
+    """The requests of a probe. ``problems`` ended it early; ``logs`` is then kept."""
+
+    exit_code: int = exit_codes.ABORTED
+    exchanges: list[Exchange] = field(default_factory=list)
+    problems: list[str] = field(default_factory=list)
+    logs: Path | None = None
+
+
+def probe(
+    scenario: Scenario,
+    *,
+    nodes: Sequence[str] = (),
+    wait_s: float | None = None,
+    allow_exec: bool = False,
+    progress: Callable[[str], None],
+) -> ProbeResult:
+    """Try a scenario's observers and workloads. User and network errors are returned, not raised."""
+    scenario = _without_faults(scenario)
+    groups = scenario.network.groups
+    known = [name for group in groups for name in group.members]
+    problems = [f"there is no node '{n}'{nearest_or_all(n, known)}" for n in nodes if n not in known]
+    problems += [] if allow_exec else map(str, exec_problems(scenario))
+    observed = {name for group in groups if queries_of(scenario.network, group) for name in group.members}
+    chosen = list(dict.fromkeys(nodes)) or [n for group in groups for n in group.members[:NODES_PER_GROUP]]
+    if not problems and not scenario.workload and observed.isdisjoint(chosen):
+        problems.append("there is nothing to probe: add 'observe' to the network, or a 'workload'")
+    try:
+        plan = plan_of(scenario, RunOptions())
+    except PlanError as error:
+        problems += map(str, error.problems)
+    if problems:
+        return ProbeResult(exit_codes.BAD_INPUT, problems=problems)
+    parent, result = Path(tempfile.mkdtemp(prefix="seatrial-probe-")), ProbeResult()
+    directory = RunDirectory.named(parent, folder_name(scenario.name))
+    with Stop() as stop, LiveRun(plan, directory, None, None, stop) as live:
+        try:
+            progress(f"{scenario.name}: waiting for the nodes")
+            live.bring_up()
+            result.exchanges.extend(_exchanges(ProbeClient(live), scenario, chosen, wait_s, progress))
+            result.exit_code = exit_codes.HELD if all(e.ok for e in result.exchanges) else exit_codes.VIOLATED
+        except (PreflightError, Missing) as error:
+            result.exit_code = exit_codes.BAD_INPUT
+            result.problems += error.problems if isinstance(error, PreflightError) else [str(error)]
+        except (NetworkError, LinkError) as error:
+            result.problems.append(str(error))
+            result.logs = None if stop.asked else directory.logs
+        if left := live.tear_down():
+            result.exit_code = exit_codes.NOT_HEALED
+            result.problems += left
+    if result.logs is None:
+        shutil.rmtree(parent, ignore_errors=True)
+    return result
+
+
+def _without_faults(scenario: Scenario) -> Scenario:
+    """Remove everything that changes a network or runs code, apart from observers and workloads."""
+    kinds = ("question", "workload") if scenario.workload else ("question",)
+    return replace(
+        scenario,
+        network=replace(scenario.network, links=()),
+        timeline=(),
+        expect=(),
+        abort=(),
+        chaostoolkit=Toolkit(),
+        programs=tuple(program for program in scenario.programs if program.kind in kinds),
+    )
+
+
+def _exchanges(
+    client: ProbeClient,
+    scenario: Scenario,
+    nodes: Sequence[str],
+    wait_s: float | None,
+    progress: Callable[[str], None],
+) -> Iterator[Exchange]:
+    yield from _observe(client, nodes, wait_s)
+    if unready := _unready(client, nodes):
+        raise NetworkError(grouped(unready))
+    for load in scenario.workload:
+        progress(f"workload '{load.name}': sending a write" + (" and reading it back" if load.find else ""))
+        yield from WorkloadProbe(client, load, Path(scenario.folder), wait_s).exchanges(nodes)
+
+
+def _observe(client: ProbeClient, nodes: Sequence[str], wait_s: float | None) -> list[Exchange]:
+    """Repeat the observers until they all succeed or the wait is over; return the last attempt."""
+    clock = client.live.clock
+    until = clock.now() + (wait_s or START_S)
+    while True:
+        client.pause(_RETRY_S)
+        listening = client.request("sockets").get("listening", {})
+        found = ObserverProbe(client, listening).exchanges(nodes)
+        is_ready = not _unready(client, nodes)
+        if clock.now() >= until or (is_ready and all(one.ok for one in found)):
+            return found
+        has_started = all(one.ok or one.response is not None or listening.get(one.node) for one in found)
+        if is_ready and has_started and wait_s is None:
+            until = min(until, clock.now() + SETTLE_S)
+
+
+def _unready(client: ProbeClient, nodes: Sequence[str]) -> dict[str, str]:
+    """Describe each node that has not passed its readiness check."""
+    snapshot = client.live.watch.history.snapshot
+    if snapshot is None:
+        return dict.fromkeys(nodes, "was not observed")
+    views = (view for view in snapshot.nodes.values() if view.name in nodes and view.unready is not None)
+    return {view.name: "is not ready" + (f" ({view.unready})" if view.unready else "") for view in views}

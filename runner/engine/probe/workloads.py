@@ -1,0 +1,173 @@
+"""Sends one write of a workload, reads it back, and checks that a key that was never sent is not found.
+
+HTTP requests and commands are sent directly, so that their responses can be shown. Client programs and block
+readers exist only in the load generator, which reports just the outcome.
+"""
+
+from __future__ import annotations
+
+import secrets
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from dataclasses import replace
+from functools import partial
+from itertools import count
+from pathlib import Path
+from typing import Any
+
+from faults.agent.excerpt import CUT
+from faults.agent.workload import number_ranges
+from faults.agent.workload.keys import key_text
+from faults.agent.workload.outcomes import (
+    ACKED,
+    DONE,
+    REFUSED,
+    UNKNOWN,
+    Outcome,
+    ResponseClassifier,
+    value_of,
+)
+from faults.agent.workload.request_template import RandomWords, substitute
+from runner.engine.observe.queries import HEX, at_height, map_strings
+from runner.engine.probe.client import ProbeClient
+from runner.engine.probe.exchange import Exchange, exchange_of
+from runner.engine.workload_requests import WorkloadRequests
+from runner.workload.config import Workload
+
+_SEED = 0
+_RETRY_S = 1.0
+_SEND_ROUNDS = 3
+_NEVER_SENT = number_ranges.MOST
+_TEMPLATED = ("path", "headers", "body", "command")
+Request = Mapping[str, Any]
+
+
+class WorkloadProbe:
+    """One attempt at a workload. ``wait_s`` limits the read-back; the default is ``find.within``."""
+
+    def __init__(self, client: ProbeClient, load: Workload, folder: Path, wait_s: float | None) -> None:
+        self._client, self._load, live = client, load, client.live
+        self._requests = WorkloadRequests(live.driver, folder)
+        self._prefix = f"st{secrets.token_hex(3)}"  # the key of an earlier probe must not match
+        self._words = RandomWords(_SEED)
+        self._timeout_s = load.timeout.seconds(live.driver.network.units)
+        self._within_s = wait_s or load.within.seconds(live.driver.network.units)
+        heights = [h for facts in live.watch.facts().values() if isinstance(h := facts.get("height"), int)]
+        self._first_height = max(1, min(heights, default=1))
+        self._events: list[Mapping[str, Any]] = []
+        live.loads.on_other_event = self._events.append
+
+    def exchanges(self, nodes: Sequence[str]) -> Iterator[Exchange]:
+        """Yield the result of each step. The workload's targets are narrowed to ``nodes`` where possible."""
+        load, select = self._load, self._client.live.loads.select_nodes
+        senders, finders, readers = (
+            [node for node in selected if node in nodes] or selected[:1]
+            for selected in map(select, (load.to, load.at, load.read_at or load.at))
+        )
+        number, attempts = self._write(senders)
+        yield from attempts
+        if number is None:
+            return
+        if load.read:
+            request = {"node": readers[-1], **self._requests.build(load.read, readers[-1])}
+            yield from self._look_up("read", request, number)
+        if load.find:
+            request = self._requests.read_back_request(load, finders[-1])
+            by_height = load.find.by_height
+            yield from (
+                self._in_blocks(request, number) if by_height else self._look_up("find", request, number)
+            )
+
+    def _write(self, senders: Sequence[str]) -> tuple[int | None, list[Exchange]]:
+        """Return the number of an acknowledged write. Followers and starting nodes may refuse, so retry."""
+        numbers, failures = count(), {}
+        for _ in range(_SEND_ROUNDS):
+            for node, number in zip(senders, numbers, strict=False):
+                request = {"node": node, **self._requests.build(self._load.send, node)}
+                exchange, (kind, why) = self._send("send", request, number)
+                if kind == ACKED:
+                    return number, [replace(exchange, outcome="acknowledged")]
+                failures[node] = replace(exchange, error=f"not acknowledged: {why}")
+            self._client.pause(_RETRY_S)
+        return None, list(failures.values())
+
+    def _look_up(self, step: str, request: Request, number: int) -> Iterator[Exchange]:
+        clock = self._client.live.clock
+        until = clock.now() + self._within_s
+        exchange, (kind, why) = self._send(step, request, number)
+        while kind != ACKED and clock.now() < until:
+            self._client.pause(_RETRY_S)
+            exchange, (kind, why) = self._send(step, request, number)
+        if kind != ACKED:
+            yield replace(exchange, error=f"the write was not found within {self._within_s:g} s: {why}")
+            return
+        yield replace(exchange, outcome="found")
+        exchange, (kind, why) = self._send(f"{step} control", request, _NEVER_SENT)
+        if kind == ACKED:
+            yield replace(exchange, error="a key that was never sent counts as found: add 'ok' or 'value'")
+        else:
+            yield replace(exchange, outcome=f"a key that was never sent is not found ({why})")
+
+    def _in_blocks(self, request: Request, number: int) -> Iterator[Exchange]:
+        """Search the blocks for a write, and show the request for the first block."""
+        kind, why = self._seek(number, self._within_s, walks=[{**request, "from": self._first_height}])
+        first = {**request, "post": request["hash"]} if "hash" in request else request
+        first = at_height(first, f"{self._first_height:x}" if HEX in str(first) else self._first_height)
+        exchange = exchange_of(f"{self._load.name} find", first, self._client.fetch([first])[0])
+        blocks = f"in the blocks from height {self._first_height} on (the first is shown)"
+        if kind == ACKED:
+            yield replace(exchange, outcome=f"found {blocks}")
+        else:
+            yield replace(exchange, error=f"the write was not found {blocks}: {why}")
+
+    def _send(self, step: str, request: Request, number: int) -> tuple[Exchange, Outcome]:
+        role, is_write = f"{self._load.name} {step}", step == "send"
+        if "program" in request:
+            outcome = self._generate(request, number) if is_write else self._seek(number, _RETRY_S, [request])
+            return exchange_of(role, request, {}), outcome
+        key = key_text(self._prefix, (0, number))
+        fill = partial(substitute, key=key, number=number, word=self._words.of(0, number))
+        query = {k: map_strings(v, fill) if k in _TEMPLATED else v for k, v in request.items()}
+        if "post" in query:
+            query["post"] = map_strings(
+                query["post"], lambda text: number if text == "$number" else fill(text)
+            )
+        [reply] = self._client.fetch([{**query, "timeout": self._timeout_s}])
+        if not reply["status"] or reply.get("why"):
+            kind, why = UNKNOWN, reply.get("why", "no response")
+        elif "command" in request:
+            kind, why = value.compare(reply["body"].encode(), fill) if (value := value_of(request)) else DONE
+        else:
+            classifier = ResponseClassifier(request, finding=not is_write)
+            kind, why = classifier.judge(reply["status"], reply["body"].encode(), fill)
+        return exchange_of(role, query, reply), (kind, why.partition(CUT)[0])
+
+    @contextmanager
+    def _generator(self, **fields: Any) -> Iterator[None]:
+        """Start a workload in the load generator, with an interval so long that it sends once."""
+        self._events.clear()
+        fields |= {"prefix": self._prefix, "seed": _SEED, "timeout": self._timeout_s, "every": 1e6}
+        self._client.request("load", load=self._prefix, **fields)
+        yield
+        self._client.request("drop", load=self._prefix)
+
+    def _generate(self, request: Request, number: int) -> Outcome:
+        with self._generator(streams=[{**request, "stream": 0, "number": number, "phase": -number * 1e6}]):
+            while not self._events:
+                self._client.pause(0.1)
+            self._client.request("unload", self._timeout_s, load=self._prefix)
+        results = [event["nodes"][request["node"]] for event in self._events]
+        reasons = [why for result in results for kind in (REFUSED, UNKNOWN) for why in result.get(kind, ())]
+        return DONE if any(result.get(ACKED) for result in results) else (UNKNOWN, "; ".join(reasons))
+
+    def _seek(
+        self, number: int, within_s: float, lookups: Sequence[Request] = (), walks: Sequence[Request] = ()
+    ) -> Outcome:
+        with self._generator(walks=walks):
+            fields = {"load": self._prefix, "of": {"0": str(number)}, "within": within_s, "streams": lookups}
+            [result] = self._client.request("seek", 2 * within_s, **fields)["nodes"].values()
+        if any(event.get("wrong") for event in self._events):
+            return REFUSED, "it has another value"
+        if any(event.get("of") for event in self._events):
+            return DONE
+        return (UNKNOWN, result) if isinstance(result, str) else (REFUSED, "the key is absent")

@@ -1,0 +1,27 @@
+"""Rate limiting of the messages that say what a run is waiting for. Pure."""
+
+from __future__ import annotations
+
+import re
+
+ANNOUNCE_AFTER_S = 3.0
+"""A shorter wait is not announced, and announcements are at least this far apart."""
+REPEAT_S = 15.0
+"""The interval at which an unchanged reason is repeated."""
+_VALUES = re.compile(r"(?<![\w-])(?:0x)?[0-9a-fA-F.]*[0-9][0-9a-fA-F.]*")
+
+
+class WaitNotices:
+    """Decides when to announce each wait. Changing heights and hashes are no news, but other nodes are."""
+
+    def __init__(self) -> None:
+        self._last: dict[str, tuple[float, str | None]] = {}
+
+    def is_due(self, wait: str, reason: str, now: float) -> bool:
+        """Return whether to announce the wait called ``wait`` now; its first call starts the wait."""
+        subject = _VALUES.sub("", reason)
+        at, announced = self._last.setdefault(wait, (now, None))
+        if now - at < (REPEAT_S if subject == announced else ANNOUNCE_AFTER_S):
+            return False
+        self._last[wait] = now, subject
+        return True

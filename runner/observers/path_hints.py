@@ -1,0 +1,76 @@
+"""Explains why a response yields no value for a fact, and suggests the nearest path that it has. Pure."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections import deque
+from collections.abc import Iterable, Iterator, Mapping
+from difflib import SequenceMatcher
+from itertools import islice
+from typing import Any
+
+from runner.observers import facts
+from runner.observers.json_path import find
+from runner.observers.peer_lists import PREFIX
+
+_MAX_PATHS = 2000
+_MIN_SIMILARITY = 0.55
+
+
+def explain_missing(document: Any, name: str, definition: Any, height: int | None = None) -> tuple[str, str]:
+    """Return why a fact is missing from a JSON document, and the nearest path or an empty string."""
+    paths = list(facts.json_paths({name: definition}))
+    wants_list = name.startswith(PREFIX) or (isinstance(definition, Mapping) and "not" not in definition)
+    if isinstance(definition, Mapping) and "each" in definition:
+        items = find(document, definition["each"], height)
+        if items and isinstance(items, list):
+            return explain_missing(items[0], name, definition["point"], height)
+        paths = [definition["each"]]
+    present = dict(islice(_walk(document), _MAX_PATHS))
+    kinds = (list, dict) if wants_list else (str, int, float)
+    candidates = [path for path, value in present.items() if isinstance(value, kinds)]
+    for path in paths:
+        value = find(document, path, height)
+        if value is None and path in present:
+            return f"'{path}' is null", ""
+        if value is None:
+            return f"the response has no '{path}'", nearest(path, candidates) or nearest(name, candidates)
+        if isinstance(value, dict) and not wants_list:
+            inside = [one for one in candidates if one.startswith(f"{path}.")]
+            return f"'{path}' is a mapping, not a single value", nearest(name, inside)
+    return facts.read(document, {name: definition}, height).why, ""
+
+
+def nearest_series(selector: str, metrics: str) -> str:
+    """Return the series in Prometheus text that resembles a selector most, or an empty string."""
+    series = dict(reversed(re.findall(r"^([a-zA-Z_:][\w:]*)(\{.*\}|)\s", metrics, re.MULTILINE)))
+    name = nearest(re.split(r"[{.]", selector)[0], islice(series, _MAX_PATHS))
+    return name and name + series[name]
+
+
+def nearest(wanted: str, paths: Iterable[str]) -> str:
+    """Return the most similar path, or an empty string. The last segment counts most."""
+    score, best = max(((_similarity(wanted, path), path) for path in paths), default=(0.0, ""))
+    return best if score >= _MIN_SIMILARITY else ""
+
+
+def _similarity(wanted: str, path: str) -> float:
+    whole = [re.sub(r"[^a-z0-9.]", "", text[-200:].lower()) for text in (wanted, path)]
+    short, long = sorted((text.rpartition(".")[2] for text in whole), key=len)
+    last = max(SequenceMatcher(None, short, long).ratio(), 0.8 if len(short) > 3 and short in long else 0.0)
+    return 0.75 * last + 0.25 * SequenceMatcher(None, whole[0], whole[1]).ratio()
+
+
+def _walk(document: Any) -> Iterator[tuple[str, Any]]:
+    """Yield each path with its value, shallow ones first. The first item represents a list."""
+    queue = deque([("", document)])
+    while queue:
+        path, value = queue.popleft()
+        yield path or ".", value
+        if isinstance(value, dict):
+            for key, inner in value.items():
+                step = key if re.fullmatch(r"[A-Za-z_]\w*", key, re.ASCII) else json.dumps(key)
+                queue.append((f"{path}.{step}" if path else step, inner))
+        elif isinstance(value, list) and value:
+            queue.append((f"{path}[0]", value[0]))

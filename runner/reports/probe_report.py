@@ -1,0 +1,50 @@
+"""Formats the requests, responses and facts of ``seatrial probe`` for the terminal."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Iterator, Sequence
+
+from runner.engine.probe.exchange import Exchange
+from runner.reports.formatting import Paint, clean, count, format_names, truncate
+
+_RESPONSE_CHARS = 600
+
+
+def format_probe(exchanges: Sequence[Exchange], paint: Paint, *, full: bool = False) -> str:
+    """Show each exchange. Unless ``full``, one node represents all that have the same result."""
+    sections: dict[tuple[str, str], list[Exchange]] = {}
+    for exchange in exchanges:
+        sections.setdefault((exchange.role, exchange.node), []).append(exchange)
+    alike: dict[str, list[list[Exchange]]] = {}
+    for (role, node), section in sections.items():
+        results = [(one.error, list(one.facts), one.missing) for one in section]
+        alike.setdefault(repr((role, node if full else results)), []).append(section)
+    lines = []
+    for first, *others in alike.values():
+        lines.append(paint(clean(f"{first[0].node}: {first[0].role}"), "bold"))
+        lines += [line for exchange in first for line in _lines(exchange, paint, full=full)]
+        if others:
+            lines.append(f"  likewise: {format_names(section[0].node for section in others)}")
+        lines.append("")
+    failed = sum(not exchange.ok for exchange in exchanges)
+    total = f"{count(len(exchanges), 'request')} to {count(len({e.node for e in exchanges}), 'node')}"
+    last = paint(f"problems in {failed} of {total}", "red") if failed else paint(f"ok: {total}", "green")
+    return "\n".join([*lines, last])
+
+
+def _lines(exchange: Exchange, paint: Paint, *, full: bool) -> Iterator[str]:
+    yield f"  > {clean(exchange.request)}"
+    if exchange.response is not None:
+        body = clean(re.sub(r"\s+", " ", f"{exchange.status or ''} {exchange.response}")).strip()
+        yield paint(f"  < {body if full else truncate(body, _RESPONSE_CHARS)}", "dim")
+    for name, value in exchange.facts.items():
+        yield clean(f"    {name} = {json.dumps(value, ensure_ascii=False)}")
+    for name, missing in exchange.missing.items():
+        hint = f"; did you mean '{missing.suggestion}'?" if missing.suggestion else ""
+        yield paint(clean(f"    {name} is missing: {missing.reason}{hint}"), "red")
+    if exchange.outcome:
+        yield clean(f"    {exchange.outcome}")
+    if exchange.error:
+        yield paint(clean(f"    error: {exchange.error}"), "red")

@@ -1,0 +1,57 @@
+"""Progress lines say what is awaited and what fails, and never anticipate a held verdict."""
+
+from dataclasses import replace
+
+from faults.fields import Duration
+from runner.engine.wait_notices import WaitNotices
+from runner.reports.expectation_status import ExpectationStatus
+from tests.builders.journals import Journal, World, chain, expect, names, scenario
+
+RECOVERS = expect("after", "synced", of="split", within="12s", hold="2s")
+
+
+def notices(expectation, unsynced):
+    """Follow a run with a split from 10 s to 20 s, in which n3 is not synced at the given times."""
+    world = World(names(4), lambda t, node: chain(t) | {"synced": node != "n3" or not unsynced(t)})
+    journal = Journal(world, until=40).split(10, 20, [["n1", "n2"], ["n3", "n4"]])
+    status = ExpectationStatus(scenario(expectation))
+    return [text for event in journal.events() for text, _ in (status.feed(event) or {}).get("notices", ())]
+
+
+def test_a_wait_names_the_condition_and_the_nodes():
+    waiting, met = notices(RECOVERS, lambda t: 10 < t < 26)
+    assert waiting.startswith("waiting for 'after split' (")
+    assert "n3" in waiting
+    assert "synced" in waiting
+    assert met.startswith("after split is met so far")
+
+
+def test_a_relapse_is_announced_and_never_preceded_by_held():
+    lines = notices(RECOVERS, lambda t: t > 27)
+    assert lines[1].startswith("after split is no longer met: n3")
+    assert not any("held" in line for line in lines)
+
+
+def test_a_late_recovery_is_not_called_met():
+    assert "too late" in notices(RECOVERS, lambda t: 10 < t < 34)[-1]
+
+
+def test_a_violated_invariant_is_announced_once():
+    for expectation in (expect("always", "synced"), expect("during", "synced", of="split")):
+        for end in (14.6, 19):
+            [line] = notices(expectation, lambda t, end=end: 14.4 < t < end)
+            assert line.startswith(f"{expectation.name} is violated: n3")
+
+
+def test_a_tolerated_failure_or_an_awaited_event_is_no_violation():
+    tolerant = replace(expect("always", "synced"), tolerate=Duration(5))
+    assert not notices(tolerant, lambda t: 12 < t < 15)
+    assert notices(tolerant, lambda t: 12 < t < 19)
+    gain = expect("during", "up", {"progress": {"fact": "height", "gain": 6}}, of="split")
+    assert not any("violated" in line for line in notices(gain, lambda t: False))
+
+
+def test_another_node_is_news_but_another_value_is_not():
+    waits = WaitNotices()
+    reasons = {0: "n1 has 4", 3: "n1 has 5", 7: "n1 has ab12", 8: "n12 has 6", 9: "n3 has 6", 23: "n12 has 9"}
+    assert [t for t, reason in reasons.items() if waits.is_due("w", reason, t)] == [3, 8, 23]

@@ -1,0 +1,60 @@
+"""``seatrial probe`` against live nodes."""
+
+import json
+
+import pytest
+
+from tests.builders import mock_node
+from tests.system.conftest import seatrial
+
+pytestmark = [pytest.mark.system, pytest.mark.lab, pytest.mark.timeout(300)]
+
+SECRET = "s3cr3t/Tok3n-0123456789"
+WORKING = """
+  observe:
+    - {http: /status, timeout: 10s, facts: {height: height, head: [height, hash]}}
+    - {http: /block/$height, timeout: 10s, facts: {finalized: [height, hash]}}
+    - {facts: {tall: height > `0`}}
+workload:
+  - name: keys
+    send: {http: /kv/$key, method: PUT, body: $word, ports: {api: 8000}}
+    find: {http: /kv/$key, value: value == $word, ports: {api: 8000}}
+  - name: blocks
+    send: {http: /kv/$key, method: PUT, body: $word, ports: {api: 8000}}
+    find: {http: /block/$height, ports: {api: 8000}}
+timeline: [{at: 0s, for: 1h, kill: n1}]
+"""
+BROKEN = """
+  observe:
+    - {http: /status, timeout: 10s, token: {env: PROBE_TOKEN}, facts: {height: result.hieght, state: state}}
+    - {http: /status, timeout: 10s, ports: {other: 8001}, facts: {leader: leader}}
+workload:
+  send: {http: /kv/$key, method: PUT, ports: {api: 8000}}
+  find: {http: /kv/$key, ports: {api: 8000}, within: 1s}
+"""
+
+
+def test_a_working_mapping_shows_its_facts_and_finds_its_writes(scenario):
+    file = scenario(WORKING, network=mock_node.nodes(count=2))
+    done = seatrial("probe", str(file), "--json", "--wait", "100s", within_s=280)
+    assert done.code == 0, done
+    requests = json.loads(done.out)["requests"]
+    status, block, derived = requests[:3]
+    assert status["facts"]["height"] == json.loads(status["response"])["height"]
+    assert block["request"].endswith(f"/block/{block['facts']['finalized'][0]}")
+    assert derived["facts"] == {"tall": True}
+    roles = ["keys send", "keys find", "keys find control", "blocks send", "blocks find"]
+    assert [request["role"] for request in requests[6:]] == roles
+
+
+def test_mistakes_are_explained_without_revealing_credentials(scenario, monkeypatch):
+    monkeypatch.setenv("PROBE_TOKEN", SECRET)
+    file = scenario(BROKEN, network=mock_node.nodes("echo", "lose", count=2))
+    done = seatrial("probe", str(file), within_s=280)
+    assert done.code == 1, done
+    assert "height is missing: the response has no 'result.hieght'; did you mean 'height'?" in done.out
+    assert "connection refused; the node listens on 8000" in done.out
+    assert "likewise: n2" in done.out
+    assert "the write was not found within 1 s: status 404" in done.out
+    assert "denied Bearer ***" in done.out
+    assert SECRET[-8:] not in str(done)
