@@ -33,6 +33,7 @@ from runner.records.exit_codes import BAD_INPUT, NOT_HEALED
 from runner.records.run_directory import DirectoryError, RunDirectory, folder_name
 from runner.records.verdict import Verdict
 from runner.scenario.chaostoolkit_settings import without_secrets
+from runner.scenario.loader import load
 from runner.scenario.model import Scenario
 
 Keep = Literal["never", "always", "on_violation"]
@@ -98,6 +99,12 @@ def run_scenario(
     """
     if not options.allow_exec and (forbidden := exec_problems(scenario)):
         return Outcome(BAD_INPUT, "external programs are not allowed", problems=tuple(map(str, forbidden)))
+    if scenario.unavailable:
+        loaded = load(scenario.resolved, file=scenario.file, allow_exec=options.allow_exec)
+        if loaded.scenario is None or loaded.scenario.unavailable:
+            problems = loaded.scenario.unavailable if loaded.scenario else tuple(map(str, loaded.problems))
+            return Outcome(BAD_INPUT, "a custom predicate cannot be loaded", problems=problems)
+        scenario = loaded.scenario
     if options.undisturbed:
         scenario = without_faults(scenario)
     try:

@@ -9,6 +9,8 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from faults.conditions.condition import OnLinks
 from faults.fault import NodeInfo
+from faults.plugins import PluginError
+from faults.registry import Registry
 from runner.networks.base import Driver, describe_nodes
 from runner.networks.capability import Capability
 from runner.networks.config import DiscoveredGroup, DriverKeys
@@ -27,7 +29,7 @@ class DriverEntry(NamedTuple):
     """The ``config.DriverKeys`` subclass; separate so that parsing avoids the slow driver import."""
 
 
-DRIVERS: Mapping[str, DriverEntry] = {
+_BUILTIN: Mapping[str, DriverEntry] = {
     "local": DriverEntry("runner.networks.local:LocalDriver", "runner.networks.config:LocalSettings"),
     "attach": DriverEntry("runner.networks.attach:AttachDriver", "runner.networks.config:AttachSettings"),
     "ssh": DriverEntry("runner.networks.ssh:SshDriver", "runner.networks.inventory.config:SshSettings"),
@@ -39,6 +41,21 @@ DRIVERS: Mapping[str, DriverEntry] = {
         "runner.networks.kubernetes.config:KubernetesSettings",
     ),
 }
+
+
+def _plugin_entry(name: str, entry: object) -> DriverEntry:
+    if not isinstance(entry, DriverEntry):
+        raise PluginError("it must be a runner.networks.drivers.DriverEntry")
+    try:
+        _, keys = map(_import_object, entry)
+    except Exception as error:
+        raise PluginError(f"importing its classes raised {type(error).__name__}: {error}") from error
+    if not (isinstance(keys, type) and issubclass(keys, DriverKeys)):
+        raise PluginError(f"{entry.keys} must be a subclass of runner.networks.config.DriverKeys")
+    return entry
+
+
+DRIVERS = Registry("driver", _BUILTIN, _plugin_entry)
 """The drivers, keyed by the value of ``network.driver``."""
 
 

@@ -144,9 +144,11 @@ def _driver(raw: Mapping[str, Any], loc: Loc, context: Context) -> str | None:
         known = list(DRIVERS)
         context.report.add(
             (*loc, "driver"),
-            f"'{driver}' is not a known driver ({', '.join(known)}){spelling_hint(str(driver), known)}",
+            context.plugins.problem(DRIVERS, str(driver))
+            or f"'{driver}' is not a known driver ({', '.join(known)}){spelling_hint(str(driver), known)}",
         )
         return "local" if spelling_hint(str(driver), known) == "; did you mean 'local'?" else None
+    context.plugins.add(DRIVERS.plugin(str(driver)))
     return str(driver)
 
 

@@ -78,9 +78,14 @@ class _Common(Values):
     """Baseline latency, packet loss and bandwidth, which apply throughout the run."""
 
 
-_BASES: Any = (_Common, *map(driver_keys, DRIVERS))
+_SETTINGS = dict.fromkeys(map(driver_keys, DRIVERS))
+# A plug-in may extend the settings of a built-in driver, which then cannot be an earlier base.
+_BASES: Any = (
+    _Common,
+    *(cls for cls in _SETTINGS if all(cls not in other.__mro__[1:] for other in _SETTINGS)),
+)
 NetworkFields: type[BaseModel] = create_model(
     "NetworkFields",
     __base__=_BASES,
-    __doc__="\n\n".join(inspect.cleandoc(str(cls.__doc__)) for cls in _BASES),
+    __doc__="\n\n".join(inspect.cleandoc(str(cls.__doc__)) for cls in (_Common, *_SETTINGS) if cls.__doc__),
 )

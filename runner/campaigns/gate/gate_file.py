@@ -199,7 +199,9 @@ class LoadedGate:
     """The loader's notes on values that it looked up; see ``Loaded``."""
 
 
-def read_gate(path: Path, *, network: Path | None = None, survey: Discovery | None = None) -> LoadedGate:
+def read_gate(
+    path: Path, *, network: Path | None = None, survey: Discovery | None = None, allow_exec: bool = False
+) -> LoadedGate:
     """Read a gate file and its scenarios; ``network`` overrides every scenario's network.
 
     Exceptions from ``survey`` propagate.
@@ -222,7 +224,7 @@ def read_gate(path: Path, *, network: Path | None = None, survey: Discovery | No
     if fields is None or report.found:
         return LoadedGate(None, sort_problems(report.found, str(path)))
     swapped = str(network.absolute()) if network else ""
-    reader = _Reader(path.parent, fields, document, report, survey, swapped)
+    reader = _Reader(path.parent, fields, document, report, survey, swapped, allow_exec=allow_exec)
     series = reader.series()
     told = tuple(dict.fromkeys(report.told))
     _check_never(fields.rules.never, reader.scenarios, report)
@@ -275,8 +277,10 @@ class _Reader:
         report: Report,
         survey: Discovery | None,
         network: str,
+        *,
+        allow_exec: bool,
     ) -> None:
-        self._network = network
+        self._network, self._allow_exec = network, allow_exec
         self._folder, self._fields, self._document = folder, fields, document
         self._report, self._survey = report, survey
         self.scenarios: dict[str, Scenario] = {}
@@ -331,6 +335,7 @@ class _Reader:
             network=there or None,
             file=file,
             survey=self._survey,
+            allow_exec=self._allow_exec,
         )
         self._report.told += loaded.told
         if loaded.problems and words and load(Path(file), network=there or None, file=file).scenario:
@@ -408,9 +413,10 @@ def _check_never(names: Sequence[str], scenarios: Mapping[str, Scenario], report
     catalogue = runner.predicates.predicate.catalogue()
     for index, name in enumerate(names):
         loc: Loc = ("pass", "never", index)
-        if name not in catalogue:
+        is_checked = any(name in checked_predicates(s) for s in scenarios.values())
+        if not is_checked and name not in catalogue:
             report.add(loc, f"unknown predicate '{name}'{nearest_or_all(name, catalogue)}")
-        elif scenarios and not any(name in checked_predicates(s) for s in scenarios.values()):
+        elif scenarios and not is_checked:
             text = (
                 f"no scenario checks '{name}', so a violation would go undetected: "
                 f"add {{always: {{{name}: …}}}} to one"

@@ -223,7 +223,7 @@ def load_gate(file: Path, network: Path | None, *, allow_exec: bool) -> LoadedGa
     from runner.networks.base import NetworkError
 
     try:
-        read = read_gate(file, network=network, survey=drivers.survey)
+        read = read_gate(file, network=network, survey=drivers.survey, allow_exec=allow_exec)
     except NetworkError as error:
         console.fail(clean(str(error)), exit_codes.ABORTED)
     print_notes(read.told)

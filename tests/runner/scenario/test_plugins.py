@@ -5,6 +5,7 @@ import sys
 import pytest
 
 from faults import plugins
+from runner.campaigns import trial_identity
 from runner.engine.exec_policy import exec_problems
 from runner.judge.judge import judge
 from runner.predicates.predicate import catalogue
@@ -106,6 +107,7 @@ def test_a_predicate_file_is_executed_only_with_permission(tmp_path):
     assert "below" not in catalogue()
     edited = valid(WITH_FILE)
     assert edited.unavailable
+    assert trial_identity.differences(*map(trial_identity.of_scenario, (checked, edited)))
 
 
 @pytest.mark.parametrize(
