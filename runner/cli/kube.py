@@ -19,8 +19,9 @@ Mechanism = Literal["chaos-mesh"]
 EPILOG = (
     "\b\nExamples:\n"
     "  seatrial kube plan-rights --namespace testnet              review the manifests\n"
-    "  seatrial kube plan-rights --namespace testnet | kubectl apply -f -\n\n"
-    "\b\nThe namespace's owner must also opt in to trials:\n"
+    "  seatrial kube plan-rights --namespace testnet | kubectl apply -f -\n"
+    "  seatrial kube plan-rights --deploy                         for a fresh namespace per trial\n\n"
+    "\b\nAn existing namespace's owner must also opt in to trials:\n"
     "  kubectl annotate namespace testnet seatrial.dev/allow=true"
 )
 
@@ -51,7 +52,11 @@ def plan_rights(
             help="Namespace of the network's pods (repeatable).",
             show_default=False,
         ),
-    ],
+    ] = [],  # noqa: B006 - typer copies it
+    deploy: Annotated[
+        bool,
+        typer.Option("--deploy", help="Add the cluster-wide permissions to deploy a namespace per trial."),
+    ] = False,
     agents: Annotated[
         str, typer.Option("--agents", metavar="NAME", help="Namespace to create for Seatrial's agents.")
     ] = "seatrial",
@@ -67,7 +72,9 @@ def plan_rights(
     """Print the RBAC manifests that trials need, to review and apply. The cluster is not contacted."""
     from runner.networks.kubernetes import rbac
 
-    console.out(rbac.as_yaml(namespace, agents, mechanism), end="")
+    if not namespace and not deploy:
+        console.fail("pass --namespace NAME for an existing network, or --deploy for a network with 'deploy'")
+    console.out(rbac.as_yaml(namespace, agents, mechanism, deploy=deploy), end="")
 
 
 def follow(

@@ -15,7 +15,18 @@ from runner.scenario.problems import Loc
 from runner.scenario.pydantic_errors import validate_model
 from runner.scenario.verbatim_scalars import restore_source_text
 
-_VERBATIM_KEYS = ("compose", "up", "down", "logs", "env")
+_VERBATIM_KEYS = (
+    "compose",
+    "up",
+    "down",
+    "logs",
+    "env",
+    "manifests",
+    "helm",
+    "chart_version",
+    "values",
+    "set",
+)
 
 
 def read_deploy(network: Mapping[str, Any], loc: Loc, driver: str | None, context: Context) -> Deploy | None:

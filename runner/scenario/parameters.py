@@ -186,6 +186,7 @@ def names_in_commands(network: Any) -> set[str]:
 _VERBATIM_KEYS = frozenset(
     {"run", "env", "files", "copy", "to", "each", "http", "log", "version"}
     | {"find", "data", "project", "context", "namespace", "agent", "up", "down", "logs"}
+    | {"chart_version", "set"}
 )
 _VERBATIM_WORKLOAD_KEYS = frozenset({"command", "program", "env", "body"})
 """The string-valued keys of a workload. Its ``find`` is excluded because it has numeric fields."""

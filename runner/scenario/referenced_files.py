@@ -7,10 +7,12 @@ from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 from itertools import islice
+from pathlib import Path
 from typing import Any, Literal
 
 from faults.agent.processes.executables import is_program
 from runner.networks.deploy.config import Deploy
+from runner.networks.deploy.kubernetes import kustomization
 from runner.scenario.command_files import MAX_FILES, SYSTEM, CommandFiles
 from runner.scenario.model import Scenario
 
@@ -40,7 +42,7 @@ def references(scenario: Scenario) -> list[Reference]:
     folders: set[str] = set()
     mentions = list(_mentions(scenario.resolved, ()))
     if deploy := scenario.network.deploy:
-        mentions += _deployment_mentions(deploy)
+        mentions += _deployment_mentions(deploy, scenario.folder)
     python_path = [path for keys, paths in mentions if keys[-1] == "PYTHONPATH" for path in paths]
     for keys, written in mentions:
         release = keys[0] == "network" and "observe" not in keys
@@ -69,10 +71,12 @@ def references(scenario: Scenario) -> list[Reference]:
     return [*named, *(one for one in _of_folders(folders, scenario) if one.path not in found)]
 
 
-def _deployment_mentions(deploy: Deploy) -> Iterator[tuple[tuple[str, ...], list[str]]]:
+def _deployment_mentions(deploy: Deploy, folder: str) -> Iterator[tuple[tuple[str, ...], list[str]]]:
     """Yield a deployment's files and commands in the form of ``_mentions``."""
     for key in deploy.backend.files:
         yield from _mentions(getattr(deploy, key), ("network", "deploy", "files"))
+    for written in deploy.manifests or ():
+        yield ("network", "deploy", "files"), kustomization.bases_of(Path(_absolute(written, folder)))
     if deploy.compose:
         yield ("network", "deploy", "files"), [os.path.join(os.path.dirname(deploy.compose[0]), ".env")]
     for words in (deploy.up, deploy.down, deploy.logs):

@@ -176,6 +176,7 @@ PROGRAMS: Mapping[str, GoProgram | PackagedProgram | CondaProgram] = {
     ),
     "docker-compose": CondaProgram(("docker-compose=5.5.1",), "bin/docker-compose", "half a minute"),
     "etcd": PackagedProgram("etcd-server"),
+    "helm": CondaProgram(("kubernetes-helm=4.2.0",), "bin/helm", "half a minute"),
     "litecoind": PackagedProgram("litecoind"),
     "nats-server": PackagedProgram("nats-server"),
     "opensearch": CondaProgram(

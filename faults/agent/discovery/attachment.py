@@ -13,7 +13,7 @@ from faults.agent.discovery.container_engines import is_name, look_up, stop_star
 from faults.agent.discovery.location import NodeLocation, pack_address
 from faults.agent.discovery.lookup import FoundProcesses, NotFound, find, read_description
 from faults.agent.discovery.restart_records import RestartRecord
-from faults.agent.node_state import Node, read_spec
+from faults.agent.node_state import Node, read_spec, string_field
 from faults.agent.processes.members import ExcludedProcesses
 from faults.agent.processes.reconciler import Nodes
 from faults.agent.undo import UndoLog
@@ -50,7 +50,7 @@ class AttachedNodes:
                 node = self._read(raw, {*self._nodes.all, *(n.name for n in fresh)})
                 fresh.append(node)
                 try:
-                    if not node.absent:
+                    if not node.absent or "pod" in raw.get("find", ()):  # a waiting pod has its sandbox
                         self._settle(node)
                 except NotFound as problem:
                     missing.append(f"{node.name}: {problem}")
@@ -134,7 +134,7 @@ class AttachedNodes:
         node = Node(spec, place)
         node.absent, node.version = (
             spec.replaceable and bool(raw.get("absent")),
-            spec.version if spec.replaceable else None,
+            (string_field(raw, "running") or spec.version) if spec.replaceable else None,
         )
         node.begun, place.nothing = not node.absent, unknown
         if node.absent:

@@ -272,6 +272,8 @@ class Nodes:
             changed += 1
             if new.status != old.status:
                 self._change_status(node, old.status, since)
+            if node.spec.replaceable and (new.version or node.spec.version) == node.version:
+                continue  # the node was upgraded before it moved to this host
             if new.version != old.version and old.status != DOWN and node.begun and not node.unwanted:
                 gone = partial(self._gone_for, "upgrade", node, False)
                 self._begin(node, TerminateTask(since, gone, signal.SIGTERM, now() + _ESCALATE_S))

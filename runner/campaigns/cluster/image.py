@@ -2,13 +2,16 @@
 
 ``python -m runner.campaigns.cluster.image | docker load`` creates ``localhost/seatrial-runner:1``. It
 contains the devnet image (``runner.devnet.image``) plus this installation and its dependencies.
+Arguments name further programs to include, such as ``kubectl`` and ``helm``.
 """
 
 from __future__ import annotations
 
 import re
+import shutil
 import sys
 import tarfile
+from collections.abc import Sequence
 from importlib import metadata
 from pathlib import Path
 from typing import IO
@@ -38,7 +41,7 @@ def distributions() -> dict[str, metadata.Distribution]:
     return found
 
 
-def contents() -> dict[str, Path]:
+def contents(programs: Sequence[str] = ()) -> dict[str, Path]:
     """Map each path in the container image to the local file that provides it."""
     code = Path(runner.__file__).resolve().parents[1]
     own = [
@@ -53,17 +56,19 @@ def contents() -> dict[str, Path]:
             if ".." not in file.parts and file.suffix != ".pyc":
                 files[str(file)] = Path(str(file.locate()))
     found = {f"{image.CODE}/{place}": path for place, path in files.items() if path.is_file()}
-    shared = image.linked([p for p in found.values() if ".so" in p.suffixes])
-    return found | {str(p): p for p in shared}
+    tools = {f"/usr/local/bin/{Path(name).name}": Path(shutil.which(name) or name) for name in programs}
+    tools["/bin/sh"] = Path("/bin/sh")
+    shared = image.linked([*tools.values(), *(p for p in found.values() if ".so" in p.suffixes)])
+    return found | tools | {str(p): p for p in shared}
 
 
-def write_layer(file: IO[bytes]) -> None:
+def write_layer(file: IO[bytes], programs: Sequence[str] = ()) -> None:
     """Write the root file system as a tar archive."""
     image.write_layer(file)
     file.seek(0)
     with tarfile.open(fileobj=file, mode="a", format=tarfile.GNU_FORMAT) as tar:
         there = set(tar.getnames())
-        for place, path in contents().items():
+        for place, path in contents(programs).items():
             if place.lstrip("/") not in there:
                 tar.add(path.resolve(), place.lstrip("/"))
     file.seek(0, 2)
@@ -72,4 +77,6 @@ def write_layer(file: IO[bytes]) -> None:
 if __name__ == "__main__":
     if sys.stdout.isatty():
         sys.exit("cannot write a binary image to a terminal: pipe it to 'docker load' or redirect it")
-    image.write_image(sys.stdout.buffer, NAME, fill=write_layer)
+    for absent in (name for name in sys.argv[1:] if not shutil.which(name)):
+        sys.exit(f"'{absent}' was not found in PATH")
+    image.write_image(sys.stdout.buffer, NAME, fill=lambda file: write_layer(file, sys.argv[1:]))

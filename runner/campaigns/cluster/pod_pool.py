@@ -24,6 +24,7 @@ from runner.campaigns.cluster.trial_job import (
     ENTRYPOINT,
     PAUSE_S,
     RETRY_WITHIN_S,
+    namespace_deployment,
     serialize_trial,
     unpack,
 )
@@ -33,11 +34,14 @@ from runner.campaigns.trial_processes import POLL_INTERVAL_S, EventCallback, Pro
 from runner.exporters.exporter import RUN_KEY
 from runner.networks import drivers
 from runner.networks.base import NetworkError
+from runner.networks.deploy.config import Deploy
+from runner.networks.deploy.kubernetes import removal
+from runner.networks.deploy.records import DeploymentRecord
 from runner.networks.kubernetes.agent_pods import agent_namespace, image_of
 from runner.networks.kubernetes.api_client import Cluster
 from runner.networks.kubernetes.job import DEFAULT_OPTIONS, PodOptions, RunnerJob
 from runner.networks.kubernetes.kubeconfig import SERVICE_ACCOUNT_ONLY
-from runner.networks.kubernetes.rbac import ACCOUNT
+from runner.networks.kubernetes.rbac import ACCOUNT, require_for_deployment
 from runner.records.exit_codes import ABORTED, BAD_INPUT
 from runner.records.verdict_file import read_verdict
 from runner.scenario import load
@@ -68,6 +72,8 @@ class PodSettings:
     count: int
     privileged: bool
     options: PodOptions = DEFAULT_OPTIONS
+    deploy: Deploy | None = None
+    """One of the deployments, if the trials create namespaces."""
 
 
 @dataclass(frozen=True)
@@ -109,8 +115,12 @@ def pod_settings(
     there, namespace = next(iter(found), (context, agent_namespace({})))
     own = any(not s.shares for s in gate.series)
     most = gate.trials() if own else len({s.shares for s in gate.series})
+    cluster, deploy = Cluster(there), next(filter(None, map(namespace_deployment, scenarios.values())), None)
+    if deploy:
+        require_for_deployment(cluster, namespace)
+    privileged = len(places) < len(scenarios)  # the other networks run inside the pod
     return PodSettings(
-        Cluster(there), namespace, image or image_of(places[0]), min(parallel, most), own, options
+        cluster, namespace, image or image_of(places[0]), min(parallel, most), privileged, options, deploy
     )
 
 
@@ -129,6 +139,8 @@ class PodPool(TrialProcesses):
         self._place = place
         self._warn = warn
         self._job = ""
+        self._record: DeploymentRecord | None = None
+        """The undo record of a Job that creates namespaces; a pod's own records are lost with the pod."""
         self._busy = 0
         self._asked = 0
         """The number of stop requests so far."""
@@ -157,6 +169,11 @@ class PodPool(TrialProcesses):
         self._job = job.name
         try:
             job.wait()
+            if deploy := place.deploy:
+                undo = removal.undo_record(
+                    place.cluster, place.namespace, deploy.within.seconds(), is_job=True
+                )
+                self._record = DeploymentRecord(job.name, deploy.kind, undo, run="'gate --in-cluster'")
         except BaseException:
             job.delete()
             raise
@@ -182,6 +199,8 @@ class PodPool(TrialProcesses):
             self._pod().delete()
         except NetworkError as problem:
             self._warn(f"{problem}; Job {self._place.namespace}/{self._job} ends within an hour")
+        for leftover in self._record.remove_deployment() if self._record else ():
+            self._warn(leftover)
 
     def __len__(self) -> int:
         return super().__len__() + self._busy

@@ -17,6 +17,7 @@ from runner.campaigns.cluster import pod_entrypoint, uploads
 from runner.campaigns.errors import SetupError
 
 if TYPE_CHECKING:
+    from runner.networks.deploy.config import Deploy
     from runner.networks.kubernetes.job import PodOptions, RunnerJob
     from runner.scenario.model import Scenario
 
@@ -61,6 +62,22 @@ def submit(
             job.delete()
             raise
     return job, cluster.context
+
+
+def namespace_deployment(scenario: Scenario) -> Deploy | None:
+    """Return the scenario's ``deploy`` if it creates a namespace for each trial."""
+    deploy = scenario.network.deploy
+    return deploy if deploy and "namespace" in deploy.backend.generated else None
+
+
+def discard(job: RunnerJob, scenario: Scenario | None) -> None:
+    """Delete a Job whose pod is lost, and the namespace that it deployed. Raises NetworkError."""
+    from runner.networks.deploy.kubernetes.removal import remove_job
+
+    if scenario and (deploy := namespace_deployment(scenario)):
+        remove_job(job.cluster, job.namespace, job.name, deploy.within.seconds())
+    else:
+        job.delete()
 
 
 def serialize_trial(scenario: Scenario, words: Sequence[str], files: bytes = b"") -> str:

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 import typer
 
-from runner.campaigns.cluster.trial_job import ENTRYPOINT, stream_events, submit, unpack
+from runner.campaigns.cluster.trial_job import ENTRYPOINT, discard, stream_events, submit, unpack
 from runner.cli.shared import console, inputs
 from runner.cli.shared.trial_results import TrialOptions, TrialResult, finish
 from runner.records import exit_codes
@@ -71,7 +71,7 @@ def follow(job: RunnerJob, context: str, scenario: Scenario | None, options: Tri
         raise typer.Exit(exit_codes.ABORTED) from None
     except JobEnded as error:
         with contextlib.suppress(NetworkError):  # or a failing image pull would be retried forever
-            job.delete()
+            discard(job, scenario)
         hint = (
             "check that the cluster can pull --image, and that it has Seatrial and the 'kubernetes' package; "
             "otherwise the Job was deleted or its result was already downloaded"

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import abc
 import importlib
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from faults.fault import NodeInfo
 from runner.networks.base import Meanwhile, Report, nothing
@@ -15,6 +15,9 @@ from runner.networks.deploy.config import BACKENDS
 from runner.networks.deploy.tools import ToolResult, run_tool
 from runner.networks.deploy.variables import expand, with_name
 from runner.networks.description import Group, Network
+
+if TYPE_CHECKING:
+    from runner.networks.existing_base import FoundDriver
 
 LABEL = "seatrial.dev/deployment"
 """The label on all resources that a back end creates. Its value is the deployment's name."""
@@ -104,6 +107,14 @@ class Backend(abc.ABC):
     def failure_cause(self) -> str:
         """Describe a node that has crashed since ``create``, as "NODE ended before it was ready …", or ""."""
         return ""
+
+    def driver(self, network: Network, default: Callable[..., FoundDriver]) -> FoundDriver:
+        """Construct the driver that attaches to the nodes. ``network`` includes ``settings``."""
+        return default(network, folder=str(self.folder))
+
+    def cancel_replacements(self) -> None:
+        """Make calls of ``replace`` that could wait for long return, because the run is ending."""
+        return
 
     def version_digests(self) -> Mapping[str, str]:
         """Return image → digest for the groups' ``versions``. It is called after ``create``."""

@@ -35,12 +35,27 @@ class BackendEntry(NamedTuple):
     """Whether it implements ``Backend.replace``, which wipes, upgrades and late starts need."""
 
 
+_NAMESPACE_OPTIONS = ("skip", "replace_namespace", "copy_secrets")
 BACKENDS: Mapping[str, BackendEntry] = {
     "compose": BackendEntry(
         "runner.networks.deploy.compose:ComposeBackend",
         ("docker",),
         generated=("project",),
         files=("compose",),
+    ),
+    "manifests": BackendEntry(
+        "runner.networks.deploy.kubernetes.backends:ManifestsBackend",
+        ("kubernetes",),
+        options=_NAMESPACE_OPTIONS,
+        generated=("namespace",),
+        files=("manifests",),
+    ),
+    "helm": BackendEntry(
+        "runner.networks.deploy.kubernetes.backends:HelmBackend",
+        ("kubernetes",),
+        options=(*_NAMESPACE_OPTIONS, "chart_version", "release", "values", "set"),
+        generated=("namespace",),
+        files=("helm", "values"),
     ),
     "up": BackendEntry(
         "runner.networks.deploy.commands:CommandBackend",
@@ -61,6 +76,24 @@ class Deploy(Values):
 
     compose: Paths | None = None
     """Compose file, or a list of files to merge (``driver: docker``)."""
+    manifests: Paths | None = None
+    """Manifest files, folders or kustomizations (``driver: kubernetes``). ``env`` fills in ``${NAME}``."""
+    helm: Annotated[Word, Field(min_length=1)] | None = None
+    """Helm chart: a path, ``repo/chart`` or an OCI reference (``driver: kubernetes``)."""
+    chart_version: Word | None = None
+    """Version of a chart from a repository. Default: the latest."""
+    release: Word = "seatrial"
+    """Helm release name, which most charts put into the names of their workloads."""
+    values: Paths | None = None
+    """Helm values files."""
+    set: dict[str, Word] = Field(default_factory=dict)
+    """Helm values, as for ``--set``: ``{image.tag: $tag}``."""
+    skip: Paths | None = None
+    """Kubernetes objects not to create, each as ``Kind`` or ``Kind/name``."""
+    replace_namespace: Word | None = None
+    """Namespace that the manifests hard-code, to be replaced by the trial's namespace."""
+    copy_secrets: Paths | None = None
+    """Secrets to copy from the agents' namespace into the trial's, such as image pull secrets."""
     up: Words | None = None
     """Command that creates the network and then exits. Requires ``down`` and ``--allow-exec``."""
     down: Words | None = None

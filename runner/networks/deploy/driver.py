@@ -34,7 +34,7 @@ class DeployedDriver:
         self._backend = backend = backend_of(network, name=self.name, folder=folder)
         place = {**backend.network.place, **backend.settings(), "deployment": self.name}
         self.network = replace(backend.network, place=place)
-        self._attached = attach(self.network, folder=folder)
+        self._attached = backend.driver(self.network, attach)
         self.nodes: Sequence[NodeInfo] = self._attached.nodes
         self.link: Fleet
         self.defer_removal = False
@@ -96,6 +96,7 @@ class DeployedDriver:
 
     def close(self) -> list[str]:
         """Heal, collect the logs, and remove the deployment."""
+        self._backend.cancel_replacements()
         self._replacements.shutdown(cancel_futures=True)
         left = self._attached.close()
         logs, self._logs = self._logs, None

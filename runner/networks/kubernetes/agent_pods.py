@@ -19,6 +19,7 @@ from typing import Any
 from runner.networks.agents import deployment, state_directories
 from runner.networks.agents.relay import HostLost, Pipe
 from runner.networks.base import NetworkError
+from runner.networks.deploy.backend import LABEL
 from runner.networks.kubernetes.api_client import JOBS, PODS, ApiError, Cluster, Json
 from runner.networks.kubernetes.exec_stream import ExecStream, exchange
 from runner.networks.kubernetes.formatting import join_names
@@ -83,6 +84,8 @@ class AgentPods:
         self._cluster, self._run, self._state = cluster, run, state
         self._complaints = complaints
         self._label = label_of(run)
+        self._deployment = {LABEL: place["deployment"]} if "deployment" in place else {}
+        """The label with which the agents are removed together with a deployed network."""
         self._jobs: dict[str, str] = {}
         """Host → the name of its job."""
         self._pods: dict[str, str] = {}
@@ -184,7 +187,7 @@ class AgentPods:
 
     def _job(self, host: str) -> Json:
         folders = {"state": deployment.STATE, "groups": "/sys/fs/cgroup"}
-        labels = {RUN: self._label, APP: AGENT}
+        labels = {RUN: self._label, APP: AGENT, **self._deployment}
         container = {
             "name": "agent",
             "image": self._image,

@@ -19,7 +19,7 @@ from urllib.parse import quote, urlencode
 
 from runner.networks.base import NetworkError
 from runner.networks.kubernetes.formatting import strip_errno
-from runner.networks.kubernetes.kubeconfig import configuration
+from runner.networks.kubernetes.kubeconfig import configuration, location
 from runner.networks.kubernetes.retry import Backoff
 
 PAGE = 500
@@ -45,8 +45,10 @@ class Kind:
 
 PODS, NODES, NAMESPACES = Kind("pods"), Kind("nodes"), Kind("namespaces")
 JOBS, LEASES = Kind("jobs", "batch"), Kind("leases", "coordination.k8s.io")
+EVENTS, SECRETS, SERVICE_ACCOUNTS = Kind("events"), Kind("secrets"), Kind("serviceaccounts")
+CLAIMS, LOGS = Kind("persistentvolumeclaims"), Kind("pods/log")
 REVIEWS = Kind("selfsubjectaccessreviews", "authorization.k8s.io")
-_METHODS = {"create": "POST", "update": "PUT", "delete": "DELETE"}
+_METHODS = {"create": "POST", "update": "PUT", "patch": "PATCH", "delete": "DELETE"}
 
 
 class Unreachable(NetworkError):
@@ -72,6 +74,9 @@ class Cluster:
     def __init__(self, context: str) -> None:
         self.context = context or "in-cluster"
         self._config = configuration(context)
+        self.server = str(self._config.host)
+        self.origin = {"context": context, "kubeconfig": location()}
+        """The settings with which another process can connect in the same way."""
         self.requests = 0
         """The number of requests sent, for measurements."""
         from kubernetes.client.rest import RESTClientObject
@@ -83,6 +88,15 @@ class Cluster:
     def get(self, kind: Kind, name: str, namespace: str = "") -> Json:
         """Fetch one object from the Kubernetes API."""
         return self._ask("get", kind, namespace, name)
+
+    def find(self, kind: Kind, name: str, namespace: str = "") -> Json | None:
+        """Fetch one object, or return None if it does not exist."""
+        try:
+            return self.get(kind, name, namespace)
+        except ApiError as error:
+            if error.status != 404:
+                raise
+            return None
 
     def list(self, kind: Kind, namespace: str = "", labels: str = "") -> tuple[list[Json], str]:
         """Return all matching objects, using pagination, and the resource version to watch from."""
@@ -109,6 +123,10 @@ class Cluster:
     def update(self, kind: Kind, body: Json, namespace: str = "") -> Json:
         """Replace an object. Raises ApiError with status 409 if its resource version is stale."""
         return self._ask("update", kind, namespace, body["metadata"]["name"], body=body)
+
+    def patch(self, kind: Kind, name: str, changes: Json, namespace: str = "") -> None:
+        """Apply a strategic merge patch."""
+        self._ask("patch", kind, namespace, name, body=changes)
 
     def delete(self, kind: Kind, name: str, namespace: str = "", **options: Any) -> None:
         """Delete an object, ignoring 404 Not Found."""
@@ -169,6 +187,20 @@ class Cluster:
         return str(said.get("gitVersion")), parsedate_to_datetime(response.headers["Date"])
 
     # -- streams
+
+    def log(
+        self, namespace: str, pod: str, container: str, *, previous: bool = False, lines: int = 0
+    ) -> Iterator[bytes]:
+        """Yield a container's output in chunks; with ``lines``, only that many last lines."""
+        import urllib3
+
+        query = {"container": container, "previous": str(previous).lower()}
+        query |= {"tailLines": str(lines)} if lines else {}
+        path = f"{PODS.base}/namespaces/{quote(namespace)}/pods/{quote(pod)}/log"
+        try:
+            yield from self._send("get", LOGS, namespace, pod, query, None, READ_TIMEOUT_S, path).stream()
+        except urllib3.exceptions.HTTPError as error:
+            raise self._unreachable_error(error) from None
 
     def execute(self, namespace: str, pod: str, argv: Sequence[str], container: str = "") -> socket.socket:
         """Run a command in a pod; the socket speaks the websocket protocol, channels 0 to 3.
@@ -251,11 +283,12 @@ class Cluster:
         import urllib3
 
         self.requests += 1
+        content = "strategic-merge-patch+json" if method == "PATCH" else "json"
         try:
             response = self._http.request(
                 method,
                 url,
-                headers={"Content-Type": "application/json", **self._headers()},
+                headers={"Content-Type": f"application/{content}", **self._headers()},
                 body=None if body is None else json.dumps(body, default=str),
                 timeout=urllib3.Timeout(connect=CONNECT_WITHIN_S, read=within_s),
                 retries=urllib3.Retry(

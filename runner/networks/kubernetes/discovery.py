@@ -123,7 +123,7 @@ def _not_running(network: Network, groups: Groups) -> Iterator[str]:
         f"{pod.name} ({pod.wrong})"
         for group in network.groups
         for pod in groups[group.name].values()
-        if pod.wrong and not (pod.awaits_restart and "container" not in group.find)
+        if pod.wrong and not group.waits and not (pod.awaits_restart and "container" not in group.find)
     ]
     if bad:
         yield f"not running: {join_names(bad)}: all pods must be running before a trial"

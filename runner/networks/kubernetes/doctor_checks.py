@@ -13,7 +13,7 @@ from runner.networks.kubernetes.agent_pods import agent_namespace
 from runner.networks.kubernetes.api_client import Cluster
 from runner.networks.kubernetes.kubeconfig import current_context
 
-GRANT_COMMAND = "seatrial kube plan-rights --namespace {} | kubectl apply -f -"
+GRANT_COMMAND = "seatrial kube plan-rights {} | kubectl apply -f -"
 
 
 def installed() -> Capability:
@@ -34,16 +34,19 @@ def installed() -> Capability:
 def examine(place: Mapping[str, Any]) -> Iterator[Capability]:
     """Check that the cluster responds and grants the permissions that these settings require."""
     namespace, mechanism = str(place.get("namespace", "")), place.get("mechanism")
+    deploys = bool(place) and not namespace  # only a network with 'deploy' may omit it
     try:
         cluster = Cluster(str(place.get("context", "")) if place else current_context())
         version, _ = cluster.about()
         lacks = list(rbac.missing(cluster, namespace, agent_namespace(place), mechanism))
+        lacks += rbac.missing_to_deploy(cluster, agent_namespace(place), mechanism) if deploys else []
     except NetworkError as error:
         yield Capability("cluster", False, True, str(error))
         return
     yield Capability("cluster", True, True, f"context '{cluster.context}' responds, Kubernetes {version}")
+    scope = "--deploy" if deploys else f"--namespace {namespace or 'NAME'}"
     remedy = "ask the cluster administrator to run: " + GRANT_COMMAND.format(
-        f"{namespace or 'NAME'}{f' --mechanism {mechanism}' if mechanism else ''}"
+        f"{scope}{f' --mechanism {mechanism}' if mechanism else ''}"
     )
     yield Capability(
         "rights", not lacks, True, "; ".join(lacks) or "all required RBAC permissions are granted", remedy

@@ -14,7 +14,7 @@ from runner.networks.base import NetworkError
 from runner.networks.description import Network
 from runner.networks.kubernetes import pods
 from runner.networks.kubernetes.agent_pods import AgentPods, state_of
-from runner.networks.kubernetes.api_client import LEASES, PODS, ApiError, Cluster, Json
+from runner.networks.kubernetes.api_client import LEASES, PODS, Cluster
 from runner.networks.kubernetes.namespace_lock import NAME, holder_is_alive
 
 
@@ -23,9 +23,11 @@ def heal(network: Network) -> Iterator[tuple[str, state_directories.HealResult]]
 
     Raises NetworkError.
     """
+    if network.deploy and "namespace" not in network.place:
+        return  # undo records identify deployed namespaces
     cluster, namespace = Cluster(str(network.place.get("context", ""))), str(network.place["namespace"])
     place = f"namespace {namespace}"
-    lease = _lease(cluster, namespace)
+    lease = cluster.find(LEASES, NAME, namespace)
     spec = (lease or {}).get("spec") or {}
     if spec.get("holderIdentity") and holder_is_alive(cluster, namespace, spec):
         run, _, owner = str(spec["holderIdentity"]).removeprefix("run ").partition(" of ")
@@ -62,15 +64,6 @@ def _heal_host(agents: AgentPods, host: str) -> state_directories.HealResult:
         return state_directories.HealResult(
             left=(f"the agent does not respond ({error}); it heals its faults when its lease expires",)
         )
-
-
-def _lease(cluster: Cluster, namespace: str) -> Json | None:
-    try:
-        return cluster.get(LEASES, NAME, namespace)
-    except ApiError as error:
-        if error.status != 404:
-            raise
-        return None
 
 
 def _replace_backed_off_pods(cluster: Cluster, namespace: str) -> Iterator[str]:

@@ -18,6 +18,9 @@ LABEL = "job-name"
 """The label of a Job's pods. Its prefixed form exists only from Kubernetes 1.27 on."""
 INDEX = "batch.kubernetes.io/job-completion-index"
 """The annotation with a pod's index. The label of that name exists only from Kubernetes 1.28 on."""
+JOB_VARIABLE = "SEATRIAL_JOB"
+"""The environment variable that gives a pod the name of its Job."""
+_OWN_NAME = {"name": JOB_VARIABLE, "valueFrom": {"fieldRef": {"fieldPath": f"metadata.labels['{LABEL}']"}}}
 CONTAINER = "run"
 LABELS = {"app.kubernetes.io/name": "seatrial-run"}
 BACKOFF_LIMIT = 100
@@ -61,7 +64,7 @@ class RunnerJob:
         *,
         options: PodOptions = DEFAULT_OPTIONS,
     ) -> None:
-        self._cluster, self.namespace, self.name = cluster, namespace, name
+        self.cluster, self.namespace, self.name = cluster, namespace, name
         self._index, self._options = index, options
         self._pod = ""
 
@@ -87,7 +90,7 @@ class RunnerJob:
             "name": CONTAINER,
             "image": image,
             "command": list(argv),
-            "env": [{"name": name, "value": value} for name, value in environment.items()],
+            "env": [*({"name": name, "value": value} for name, value in environment.items()), _OWN_NAME],
             **({"securityContext": {"privileged": True}} if privileged else {}),
         }
         spec = {
@@ -112,7 +115,7 @@ class RunnerJob:
 
     def delete(self) -> None:
         """Delete the Job and its pods. Raises NetworkError."""
-        self._cluster.delete(JOBS, self.name, self.namespace, propagationPolicy="Background")
+        self.cluster.delete(JOBS, self.name, self.namespace, propagationPolicy="Background")
 
     def wait(self, left: threading.Event | None = None) -> None:
         """Wait until the pod is running. Raises JobEnded if it does not start or ``left`` is set."""
@@ -138,7 +141,7 @@ class RunnerJob:
         """Return the candidates, best first. A terminating pod is still ``Running``, but is skipped."""
         pods = [
             pod
-            for pod in self._cluster.list(PODS, self.namespace, f"{LABEL}={self.name}")[0]
+            for pod in self.cluster.list(PODS, self.namespace, f"{LABEL}={self.name}")[0]
             if "deletionTimestamp" not in pod["metadata"]
             and (self._index is None or pod["metadata"].get("annotations", {}).get(INDEX) == str(self._index))
         ]
@@ -170,7 +173,7 @@ class RunnerJob:
     def _execute(self, argv: Sequence[str]) -> socket.socket:
         self.wait()
         try:
-            return self._cluster.execute(self.namespace, self._pod, argv, CONTAINER)
+            return self.cluster.execute(self.namespace, self._pod, argv, CONTAINER)
         except ApiError as error:
             if error.status != 404 and "container not found" not in str(error):
                 raise

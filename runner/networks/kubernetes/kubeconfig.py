@@ -9,7 +9,9 @@ from __future__ import annotations
 
 import logging
 import os
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+from contextvars import ContextVar
 from pathlib import Path
 from typing import Any
 
@@ -20,6 +22,23 @@ from runner.networks.kubernetes.formatting import join_names, strip_errno
 
 SERVICE_ACCOUNT_ONLY = {"KUBECONFIG": os.devnull}
 """An environment that forces the pod's service account, ignoring any kubeconfig in the image."""
+_PREFERRED: ContextVar[str] = ContextVar("kubeconfig", default="")
+
+
+def location() -> str:
+    """Return the kubeconfig's files as absolute paths, in the form of ``KUBECONFIG``."""
+    files = filter(None, _kubeconfig().split(os.pathsep))
+    return os.pathsep.join(os.path.abspath(os.path.expanduser(file)) for file in files)
+
+
+@contextmanager
+def preferring(files: str) -> Iterator[None]:
+    """Use the files of an earlier ``location`` instead of ``KUBECONFIG``, if any of them still exists."""
+    token = _PREFERRED.set(files if any(map(os.path.exists, files.split(os.pathsep))) else "")
+    try:
+        yield
+    finally:
+        _PREFERRED.reset(token)
 
 
 def current_context() -> str:
@@ -82,7 +101,7 @@ def _in_pod() -> bool:
 
 
 def _kubeconfig() -> str:
-    return os.environ.get("KUBECONFIG") or "~/.kube/config"
+    return _PREFERRED.get() or os.environ.get("KUBECONFIG") or "~/.kube/config"
 
 
 def _files() -> dict[str, Mapping[str, Any]]:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from runner.networks.kubernetes.api_client import Json
-from runner.networks.kubernetes.pods import CRASH_LOOP_BACKOFF, TERMINAL_PHASES
+from runner.networks.kubernetes.pods import CRASH_LOOP_BACKOFF, HELD, TERMINAL_PHASES
 
 MAX_RESTARTS = 3
 """Restarts that count as a crash loop. A node may crash once or twice while its peers are not up yet."""
@@ -40,6 +40,8 @@ def obstacle(pod: Json) -> Obstacle | None:
 def _of_container(container: Json) -> Obstacle | None:
     name, state = container["name"], container.get("state", {})
     waiting = state.get("waiting", {})
+    if waiting.get("reason") == "InvalidImageName" and HELD in waiting.get("message", ""):
+        return None
     reason = waiting.get("reason")
     detail = f"{reason}: {waiting['message']}" if waiting.get("message") else reason
     if reason in (*_PULL_FAILED, "ErrImagePull"):

@@ -17,6 +17,8 @@ STATIC = "kubernetes.io/config.hash"
 """The annotation with a static pod's UID on its host; its API mirror pod has a different UID."""
 KILLED = 137
 """The exit code of a container terminated by SIGKILL."""
+HELD = "@held-by-seatrial"
+"""A suffix that makes an image name invalid: the pod gets a host and an address, but runs nothing yet."""
 WORKLOADS = {"statefulset": "StatefulSet", "deployment": "Deployment", "daemonset": "DaemonSet"}
 """Selector key → Kubernetes workload kind."""
 
@@ -50,6 +52,8 @@ class Pod:
     """The pod's UID according to its kubelet."""
     was_killed: bool = False
     """Whether every waiting container was killed, as opposed to failing on its own."""
+    is_held: bool = False
+    """Whether the pod waits for Seatrial to remove ``HELD`` from its images."""
 
     @property
     def is_in_backoff(self) -> bool:
@@ -99,6 +103,7 @@ def read(item: Mapping[str, Any]) -> Pod:
         wrong=", ".join(sorted(waiting)) if phase == "Running" else phase,
         host_uid=meta.get("annotations", {}).get(STATIC, meta["uid"]),
         was_killed=all(map(_was_killed, containers)),
+        is_held=any(c.get("image", "").endswith(HELD) for c in containers_of(item)),
         containers={
             c["name"]: c["containerID"].rpartition("//")[2] for c in containers if c.get("containerID")
         },
@@ -106,6 +111,11 @@ def read(item: Mapping[str, Any]) -> Pod:
             c["name"]: (c.get("image", ""), c.get("imageID", "")) for c in containers if c.get("containerID")
         },
     )
+
+
+def containers_of(pod: Mapping[str, Any]) -> list[dict[str, Any]]:
+    """Return the init containers and containers of a pod or a pod template."""
+    return [*pod["spec"].get("initContainers", ()), *pod["spec"].get("containers", ())]
 
 
 def _was_killed(container: Mapping[str, Any]) -> bool:

@@ -6,15 +6,21 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
+from runner.networks.base import NetworkError
 from runner.networks.kubernetes import namespace_lock
 from runner.networks.kubernetes.agent_pods import NAMESPACE
 from runner.networks.kubernetes.api_client import (
+    CLAIMS,
+    EVENTS,
     JOBS,
     LEASES,
+    LOGS,
     NAMESPACES,
     NODES,
     PODS,
     REVIEWS,
+    SECRETS,
+    SERVICE_ACCOUNTS,
     Cluster,
     Kind,
 )
@@ -57,6 +63,29 @@ BY_MESH = (
 """Additional permissions in the network's namespace for Chaos Mesh."""
 IN_CLUSTER = (Permission(NODES, ("list",), "read zones and stakes from host labels"),)
 """Cluster-wide permissions, needed only if zones or stakes come from host labels."""
+_DEPLOYED_KINDS = (
+    Kind("configmaps"), SECRETS, SERVICE_ACCOUNTS, Kind("services"), CLAIMS, PODS, JOBS,
+    Kind("statefulsets", "apps"), Kind("deployments", "apps"), Kind("daemonsets", "apps"),
+    Kind("poddisruptionbudgets", "policy"), Kind("networkpolicies", "networking.k8s.io"),
+)  # fmt: skip
+_OWN_NAMESPACES = Permission(
+    NAMESPACES, ("create", "delete", "list"), "create and remove each trial's namespace"
+)
+_OWN_JOBS = Permission(JOBS, ("list",), "remove the agents of a killed runner")
+TO_DEPLOY = (
+    _OWN_NAMESPACES,
+    *(Permission(kind, ("create",), f"create the deployment's {kind.plural}") for kind in _DEPLOYED_KINDS),
+    Permission(SERVICE_ACCOUNTS, ("get",), "wait until a new namespace accepts pods"),
+    Permission(JOBS, ("get",), "wait for Helm hooks"),
+    Permission(PODS, ("get", "patch"), "start late nodes and upgrade nodes"),
+    Permission(CLAIMS, ("delete", "get"), "wipe nodes"),
+    Permission(Kind("pods/exec"), ("get", "create"), "run set-up steps"),
+    Permission(LOGS, ("get",), "collect logs before teardown"),
+    Permission(EVENTS, ("list",), "explain a failed deployment"),
+)
+"""Permissions for ``deploy``. They are cluster-wide, because RBAC cannot select future namespaces."""
+TO_DEPLOY_FOR_AGENTS = (_OWN_JOBS, Permission(SECRETS, ("get",), "read the Secrets in 'deploy.copy_secrets'"))
+"""Permissions for ``deploy`` in the agents' namespace."""
 
 
 def missing(cluster: Cluster, namespace: str, agents: str, mechanism: str | None = None) -> Iterator[str]:
@@ -64,11 +93,28 @@ def missing(cluster: Cluster, namespace: str, agents: str, mechanism: str | None
 
     Each verb gets its own SelfSubjectAccessReview, the only check that every cluster supports.
     """
-    for where, rights in ((namespace, _in_network(mechanism)), (agents, FOR_AGENTS)):
-        for right in rights if where else ():
-            lacks = [verb for verb in right.verbs if not _allowed(cluster, verb, right, where)]
-            if lacks:
-                yield f"no permission to {' or '.join(lacks)} {right.kind.plural} in namespace '{where}'"
+    if namespace:
+        yield from _lacking(cluster, _in_network(mechanism), namespace)
+    yield from _lacking(cluster, FOR_AGENTS, agents)
+
+
+def missing_to_deploy(cluster: Cluster, agents: str, mechanism: str | None = None) -> Iterator[str]:
+    """Describe each additional permission that the user lacks for a network with ``deploy``."""
+    yield from _lacking(cluster, (*TO_DEPLOY, *_in_network(mechanism)), "")
+    yield from _lacking(cluster, TO_DEPLOY_FOR_AGENTS, agents)
+
+
+def require_for_deployment(cluster: Cluster, agents: str) -> None:
+    """Raise NetworkError unless the user can create a deployment's namespace, and remove it again."""
+    for lack in (*_lacking(cluster, [_OWN_NAMESPACES], ""), *_lacking(cluster, [_OWN_JOBS], agents)):
+        raise NetworkError(f"{lack}: 'seatrial kube plan-rights --deploy' prints the required RBAC rules")
+
+
+def _lacking(cluster: Cluster, rights: Sequence[Permission], namespace: str) -> Iterator[str]:
+    where = f"in namespace '{namespace}'" if namespace else "cluster-wide"
+    for right in rights:
+        if lacks := [verb for verb in right.verbs if not _allowed(cluster, verb, right, namespace)]:
+            yield f"no permission to {' or '.join(lacks)} {right.kind.plural} {where}"
 
 
 def _in_network(mechanism: str | None) -> tuple[Permission, ...]:
@@ -85,13 +131,16 @@ def _allowed(cluster: Cluster, verb: str, right: Permission, namespace: str) -> 
 # -- manifests for the cluster administrator
 
 
-def as_yaml(namespaces: Sequence[str], agents: str = NAMESPACE, mechanism: str | None = None) -> str:
+def as_yaml(
+    namespaces: Sequence[str], agents: str = NAMESPACE, mechanism: str | None = None, *, deploy: bool = False
+) -> str:
     """Render ``manifests`` as YAML, with a comment giving each rule's purpose."""
     import yaml
 
-    whys = {(r.kind.plural, *r.verbs): r.why for r in (*IN_NETWORK, *BY_MESH, *FOR_AGENTS, *IN_CLUSTER)}
+    rights = (*IN_NETWORK, *BY_MESH, *FOR_AGENTS, *IN_CLUSTER, *TO_DEPLOY, *TO_DEPLOY_FOR_AGENTS)
+    whys = {(r.kind.plural, *r.verbs): r.why for r in rights}
     parts = []
-    for made in manifests(namespaces, agents, mechanism):
+    for made in manifests(namespaces, agents, mechanism, deploy=deploy):
         rules = made.pop("rules", None)
         text = yaml.safe_dump(made, sort_keys=False)
         if rules is not None:
@@ -104,7 +153,7 @@ def as_yaml(namespaces: Sequence[str], agents: str = NAMESPACE, mechanism: str |
 
 
 def manifests(
-    namespaces: Sequence[str], agents: str = NAMESPACE, mechanism: str | None = None
+    namespaces: Sequence[str], agents: str = NAMESPACE, mechanism: str | None = None, *, deploy: bool = False
 ) -> list[dict[str, Any]]:
     """Return the objects that the cluster administrator must create, in dependency order."""
     places: dict[str, tuple[Permission, ...]] = {agents: FOR_AGENTS}
@@ -116,11 +165,15 @@ def manifests(
     ]
     for namespace, rights in places.items():
         out += _role_and_binding("Role", rights, agents, namespace)
+    if deploy:  # separate roles, so that applying the basic ones later does not revoke them
+        name = f"{agents}-deploy"
+        out += _role_and_binding("Role", TO_DEPLOY_FOR_AGENTS, agents, agents, name=name)
+        out += _role_and_binding("ClusterRole", (*TO_DEPLOY, *_in_network(mechanism)), agents, name=name)
     return out + _role_and_binding("ClusterRole", IN_CLUSTER, agents)
 
 
 def _role_and_binding(
-    kind: str, rights: Sequence[Permission], agents: str, namespace: str = ""
+    kind: str, rights: Sequence[Permission], agents: str, namespace: str = "", *, name: str = ACCOUNT
 ) -> list[dict[str, Any]]:
     """Return a role with these rules and its binding to the service account."""
     group = "rbac.authorization.k8s.io"
@@ -128,10 +181,10 @@ def _role_and_binding(
     for right in rights:
         rule = {"apiGroups": [right.kind.group], "resources": [right.kind.plural], "verbs": [*right.verbs]}
         rules.append({**rule, "resourceNames": [right.name]} if right.name else rule)
-    role = _object(f"{group}/v1", kind, ACCOUNT, namespace)
-    binding = _object(f"{group}/v1", f"{kind}Binding", ACCOUNT, namespace)
+    role = _object(f"{group}/v1", kind, name, namespace)
+    binding = _object(f"{group}/v1", f"{kind}Binding", name, namespace)
     whom = [{"kind": "ServiceAccount", "name": ACCOUNT, "namespace": agents}]
-    given = {"apiGroup": group, "kind": kind, "name": ACCOUNT}
+    given = {"apiGroup": group, "kind": kind, "name": name}
     return [{**role, "rules": rules}, {**binding, "roleRef": given, "subjects": whom}]
 
 

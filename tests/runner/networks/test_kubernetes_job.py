@@ -41,7 +41,10 @@ def test_the_template_is_merged_into_the_job(tmp_path):
     assert made["metadata"] == {"labels": {"team": "chain", "app.kubernetes.io/name": "seatrial-run"}}
     assert made["spec"]["tolerations"] == [{"operator": "Exists"}]
     assert container["resources"] == {"limits": {"cpu": "100m"}}, "the default request would exceed it"
-    assert (container["name"], [one["name"] for one in container["env"]]) == ("run", ["OWN", "A"])
+    assert (container["name"], [one["name"] for one in container["env"]]) == (
+        "run",
+        ["OWN", "A", "SEATRIAL_JOB"],
+    )
 
 
 @pytest.mark.parametrize(

@@ -1,0 +1,179 @@
+"""The ``kubernetes`` driver for pods that Seatrial deployed, and may therefore start, upgrade and wipe."""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+from faults.fault import NodeInfo
+from runner.networks import fingerprints
+from runner.networks.agents.link import Event
+from runner.networks.base import NetworkError, group_of
+from runner.networks.deploy.backend import Replacement
+from runner.networks.deploy.kubernetes import rollout, storage, workloads
+from runner.networks.deploy.kubernetes.namespace import Namespace
+from runner.networks.deploy.kubernetes.objects import title
+from runner.networks.description import Network
+from runner.networks.kubernetes import pods
+from runner.networks.kubernetes.api_client import CLAIMS, PODS, Json, Kind
+from runner.networks.kubernetes.driver import KubernetesDriver
+
+
+@dataclass(frozen=True)
+class Installation:
+    """A created deployment: its objects, the digests of images that start later, and its log folder."""
+
+    namespace: Namespace
+    objects: Sequence[Json]
+    digests: Mapping[str, str]
+    logs: Path
+
+
+class DeployedPods(KubernetesDriver):
+    """Keeps each node on its current image, also when its pod is replaced."""
+
+    installation: Installation
+    """Set by the back end before ``open``."""
+
+    def __init__(self, network: Network, *, folder: str) -> None:
+        super().__init__(network, folder=folder)
+        self.is_ending = False
+        self._images: dict[str, str | None] = {}
+        """Node → its image after an upgrade."""
+        self._versions: dict[str, str | None] = {}
+        self._absent = {name for group in network.groups if group.waits for name in group.members}
+        self._replacing: set[str] = set()
+        """Nodes whose agent awaits a replacement's result, and which must not change hosts before that."""
+        self._changing = threading.Lock()
+
+    def pod_names(self) -> dict[str, str]:
+        """Return node → the name of its current pod; empty before ``open``."""
+        return {node: self._pod_of(node).name for node in self._pods}
+
+    def close(self) -> list[str]:
+        """Remember the final pods, whose logs are collected next, and disconnect."""
+        self._pods = {node: self._pod_of(node) for node in self._pods}
+        return super().close()
+
+    def replace(self, node: str, image: str | None, *, wipe: bool) -> Replacement:
+        """Start a node with an image (None: its initial one), and wait for that. Raises NetworkError."""
+        namespace, result = self.installation.namespace, Replacement()
+        self._images[node] = image
+        self._absent.discard(node)
+        pod = self._cluster.find(PODS, self._pod_of(node).name, self._namespace)
+        if pod is None:
+            raise NetworkError("its pod no longer exists")
+        if wipe:
+            result = self._wipe(node, pod)
+        else:
+            self._apply_image(node, pod)
+        namespace.wait(lambda: self._pending_start(node), self._raise_if_ending)
+        return result
+
+    def _raise_if_ending(self) -> None:
+        if self.is_ending:
+            raise NetworkError("the run has ended")
+
+    def _image_of(self, node: str) -> str:
+        """Return the image that a node must run; empty if its pod is not from the manifests."""
+        group, pod = group_of(self.network, node), self._pod_of(node)
+        owner = "/".join(pod.workload) if pod.workload[0] else f"Pod/{pod.name}"
+        own = workloads.workloads_of([one for one in self.installation.objects if title(one) == owner])
+        initial = str(workloads.node_container(group, own[0].template)["image"]) if own else ""
+        return self._images.get(node) or initial.removesuffix(pods.HELD)
+
+    def _apply_image(self, node: str, pod: Json) -> None:
+        """Change the image in place, which keeps the pod's address and volumes."""
+        current = workloads.node_container(group_of(self.network, node), pod)["image"].removesuffix(pods.HELD)
+        rollout.set_images(self.installation.namespace, pod, current, self._image_of(node) or current)
+
+    def _pending_start(self, node: str) -> str:
+        pod = self._cluster.find(PODS, self._pod_of(node).name, self._namespace)
+        if pod is None or pod["metadata"]["uid"] != self._pod_of(node).uid:
+            return "its pod was not recreated"
+        container = workloads.node_container(group_of(self.network, node), pod)
+        _, digest = pods.read(pod).images.get(container["name"], ("", ""))
+        wanted = self.installation.digests.get(self._image_of(node), digest)
+        if digest and digest.rpartition(":")[2] == wanted.rpartition(":")[2]:
+            return ""
+        # A crash is for the scenario to judge, and kills look like crashes.
+        cause = rollout.check(self.installation.namespace, pod, allow_crashes=True)
+        return cause or f"its container has not started {container['image']} with the digest '{wanted}'"
+
+    def _wipe(self, node: str, pod: Json) -> Replacement:
+        """Delete a pod and its own claims, and recreate those that no controller recreates."""
+        namespace, name = self.installation.namespace, pod["metadata"]["name"]
+        sources = {title(one): one for one in self.installation.objects}
+        owner = sources.get("/".join(pods.read(pod).workload), {}).get("spec", {})
+        renewable = [f"{one['metadata']['name']}-{name}" for one in owner.get("volumeClaimTemplates", ())]
+        renewable += [key.partition("/")[2] for key in sources if key.startswith("PersistentVolumeClaim/")]
+        claims, result = storage.plan_wipe(pod, namespace.pods(), renewable)
+        namespace.save_logs(pod, self.installation.logs / f"{node}.log")
+        doomed = [(CLAIMS, self._cluster.get(CLAIMS, claim, self._namespace)) for claim in claims]
+        for claim in claims:
+            self._cluster.delete(CLAIMS, claim, self._namespace)  # first, so that no new pod can mount it
+        self._cluster.renew(name, self._namespace)
+        for kind, old in (*doomed, (PODS, pod)):
+            self._wait_until_gone(kind, old)
+            if title(old) in sources:
+                self._cluster.create(kind, sources[title(old)], self._namespace)
+        return result
+
+    def _wait_until_gone(self, kind: Kind, old: Json) -> None:
+        def pending() -> str:
+            found = self._cluster.find(kind, old["metadata"]["name"], self._namespace)
+            remains = found and found["metadata"]["uid"] == old["metadata"]["uid"]
+            return f"{title(old)} is still terminating" if remains else ""
+
+        self.installation.namespace.wait(pending, self._raise_if_ending)
+
+    # -- KubernetesDriver hooks
+
+    def _programs(self, found: Mapping[str, Any]) -> Iterator[fingerprints.NodeProgram]:
+        yield from super()._programs(found)
+        for node in sorted(self._absent):
+            image = self._image_of(node)
+            yield fingerprints.of_image(
+                group_of(self.network, node).name, image, self.installation.digests[image]
+            )
+
+    def _described(self, node: NodeInfo) -> dict[str, Any]:
+        """Describe the node's present state, which an agent on a new host does not know."""
+        described = super()._described(node)
+        if node.name in self._absent:  # its network namespace exists, so faults apply from its first packet
+            described["find"] = {"pod": self._pods[node.name].host_uid}
+        else:
+            described |= {"absent": False, "find": dict(self._find(node))}
+        return (
+            {**described, "running": self._versions[node.name]} if node.name in self._versions else described
+        )
+
+    def _heard(self, event: Event) -> None:
+        node = event.get("node", "")
+        if event["event"] == "replace":
+            self._versions[node] = event["version"]
+            if event["wipe"]:
+                self._replacing.add(node)
+        elif event["event"] == "wiped" and node in self._replacing:
+            self._replacing.discard(node)
+            threading.Thread(target=self._changed, args=(node, self._pod_of(node)), daemon=True).start()
+        super()._heard(event)
+        if event["event"] == "moved" and event["pids"]:  # neither host's agent saw the process start
+            version = self._versions.get(node) or group_of(self.network, node).version
+            started = {"node": node, "pid": event["pids"][0], "why": "supervisor", "at": event["at"]}
+            self._on_event({"event": "started", **started, **({"version": version} if version else {})})
+
+    def _changed(self, name: str, pod: pods.Pod | None) -> None:
+        """Release a held replacement pod with the node's image, then notify the agents."""
+        if pod and pod.is_held and not pod.leaving and name not in self._absent:
+            try:
+                self._apply_image(name, self._cluster.get(PODS, pod.name, self._namespace))
+            except NetworkError as error:
+                self._on_event({"event": "driver_error", "text": f"{name} could not be restarted: {error}"})
+        with self._changing:
+            stays = pod is None or pod.host == self.link.host_of(name)
+            if stays or (pod and pod.containers and name not in self._replacing):
+                super()._changed(name, pod)

@@ -1,0 +1,118 @@
+"""A trial's namespace: creation, logs, and removal of only those namespaces that Seatrial labelled."""
+
+from __future__ import annotations
+
+import os
+import time
+from collections.abc import Callable
+from contextlib import suppress
+from pathlib import Path
+
+from runner.networks.deploy.backend import LABEL
+
+from runner.networks.base import Meanwhile, NetworkError, nothing
+from runner.networks.kubernetes.api_client import (
+    EVENTS,
+    JOBS,
+    NAMESPACES,
+    PODS,
+    SECRETS,
+    SERVICE_ACCOUNTS,
+    ApiError,
+    Cluster,
+    Json,
+)
+from runner.networks.kubernetes.discovery import ALLOW
+from runner.networks.kubernetes.job import JOB_VARIABLE
+from runner.networks.kubernetes.pod_template import merged
+
+JOB_LABEL = "seatrial.dev/job"
+"""The label with the name of the in-cluster Job whose pod created a namespace."""
+POLL_S = 0.3
+
+
+class Namespace:
+    """The namespace ``name``. ``within_s`` limits each wait. Methods raise NetworkError."""
+
+    def __init__(self, cluster: Cluster, name: str, within_s: float) -> None:
+        self.cluster, self.name, self._within_s = cluster, name, within_s
+
+    def create(self, metadata: Json, meanwhile: Meanwhile) -> None:
+        """Create the namespace with this additional metadata. An existing one is never adopted."""
+        job = {JOB_LABEL: os.environ[JOB_VARIABLE]} if os.environ.get(JOB_VARIABLE) else {}
+        own = {"name": self.name, "labels": {LABEL: self.name, **job}, "annotations": {ALLOW: "true"}}
+        self.cluster.create(NAMESPACES, {"metadata": merged(metadata, own)})
+        pending = "the namespace has no default service account"  # pods are rejected until then
+        self.wait(
+            lambda: "" if self.cluster.find(SERVICE_ACCOUNTS, "default", self.name) else pending, meanwhile
+        )
+
+    def copy_secret(self, name: str, source: str) -> None:
+        """Copy a Secret from the namespace ``source``."""
+        secret = self.cluster.get(SECRETS, name, source)
+        copy = {"metadata": {"name": name, "labels": {LABEL: self.name}}, "type": secret["type"]}
+        self.cluster.create(SECRETS, {**copy, "data": secret.get("data", {})}, self.name)
+
+    def wait(self, pending: Callable[[], str], meanwhile: Meanwhile = nothing) -> None:
+        """Poll until ``pending`` returns no text. After a timeout, its last text is the cause."""
+        until = time.monotonic() + self._within_s
+        while cause := pending():
+            if time.monotonic() > until:
+                raise NetworkError(f"{cause} (timed out after {self._within_s:g}s; see 'deploy.within')")
+            meanwhile()
+            time.sleep(POLL_S)
+
+    def pods(self) -> list[Json]:
+        """List the namespace's pods."""
+        return self.cluster.list(PODS, self.name)[0]
+
+    def events(self, *, warnings_only: bool = False) -> list[str]:
+        """Describe the namespace's events, oldest first."""
+        events = sorted(
+            self.cluster.list(EVENTS, self.name)[0], key=lambda e: e["metadata"]["creationTimestamp"]
+        )
+        return [
+            f"{e['involvedObject'].get('kind')}/{e['involvedObject'].get('name')}: {e.get('message', '')}"
+            for e in events
+            if not warnings_only or e.get("type") == "Warning"
+        ]
+
+    def save_logs(self, pod: Json, file: Path) -> None:
+        """Append the output of a pod's containers, including their previous instances, to a file."""
+        name, status = pod["metadata"]["name"], pod["status"]
+        for container in (*status.get("initContainerStatuses", ()), *status.get("containerStatuses", ())):
+            has_started = "waiting" not in container["state"]
+            for previous, exists in ((True, container.get("lastState")), (False, has_started)):
+                if exists:
+                    with file.open("ab") as out:
+                        out.write(f"==> {name}/{container['name']}{' (previous)' * previous} <==\n".encode())
+                        try:
+                            out.writelines(
+                                self.cluster.log(self.name, name, container["name"], previous=previous)
+                            )
+                        except ApiError as error:
+                            out.write(f"seatrial: {error}\n".encode())
+
+    def remove(self, agents: str) -> None:
+        """Delete the namespace, and its agents in the namespace ``agents``; wait until they are gone."""
+        found, own = self.cluster.find(NAMESPACES, self.name), f"{LABEL}={self.name}"
+        if found and found["metadata"].get("labels", {}).get(LABEL) != self.name:
+            raise NetworkError(f"namespace '{self.name}' was not deleted, because it lacks the label {own}")
+        if found and "deletionTimestamp" not in found["metadata"]:
+            self.cluster.delete(NAMESPACES, self.name, preconditions={"uid": found["metadata"]["uid"]})
+        for job in self.cluster.list(JOBS, agents, own)[0]:
+            self.cluster.delete(JOBS, job["metadata"]["name"], agents, propagationPolicy="Background")
+        with suppress(ApiError):  # only a shortcut: the data is discarded, so no grace period is needed
+            for pod in self.pods():
+                self.cluster.delete(PODS, pod["metadata"]["name"], self.name, gracePeriodSeconds=1)
+        self.wait(self._remaining)
+        self.wait(lambda: "its agents are still running" if self.cluster.list(PODS, agents, own)[0] else "")
+
+    def _remaining(self) -> str:
+        found = self.cluster.find(NAMESPACES, self.name)
+        if found is None:
+            return ""
+        causes = [
+            c.get("message", "") for c in found["status"].get("conditions", ()) if c["status"] == "True"
+        ]
+        return "; ".join([f"namespace '{self.name}' is still terminating", *causes])

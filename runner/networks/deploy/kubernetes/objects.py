@@ -1,0 +1,174 @@
+"""Parses rendered manifests, and confines their objects to a trial's namespace. No I/O."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from typing import Any
+
+import yaml
+
+from runner import yaml_size
+from runner.networks.base import Missing
+from runner.networks.kubernetes.api_client import Json
+
+CLUSTER_SCOPED = frozenset(
+    {
+        "APIService", "ClusterRole", "ClusterRoleBinding", "CustomResourceDefinition", "IngressClass",
+        "MutatingWebhookConfiguration", "Node", "PersistentVolume", "PriorityClass", "RuntimeClass",
+        "StorageClass", "ValidatingWebhookConfiguration",
+    }
+)  # fmt: skip
+"""Common kinds, for an early error. Before anything is created, the cluster's own list decides."""
+HOOK, HOOK_WEIGHT = "helm.sh/hook", "helm.sh/hook-weight"
+_RUN_PODS = ("Pod", "Job", "StatefulSet", "Deployment", "DaemonSet", "ReplicaSet")
+
+
+class _Loader(yaml.SafeLoader):
+    """Keeps dates, ``=`` and ``12:30`` as text, as Kubernetes does."""
+
+
+def _integer(loader: _Loader, node: Any) -> Any:
+    return node.value if ":" in node.value else loader.construct_yaml_int(node)
+
+
+_Loader.add_constructor("tag:yaml.org,2002:int", _integer)
+for _tag in ("timestamp", "value", "binary"):
+    _Loader.add_constructor(f"tag:yaml.org,2002:{_tag}", lambda loader, node: node.value)
+
+
+def substitute(text: str, variables: Mapping[str, str]) -> str:
+    """Replace ``${NAME}`` and ``${NAME:-default}`` for these names. Others may belong to a shell script."""
+    return re.sub(r"\$\{(\w+)(?::-[^{}]*)?\}", lambda match: variables.get(match[1], match[0]), text)
+
+
+def parse(text: str, source: str) -> list[Json]:
+    """Return the objects in a YAML stream, with lists flattened. Raises Missing."""
+    try:
+        yaml_size.check(text)
+        documents = list(yaml.load_all(text, _Loader))
+    except yaml.MarkedYAMLError as error:
+        line = f":{error.problem_mark.line + 1}" if error.problem_mark else ""
+        raise Missing(f"{source}{line}: invalid YAML: {error.problem}") from None
+    except (yaml.YAMLError, yaml_size.TooLarge, ValueError) as error:
+        raise Missing(f"{source}: invalid YAML: {error}") from None
+    return [
+        one
+        for number, document in enumerate(documents, 1)
+        for one in _flatten(_without_nulls(document), f"{source}: document {number}")
+    ]
+
+
+def _without_nulls(value: Any) -> Any:
+    """Copy a value without its null fields, which templates often leave and Kubernetes ignores."""
+    if isinstance(value, dict):
+        return {key: _without_nulls(inner) for key, inner in value.items() if inner is not None}
+    return [_without_nulls(inner) for inner in value] if isinstance(value, list) else value
+
+
+def _flatten(document: Any, where: str) -> Iterator[Json]:
+    match document:
+        case None | {"Pulled": _, "Digest": _}:  # Helm prints these lines for a chart from a registry
+            pass
+        case {"items": list(items)}:
+            for item in items:
+                yield from _flatten(item, where)
+        case {"apiVersion": str(), "kind": str(), "metadata": {"name": str()} | {"generateName": str()}}:
+            yield document
+        case _:
+            raise Missing(f"{where} is not a Kubernetes object: it needs apiVersion, kind and metadata.name")
+
+
+def title(one: Json) -> str:
+    """Return ``Kind/name``."""
+    return f"{one['kind']}/{one['metadata'].get('name') or one['metadata']['generateName']}"
+
+
+def group_and_kind(api_version: str, kind: str) -> tuple[str, str]:
+    """Identify a resource type independently of its version."""
+    return api_version.rpartition("/")[0], kind
+
+
+def with_namespace(one: Json, old: str, new: str) -> Json:
+    """Replace a hard-coded namespace in ``namespace`` fields, in service DNS names and as an object."""
+
+    def rewrite(value: Any, key: str = "") -> Any:
+        if isinstance(value, dict):
+            return {name: rewrite(inner, name) for name, inner in value.items()}
+        if isinstance(value, list):
+            return [rewrite(inner) for inner in value]
+        if (key, value) == ("namespace", old):
+            return new
+        return value.replace(f".{old}.svc", f".{new}.svc") if isinstance(value, str) else value
+
+    moved: Json = rewrite(one)
+    if title(one) == f"Namespace/{old}":
+        moved["metadata"]["name"] = new
+    return moved
+
+
+def free_node_ports(one: Json) -> None:
+    """Let the cluster choose a Service's node ports, because fixed ones would collide between trials."""
+    match one:
+        case {"kind": "Service", "spec": {"ports": list(ports)}}:
+            for port in (port for port in ports if isinstance(port, dict)):
+                port.pop("nodePort", None)
+
+
+def require_confined(objects: Sequence[Json], namespace: str) -> None:
+    """Raise Missing for an object that names another namespace, or has a common cluster-scoped kind."""
+    for one in objects:
+        if one["kind"] in CLUSTER_SCOPED:
+            raise _cluster_scoped(one)
+        named = one["metadata"].get("name" if one["kind"] == "Namespace" else "namespace")
+        if named and named != namespace:
+            raise Missing(
+                f"{title(one)} has the fixed namespace '{named}', but each trial gets its own: "
+                f"remove it, or add 'replace_namespace: {named}' to 'deploy'"
+            )
+
+
+def require_namespaced(objects: Sequence[Json], namespaced: Mapping[tuple[str, str], bool]) -> None:
+    """Raise Missing unless the cluster reports each object's type as namespaced."""
+    for one in objects:
+        scope = namespaced.get(group_and_kind(one["apiVersion"], one["kind"]))
+        if scope is None:
+            raise Missing(
+                f"{title(one)}: the cluster has no such kind in {one['apiVersion']}: "
+                f"install its CRD, or add 'skip: [{one['kind']}]' to 'deploy'"
+            )
+        if not scope:
+            raise _cluster_scoped(one)
+
+
+def _cluster_scoped(one: Json) -> Missing:
+    return Missing(
+        f"{title(one)} is cluster-scoped, so trials would share it with each other and with other users: "
+        f"install it once yourself, and add 'skip: [{one['kind']}]' to 'deploy'"
+    )
+
+
+def hooks_of(one: Json) -> Collection[str]:
+    """Return the Helm events at which an object is created; none for an ordinary object."""
+    annotations = one["metadata"].get("annotations")
+    return str(annotations.get(HOOK, "")).replace(",", " ").split() if isinstance(annotations, dict) else ()
+
+
+def is_installed(one: Json) -> bool:
+    """Return whether an installation creates the object, unlike a test or an upgrade hook."""
+    return not hooks_of(one) or any(event.endswith("-install") for event in hooks_of(one))
+
+
+def stages(objects: Sequence[Json]) -> list[list[Json]]:
+    """Group objects in creation order: each pre-install hook, ordinary objects, each post-install hook."""
+
+    def hooks(event: str) -> list[list[Json]]:
+        return [[one] for one in sorted((o for o in objects if event in hooks_of(o)), key=_hook_order)]
+
+    ordinary = sorted((one for one in objects if not hooks_of(one)), key=lambda o: o["kind"] in _RUN_PODS)
+    return [*hooks("pre-install"), ordinary, *hooks("post-install")]
+
+
+def _hook_order(one: Json) -> tuple[int, bool, str]:
+    weight = str(one["metadata"]["annotations"].get(HOOK_WEIGHT, ""))
+    return int(weight) if re.fullmatch(r"[+-]?\d{1,9}", weight) else 0, one["kind"] in _RUN_PODS, title(one)

@@ -1,0 +1,44 @@
+"""Removes a trial's namespace, or all namespaces of an in-cluster Job, as an undo record describes them."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from runner.networks.base import NetworkError
+from runner.networks.deploy.kubernetes.namespace import JOB_LABEL, Namespace
+from runner.networks.kubernetes import job, kubeconfig
+from runner.networks.kubernetes.api_client import NAMESPACES, PODS, Cluster, Json
+
+
+def undo_record(cluster: Cluster, agents: str, within_s: float, *, is_job: bool = False) -> Json:
+    """Return the data for ``remove``. It has the kubeconfig's path, but no credentials."""
+    return {**cluster.origin, "server": cluster.server, "agents": agents, "within_s": within_s, "job": is_job}
+
+
+def remove(name: str, record: Mapping[str, Any]) -> None:
+    """Remove the namespace or the Job ``name``. Raises NetworkError."""
+    with kubeconfig.preferring(record["kubeconfig"]):
+        cluster = Cluster(record["context"])
+    if cluster.server != record["server"]:  # finding nothing there would prove nothing
+        raise NetworkError(
+            f"context '{cluster.context}' now points to {cluster.server}, not to {record['server']}"
+        )
+    if record["job"]:
+        remove_job(cluster, record["agents"], name, record["within_s"])
+    else:
+        Namespace(cluster, name, record["within_s"]).remove(record["agents"])
+
+
+def remove_job(cluster: Cluster, agents: str, name: str, within_s: float) -> None:
+    """Delete an in-cluster Job, and the namespaces that its lost pods left. Raises NetworkError."""
+
+    def pending() -> str:
+        return f"Job {name} still has pods" if cluster.list(PODS, agents, f"{job.LABEL}={name}")[0] else ""
+
+    job.RunnerJob(cluster, agents, name).delete()
+    try:
+        Namespace(cluster, agents, within_s).wait(pending)  # a running pod could create another namespace
+    finally:
+        for found in cluster.list(NAMESPACES, labels=f"{JOB_LABEL}={name}")[0]:
+            Namespace(cluster, found["metadata"]["name"], within_s).remove(agents)

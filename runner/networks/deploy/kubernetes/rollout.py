@@ -1,0 +1,152 @@
+"""Waits for a deployment's pods, and explains why they do not start."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+
+from runner.networks.base import Meanwhile, NetworkError, Report
+from runner.networks.deploy.kubernetes.namespace import Namespace
+from runner.networks.deploy.tools import last_line
+from runner.networks.description import Group
+from runner.networks.kubernetes import pods
+from runner.networks.kubernetes.api_client import JOBS, PODS, ApiError, Json
+from runner.networks.kubernetes.pod_status import obstacle
+
+_PULL_SETTINGS = ("imagePullSecrets", "serviceAccountName", "nodeSelector", "tolerations", "securityContext")
+
+
+class Rollout:
+    """The start of a deployment. Methods raise NetworkError with the cause of a failure."""
+
+    def __init__(
+        self, namespace: Namespace, groups: Sequence[Group], report: Report, meanwhile: Meanwhile
+    ) -> None:
+        self._namespace, self._groups = namespace, groups
+        self._report, self._meanwhile = report, meanwhile
+        self._reported: set[str] = set()
+
+    def wait_for_nodes(self, *, ready: bool) -> None:
+        """Wait until all nodes run, or until they pass their readiness probes if ``ready``."""
+
+        def pending(items: list[Json]) -> str:
+            by_name = {item["metadata"]["name"]: item for item in items}
+            everyone = [pods.read(item) for item in items]
+            for group in self._groups:
+                found = pods.nodes_of(pods.matching(everyone, group.find))
+                for node in group.members:
+                    if node not in found:
+                        return f"the pod of {node} was not created"
+                    if not _has_started(by_name[found[node].name], group, ready=ready):
+                        return f"pod {found[node].name} is not {'ready' if ready else 'running'}"
+            return ""
+
+        self._wait(pending)
+
+    def wait_for_completion(self, kind: str, name: str) -> None:
+        """Wait until a Job or a Pod has succeeded."""
+        namespace = self._namespace
+
+        def pending(items: list[Json]) -> str:
+            found = namespace.cluster.find(JOBS if kind == "Job" else PODS, name, namespace.name)
+            if found is None:
+                return ""  # ttlSecondsAfterFinished has expired
+            status = found.get("status", {})
+            states = {
+                status.get("phase"),
+                *(c["type"] for c in status.get("conditions", ()) if c["status"] == "True"),
+            }
+            if "Failed" in states:
+                own = [item for item in items if pods.read(item).workload == (kind, name)]
+                raise NetworkError(
+                    ": ".join([f"{kind}/{name} failed", *(explain(namespace, p) for p in own[:1])])
+                )
+            return "" if states & {"Complete", "Succeeded"} else f"{kind}/{name} has not completed"
+
+        self._wait(pending)
+
+    def pull(self, image: str, template: Json, container: Json) -> str:
+        """Pull an image with a node's settings, in a pod that runs nothing; return the image's digest."""
+        cluster, namespace = self._namespace.cluster, self._namespace.name
+        probe: Json = {
+            key: container[key] for key in ("imagePullPolicy", "securityContext") if key in container
+        }
+        probe |= {"name": "pull", "image": image, "command": ["/seatrial-only-pulls-this-image"]}
+        spec = {key: template["spec"][key] for key in _PULL_SETTINGS if key in template["spec"]}
+        spec |= {"restartPolicy": "Never", "containers": [probe]}
+        pod = cluster.create(PODS, {"metadata": {"generateName": "seatrial-pull-"}, "spec": spec}, namespace)
+
+        def pending() -> str:
+            pod.update(cluster.get(PODS, pod["metadata"]["name"], namespace))
+            return "" if pods.read(pod).images else check(self._namespace, pod) or f"{image} was not pulled"
+
+        self._namespace.wait(pending, self._meanwhile)
+        cluster.delete(PODS, pod["metadata"]["name"], namespace, gracePeriodSeconds=0)
+        return pods.read(pod).images["pull"][1]
+
+    def _wait(self, pending: Callable[[list[Json]], str]) -> None:
+        def poll() -> str:
+            items = self._namespace.pods()
+            causes = list(filter(None, map(self._tend, items)))
+            if not (waiting := pending(items)):
+                return ""
+            if causes and causes[0] not in self._reported:
+                self._reported.add(causes[0])
+                self._report(f"waiting for {causes[0]}")
+            return causes[0] if causes else "; last warning: ".join([waiting, *self._warnings()[-1:]])
+
+        self._namespace.wait(poll, self._meanwhile)
+
+    def _warnings(self) -> list[str]:
+        """Return warning events: only they explain a rejected pod, a missing volume or a failing probe."""
+        events = self._namespace.events(warnings_only=True)
+        return [text for text in events if pods.HELD not in text and "InvalidImageName" not in text]
+
+    def _tend(self, item: Json) -> str:
+        """Release a held pod unless its node starts late, and check it."""
+        pod = pods.read(item)
+        if pod.is_held and not any(g.waits and pods.matching([pod], g.find) for g in self._groups):
+            set_images(self._namespace, item)
+        is_job = pod.workload[0] == "Job"  # a Job retries failed pods
+        if item["status"].get("phase") == "Succeeded" or (is_job and pod.leaving):
+            return ""
+        return check(self._namespace, item)
+
+
+def _has_started(item: Json, group: Group, *, ready: bool) -> bool:
+    if group.waits:
+        return bool(pods.read(item).addresses)
+    containers = item["status"].get("containerStatuses", ())
+    return bool(containers) and all("running" in c["state"] and (c["ready"] or not ready) for c in containers)
+
+
+def set_images(namespace: Namespace, pod: Json, old: str = "", new: str = "") -> None:
+    """Release a pod's containers, and give the image ``new`` to those that have ``old``."""
+    spec: Json = {}
+    for key in ("initContainers", "containers"):
+        for container in pod["spec"].get(key, ()):
+            image = container["image"].removesuffix(pods.HELD)
+            spec.setdefault(key, []).append(
+                {"name": container["name"], "image": new if image == old else image}
+            )
+    namespace.cluster.patch(PODS, pod["metadata"]["name"], {"spec": spec}, namespace.name)
+
+
+def check(namespace: Namespace, pod: Json, *, allow_crashes: bool = False) -> str:
+    """Describe a pod's temporary obstacle, if it has one. Raises NetworkError for a final one."""
+    cause = obstacle(pod)
+    if cause and cause.final and not (allow_crashes and cause.crashed):
+        raise NetworkError(explain(namespace, pod))
+    return f"pod {pod['metadata']['name']}: {cause.text}" if cause else ""
+
+
+def explain(namespace: Namespace, pod: Json) -> str:
+    """Describe a pod's failure, with the last output of a container that crashed."""
+    name, cause, output = pod["metadata"]["name"], obstacle(pod), ""
+    if cause and cause.crashed:
+        with suppress(ApiError):
+            log = b"".join(namespace.cluster.log(namespace.name, name, cause.crashed, lines=5))
+            output = last_line(log.decode(errors="replace"))
+    return f"pod {name}: {cause.text if cause else 'it failed'}" + (
+        f"; last output: {output}" if output else ""
+    )

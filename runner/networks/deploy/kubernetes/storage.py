@@ -1,0 +1,46 @@
+"""Determines what a wipe of a pod deletes, and which data may survive it. No I/O."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Sequence
+
+from runner.networks.deploy.backend import Replacement
+
+from runner.networks.kubernetes.api_client import Json
+from runner.networks.kubernetes.pods import TERMINAL_PHASES
+
+_WITHOUT_LASTING_DATA = {"emptyDir", "ephemeral", "configMap", "secret", "projected", "downwardAPI", "image"}
+
+
+def plan_wipe(
+    pod: Json, everyone: Sequence[Json], renewable: Collection[str]
+) -> tuple[list[str], Replacement]:
+    """Return the claims to delete with the pod, and the evidence that this will give.
+
+    ``renewable`` lists the claims that can be created again.
+    """
+    others = [
+        other
+        for other in everyone
+        if other["metadata"]["name"] != pod["metadata"]["name"]
+        and other["status"].get("phase") not in TERMINAL_PHASES
+    ]
+    shared = {_claim(volume) for other in others for volume in other["spec"].get("volumes", ())}
+    mounts = [mount for container in pod["spec"]["containers"] for mount in container.get("volumeMounts", ())]
+    read_only = {m["name"] for m in mounts} - {m["name"] for m in mounts if not m.get("readOnly")}
+    claims, kept = [], []
+    for volume in pod["spec"].get("volumes", ()):
+        if volume["name"] in read_only or volume.keys() & _WITHOUT_LASTING_DATA:
+            continue
+        if (claim := _claim(volume)) in renewable and claim not in shared:
+            claims.append(claim)
+        else:
+            kind = "shared or external claim" if claim else min(volume.keys() - {"name"})
+            kept.append(f"'{volume['name']}' ({kind})")
+    if kept:
+        return claims, Replacement(None, f"data may remain in the volume {', '.join(kept)}")
+    return claims, Replacement(True, " and the claim ".join(["deleted the pod", *claims]))
+
+
+def _claim(volume: Json) -> str:
+    return str(volume.get("persistentVolumeClaim", {}).get("claimName", ""))

@@ -1,0 +1,114 @@
+"""Predicts the pods of rendered manifests, and marks those that must wait for Seatrial. No I/O."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from typing import NamedTuple
+
+from faults.fault import NodeInfo
+from runner.limits import MAX_NODES
+from runner.networks.base import Missing
+from runner.networks.deploy.kubernetes.objects import hooks_of, title
+from runner.networks.description import Group
+from runner.networks.discovery import discovered_node, natural_sort_key
+from runner.networks.kubernetes import pods
+from runner.networks.kubernetes.api_client import Json
+from runner.networks.kubernetes.formatting import join_names
+
+
+class Workload(NamedTuple):
+    """A StatefulSet, Deployment or Pod, its pod ``template``, and the pods that it will have."""
+
+    source: Json
+    template: Json
+    pods: Sequence[pods.Pod]
+
+
+def workloads_of(objects: Sequence[Json]) -> list[Workload]:
+    """Return the objects whose pods are predictable. Raises Missing for a malformed one."""
+    found = []
+    for one in objects:
+        if one["kind"] in ("StatefulSet", "Deployment", "Pod") and not hooks_of(one):
+            try:
+                template = one if one["kind"] == "Pod" else one["spec"]["template"]
+                found.append(Workload(one, template, list(_pods(one, template))))
+                unresolved = [c["image"] for c in pods.containers_of(template) if "$" in c["image"]]
+            except (KeyError, TypeError, AttributeError) as error:
+                detail = (
+                    f"{error} is missing" if isinstance(error, KeyError) else "a field has the wrong type"
+                )
+                raise Missing(f"{title(one)} is malformed: {detail}") from None
+            for image in unresolved:
+                raise Missing(f"{title(one)} has the image '{image}': write ${{NAME}}, and set it in 'env'")
+    return found
+
+
+def _pods(one: Json, template: Json) -> Iterator[pods.Pod]:
+    kind, name, count = one["kind"], one["metadata"]["name"], one["spec"].get("replicas", 1)
+    if not isinstance(count, int) or not 0 <= count <= MAX_NODES:
+        raise Missing(f"{title(one)} has '{count}' replicas: expected a number from 0 to {MAX_NODES}")
+    first = one["spec"].get("ordinals", {}).get("start", 0)
+    owners = [] if kind == "Pod" else [{"kind": kind, "name": name, "controller": True}]
+    metadata = template.get("metadata", {})
+    for ordinal in range(first, first + count):
+        own = name if kind == "Pod" else f"{name}-{ordinal}"
+        marks = {k: {a: str(b) for a, b in metadata.get(k, {}).items()} for k in ("labels", "annotations")}
+        if kind == "StatefulSet":
+            marks["labels"]["statefulset.kubernetes.io/pod-name"] = own
+            marks["labels"]["apps.kubernetes.io/pod-index"] = str(ordinal)
+        identity = {"name": own, "uid": own, "creationTimestamp": "", "ownerReferences": owners}
+        yield pods.read({"metadata": {**marks, **identity}, "spec": template["spec"]})
+
+
+def predict(groups: Sequence[Group], workloads: Sequence[Workload]) -> Mapping[str, tuple[NodeInfo, ...]]:
+    """Return each group's nodes. Raises Missing."""
+    everyone = [pod for workload in workloads for pod in workload.pods]
+    predicted = {}
+    for group in groups:
+        nodes = [
+            discovered_node(group, name, labels=p.labels, annotations=p.annotations, comes_back=p.comes_back)
+            for name, p in pods.nodes_of(pods.matching(everyone, group.find)).items()
+        ]
+        if not nodes:
+            available = join_names([title(w.source) for w in workloads]) or "the manifests"
+            raise Missing(
+                f"'find' matches no pod of {available}; "
+                "if an operator or a DaemonSet creates the pods, list the nodes in 'names'",
+                group=group.name,
+            )
+        predicted[group.name] = tuple(sorted(nodes, key=natural_sort_key))
+    return predicted
+
+
+def of_group(group: Group, workloads: Sequence[Workload]) -> list[Workload]:
+    """Return the workloads that have pods in a group."""
+    return [workload for workload in workloads if pods.matching(workload.pods, group.find)]
+
+
+def hold(groups: Sequence[Group], workloads: Sequence[Workload]) -> None:
+    """Add ``pods.HELD`` to the images of workloads with late or upgradable nodes. Raises Missing.
+
+    A controller has one template for all its pods, so a replacement pod would otherwise start the initial
+    image, on data that a later version wrote.
+    """
+    for group in (group for group in groups if group.waits or group.images):
+        own = of_group(group, workloads)
+        if not own:
+            text = "'waits' and 'versions' need a StatefulSet, Deployment or Pod in the manifests"
+            raise Missing(text, group=group.name)
+        for container in (c for workload in own for c in pods.containers_of(workload.template)):
+            image = container["image"].removesuffix(pods.HELD)
+            # Kubernetes derives the default from the tag, which the suffix hides.
+            is_latest = image.endswith(":latest") or ":" not in image.rpartition("/")[2]
+            container.setdefault("imagePullPolicy", "Always" if is_latest else "IfNotPresent")
+            container["image"] = image + pods.HELD
+
+
+def node_container(group: Group, pod: Json) -> Json:
+    """Return a node's container: ``find.container``, or else kubectl's default. Raises Missing."""
+    containers: dict[str, Json] = {c["name"]: c for c in pod["spec"]["containers"]}
+    default = pod.get("metadata", {}).get("annotations", {}).get("kubectl.kubernetes.io/default-container")
+    name = group.find.get("container") or default or next(iter(containers))
+    if name not in containers:
+        raise Missing(f"there is no container '{name}', only {', '.join(containers)}", group=group.name)
+    return containers[name]

@@ -1,0 +1,209 @@
+"""A namespace per trial, from manifests and from a Helm chart."""
+
+from __future__ import annotations
+
+import fcntl
+import io
+import os
+import re
+import shutil
+import signal
+from collections.abc import Iterator
+from contextlib import suppress
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+import pytest
+
+from runner.campaigns.cluster import image
+from runner.devnet.image import write_image
+from runner.networks.base import NetworkError
+from runner.networks.deploy.kubernetes import removal
+from runner.networks.kubernetes import api_client as api
+from tests.builders import etcd_image
+from tests.cluster import deployments, layout, lifecycle
+from tests.cluster.deployments import FAULTY, GOOD, NETWORK, Project, wait_until
+from tests.networks.conftest import needs
+
+if TYPE_CHECKING:
+    from tests.cluster.client import Cluster
+
+pytestmark = [
+    pytest.mark.cluster,
+    pytest.mark.system,
+    pytest.mark.timeout(2400),
+    pytest.mark.skipif(
+        not all(map(shutil.which, ("kubectl", "etcd"))), reason="kubectl or etcd is not installed"
+    ),
+]
+RUN = ["run", "leader.yaml", "--network", NETWORK, "--param", f"image={GOOD}"]
+RUNNER = "localhost/seatrial-deployer:1"
+
+
+@pytest.fixture(scope="module")
+def etcd_images(running_cluster: Cluster) -> None:
+    if not running_cluster.own:
+        pytest.skip("images are loaded only into the test cluster")
+    for name in (GOOD, FAULTY):
+        deployments.load_image(etcd_image.archive(name, faulty=name == FAULTY))
+
+
+@pytest.fixture
+def project(etcd_images: None, cluster: Cluster, tmp_path: Path) -> Iterator[Project]:
+    """A project that must leave nothing behind. The tests take turns, so that leftovers have one owner."""
+    with (
+        lifecycle.locked(lifecycle.CALM.with_name("deploy.lock"), fcntl.LOCK_EX),
+        deployments.project(cluster, tmp_path) as made,
+    ):
+        yield made
+        assert made.remaining() == []
+
+
+def test_one_trial(project: Project) -> None:
+    timeline = [{"at": "1s", "for": "4s", "isolate": "etcd-0"}]
+    expect = [{"after": "faults", "within": "60s", "that": "connected"}]
+    project.edit("leader.yaml", timeline=timeline, expect=expect, workload=None)
+    project.call(*RUN, "--brief")
+    (event,) = project.events("programs")
+    assert [(one["program"], len(one["sha256"])) for one in event["programs"]] == [(GOOD, 64)]
+    assert "raft" in next(project.folder.glob("runs/*/logs/etcd-2.log")).read_text()
+
+
+def test_foreign_namespaces_and_clusters_are_left_alone(
+    cluster: Cluster, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("KUBECONFIG", str(cluster.kubeconfig))
+    admin = api.Cluster(cluster.context)
+    with cluster.namespace("seatrial") as name:
+        record = removal.undo_record(admin, name, 5)
+        with pytest.raises(NetworkError, match="lacks the label"):
+            removal.remove(name, record)
+        with pytest.raises(NetworkError, match="now points to"):
+            removal.remove(name, {**record, "server": "another"})
+        assert admin.get(api.NAMESPACES, name)["status"]["phase"] == "Active"
+
+
+def test_gate_launches_six_trials_in_three_jobs(project: Project) -> None:
+    project.call(*project.gate(GOOD, 6))
+    assert len(list(project.folder.rglob("verdict.json"))) == 6
+
+
+def test_gate_refuses_a_faulty_image(project: Project) -> None:
+    assert "headless" in project.call(*project.gate(FAULTY, 1), code=1)
+
+
+def test_signal_int_removes_a_gate_s_namespaces(project: Project) -> None:
+    gate = project.start(*project.gate(GOOD, 3))
+    wait_until(lambda: project.admin.list(api.PODS, labels="app=etcd")[0], gate)
+    gate.send_signal(signal.SIGINT)
+    output, _ = gate.communicate()
+    assert gate.returncode == 4, output
+
+
+def test_signal_kill_leaves_the_namespace_to_heal(project: Project) -> None:
+    run = project.start(*RUN)
+    wait_until(lambda: any(event["state"] for event in project.events("model")), run)
+    run.kill()
+    run.communicate()
+    assert project.remaining()[0] in project.call("heal")
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "cause"),
+    [
+        (
+            "${IMAGE}",
+            "localhost/absent:1\n          imagePullPolicy: Never",
+            "image pull failed for localhost/absent",
+        ),
+        ("[etcd]", "[sh, -c, 'echo bad genesis; exit 3']", "crash loop: .* code 3 .* bad genesis"),
+        ("enableServiceLinks: false", "nodeSelector: {pool: none}", "scheduling failed: 0/2 nodes"),
+        ("v1\nkind: Service", "storage.k8s.io/v1\nkind: CSIDriver", "CSIDriver/etcd is cluster-scoped"),
+    ],
+    ids=["pull", "crash", "scheduling", "scope"],
+)
+def test_failure_has_its_cause(project: Project, old: str, new: str, cause: str) -> None:
+    file = project.folder / "statefulset.yaml"
+    file.write_text(file.read_text().replace(old, new))
+    within = ["--set", "network.deploy.within=30s"] if "scheduling" in cause else []
+    assert re.search(cause, project.call(*RUN, *within, code=4))
+
+
+def add_volume(project: Project, number: int, host: str) -> None:
+    """Add a volume on a host. Claims take the smallest free volume, which has the lowest number."""
+    name = f"{project.agents}-{number}"
+    term = {"matchExpressions": [{"key": "kubernetes.io/hostname", "operator": "In", "values": [host]}]}
+    spec = {
+        "storageClassName": project.agents,
+        "accessModes": ["ReadWriteOnce"],
+        "capacity": {"storage": f"{number}Mi"},
+        "hostPath": {"path": f"/run/{name}", "type": "DirectoryOrCreate"},
+        "nodeAffinity": {"required": {"nodeSelectorTerms": [term]}},
+    }
+    project.admin.create(api.Kind("persistentvolumes"), {"metadata": {"name": name}, "spec": spec})
+
+
+@needs("helm")
+@pytest.mark.parametrize("last_host", [0, 1], ids=["same-host", "other-host"])
+def test_helm_with_late_start_upgrade_wipe_and_setup(project: Project, last_host: int) -> None:
+    for number, host in enumerate((0, 0, last_host), 1):
+        add_volume(project, number, layout.MACHINES[host].name)
+    project.admin.create(api.SECRETS, {"metadata": {"name": "copied"}}, project.agents)
+    (project.folder / "values.yaml").write_text(f"replicas: 2\nstorage: {project.agents}")
+    deploy = {"helm": str(Path(__file__).with_name("chart")), "release": "my", "values": "values.yaml"}
+    nodes = [
+        {
+            "group": "first",
+            "find": {"statefulset": "my-node"},
+            "version": "v1",
+            "versions": {"v2": {"image": FAULTY}},
+        },
+        {"group": "late", "find": {"deployment": "late"}, "waits": True},
+    ]
+    project.edit(
+        NETWORK,
+        deploy={**deploy, "set": {"image": "$image", "text": "a,b"}, "copy_secrets": ["copied"]},
+        nodes=nodes,
+        observe=None,
+        setup=[{"after": "start", "of": "nodes", "run": ["sh", "-c", "echo set up > /proc/1/fd/1"]}],
+    )
+    timeline = [
+        {"at": "1s", "start": "late"},
+        {"at": "2s", "upgrade": {"of": "my-node-0", "to": "v2"}},
+        {"at": "25s", "for": "2s", "kill": {"of": "my-node-0", "wipe": True}},
+    ]
+    expect = [{"after": "faults", "within": "120s", "hold": "10s", "that": "up"}, {"always": "no_crash"}]
+    project.edit("leader.yaml", timeline=timeline, expect=expect, workload=None)
+    project.call(*RUN, "--brief")
+    (logs,) = project.folder.glob("runs/*/logs")
+    lines = {
+        f.stem: re.findall(r"^(started.*|set up)$", f.read_text(), re.MULTILINE) for f in logs.glob("*.log")
+    }
+    assert lines["late-1"] == lines["my-node-1"] == ["started v1 empty", "set up"]
+    assert "started v2 kept" in lines["my-node-0"]
+    assert lines["my-node-0"][-2:] == ["started v2 empty", "set up"]
+    assert "a,b" in next(logs.glob("genesis-*.log")).read_text()
+    assert len({one["sha256"] for one in project.events("programs")[0]["programs"]}) == 2
+
+
+def test_in_cluster_trials_deploy_uploaded_manifests(project: Project) -> None:
+    archive = io.BytesIO()
+    write_image(archive, RUNNER, fill=lambda layer: image.write_layer(layer, ["kubectl"]))
+    deployments.load_image(archive.getvalue())
+    (project.folder / "pod.yaml").write_text("metadata: {labels: {team: chain}}")
+    options = ["--in-cluster", "--image", RUNNER, "--pod-template", "pod.yaml"]
+    project.call(*RUN, *options)
+    project.call(*project.gate(GOOD, 2), *options)
+
+    gate = project.start(*project.gate(GOOD, 1), *options)
+    wait_until(lambda: project.admin.list(api.PODS, labels="app=etcd")[0], gate)
+    (worker,), _ = project.admin.list(api.PODS, project.agents, "team=chain")
+    assert "securityContext" not in worker["spec"]["containers"][0]
+    gate.send_signal(signal.SIGSTOP)
+    for pid in lifecycle.processes_of(worker["metadata"]["uid"]):
+        with suppress(ProcessLookupError):
+            os.kill(pid, signal.SIGKILL)
+    gate.kill()
+    gate.communicate()
+    assert project.remaining()[0].startswith("seatrial-")
+    project.call("heal")
