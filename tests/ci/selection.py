@@ -59,6 +59,10 @@ FULL_ONLY = (
     *variants("system/test_systemd.py::*", "loop restart"),
     # Slow Kubernetes variants, and tests of the test cluster itself.
     "cluster/test_cluster.py",
+    *(
+        f"cluster/test_deploy.py::test_{name}_"
+        for name in ("gate", "signal", "failure", "helm", "in_cluster")
+    ),
     "cluster/test_incluster.py::test_a_gate_runs_in_many_pods",
     "cluster/test_kubernetes_gate.py::test_a_pod_that_keeps_its_data",
     "cluster/test_kubernetes_gate.py::test_a_rollout_resets",
