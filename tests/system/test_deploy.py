@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import shutil
 import signal
 from pathlib import Path
@@ -38,6 +39,7 @@ sleep 3600 & wait
 """A node that prints its image and the disks on which it finds data from an earlier start."""
 SERVICE = {"image": GOOD, "command": ["sh", "-c", NODE.replace("$", "$$")], "labels": {"role": "node"}}
 NODES = {"group": "main", "find": {"labels": {"role": "node"}}, "ready": {"log": "old"}}
+PRINT_MOUNTS = "while read mount; do echo $name $$mount >&2; done < /proc/self/mountinfo"
 LONG_PAUSE = [{"at": "0s", "for": "10m", "pause": {"pick": 1}}]
 
 
@@ -99,7 +101,7 @@ def test_wipe_upgrade_late_start_and_setup(docker, trial, tmp_path):
             {"group": "main", "find": NODES["find"], "versions": {"v2": {"image": FAULTY}}},
             {"group": "joiners", "find": {"service": "late"}, "waits": True},
         ],
-        setup={"of": "pair-2", "after": "start", "run": ["sh", "-c", "echo $name $$HOME /ano* >&2"]},
+        setup={"of": "pair-1", "after": "start", "run": ["sh", "-c", PRINT_MOUNTS]},
     )
     running = trial(file)
     result = running.end(WITHIN_S)
@@ -109,7 +111,8 @@ def test_wipe_upgrade_late_start_and_setup(docker, trial, tmp_path):
     assert [event["gone"] for event in running.events("wiped")] == [True]
     assert logs["pair-1"][:2] == ["old", "new /anonymous"]
     assert logs["pair-2"] == logs["late-1"] == ["old"]
-    assert logs["setup"] == ["pair-2 / /anonymous"]
+    (anonymous,) = re.findall(r"pair-1 .*/volumes/(\w+)/_data /anonymous", "\n".join(logs["setup"]))
+    assert anonymous not in docker("volume", "ls")
     digests = {f"sha256:{row['sha256']}" for row in running.events("programs")[0]["programs"]}
     assert digests == set(docker("image", "inspect", "--format", "{{.Id}}", GOOD, FAULTY).split())
     assert leftovers(docker, tmp_path) == []

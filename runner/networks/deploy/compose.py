@@ -25,6 +25,7 @@ from runner.networks.docker.engine import COMMAND_TIMEOUT_S, SERVICE, Container,
 
 RETRY_S = 0.5
 REMOVAL_ATTEMPTS = 20
+_OWNS = "-owns-"
 
 
 class ComposeBackend(Backend):
@@ -118,10 +119,10 @@ class ComposeBackend(Backend):
             return Replacement()
         self._engine.ask("stop", "-t", "0", old.id)
         self._append_log(old, self._logs)
+        anonymous = self._adopt_anonymous_volumes(old)
         self._engine.ask("rm", "--force", old.id)
         result = self._storage.wipe(old, others.values()) if wipe else Replacement()
-        declared = {volume["name"] for volume in self._model.get("volumes", {}).values()}
-        kept = {m.target: m.volume for m in old.mounts if m.volume and m.volume not in declared and not wipe}
+        kept = {} if wipe else anonymous
         model = compose_model.single_container(self._model, planned.labels[SERVICE], old.name, digest, kept)
         self._up(model, "--no-start")
         return result
@@ -140,26 +141,31 @@ class ComposeBackend(Backend):
         Repeat until none is left: the engine may still be serving requests of an interrupted Compose.
         """
         engine, failure = DockerEngine(record["engine"]), ""
-        kinds = {"container": ["--force", "--volumes"], "network": [], "volume": []}
+        if engine.host.startswith("tcp:") and DockerEngine().endpoint() == engine.host:
+            engine = DockerEngine()  # its context may hold TLS credentials
         for _ in range(REMOVAL_ATTEMPTS):
-            found = False
-            for kind, options in kinds.items():
-                everything = ["--all"] if kind == "container" else []
-                ids = engine.ask(
-                    kind, "ls", "--quiet", *everything, "--filter", f"label={LABEL}={name}"
-                ).split()
-                try:
-                    if ids:
-                        found = True
-                        engine.ask(
-                            kind, "rm", *options, *ids, within_s=max(record["within_s"], COMMAND_TIMEOUT_S)
-                        )
-                except NetworkError as error:
-                    failure = str(error)
-                    time.sleep(RETRY_S)
-            if not found:
+            if not (commands := _removal_commands(engine, name)):
                 return
+            try:
+                for words in commands:
+                    engine.ask(*words, within_s=max(record["within_s"], COMMAND_TIMEOUT_S))
+            except NetworkError as error:
+                failure = str(error)
+                time.sleep(RETRY_S)
         raise NetworkError(failure or "its resources keep reappearing")
+
+    def _adopt_anonymous_volumes(self, container: Container) -> dict[str, str]:
+        """Mark a container's anonymous volumes for removal; return them by mount point.
+
+        They outlive a replacement and cannot be labelled, so each gets a labelled marker volume.
+        """
+        declared = {volume["name"] for volume in self._model.get("volumes", {}).values()}
+        found = {m.target: m.volume for m in container.mounts if m.volume and m.volume not in declared}
+        for volume in found.values():
+            self._engine.ask(
+                "volume", "create", "--label", f"{LABEL}={self.name}", self.name + _OWNS + volume
+            )
+        return found
 
     def _render(self) -> Model:
         """Merge and interpolate the files. The result may hold secrets, so it is never stored."""
@@ -217,6 +223,22 @@ class ComposeBackend(Backend):
                 self._engine.command("logs", container.id),
                 stdin=subprocess.DEVNULL, stdout=file, stderr=file, timeout=COMMAND_TIMEOUT_S, check=False,
             )  # fmt: skip
+
+
+def _removal_commands(engine: DockerEngine, name: str) -> list[list[str]]:
+    """Return the ``docker`` arguments that remove a deployment's remaining resources, in order."""
+
+    def labelled(*listing: str) -> list[str]:
+        return engine.ask(*listing, "--quiet", "--filter", f"label={LABEL}={name}").split()
+
+    volumes, marker = labelled("volume", "ls"), name + _OWNS
+    steps = (
+        (["rm", "--force", "--volumes"], labelled("ps", "--all")),
+        (["network", "rm"], labelled("network", "ls")),
+        (["volume", "rm", "--force"], [v.removeprefix(marker) for v in volumes if v.startswith(marker)]),
+        (["volume", "rm"], volumes),
+    )
+    return [[*words, *ids] for words, ids in steps if ids]
 
 
 @cache

@@ -8,9 +8,8 @@ from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
 
-from runner.networks.deploy.backend import LABEL
-
 from runner.networks.base import Meanwhile, NetworkError, nothing
+from runner.networks.deploy.backend import LABEL
 from runner.networks.kubernetes.api_client import (
     EVENTS,
     JOBS,

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 
 from runner.networks.deploy.backend import Replacement
-
 from runner.networks.kubernetes.api_client import Json
 from runner.networks.kubernetes.pods import TERMINAL_PHASES
 
