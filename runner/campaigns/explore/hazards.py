@@ -21,10 +21,14 @@ def hazardous_defaults(space: SearchSpace, labels: Collection[str]) -> set[int]:
 
 
 def cuts_power(step: Mapping[str, Any]) -> bool:
-    """Return whether a step, or an option of a template, discards unsynced writes."""
-    crash_point = step.get("crash_point")
-    then = crash_point.get("then", "") if isinstance(crash_point, Mapping) else ""
-    return "power_loss" in step or "power_loss" in str(then)
+    """Return whether a step discards unsynced writes."""
+    crash = step.get("crash_point")
+    return "power_loss" in step or (isinstance(crash, Mapping) and crash.get("then") == "power_loss")
+
+
+def power_loss_defaults(space: SearchSpace) -> set[int]:
+    """Return the default templates that discard unsynced writes."""
+    return {n for n in space.defaults if cuts_power(space.templates[n])}
 
 
 def twin_hazards(plan: Plan | None) -> tuple[str, ...]:

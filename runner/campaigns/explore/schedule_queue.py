@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, replace
 
 from runner.campaigns.explore.documents import plan_timeline
-from runner.campaigns.explore.hazards import hazardous_defaults, hazards
+from runner.campaigns.explore.hazards import hazardous_defaults, hazards, power_loss_defaults
 from runner.campaigns.explore.search_space import Schedule, SearchSpace, in_rounds
 from runner.campaigns.explore.trials import SearchError
 from runner.scenario.model import Scenario
@@ -18,9 +18,11 @@ MAX_GENERATION_ATTEMPTS = 200
 FIRST_TRIAL = 4
 """Schedules in the first trial. Trials grow from there, since a short one is quicker to shrink."""
 UNTRIED_PROBABILITY = 0.9
-"""How often a schedule starts with a fault not used yet. Below 1, since that fault may be unplannable."""
+"""How often a schedule starts with a fault that has not started one. Below 1, as it may be unplannable."""
 TYPICAL_SCHEDULE_S = 15.0
 """Sizes the last trials of a time budget."""
+POWER_LOSS_FROM = 1 / 3
+"""The part of the budget spent before default power losses, which hide other bugs if nodes sync lazily."""
 HAZARDS_FROM = {"full disk": 1 / 3, "disk wipe": 2 / 3}
 """The part of the budget spent before each default fault that a system need not survive."""
 
@@ -96,7 +98,7 @@ class ScheduleQueue:
             )
             schedule = self._space.generate(self._rng, without, first)
             if not (why := self._admit(schedule)):
-                self._untried -= {step.template for step in schedule}
+                self._untried -= {first}
                 return schedule
         if not self._seen:
             raise SearchError(
@@ -106,9 +108,9 @@ class ScheduleQueue:
 
     def _postponed(self) -> set[int]:
         spent = self._budget.spent(self._used)
-        return hazardous_defaults(
-            self._space, [label for label, part in HAZARDS_FROM.items() if spent < part]
-        )
+        labels = [label for label, part in HAZARDS_FROM.items() if spent < part]
+        power_losses = power_loss_defaults(self._space) if spent < POWER_LOSS_FROM else set()
+        return hazardous_defaults(self._space, labels) | power_losses
 
     def _admit(self, schedule: Schedule) -> str:
         """Register a new schedule, or return why it cannot be used."""

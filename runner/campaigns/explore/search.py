@@ -13,7 +13,13 @@ from typing import Any
 
 from runner.campaigns.explore.documents import finding_text, plan_timeline
 from runner.campaigns.explore.findings import FILE, Counterexample, Coverage, symptom
-from runner.campaigns.explore.hazards import cuts_power, hazardous_defaults, hazards, twin_hazards
+from runner.campaigns.explore.hazards import (
+    cuts_power,
+    hazardous_defaults,
+    hazards,
+    power_loss_defaults,
+    twin_hazards,
+)
 from runner.campaigns.explore.schedule_queue import (
     HAZARDS_FROM,
     MAX_GENERATION_ATTEMPTS,
@@ -156,8 +162,9 @@ class Search(TrialRunner):
                 useless[template] = f"{kind}: it did not take effect in {row.injected} attempts"
         for template in sorted(useless.keys() - queue.excluded):
             queue.excluded.add(template)
-            self.coverage.skipped.append(useless[template])
-            self.note(f"skipping a default fault: {useless[template]}")
+            if useless[template] not in self.coverage.skipped:
+                self.coverage.skipped.append(useless[template])
+                self.note(f"skipping a default fault: {useless[template]}")
 
     def _investigate(self, failure: Trial, queue: ScheduleQueue) -> None:
         """Record a failure as a duplicate, or shrink and confirm it."""
@@ -183,8 +190,8 @@ class Search(TrialRunner):
             )
         elif self.keep_going and self.space.defaults and any(map(cuts_power, found.timeline)):
             # Nodes that sync lazily fail after most power losses, which would use up the budget.
-            queue.excluded |= {n for n in self.space.defaults if cuts_power(self.space.templates[n])}
-            self.coverage.skipped.append("further power losses and crash points: a finding needs power loss")
+            queue.excluded |= power_loss_defaults(self.space)
+            self.coverage.skipped.append("further power losses: they would repeat a finding")
 
     def _shrink_and_confirm(self, failure: Trial) -> tuple[Schedule, int]:
         """Return the shrunk schedule, or an earlier form if that fails more often, and its failed reruns."""

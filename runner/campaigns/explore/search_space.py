@@ -77,15 +77,22 @@ class SearchSpace:
         (size,) = rng.choices(sizes, [n * n for n in sizes])
         steps: list[GeneratedStep] = []
         for tag in rng.sample(range(1, 10_000), size):
+            if not steps and first is not None:
+                steps.append(self._opening(first, tag, rng))
+                continue
             at_s = self._start_after(steps[-1], rng) if steps else 0
             follows_heal = bool(steps) and at_s > self._end_s(steps[-1])
             hits_recovery = follows_heal and bool(crashes) and rng.random() < RECOVERY_CRASH_PROBABILITY
             template = rng.choice(crashes if hits_recovery else usable)
-            if not steps and first is not None:
-                template = first
             step = GeneratedStep(template, self._picks(self.templates[template], rng), at_s, tag)
             steps.append(self._aim(step, steps, rng, is_last=len(steps) == size - 1, same=hits_recovery))
         return tuple(steps)
+
+    def _opening(self, template: int, tag: int, rng: random.Random) -> GeneratedStep:
+        """Aim a template's first options at the leader if possible; random durations are mostly short."""
+        step = GeneratedStep(template, self._picks(self.templates[template], rng), 0, tag)
+        aimed = replace(step, picks=(0,) * len(step.picks), role="leader")
+        return aimed if self.election_s is not None and self._picks_any_node(aimed) else step
 
     def _picks(self, template: Mapping[str, Any], rng: random.Random) -> tuple[int, ...]:
         """Pick an option of each choice. Durations are weighted so that each gets the same total time."""

@@ -82,7 +82,8 @@ def test_shrinking_does_not_trade_a_failed_recovery_for_another_bug(tmp_path, st
     assert kinds(search.run(most=4, within_s=None).timeline) == {stalls}
 
 
-def test_a_loss_without_a_power_loss_is_a_separate_finding(tmp_path):
+def test_a_loss_without_a_power_loss_is_a_separate_finding(tmp_path, monkeypatch):
+    monkeypatch.setattr("runner.campaigns.explore.schedule_queue.POWER_LOSS_FROM", 0)
     space = SearchSpace([{"for": "1s", "power_loss": {"pick": 1}}, PAUSE], 1, defaults=frozenset({0, 1}))
     search = Scripted(load(MISSING).scenario, space, tmp_path, 1, keep_going=True)
     search.breaks, search.tried = lambda steps, before: "lost", Counter()
