@@ -41,6 +41,8 @@ FULL_ONLY = (
         "thirds upgrade upgrade-in-partition ../halves ../gossip",
     ),
     "system/test_examples.py",
+    "system/test_deploy.py::test_the_shipped_gate",
+    *variants("system/test_deploy.py::test_nothing_remains_after_a_signal", "fault-SIGINT deploying-SIGKILL"),
     "system/test_docker.py::test_the_shipped_scenario",
     "cluster/test_scenarios.py::test_they_hold",
     # Combinations of drivers, faults and signals that are each covered separately.

@@ -39,6 +39,7 @@ class TrialOptions:
     exports: Exports | None = None
     name: str = ""
     allow_exec: bool = False
+    keep_failed: bool = False
     several: bool = False
     """Whether more than one trial was requested, regardless of how many ran."""
     verbose: bool = False

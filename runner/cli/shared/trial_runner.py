@@ -34,6 +34,7 @@ def engine(scenario: Scenario, options: TrialOptions, listener: Listener) -> Out
         early=options.early,
         undisturbed=options.undisturbed,
         name=options.name,
+        keep_failed=options.keep_failed,
         allow_exec=options.allow_exec,
     )
     return run_scenario(scenario, out=options.out, options=how, listener=listener)

@@ -23,6 +23,10 @@ from runner.scenario.model import Network
 
 def check_hosts(network: Network) -> Iterator[Capability]:
     """Start the network's agents and yield each host's capabilities."""
+    if network.deploy is not None:
+        found = f"{len(drivers.nodes_of(network))} will be deployed; each trial then checks their hosts"
+        yield Capability(node_term(network.driver), True, True, found)
+        return
     driver = drivers.driver_of(network, folder=".")
     with tempfile.TemporaryDirectory(prefix="seatrial-doctor-") as folder:
         try:
