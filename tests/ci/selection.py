@@ -46,8 +46,12 @@ FULL_ONLY = (
     "system/test_docker.py::test_the_shipped_scenario",
     "cluster/test_scenarios.py::test_they_hold",
     # Combinations of drivers, faults and signals that are each covered separately.
-    *variants("conformance/test_queries.py::*", "attach docker kubernetes two-hosts containers-over-ssh"),
-    *variants("conformance/test_contract.py::*", "two-hosts containers-over-ssh"),
+    *variants(
+        "conformance/test_queries.py::*", "attach docker kubernetes two-hosts containers-over-ssh cloud"
+    ),
+    *variants("conformance/test_contract.py::*", "two-hosts containers-over-ssh cloud"),
+    *variants("networks/test_etcd_on_cloud_hosts.py::*", "process remapped"),
+    "system/test_cloud_hosts.py::test_a_blocked_port",
     *(f"agent/test_every_fault.py::*-{number}-found]" for number in range(1, 8)),
     *variants(
         "chaos/test_chaos.py::test_nothing_is_left",

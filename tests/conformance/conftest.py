@@ -19,6 +19,7 @@ OURS = {
     "kubernetes": ("tests.conformance.kubernetes_bench:KubernetesBench", [*CLUSTER]),
     "two-hosts": ("tests.conformance.two_hosts_bench:TwoHostsBench", [pytest.mark.root]),
     "ssh": ("tests.conformance.ssh_bench:SshBench", [pytest.mark.root]),
+    "cloud": ("tests.conformance.ssh_bench:CloudBench", [pytest.mark.root, pytest.mark.timeout(400)]),
     "containers-over-ssh": ("tests.conformance.ssh_bench:Containers", [pytest.mark.root]),
     "fake": ("tests.conformance.fake_driver:FakeBench", []),
 }

@@ -6,6 +6,7 @@ from tests.conformance.test_two_hosts import swept
 
 pytestmark = [
     pytest.mark.root,
+    pytest.mark.timeout(400),
     pytest.mark.parametrize(
         "bench", ["tests.conformance.ssh_bench:CloudBench"], indirect=True, ids=["cloud"]
     ),

@@ -95,7 +95,8 @@ def test_who_reaches_whom_is_one_answer_of_both(session, bench):
     assert swept(session) == bench.reach() != set()
 
 
-def test_a_node_that_comes_to_another_host_is_partitioned_there(session, bench):
+def test_a_node_that_comes_to_another_host_is_partitioned_there(sessions, bench):
+    session = sessions(lease_s=100)  # nothing renews the lease while the node is being replaced
     network, link = bench.made_by_hand, session.driver.link
     session.change(halves(session, bench))
     apart = bench.reach()
