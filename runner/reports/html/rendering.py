@@ -19,11 +19,12 @@ from markupsafe import Markup
 from runner.reports.formatting import clean
 
 HERE = Path(__file__).parent
+SCRIPTS = ("recording.js", "lanes.js", "graph.js", "fact_chart.js", "log_panel.js", "page.js")
 
 
 def render_page(template: str, **values: Any) -> str:
     """Render a complete page. Values are escaped as text."""
-    style, script = _text("page.css"), _text("page.js")
+    style, script = _text("page.css"), "\n".join(map(_text, SCRIPTS))
     digest = base64.b64encode(hashlib.sha256(script.encode()).digest()).decode()
     text = _environment().get_template(template).render(
         style=Markup(style), script=Markup(script), allowed=Markup(f"'sha256-{digest}'"), **values

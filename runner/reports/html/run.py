@@ -1,17 +1,30 @@
-"""The HTML report of one run: the verdict, followed by the timeline and per-node details."""
+"""The HTML report of one run: the verdict, its violations and logs, the timeline and per-node details."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import asdict
+from pathlib import Path, PurePosixPath
 from typing import Any
 
 from runner.judge.judge import index_of
+from runner.judge.state.index import JournalIndex
 from runner.judge.state.occurrences import Event
 from runner.reports.formatting import count, format_duration, format_names, format_timestamp
 from runner.reports.html.dot_plot import MAX_NAMES, dot_plots
+from runner.reports.html.log_reading import NodeLogs
+from runner.reports.html.merged_logs import Focus, merge_logs
 from runner.reports.html.rendering import pack_data, render_page
+from runner.reports.html.request_histories import LABELS, MAX_HISTORIES, Anomalies
 from runner.reports.html.time_series import record
 from runner.reports.html.timeline import BEFORE_S, Scale, rows
+from runner.reports.html.violations import (
+    Explainer,
+    Violation,
+    conflict_heights,
+    first_fault_s,
+    violated_facts,
+)
 from runner.reports.html.workload_charts import COLUMNS, HEIGHT, workload_lanes, workload_row
 from runner.reports.peer_summary import format_peer_comparison
 from runner.reports.propagation_summary import propagation_note, propagation_rows
@@ -19,6 +32,7 @@ from runner.reports.run_summary import coverage_text, evidence_cells, format_rec
 from runner.scenario.model import Scenario
 
 MAX_GROUPS = 24
+MAX_QUOTED_LINES = 5
 TONES = {True: "held", False: "violated", None: "unknown"}
 """CSS classes for evidence that agrees, disagrees or was not measured."""
 
@@ -26,46 +40,96 @@ TONES = {True: "held", False: "violated", None: "unknown"}
 def render_run_report(
     scenario: Scenario, journal: Iterable[Event], verdict: Mapping[str, Any], folder: str
 ) -> str:
-    """Render a run's report. ``journal`` is iterated more than once."""
-    account, _ = index_of(journal)
-    recording = record(scenario, journal, account)
-    times = recording["times"]
-    header = next(iter(journal), {})
+    """Render the report of the run in ``folder``, with its logs. ``journal`` is iterated more than once."""
+    index, _ = index_of(journal)
+    logs, facts = NodeLogs(Path(folder) / "logs"), violated_facts(scenario, verdict)
+    data = record(
+        scenario, logs.observe(journal), index, violated=facts, conflicts=conflict_heights(verdict, facts)
+    )
+    times, names = data["times"], data["names"]
     end = max([times[-1] if times else 1.0, *_fault_end_times(verdict)])
     scale = Scale(max(times[0] if times else 0.0, -BEFORE_S), max(end, 1.0))
-    shown = rows(verdict, scale)
-    worst = next((row for row in shown if row["tone"] in ("violated", "unknown")), None)
-    first_fault = next((row for row in shown if row["is_fault"]), None)
-    chosen = worst or first_fault
-    recovery = verdict.get("recovery") or {}
-    recoveries, ticks = dot_plots(_recoveries(verdict))
+    explainer = Explainer(scenario, verdict, index, times, data["blocks"])
+    violations, timeline = explainer.violations(scale), rows(verdict, scale)
+    focus = _focus(verdict, violations, timeline)
+    data["tracks"] += [track.encoded(names) for track in explainer.tracks.values()]
+    data["violations"] = [
+        {"at": v.at_s, "nodes": list(v.nodes), "charts": [asdict(c) for c in v.charts]} for v in violations
+    ]
+    data["logs"] = merged = merge_logs(logs, names, index.start, focus)
     return render_page(
         "run.html",
         name=str((verdict.get("scenario") or {}).get("name", "")),
         verdict=verdict,
-        about=_metadata(scenario, header, verdict, times),
-        nodes=len(recording["names"]),
+        **_reasons(verdict, violations),
+        about=_metadata(scenario, journal, verdict, times),
+        violations=violations,
+        logs=merged,
+        quoted=[merged["lines"][kind[0]] for kind in merged["kinds"][:MAX_QUOTED_LINES]],
+        nodes=len(names),
         ticks=scale.ticks(),
-        rows=shown,
-        lanes=workload_lanes(account.loads, account.start, scale),
+        rows=timeline,
+        lanes=workload_lanes(index.loads, index.start, scale),
         lane_size=(COLUMNS, int(HEIGHT)),
-        loads=[workload_row(name, load) for name, load in (verdict.get("workload") or {}).items()],
         start=scale.start_s,
         end=scale.end_s,
-        moment=chosen["at"] if chosen else 0,
-        recording_graph=recording["graph"],
-        expectations=[_expectation(e) for e in verdict.get("expectations", ())],
-        spreads=recoveries,
-        recovery_ticks=ticks,
-        recovery={k: format_recovery(recovery.get(k)) for k in ("faulted", "bystanders")},
-        faults=[_fault(f) for f in verdict.get("faults", ())],
-        propagation_rows=propagation_rows,
-        propagation_note=propagation_note,
-        peer_summary=format_peer_comparison,
-        duration=format_duration,
+        moment=focus.at_s,
+        recording_graph=data["graph"],
         folder=folder,
-        recording=pack_data(recording),
+        recording=pack_data(data),
+        **_tables(verdict, index),
     )
+
+
+def _reasons(verdict: Mapping[str, Any], violations: Sequence[Violation]) -> dict[str, list[str]]:
+    """Split the reasons between the header and a list below the violations, from which they would distract."""
+    explained = {f"{v.name}: {v.reason}" for v in violations}
+    results = {f"{e['name']}: {e['reason']}" for e in verdict["expectations"]} if violations else set()
+    return {
+        "reasons": [reason for reason in verdict["reasons"] if reason not in results],
+        "other_results": [reason for reason in verdict["reasons"] if reason in results - explained],
+    }
+
+
+def _focus(
+    verdict: Mapping[str, Any], violations: Sequence[Violation], timeline: Sequence[Mapping[str, Any]]
+) -> Focus:
+    """Choose where the report opens: at the first violation, else an unknown result, else the first fault."""
+    unknown = [row["at"] for row in timeline if row["tone"] == "unknown"]
+    faults = [row["at"] for row in timeline if row["is_fault"]]
+    at_s = next(iter([*(v.at_s for v in violations), *unknown, *faults]), 0.0)
+    return Focus(
+        at_s,
+        fault_s=min(first_fault_s(verdict), at_s),
+        healed_s=max((t for t in _fault_end_times(verdict) if t <= at_s), default=at_s),
+        nodes=frozenset(violations[0].nodes if violations else ()),
+        matches=frozenset(match for v in violations for match in v.matches),
+    )
+
+
+def _tables(verdict: Mapping[str, Any], index: JournalIndex) -> dict[str, Any]:
+    """Return the template values for the sections below the timeline."""
+    recovery, faults = verdict.get("recovery") or {}, verdict.get("faults", ())
+    recoveries, ticks = dot_plots(_recoveries(verdict))
+    return {
+        "loads": [workload_row(name, load) for name, load in (verdict.get("workload") or {}).items()],
+        "requests": {
+            f"{label} ({load.name})": Anomalies(load, kind).histories(faults, index.start)
+            for load in index.loads.values()
+            for kind, label in LABELS.items()
+        },
+        "max_requests": MAX_HISTORIES,
+        "expectations": [_expectation(e) for e in verdict.get("expectations", ())],
+        "spreads": recoveries,
+        "recovery_ticks": ticks,
+        "recovery": {k: format_recovery(recovery.get(k)) for k in ("faulted", "bystanders")},
+        "faults": [_fault(f) for f in faults],
+        "propagation_rows": propagation_rows,
+        "propagation_note": propagation_note,
+        "peer_summary": format_peer_comparison,
+        "duration": format_duration,
+        "timestamp": format_timestamp,
+    }
 
 
 def _fault_end_times(verdict: Mapping[str, Any]) -> list[float]:
@@ -74,9 +138,11 @@ def _fault_end_times(verdict: Mapping[str, Any]) -> list[float]:
 
 
 def _metadata(
-    scenario: Scenario, header: Event, verdict: Mapping[str, Any], times: Sequence[float]
+    scenario: Scenario, journal: Iterable[Event], verdict: Mapping[str, Any], times: Sequence[float]
 ) -> list[tuple[str, str]]:
-    programs = sorted({str(v) for v in (verdict.get("versions") or {}).values()})
+    header = next(iter(journal), {})
+    listed = next((e for e in journal if e["event"] in ("programs", "steady")), {}).get("programs", ())
+    programs = sorted({PurePosixPath(one["program"]).name for one in listed if one.get("program")})
     found = {
         "run": verdict.get("run"),
         "started": str(header.get("wall") or "")[:19].replace("T", " ") + " UTC"

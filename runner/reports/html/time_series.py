@@ -5,17 +5,19 @@ The journal is replayed through the judge's ``History``, so the report and the v
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
 from faults.bounds import is_point
 from runner.judge.expressions import required_facts
+from runner.judge.judge import view_of
 from runner.judge.state.history import History
 from runner.judge.state.index import JournalIndex
 from runner.judge.state.occurrences import Event
 from runner.observers.peer_lists import is_peer_fact
 from runner.predicates import graph_algorithms
+from runner.predicates.node_bounds import COMPUTED_FACTS, value_of
 from runner.predicates.snapshot import NodeView, Snapshot
 from runner.reports.html.forks import ForkTracker
 from runner.reports.html.tracks import Track, Value
@@ -26,7 +28,9 @@ MAX_BUCKETS = 2400
 MAX_FACTS = 8
 STATES = ("up", "starting", "paused", "down", "silent", "not observed")
 """Node states from best to worst. A bucket shows the worst state of its samples."""
-_CHAIN = frozenset(["height", "head", "clock_error"])
+_CHAIN = frozenset(["height", "head", "clock_error", "degree"])
+_MAX_EXACT = 2**53
+"""Larger integers are identifiers, and would lose digits in a browser."""
 
 
 @dataclass
@@ -35,6 +39,10 @@ class Recording:
 
     names: tuple[str, ...]
     facts: tuple[str, ...]
+    computed: tuple[str, ...] = ()
+    """The facts to derive from the history, such as ``lag``."""
+    conflicts: Mapping[str, int] = field(default_factory=dict)
+    """Fact → the height at which to record each node's hash."""
     state: Track = field(default_factory=lambda: Track("state", "State and chain", "state"))
     chain: Track = field(default_factory=lambda: Track("chain", "Chain", "chain"))
     cut: Track = field(default_factory=lambda: Track("cut", "Cut off from", "number", "nodes"))
@@ -47,6 +55,10 @@ class Recording:
     def __post_init__(self) -> None:
         self._index = {name: i for i, name in enumerate(self.names)}
         self._told = {fact: Track(fact, fact, "number") for fact in self.facts if not is_peer_fact(fact)}
+        self._hashes = {
+            fact: Track(f"hash:{fact}", f"Hash of {fact} at height {height}", "text")
+            for fact, height in self.conflicts.items()
+        }
         self._graphs: dict[str, graph_algorithms.Edges] = {}
         self._cuts: object = None
         self._chains = ForkTracker()
@@ -56,6 +68,7 @@ class Recording:
         """Add a snapshot to the time bucket ``at``."""
         asked = {fact: track for fact, track in self._told.items() if fact in history.memory.known}
         self._nodes(at, snapshot.nodes, asked)
+        self._record_derived(at, snapshot, history)
         for node, chain in self._chains.assign(snapshot.nodes, history.memory).items():
             self.chain.record(at, node, chain)
         self._record_edges(
@@ -75,6 +88,23 @@ class Recording:
             self.clock.record(at, name, round(error, 2) if isinstance(error, int | float) else None)
             for fact, track in asked.items():
                 track.record(at, name, _track_value(facts.get(fact), track))
+
+    def _record_derived(self, at: int, snapshot: Snapshot, history: History) -> None:
+        zero = history.zero or 0.0
+        for fact in self.computed:
+            view, track = (
+                view_of(history, snapshot, phase="always", since=zero, begun=zero, units={}),
+                self._told[fact],
+            )
+            for name, node in snapshot.nodes.items():
+                track.record(
+                    at, name, _track_value(value_of(view, name, fact), track) if node.answers else None
+                )
+        for fact, height in self.conflicts.items():
+            ledger = history.memory.ledgers.get(fact)
+            for name, chain in ledger.latest.items() if ledger else ():
+                if height in chain:
+                    self._hashes[fact].record(at, name, chain[height])
 
     def _record_edges(
         self, at: int, graphs: Mapping[str, graph_algorithms.Edges | None], helpers: frozenset[str]
@@ -117,19 +147,33 @@ class Recording:
         told = [track for track in self._told.values() if track.has_data][:MAX_FACTS]
         return [
             self.state,
-            *(t for t in (self.chain, self.height, *told, self.clock, self.cut) if t.has_data),
+            *(
+                t
+                for t in (self.chain, self.height, *told, *self._hashes.values(), self.clock, self.cut)
+                if t.has_data
+            ),
         ]
 
 
-def record(scenario: Scenario, journal: Iterable[Event], account: JournalIndex) -> dict[str, Any]:
+def record(
+    scenario: Scenario,
+    journal: Iterable[Event],
+    account: JournalIndex,
+    *,
+    violated: Sequence[str] = (),
+    conflicts: Mapping[str, int] | None = None,
+) -> dict[str, Any]:
     """Return a run's time series as plain data, with times relative to the steady state.
 
+    The ``violated`` facts take precedence over others. For ``conflicts``, see ``Recording``.
     Raises JournalError.
     """
     asked = required_facts(scenario)
     history = History(account, asked)
     names = tuple(node.name for node in account.nodes)
-    recording = Recording(names, _facts(scenario, asked))
+    facts = tuple(fact for fact in dict.fromkeys([*violated, *sorted(asked)]) if fact not in _CHAIN)
+    computed = tuple(fact for fact in facts if fact in violated and fact in COMPUTED_FACTS)
+    recording = Recording(names, facts, computed, conflicts or {})
     each, seen = max(1, -(-len(account.samples) // MAX_BUCKETS)), 0
     for event in journal:
         for snapshot in history.feed(event):
@@ -143,15 +187,11 @@ def record(scenario: Scenario, journal: Iterable[Event], account: JournalIndex) 
         "names": names,
         "times": recording.times,
         "states": STATES,
+        "blocks": sorted(history.memory.ledgers),
         "tracks": [track.encoded(names) for track in recording.tracks()],
         "graph": kind if kind in recording.edges else "",
         "edges": recording.edges.get(kind, []),
     }
-
-
-def _facts(scenario: Scenario, asked: Iterable[str]) -> tuple[str, ...]:
-    """Return the scenario's facts that have no built-in chart in the report."""
-    return tuple(sorted(set(asked) - _CHAIN))
 
 
 def _state(node: NodeView) -> int:
@@ -173,7 +213,11 @@ def _track_value(value: Any, track: Track) -> Value:
     """Convert a fact to a chart value: a block becomes its height, and text makes the series textual."""
     if is_point(value):
         return int(value[0])
-    if value is None or (isinstance(value, int | float) and not isinstance(value, bool)):
+    if value is None or (
+        isinstance(value, int | float)
+        and not isinstance(value, bool)
+        and (isinstance(value, float) or abs(value) < _MAX_EXACT)
+    ):
         return value
     track.kind = "text"
-    return str(value)
+    return str(value).lower() if isinstance(value, bool) else str(value)

@@ -31,12 +31,12 @@ class Scale:
     def left(self, at_s: float) -> float:
         """Return the position of a time as a percentage, clamped to the axis."""
         share = (at_s - self.start_s) / max(self.end_s - self.start_s, 1e-9)
-        return round(100 * min(max(share, 0.0), 1.0), 2)
+        return round(100 * min(max(share, 0.0), 1.0), 4)
 
     def bar(self, start_s: float, end_s: float, kind: str, title: str) -> dict[str, Any]:
         """Return the geometry of a chart bar between two times."""
         left = self.left(start_s)
-        return {"kind": kind, "left": left, "width": round(self.left(end_s) - left, 2), "title": title}
+        return {"kind": kind, "left": left, "width": round(self.left(end_s) - left, 4), "title": title}
 
     def ticks(self) -> list[dict[str, Any]]:
         """Return labelled ticks at round times."""
@@ -114,7 +114,7 @@ def _fault(fault: Mapping[str, Any], scale: Scale) -> dict[str, Any]:
     )
 
 
-def _failure_time(one: Mapping[str, Any], end_s: float) -> float:
+def failure_time(one: Mapping[str, Any], end_s: float) -> float:
     """Return the failure time given in the reason, or ``end_s`` if it gives none."""
     named = _TIME_PREFIX.match(str(one.get("reason", "")))
     return float(named[1]) if named else end_s
@@ -129,7 +129,7 @@ def _expectation(one: Mapping[str, Any], faults: Sequence[Mapping[str, Any]], sc
     if recovery is not None and one["phase"] == "after":
         words, at = f"recovered after {format_duration(recovery)}", start + recovery
         bars.append(scale.bar(at, at, "mark", words))
-    shown = at if word == "held" else _failure_time(one, max(start, end))
+    shown = at if word == "held" else failure_time(one, max(start, end))
     return _row(
         name,
         f"Show the network at the time of this result: {name}",

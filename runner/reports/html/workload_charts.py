@@ -1,13 +1,13 @@
-"""Charts each workload's latency and unacknowledged requests on the fault timeline."""
+"""Charts each workload's throughput, latency and unacknowledged requests on the fault timeline."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from itertools import groupby, pairwise
-from math import log
+from itertools import groupby
+from math import ceil, log
 from typing import Any
 
-from runner.reports.formatting import format_duration, format_names, format_timestamp
+from runner.reports.formatting import format_duration, format_timestamp
 from runner.reports.html.timeline import Scale
 from runner.reports.workload_summary import PHASES, format_latency
 from runner.workload.history import WorkloadHistory, tally
@@ -28,10 +28,13 @@ def workload_lanes(loads: Mapping[str, WorkloadHistory], zero: float, scale: Sca
 
 
 def _lane(load: WorkloadHistory, edges: Sequence[float]) -> dict[str, Any]:
+    # Whole request intervals, so that a steady rate is drawn as a steady line.
+    width = load.every * ceil((edges[1] - edges[0]) / load.every)
     seen = [
-        tally((s, max(a, s.first), min(b, s.due(s.sent))) for s in load.streams.values())
-        for a, b in pairwise(edges)
+        tally((s, max(b - width, s.first), min(b, s.due(s.sent))) for s in load.streams.values())
+        for b in edges[1:]
     ]
+    offered = max(len(load.streams), 1) / load.every
     half, most = ([one.quantile_ms(share) for one in seen] for share in (0.5, 0.95))
     known = [ms for ms in (*half, *most) if ms is not None]
     low = min(known, default=1.0)
@@ -41,6 +44,8 @@ def _lane(load: WorkloadHistory, edges: Sequence[float]) -> dict[str, Any]:
     ground = [0.0] * COLUMNS
     return {
         "name": load.name,
+        "offered": f"{round(offered, 2):g}/s",
+        "throughput": _area(ground, [one.acknowledged / width / offered for one in seen]),
         "low": format_latency(low),
         "high": format_latency(high),
         "half": _line(_scaled(half, low, high)),
@@ -103,10 +108,4 @@ def workload_row(name: str, load: Mapping[str, Any]) -> dict[str, Any]:
         "outages": outages,
         "whys": [f"{many} × {why}" for why, many in whys[:MAX_REASONS]],
         "late": format_duration(load["late_s"]) if load.get("late_s") else "",
-        "astray": [
-            f"{one['key']}, acknowledged by {one['acknowledged_by']} "
-            f"at {format_timestamp(one['acknowledged_s'])}:"
-            f" {'missing' if load.get('lost') else 'duplicated'} at {format_names(one['at'])}"
-            for one in load.get("astray", ())
-        ],
     }

@@ -1,0 +1,47 @@
+"""Finding the log line that explains a crash, such as a panic or a failed assertion."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+
+from faults.agent.excerpt import excerpt
+from faults.agent.monitor.logs import container_logs
+
+FATAL = re.compile(
+    r"\bpanic(?::|ked at)|\b[Ff]atal(?: error)?:|\b(?:PANIC|FATAL|FTL|CRIT(?:ICAL)?)\b"
+    r'|level"?[:=] ?"?(?:fatal|panic|crit)|[Aa]ssertion .{0,200}failed|ASSERTION FAILED|Segmentation fault'
+    r"|crashed by signal|terminate called|^Exception in thread|^[\w.]*(?:Error|Exception)(?::|$)"
+)
+"""How Go, Rust, C, C++, Java, Python, Node.js and common loggers report a fatal error."""
+_TAIL_BYTES = 1 << 18
+"""Leaves room for the stack traces that follow a panic."""
+_MAX_CHARS = 300
+
+
+def crash_line(path: str, start: int = 0) -> str:
+    """Return the last fatal line after byte ``start`` of a log, or "" if there is none."""
+    size = container_logs.size(path)
+    left, data = min(_TAIL_BYTES, size - start if 0 <= start <= size else size), b""
+    for one in reversed(container_logs.files(path)):
+        if wanted := min(left - len(data), container_logs.size_of(one)):
+            data = _tail(one, wanted) + data
+    entries = (container_logs.strip_escapes(container_logs.read(line).text) for line in data.split(b"\n"))
+    return excerpt(_last_fatal([entry.decode(errors="replace") for entry in entries]), _MAX_CHARS)
+
+
+def _tail(path: str, size: int) -> bytes:
+    try:
+        with open(path, "rb") as file:
+            file.seek(-size, 2)
+            return file.read(size)
+    except OSError:
+        return b""
+
+
+def _last_fatal(lines: Sequence[str]) -> str:
+    for index in reversed(range(len(lines))):
+        if FATAL.search(lines[index], 0, _MAX_CHARS):
+            # Rust prints the position of a panic, and its message on the next line.
+            return " ".join(lines[index : index + (2 if lines[index].endswith(":") else 1)]).strip()
+    return ""

@@ -1,0 +1,79 @@
+"""Dates the lines of a node's log on the run's clock."""
+
+from __future__ import annotations
+
+import re
+from bisect import bisect_left, bisect_right
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from math import inf
+
+from faults.agent.monitor.logs.crash_line import FATAL
+from runner.records.log_times import Growth
+
+TIME_OF_DAY = re.compile(r"(?<![\d:])\d\d:([0-5]\d):([0-5]\d)(?:[.,](\d+))?(?![\d:])")
+ZONE_STEP_S = 900
+"""Time zones differ by multiples of this, so a timestamp modulo this period needs no zone or date."""
+SLACK_S = 1.0
+"""Timestamps may be truncated to seconds, or slightly out of order."""
+_PREFIX_CHARS = 100
+
+
+@dataclass
+class LogClock:
+    """The evidence for the times of one node's lines, which must be dated in file order."""
+
+    epoch: float
+    """The Unix time at which the run's clock started."""
+    growth: Sequence[Growth] = ()
+    skews: list[tuple[float, float]] = field(default_factory=lambda: [(-inf, 0.0)])
+    """Each change of the node's clock skew, as (time, offset in seconds)."""
+    starts: list[tuple[int, float]] = field(default_factory=list)
+    """Each start of the node, as (log size, time)."""
+    crashes: list[tuple[int, float]] = field(default_factory=list)
+    """Each unexpected exit, as (log size, time)."""
+    _latest: float = 0.0
+
+    def time_of(self, offset: int, line: str) -> float:
+        """Return when the line at a byte offset was written.
+
+        The file's growth decides, and the line's timestamp only refines it. Without recorded growth, the
+        timestamp is corrected for skew, and a line without one follows the previous line or restart.
+        """
+        index = bisect_right(self.growth, (offset, inf))
+        if index < len(self.growth):
+            _, start, end = self.growth[index]
+            stamped = self._stamped(line, start)
+            t = stamped if stamped is not None and start <= stamped <= end else (start + end) / 2
+        else:
+            life = bisect_right(self.starts, (offset, inf))
+            earliest = max(self._latest, self.starts[life - 1][1] if life else 0.0)
+            t = self._stamped(line, earliest) or self._crash_time(offset, line) or earliest
+        self._latest = max(self._latest, t)
+        return self._latest
+
+    def offset_at(self, t: float) -> int | None:
+        """Return the log's approximate size at a time, or None if it is unknown or final."""
+        index = bisect_left(self.growth, t, key=lambda step: step.end)
+        return self.growth[index].size if index < len(self.growth) else None
+
+    def _crash_time(self, offset: int, line: str) -> float | None:
+        """Date a panic, which has no timestamp, by the exit that follows it."""
+        t = next((t for size, t in self.crashes if offset < size), None)
+        if t is None or any(offset < size and started < t for size, started in self.starts):
+            return None
+        return t if FATAL.search(line) else None
+
+    def _stamped(self, line: str, earliest: float) -> float | None:
+        """Return the first time from ``earliest`` at which the node's clock showed the line's timestamp."""
+        if not (match := TIME_OF_DAY.search(line, 0, _PREFIX_CHARS)):
+            return None
+        shown = 60 * int(match[1]) + float(f"{match[2]}.{match[3] or 0}") - self.epoch
+        for index in range(max(0, bisect_right(self.skews, (earliest - SLACK_S,)) - 1), len(self.skews)):
+            since, skew = self.skews[index]
+            low = max(earliest, since) - SLACK_S
+            wait = (shown - skew - low) % ZONE_STEP_S
+            until = self.skews[index + 1][0] if index + 1 < len(self.skews) else inf
+            if low + wait <= until and wait < ZONE_STEP_S / 2:
+                return low + wait
+        return None

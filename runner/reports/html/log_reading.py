@@ -1,0 +1,109 @@
+"""Reads bounded, dated and redacted excerpts of the node logs in a run directory."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import suppress
+from pathlib import Path
+
+from faults.agent.monitor.logs.container_logs import parse_timestamp, strip_escapes
+from runner.judge.state.occurrences import Event
+from runner.records.log_times import EXCERPT_SUFFIX, read_log_times
+from runner.redaction import REGISTRY
+from runner.reports.formatting import clean
+from runner.reports.html.log_clock import LogClock
+
+MAX_LINE_CHARS = 500
+_COMPARED_CHARS = 200
+"""The journal truncates the lines that it quotes."""
+
+
+class NodeLogs:
+    """The logs of one run. Pass the journal through ``observe`` before reading."""
+
+    def __init__(self, folder: Path) -> None:
+        self._folder, self._growth, self._epoch = folder, read_log_times(folder), 0.0
+        self._clocks: dict[str, LogClock] = {}
+        self._quoted: dict[str, list[tuple[float, str]]] = defaultdict(list)
+        self.partial = False
+        """Whether parts of a log were not read."""
+        self.estimated = False
+        """Whether a log was dated by its own timestamps alone."""
+
+    def observe(self, journal: Iterable[Event]) -> Iterator[Event]:
+        """Yield the journal's events, noting restarts, clock skew and quoted log lines."""
+        for event in journal:
+            kind, t = event["event"], event["t"]
+            if kind == "run":
+                self._epoch = (parse_timestamp(str(event.get("wall"))) or 0.0) - t
+            elif kind == "clock":
+                skew = 0 if event.get("restored") else event.get("expected_ns") or 0
+                self._clock(event["node"]).skews.append((t, skew / 1e9))
+            elif kind == "started" and event.get("logged") is not None:
+                self._clock(event["node"]).starts.append((event["logged"], t))
+            elif kind == "exited" and not event.get("expected") and event.get("logged"):
+                self._clock(event["node"]).crashes.append((event["logged"], t))
+            if kind in ("log", "exited", "crashed") and event.get("text"):
+                self._quoted[event["node"]].append((t, event["text"]))
+            yield event
+
+    def read(self, node: str, limit: int, times: Sequence[float]) -> Iterator[tuple[float, str]]:
+        """Yield (time, line) from at most ``limit`` bytes: the log's start and the parts around ``times``.
+
+        Lines that the journal quotes are included even if their part of the log is not.
+        """
+        seen, clock = set(), self._clock(node)
+        if path := self._path(node):
+            with suppress(OSError):
+                size = path.stat().st_size
+                self.partial |= size > limit
+                self.estimated |= size > 0 and not clock.growth
+                ranges = _ranges(size, limit, [0, *(clock.offset_at(t) or size for t in times)])
+                for offset, raw in _lines(path, ranges):
+                    if text := _printable(strip_escapes(raw).decode(errors="replace")):
+                        seen.add(text.strip()[:_COMPARED_CHARS])
+                        yield clock.time_of(offset, text), text
+        quoted = ((t, _printable(text)) for t, text in self._quoted[node])
+        yield from ((t, text) for t, text in quoted if text.strip()[:_COMPARED_CHARS] not in seen)
+
+    def _clock(self, node: str) -> LogClock:
+        if node not in self._clocks:
+            self._clocks[node] = LogClock(self._epoch, self._growth.get(node, ()))
+        return self._clocks[node]
+
+    def _path(self, node: str) -> Path | None:
+        """Find a node's log. Links are not followed, because their targets have not been redacted."""
+        paths = (self._folder / f"{node}{suffix}" for suffix in (EXCERPT_SUFFIX, ".log"))
+        if "/" in node or self._folder.is_symlink():
+            return None
+        return next((path for path in paths if not path.is_symlink() and path.is_file()), None)
+
+
+def _printable(line: str) -> str:
+    line = clean(line[: 2 * MAX_LINE_CHARS]).rstrip()
+    return REGISTRY.text(line, MAX_LINE_CHARS) + ("…" if len(line) > MAX_LINE_CHARS else "")
+
+
+def _ranges(size: int, limit: int, centres: Sequence[int]) -> list[tuple[int, int]]:
+    """Return disjoint byte ranges around ``centres``, of at most ``limit`` bytes in total."""
+    if size <= limit:
+        return [(0, size)]
+    width = limit // len(set(centres))
+    ranges: list[tuple[int, int]] = []
+    for centre in sorted(set(centres)):
+        start = max(0, min(centre - width // 2, size - width))
+        ranges.append((ranges.pop()[0] if ranges and start <= ranges[-1][1] else start, start + width))
+    return ranges
+
+
+def _lines(path: Path, ranges: Iterable[tuple[int, int]]) -> Iterator[tuple[int, bytes]]:
+    """Yield the whole lines within byte ranges, with their offsets."""
+    with path.open("rb") as file:
+        for start, end in ranges:
+            file.seek(start)
+            offset, lines = start, file.read(end - start).split(b"\n")
+            for line in lines[:-1] if file.read(1) else lines:
+                if offset != start or not start:
+                    yield offset, line
+                offset += len(line) + 1

@@ -1,0 +1,173 @@
+"""Merges the nodes' logs by time, and ranks the kinds of line that first appeared after a fault."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections import defaultdict
+from collections.abc import Sequence
+from dataclasses import dataclass
+from functools import cached_property
+from typing import Any, NamedTuple
+
+from faults.agent.monitor.logs.crash_line import FATAL
+from runner.records.log_templates import log_template
+from runner.reports.formatting import clean
+from runner.reports.html.log_reading import NodeLogs
+
+READ_BYTES = 6 << 20
+"""Shared by the logs of all nodes. The failing nodes share as much again."""
+MAX_LINES = 10_000
+MAX_KINDS = 60
+INFO, WARNING, ERROR, CRASH = range(4)
+_LEVEL = re.compile(
+    r'level"?[:=] ?"?(\w)|^([DIWE])(?:\[|\d{4} )|\b(TRACE|DEBUG|DBG|INFO?|WARN(?:ING)?|WRN|ERR(?:OR)?)\b'
+    r"|\.\d{3} ([#*]) "
+)
+_PROBLEM = re.compile(r"\b(?:error|failed|corrupt\w*|exception)\b", re.IGNORECASE)
+_STACK_FRAME = re.compile(r"\s|goroutine \d|created by |[\w./*()@-]+\(.*\)$")
+_STAMP = re.compile(
+    r"(?:\[\d+\] |\d+:[A-Z] )?\[?(?:[\d/-]{5,10}[T |]|\d\d \w{3} \d{4} )?"
+    r"\d\d:\d\d:\d\d(?:[.,]\d+)?(?:Z|[+-]\d\d:?\d\d)?\]? "
+)
+_STAMP_WITHIN_CHARS = 8
+
+
+class Line(NamedTuple):
+    """A log line at a time since the steady state."""
+
+    t: float
+    node: str
+    text: str
+
+
+@dataclass(frozen=True)
+class Focus:
+    """The part of a run that matters most, with times since the steady state."""
+
+    at_s: float
+    fault_s: float
+    """The start of the first fault."""
+    healed_s: float
+    """The end of the last fault before ``at_s``."""
+    nodes: frozenset[str] = frozenset()
+    matches: frozenset[tuple[str, str]] = frozenset()
+    """The (node, start of the line) pairs that violated an expectation."""
+
+
+@dataclass
+class _Kind:
+    """The lines of one template, in order of time."""
+
+    lines: list[Line]
+    focus: Focus
+
+    @cached_property
+    def level(self) -> int:
+        return level_of(self.lines[0].text)
+
+    @property
+    def is_new(self) -> bool:
+        return self.lines[0].t >= self.focus.fault_s
+
+    @cached_property
+    def match(self) -> Line | None:
+        """The line of this kind that violated an expectation, if any."""
+        matches = self.focus.matches
+        found = (
+            x for x in self.lines for node, text in matches if x.node == node and x.text.startswith(text)
+        )
+        return min(found, key=lambda line: abs(line.t - self.focus.at_s), default=None)
+
+    @cached_property
+    def example(self) -> Line:
+        """The first line since the fault, preferably of a failing node; for a known kind, the latest."""
+        lines = self.lines if self.is_new else [x for x in reversed(self.lines) if x.t <= self.focus.at_s]
+        return self.match or next((x for x in lines if x.node in self.focus.nodes), self.lines[0])
+
+    def rank(self) -> tuple[float, ...]:
+        """Sort by relevance: forbidden lines, new kinds, crashes, severity on failing nodes, then time."""
+        failing = self.example.node in self.focus.nodes
+        only_failing = all(line.node in self.focus.nodes for line in self.lines)
+        score = 2 * self.level + 2 * failing + only_failing
+        return self.match is None, not self.is_new, self.level != CRASH, -score, self.example.t
+
+
+def merge_logs(logs: NodeLogs, names: Sequence[str], zero: float, focus: Focus) -> dict[str, Any]:
+    """Return the log data of a report. ``zero`` is the time of the steady state on the run's clock.
+
+    ``lines`` are [time, node, level, is new, text], and ``kinds`` are [index of a line, lines, nodes, whether
+    the line violated an expectation], most relevant first.
+    """
+    lines, times = [], [zero + t for t in (focus.fault_s, focus.healed_s, focus.at_s)]
+    for node in names:
+        limit = READ_BYTES // len(focus.nodes if node in focus.nodes else names)
+        lines += [Line(round(t - zero, 3), node, text) for t, text in logs.read(node, limit, times)]
+    lines.sort(key=lambda line: line.t)
+    templates: dict[str, list[Line]] = defaultdict(list)
+    for line in lines:
+        templates[log_template(line.text)].append(line)
+    kinds = [_Kind(own, focus) for own in templates.values()]
+    kind_of = {line: kind for kind in kinds for line in kind.lines}
+    notable = sorted(filter(_is_notable, kinds), key=_Kind.rank)[:MAX_KINDS]
+    kept = _most_relevant(lines, {kind.example for kind in notable}, focus)
+    index = {line: i for i, line in enumerate(kept)}
+    return {
+        "lines": [[x.t, x.node, kind_of[x].level, kind_of[x].is_new, compact(x.text)] for x in kept],
+        "kinds": [
+            [index[k.example], len(k.lines), len({x.node for x in k.lines}), bool(k.match)] for k in notable
+        ],
+        "partial": logs.partial or len(kept) < len(lines),
+        "estimated": logs.estimated,
+    }
+
+
+def _is_notable(kind: _Kind) -> bool:
+    is_frame = kind.level == INFO and _STACK_FRAME.match(kind.lines[0].text)
+    recurs = kind.level >= WARNING and kind.example.t >= kind.focus.fault_s
+    return bool(kind.match) or (kind.is_new and not is_frame) or recurs
+
+
+def _most_relevant(lines: Sequence[Line], examples: set[Line], focus: Focus) -> list[Line]:
+    """Keep the examples and the lines closest to the violation or the fault, favouring failing nodes."""
+
+    def distance(i: int) -> float:
+        line = lines[i]
+        if first.get(line) == i:
+            return -1.0
+        seconds = min(abs(line.t - t) for t in (focus.at_s, focus.fault_s, focus.healed_s))
+        return seconds / weight if line.node in focus.nodes else seconds
+
+    first = {line: i for i, line in enumerate(lines) if line in examples}
+    weight = len({line.node for line in lines})
+    return [lines[i] for i in sorted(sorted(range(len(lines)), key=distance)[:MAX_LINES])]
+
+
+def level_of(line: str) -> int:
+    """Return a line's severity, from its level field or else from its wording."""
+    if FATAL.search(line):
+        return CRASH
+    if match := _LEVEL.search(line):
+        return {"E": ERROR, "W": WARNING, "#": WARNING}.get(match[match.lastindex or 0][0].upper(), INFO)
+    return WARNING if _PROBLEM.search(line) and not _STACK_FRAME.match(line) else INFO
+
+
+def compact(line: str) -> str:
+    """Put a line's message first: drop a leading timestamp, and flatten JSON to ``message key=value``."""
+    if line.startswith("{") and (fields := _json_fields(line)):
+        first = [str(fields.pop(key)) for key in ("level", "msg", "message") if key in fields]
+        keys = sorted(fields.keys() - {"ts", "time", "timestamp"}, key=lambda k: (k[:3] != "err", k))
+        return clean(" ".join([*first, *(f"{key}={fields[key]}" for key in keys)]))
+    if (stamp := _STAMP.search(line, 0, 64)) and stamp.start() < _STAMP_WITHIN_CHARS:
+        return f"{line[: stamp.start()].strip()} {line[stamp.end() :]}".strip()
+    return line
+
+
+def _json_fields(line: str) -> dict[str, Any]:
+    """Parse a JSON object, which may have been truncated; return nothing if that fails."""
+    for text in (line, line + '"}', line.rpartition(',"')[0] + ',"…":"…"}'):
+        try:
+            return dict(json.loads(text))
+        except (ValueError, RecursionError):
+            continue
+    return {}

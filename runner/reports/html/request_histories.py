@@ -1,0 +1,120 @@
+"""The history of each lost, duplicated or stale request, and per-node series for workload charts."""
+
+from __future__ import annotations
+
+from bisect import bisect_right
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from heapq import merge
+from itertools import islice
+from typing import Any
+
+from runner.reports.formatting import format_names
+from runner.reports.html.tracks import Track
+from runner.reports.workload_summary import format_latency
+from runner.workload.history import ACKNOWLEDGED, Stream, WorkloadHistory, latency_ms, tally
+from runner.workload.losses import duplicates, missing, union
+from runner.workload.read_back import WritesByStream
+
+MAX_HISTORIES = 250
+"""Per workload and kind of anomaly."""
+MAX_FAULT_STEPS = 4
+LABELS = {"lost": "Lost writes", "duplicated": "Duplicated writes", "stale": "Stale reads"}
+
+
+@dataclass(frozen=True)
+class Anomalies:
+    """A workload's requests with one kind of anomaly, which is a key of ``LABELS``."""
+
+    load: WorkloadHistory
+    kind: str
+
+    def by_node(self) -> dict[str, list[float]]:
+        """Return, for each affected node, the sorted times of its affected requests on the run's clock."""
+        times: dict[str, list[float]] = defaultdict(list)
+        for read in self.load.reads.stale if self.kind == "stale" else ():
+            times[read.reader] += [read.t] * read.count
+        for reader, writes in self._writes().items():
+            times[reader] = [t for t, _, _ in self._in_order(writes)]
+        return {node: own for node, own in times.items() if own}
+
+    def histories(self, faults: Sequence[Mapping[str, Any]], zero: float) -> list[dict[str, Any]]:
+        """Return the earliest requests, each with its steps as (seconds since ``zero``, text)."""
+        found = []
+        for stream, number, end, outcome in islice(self._outcomes(), MAX_HISTORIES):
+            sent = stream.due(number) - zero
+            steps = [(sent, f"sent to {stream.node}"), *_fault_steps(faults, sent, end - zero)]
+            if number < len(stream.told) and stream.told[number] >= ACKNOWLEDGED:
+                took = format_latency(latency_ms(stream.told[number]))
+                steps.append((stream.acknowledged_at(number) - zero, f"acknowledged after {took}"))
+            steps = [*sorted(steps, key=lambda step: step[0]), (end - zero, outcome)]
+            found.append({"key": self.load.key(stream.number, number), "kind": self.kind, "steps": steps})
+        return found
+
+    def _writes(self) -> Mapping[str, WritesByStream]:
+        if self.kind == "stale" or self.load.sought is None:
+            return {}
+        return missing(self.load).lost if self.kind == "lost" else duplicates(self.load)
+
+    def _stream(self, number: int) -> Stream:
+        return self.load.streams[self.load.nodes[number]]
+
+    def _in_order(self, writes: WritesByStream) -> Iterable[tuple[float, int, int]]:
+        def scheduled(stream: Stream) -> Iterator[tuple[float, int, int]]:
+            return ((stream.due(n), stream.number, n) for n in writes[stream.number])
+
+        return merge(*(scheduled(self._stream(number)) for number in writes))
+
+    def _outcomes(self) -> Iterator[tuple[Stream, int, float, str]]:
+        """Yield each request's stream and number, and the time and description of its anomaly."""
+        for read in self.load.reads.stale if self.kind == "stale" else ():
+            result = "another value" if read.wrong_value else "not found"
+            more = f" (first of {read.count} stale reads)" if read.count > 1 else ""
+            yield self._stream(read.stream), read.number, read.t, f"read at {read.reader}: {result}{more}"
+        writes = self._writes()
+        for _, stream, number in self._in_order(union(writes)):
+            results: dict[str, list[str]] = defaultdict(list)
+            for reader, read_back in sorted(self.load.read.items()):
+                if number in read_back.found.get(stream, ()) and number not in writes.get(reader, {}).get(
+                    stream, ()
+                ):
+                    results["present"].append(reader)
+            for reader in (r for r, own in writes.items() if number in own.get(stream, ())):
+                wrong = number in missing(self.load).wrong.get(reader, {}).get(stream, ())
+                result = "another value" if wrong else "missing" if self.kind == "lost" else "duplicated"
+                results[result].append(reader)
+            text = "; ".join(f"{what} at {format_names(nodes)}" for what, nodes in sorted(results.items()))
+            yield self._stream(stream), number, self.load.until, f"final read-back: {text}"
+
+
+def _fault_steps(faults: Sequence[Mapping[str, Any]], start: float, end: float) -> list[tuple[float, str]]:
+    """Return the first starts and ends of the faults that overlap an interval."""
+    steps = []
+    for fault in faults:
+        for span in fault["intervals"]:
+            began, ended = span.get("started_s"), span.get("ended_s")
+            if began is not None and began <= end and (ended is None or ended >= start):
+                steps.append((began, f"fault {fault['name']} began on {format_names(fault['targets'])}"))
+                if ended is not None and ended <= end:
+                    steps.append((ended, f"fault {fault['name']} ended"))
+    return sorted(steps)[:MAX_FAULT_STEPS]
+
+
+def count_track(key: str, label: str, events: Mapping[str, Sequence[float]], times: Sequence[float]) -> Track:
+    """Build a track that counts each node's sorted ``events`` up to each time."""
+    track = Track(key, label, "number")
+    for node, own in events.items():
+        for at, t in enumerate(times if own else times[:1]):
+            track.record(at, node, bisect_right(own, t) if at < len(times) - 1 else len(own))
+    return track
+
+
+def success_track(key: str, load: WorkloadHistory, times: Sequence[float]) -> Track:
+    """Build a track of the percentage of each node's latest requests that it acknowledged."""
+    track, width = Track(key, f"Acknowledged requests ({load.name})", "number", "%"), max(1.0, load.every)
+    for node, stream in load.streams.items():
+        for at, t in enumerate(times):
+            seen = tally([(stream, t - width, min(t, stream.due(stream.sent)))])
+            track.record(at, node, round(100 * seen.acknowledged / seen.due) if seen.due else None)
+    return track

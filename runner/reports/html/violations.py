@@ -1,0 +1,215 @@
+"""Explains each violated expectation: when it failed, on which nodes, and which charts show it."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, field
+from math import inf
+from typing import Any
+
+from faults.fields import Bound, Duration
+from runner.judge.expressions import conjuncts, leaves
+from runner.judge.state.index import JournalIndex
+from runner.predicates.bounds import GRAPH_FACTS
+from runner.predicates.chain_safety import Agree, NoConflict
+from runner.predicates.graph import GraphPredicate
+from runner.predicates.log import Log
+from runner.predicates.workload import WorkloadPredicate
+from runner.reports.formatting import clean, format_names
+from runner.reports.html.request_histories import LABELS, Anomalies, count_track, success_track
+from runner.reports.html.timeline import Scale, failure_time
+from runner.reports.html.tracks import Track
+from runner.reports.run_chart import window
+from runner.scenario.model import Is, Named, Not, Scenario
+
+MAX_VIOLATIONS = 8
+MAX_NODE_GROUPS = 4
+_ANOMALIES = {"nothing_lost": "lost", "nothing_twice": "duplicated", "no_stale_read": "stale"}
+_UNAVAILABLE = ("does not respond", "exited unexpectedly")
+
+
+@dataclass(frozen=True)
+class Chart:
+    """A track to plot per node, with the condition that it had to meet."""
+
+    track: str
+    expected: str = ""
+    bound: float | None = None
+    lag: int | None = None
+    """If set, the bound is this far below the highest node."""
+
+
+@dataclass
+class Violation:
+    """A violated expectation, with times since the steady state."""
+
+    name: str
+    reason: str
+    at_s: float
+    nodes: dict[str, str]
+    """Each failing node and its deviation."""
+    charts: list[Chart] = field(default_factory=list)
+    matches: set[tuple[str, str]] = field(default_factory=set)
+    """The forbidden log lines, as (node, start of the line)."""
+    request: Mapping[str, Any] | None = None
+    """The history of the first affected request."""
+
+    def node_groups(self) -> list[tuple[str, str]]:
+        """Return (node names, deviation) for the first distinct deviations."""
+        groups: dict[str, list[str]] = {}
+        for node, deviation in self.nodes.items():
+            groups.setdefault(deviation, []).append(node)
+        rows = [(format_names(nodes), deviation) for deviation, nodes in groups.items()]
+        rest = [node for nodes in list(groups.values())[MAX_NODE_GROUPS:] for node in nodes]
+        return rows[:MAX_NODE_GROUPS] + ([(format_names(rest), "also failed")] if rest else [])
+
+
+def violated_facts(scenario: Scenario, verdict: Mapping[str, Any]) -> list[str]:
+    """Return the facts that the violated expectations examine."""
+    facts = (_fact(leaf) for row in _violated(verdict) for leaf, _ in _conditions(scenario, row))
+    return list(dict.fromkeys(filter(None, facts)))
+
+
+def _violated(verdict: Mapping[str, Any]) -> list[Mapping[str, Any]]:
+    return [row for row in verdict.get("expectations", ()) if row["verdict"] == "violated"]
+
+
+def _conditions(scenario: Scenario, row: Mapping[str, Any]) -> Iterator[tuple[Is | Named, bool]]:
+    """Yield the conditions behind a row of the verdict, and whether each is negated."""
+    named = [e for e in scenario.expect if row["name"].startswith(e.name) and e.phase == row["phase"]]
+    for part in conjuncts(max(named, key=lambda e: len(e.name)).that) if named else ():
+        yield from ((leaf, isinstance(part, Not)) for leaf in leaves(part))
+
+
+def _fact(leaf: Is | Named) -> str:
+    fact = leaf.bound.fact if isinstance(leaf, Is) else getattr(leaf.predicate, "fact", "")
+    return fact if isinstance(fact, str) else ""
+
+
+@dataclass
+class Explainer:
+    """Builds the violations of one run. ``times`` are those of the report's samples."""
+
+    scenario: Scenario
+    verdict: Mapping[str, Any]
+    index: JournalIndex
+    times: Sequence[float]
+    blocks: Sequence[str]
+    """The facts whose values are blocks."""
+    tracks: dict[str, Track] = field(default_factory=dict)
+    """The additional tracks that the charts need."""
+
+    def violations(self, scale: Scale) -> list[Violation]:
+        """Return the earliest violations, in order of time."""
+        found = [self._explain(row, scale) for row in _violated(self.verdict)]
+        return sorted(found, key=lambda violation: violation.at_s)[:MAX_VIOLATIONS]
+
+    def _explain(self, row: Mapping[str, Any], scale: Scale) -> Violation:
+        start, end = window(row, self.verdict.get("faults", ()), scale.start_s, scale.end_s)
+        nodes = {n: r["reason"] for n, r in (row.get("nodes") or {}).items() if r["verdict"] == "violated"}
+        found = Violation(row["name"], row["reason"], failure_time(row, max(start, end)), nodes)
+        conditions = sorted(_conditions(self.scenario, row), key=lambda c: _position(c[0], found.reason))
+        for leaf, negated in conditions:
+            found.charts += self._charts(leaf, negated, found, start)
+        is_unavailable = any(text in found.reason for text in _UNAVAILABLE)
+        found.charts.insert(0 if is_unavailable else len(found.charts), Chart("state"))
+        return found
+
+    def _charts(self, leaf: Is | Named, negated: bool, found: Violation, start: float) -> list[Chart]:
+        fact, prefix = _fact(leaf), "not " if negated else ""
+        track = "height" if fact == "head" else fact
+        if isinstance(leaf, Is):
+            expected = f"{prefix}{leaf.bound}" + (
+                "" if leaf.share == "all" else f" on {leaf.share} of the nodes"
+            )
+            if fact in GRAPH_FACTS:
+                return [Chart("degree", expected)]
+            return [Chart(track, expected, self._limit(leaf.bound))]
+        predicate = leaf.predicate
+        if isinstance(predicate, WorkloadPredicate):
+            return list(self._workload_charts(predicate, found))
+        if isinstance(predicate, Log):
+            return [self._log_chart(predicate, negated, found, start)]
+        expected = prefix + predicate.name + (f": {fact}" if fact else "")
+        if isinstance(predicate, GraphPredicate):
+            return [Chart("degree", expected)]
+        lag = None
+        if isinstance(predicate, Agree):
+            lag = 1 if predicate.lag is None and fact in self.blocks else predicate.lag
+        forked = isinstance(predicate, Agree | NoConflict) and _fork_of(fact).search(found.reason)
+        hashes = [Chart(f"hash:{fact}", expected)] if forked else []
+        return [*hashes, Chart(track, expected, lag=lag)] if fact else []
+
+    def _limit(self, bound: Bound) -> float | None:
+        if isinstance(bound.value, Duration):
+            return bound.value.seconds(self.scenario.network.units)
+        return bound.value if isinstance(bound.value, int | float) and abs(bound.value) < inf else None
+
+    @property
+    def _run_times(self) -> list[float]:
+        return [self.index.start + t for t in self.times]
+
+    def _log_chart(self, log: Log, negated: bool, found: Violation, start: float) -> Chart:
+        since, key = self.index.start + start, f"log:{start}:{log.pattern}"
+        lines = {
+            n.name: list(self.index.logs.lines(n.name, log.pattern, since, inf)) for n in self.index.nodes
+        }
+        times = {node: [line.end for line in own] for node, own in lines.items()}
+        self.tracks[key] = count_track(key, f"Log entries with '{log.pattern}'", times, self._run_times)
+        if negated:
+            matches = [(node, clean(line.text).rstrip()) for node in found.nodes for line in lines.get(node, [])[:1]]
+            found.matches.update(matches[:MAX_NODE_GROUPS])
+        return Chart(key, "none", 0) if negated else Chart(key, "at least 1", 1)
+
+    def _workload_charts(self, predicate: WorkloadPredicate, found: Violation) -> Iterator[Chart]:
+        kind, faults = _ANOMALIES.get(predicate.name), self.verdict.get("faults", ())
+        for load in (load for load in self.index.loads.values() if predicate.load in (None, load.name)):
+            key = f"{kind or 'acknowledged'}:{load.name}"
+            if kind is None:
+                if key not in self.tracks:
+                    self.tracks[key] = success_track(key, load, self._run_times)
+                yield Chart(key, predicate.name)
+            elif load.prefix in found.reason and (affected := Anomalies(load, kind).by_node()):
+                counts = {node: [] for node in (*load.running_readers, *load.reads.readers)} | affected
+                label = f"{LABELS[kind]} by time sent ({load.name})"
+                self.tracks[key] = count_track(key, label, counts, self._run_times)
+                for node, times in affected.items():
+                    found.nodes.setdefault(node, f"{LABELS[kind].lower()}: {len(times)}")
+                histories = Anomalies(load, kind).histories(faults, self.index.start)
+                found.request = next((h for h in histories if h["key"] in found.reason), histories[0])
+                if kind != "stale":  # the loss is discovered at the end, but a fault caused it earlier
+                    sent = min(times[0] for times in affected.values()) - self.index.start
+                    found.at_s = min(found.at_s, max(sent, first_fault_s(self.verdict)))
+                yield Chart(key, "none", 0)
+
+
+def first_fault_s(verdict: Mapping[str, Any]) -> float:
+    """Return the start of the first fault, or 0 without faults."""
+    starts = (span.get("started_s") for fault in verdict.get("faults", ()) for span in fault["intervals"])
+    return min((float(start) for start in starts if start is not None), default=0.0)
+
+
+def conflict_heights(verdict: Mapping[str, Any], facts: Sequence[str]) -> dict[str, int]:
+    """Return the height at which the verdict reports different hashes, for each of these facts."""
+    matches = ((fact, _fork_of(fact).search(row["reason"])) for row in _violated(verdict) for fact in facts)
+    return {fact: int(match[1]) for fact, match in reversed(list(matches)) if match}
+
+
+def _fork_of(fact: str) -> re.Pattern[str]:
+    return re.compile(rf"\b{re.escape(fact)}(?: differs)? at height (\d+)")
+
+
+def _position(leaf: Is | Named, reason: str) -> int:
+    """Return where a reason first mentions a condition, so that the conditions that failed come first."""
+    words = [re.escape(fact)] if (fact := _fact(leaf)) else []
+    predicate = leaf.predicate if isinstance(leaf, Named) else None
+    for kind, word in (
+        (Agree, r"is at height|behind"),
+        (Log, r"log|logged"),
+        (WorkloadPredicate, r"acknowledged|requests|writes"),
+        (GraphPredicate, r"components?|peers?|connect\w*"),
+    ):
+        words += [word] if isinstance(predicate, kind) else []
+    match = re.search(rf"\b(?:{'|'.join(words)})\b", reason) if words else None
+    return match.start() if match else len(reason)
