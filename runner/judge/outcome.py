@@ -72,6 +72,7 @@ def conclude(
         if f not in stayed
     ]
     reasons += [f"{e.name}: {e.reason}" for e in unknown] + untold
+    reasons += _unmentioned_crash(account, reasons)
     verdict: Outcome = "held"
     if violated:
         verdict = "violated"
@@ -117,6 +118,14 @@ def _watched(account: JournalIndex, expectations: Sequence[ExpectationVerdict]) 
     if account.end_reason != "decided" or all(e.phase != "always" for e in expectations):
         return ""
     return f"; 'always' was watched for {account.closed - account.start:.0f} s"
+
+
+def _unmentioned_crash(account: JournalIndex, reasons: Sequence[str]) -> list[str]:
+    """Quote the first panic of a run that did not hold, unless a reason already does: it is a likely cause."""
+    crash = next((c for c in account.processes.crashes if c.text and c.t <= account.closed), None)
+    if crash is None or not reasons or any(crash.text in reason for reason in reasons):
+        return []
+    return [f"{crash.node} crashed ({crash.how}){crash.quote}"]
 
 
 def unproved_reason(fault: FaultVerdict) -> str:

@@ -4,6 +4,9 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Mapping
+from collections.abc import Iterable
+from itertools import groupby
+from os.path import commonprefix
 from typing import TYPE_CHECKING, Annotated, Any, ClassVar
 
 from pydantic import Field
@@ -22,6 +25,7 @@ from runner.predicates.snapshot import Point
 if TYPE_CHECKING:
     from runner.predicates.view import View
 
+SHOWN_CHARS = 8
 NO_HASH = "reports {0} without a hash"
 BY_HEIGHT = "add a query by $height to 'observe', so that nodes are compared at common heights"
 SLOT_SAMPLES = 12
@@ -49,18 +53,23 @@ def audit_caveats(view: View, fact: str) -> tuple[str, ...]:
     return (f"no final audit of {fact}: {why}",)
 
 
-def short(value: Any) -> str:
-    """Abbreviate a hash or value to eight characters, and a set to its size."""
+def short(value: Any, others: Iterable[Any] = ()) -> str:
+    """Abbreviate a set to its size, and a hash to its start and the parts where ``others`` first differ."""
     if (items := fact_sets.members(value)) is not None:
         return f"a set of {len(items)}"
-    text = str(value)
-    return text if len(text) <= 8 else text[:8] + "…"
+    text, shown = str(value), set(range(SHOWN_CHARS))
+    for other in map(str, others):
+        if other != text and other[:SHOWN_CHARS] == text[:SHOWN_CHARS]:
+            first = len(commonprefix([text, other]))
+            shown.update(range(first - SHOWN_CHARS // 2, first + SHOWN_CHARS // 2))
+    parts = groupby(range(len(text)), key=shown.__contains__)
+    return "".join("".join(text[i] for i in part) if is_shown else "…" for is_shown, part in parts)
 
 
-def _contrast(value: str, common: str) -> str:
+def _contrast(value: str, common: str, *others: str) -> str:
     """Abbreviate a value; for a set, add how it differs from the most common set."""
-    difference = fact_sets.difference(value, common)
-    return f"{short(value)} {difference}" if difference else short(value)
+    difference, text = fact_sets.difference(value, common), short(value, (common, *others))
+    return f"{text} {difference}" if difference else text
 
 
 def describe_values(values: Mapping[str, str]) -> str:
@@ -70,7 +79,7 @@ def describe_values(values: Mapping[str, str]) -> str:
         groups.setdefault(value, []).append(node)
     ranked = sorted(groups.items(), key=lambda g: -len(g[1]))
     parts = [
-        f"{names(m, 5)} {'has' if len(m) == 1 else 'have'} {_contrast(v, ranked[0][0])}"
+        f"{names(m, 5)} {'has' if len(m) == 1 else 'have'} {_contrast(v, *dict(ranked[:3]))}"
         for v, m in ranked[:3]
     ]
     if len(ranked) > 3:
@@ -171,7 +180,7 @@ class Agree(NodePredicate, name="agree", short="fact"):
                 why = f"cannot be compared yet: a reorg may have replaced the block at height {height}"
                 nodes.update(dict.fromkeys(branch.nodes, (Observed.GAP, why)))
                 continue
-            why = f"has {short(branch.chain[height])} at height {height}"
+            why = f"has {short(branch.chain[height], [main.chain.get(height)])} at height {height}"
             nodes.update(dict.fromkeys(branch.nodes, (Observed.MISMATCH, why)))
             if not text:
                 said = {n: b.chain[height] for b in (main, *others) if height in b.chain for n in b.nodes}
@@ -236,10 +245,10 @@ class NoConflict(NodePredicate, name="no_conflict", short="fact"):
             return self._compared(view, ledger, targets)
         height = min(conflicts)
         ranked = sorted(conflicts[height].items(), key=lambda g: -len(g[1]))
-        parts = [f"{names(m, 5)} {'has' if len(m) == 1 else 'have'} {short(d)}" for d, m in ranked]
+        parts = [f"{names(m, 5)} {'has' if len(m) == 1 else 'have'} {short(d, dict(ranked[:3]))}" for d, m in ranked]
         more = f" (and at {len(conflicts) - 1} more heights)" if len(conflicts) > 1 else ""
         nodes: dict[str, NodeEvidence] = {
-            n: (Observed.MISMATCH, f"has {short(d)} at height {height}")
+            n: (Observed.MISMATCH, f"has {short(d, [ranked[0][0]])} at height {height}")
             for d, members in ranked[1:]
             for n in members
         }

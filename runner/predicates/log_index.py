@@ -78,7 +78,7 @@ class LogIndex:
         if count > 1:  # a batch dates its first and its last line; the others lie between
             spans += [(start, start + float(event["first_s"])), (end - float(event["last_s"]), end)]
         lines = self._lines.setdefault((event["node"], str(event["pattern"])), [])
-        text = str(event.get("text", ""))[:120]
+        text = str(event.get("text", ""))
         for a, b in spans:
             insort(lines, Line(b, a, text))
         self._widest_s = max(self._widest_s, end - start)

@@ -19,6 +19,13 @@ class Crash(NamedTuple):
     node: str
     code: int | None
     program: str = ""
+    text: str = ""
+    """The panic or other fatal line in the node's log, if there is one."""
+
+    @property
+    def quote(self) -> str:
+        """The fatal line as the end of a sentence about the crash."""
+        return f": {self.text}" if self.text else ""
 
     @property
     def how(self) -> str:
@@ -74,7 +81,7 @@ class ProcessIndex:
             self._complete = True
 
     def _exit(self, event: ExitedEvent | CrashedEvent, t: float) -> None:
-        crash = Crash(t, event["node"], event.get("code"), str(event.get("program", "")))
+        crash = Crash(t, event["node"], event.get("code"), str(event.get("program", "")), str(event.get("text", "")))
         if event["event"] == "exited":
             spans = self._stopped.setdefault(crash.node, [])
             if not spans or spans[-1][1] != inf:

@@ -45,12 +45,12 @@ def truncate(text: str, width: int) -> str:
     return text if len(text) <= width else text[: max(width - 1, 0)].rstrip() + "…"
 
 
-def wrap(text: str, width: int, *, lines: int) -> list[str]:
-    """Wrap text to at most ``lines`` lines of ``width`` characters, truncating with an ellipsis."""
+def wrap(text: str, width: int, *, lines: int | None = None) -> list[str]:
+    """Wrap text to ``width`` characters. Beyond ``lines`` lines, if given, truncate with an ellipsis."""
     import textwrap
 
     broken = textwrap.wrap(clean(text), width, break_long_words=True, break_on_hyphens=False)
-    if len(broken) <= lines:
+    if lines is None or len(broken) <= lines:
         return broken
     return [*broken[: lines - 1], truncate(" ".join(broken[lines - 1 :]), width)]
 

@@ -21,7 +21,7 @@ def render_text(
     answer = str(gate["answer"])
     lines = [f"{paint(clean(gate['gate']), 'bold')}: {paint(answer.upper(), 'bold', TONES[answer])}"]
     for reason in headline(gate):
-        broken = wrap(reason, width - 4, lines=8)
+        broken = wrap(reason, width - 4)
         lines += [f"  {'- ' if i == 0 else '  '}{paint(part, 'bold')}" for i, part in enumerate(broken)]
     found = rules(gate, most=6)
     size = max((len(name) for name, _, _ in found), default=0)

@@ -192,19 +192,22 @@ def _join(on: Drawing, axis: XAxis, scale: Scale, style: int, cells: Sequence[Ce
 
 
 def _trials(on: Drawing, cell: Cell, x: float, scale: Scale, colour: str, over: float) -> None:
-    """Draw each trial beside the median: a ring if it recovered, otherwise an open triangle.
+    """Draw each trial beside the median: a ring if it recovered, and one open triangle, with a count, for the rest.
 
     A single recovered trial is skipped, because it equals the median.
     """
-    never, alone = 0, len(cell.each) == 1
+    alone = len(cell.each) == 1
     if alone and cell.middle is not None:
         return
     x += 0 if alone else 7
-    for number, value in enumerate(cell.each):
-        if value is None:
-            at = x + 4.5 * (never % 3)
-            shape = f'<path d="M{at:.1f} {over - 3:.1f}l3 5.4h-6z"'
-            never += 1
-        else:
-            shape = f'<circle cx="{x + (number % 3) * 1.6:.1f}" cy="{scale.at(value):.1f}" r="1.9"'
+    shapes = [
+        f'<circle cx="{x + (number % 3) * 1.6:.1f}" cy="{scale.at(value):.1f}" r="1.9"'
+        for number, value in enumerate(cell.each)
+        if value is not None
+    ]
+    if censored := len(cell.each) - len(shapes):
+        shapes.append(f'<path d="M{x:.1f} {over - 3:.1f}l3 5.4h-6z"')
+    if censored > 1:
+        on.text(x + 4, over + 3, f"×{censored}", "start", colour)
+    for shape in shapes:
         on.parts.append(f'{shape} fill="#ffffff" fill-opacity=".6" stroke="{colour}" stroke-width=".8"/>')

@@ -42,8 +42,8 @@ def summary(
     """Format a run's verdict, reasons, expectations, faults, recovery and output paths.
 
     The text fits in ``height`` lines, less one for the prompt, if the fixed parts (about 12 lines) fit.
-    Omitted rows are counted. Rows that did not hold come first and are omitted last. The coverage of a held
-    expectation is always printed, in addition to these lines.
+    Omitted rows are counted. Rows that did not hold come first and are omitted last. Reasons and the coverage
+    of a held expectation are printed in full, even if that takes more lines.
     """
     paint = paint or Paint()
     head, told = _header(verdict, width, paint)
@@ -67,12 +67,12 @@ def _header(verdict: Verdict, width: int, paint: Paint) -> tuple[list[str], list
     lines = [f"{paint(title, 'bold')}: {paint.verdict(word)}{right:>{width - len(title) - len(word) - 2}}"]
     reasons = [clean(r) for r in verdict.get("reasons", ())]
     for reason in reasons[:3]:
-        broken = wrap(reason, width - 4, lines=4 if len(reasons) == 1 else 2)
+        broken = wrap(reason, width - 4)
         lines += [f"  {'- ' if i == 0 else '  '}{part}" for i, part in enumerate(broken)]
     if len(reasons) > 3:
         lines.append(f"  … and {count(len(reasons) - 3, 'more reason')} in verdict.json")
     for remedy in verdict.get("remedies", ())[:MAX_REMEDIES]:
-        lines += [f"  {part}" for part in wrap(f"to fix: {remedy}", width - 2, lines=2)]
+        lines += [f"  {part}" for part in wrap(f"to fix: {remedy}", width - 2)]
     return lines, reasons[:3]
 
 
@@ -93,8 +93,7 @@ def _expectations(
         entry = _expectation(row, wide, width, paint)
         if f"{clean(row['name'])}: {clean(row.get('reason', ''))}" in told:
             entry = entry[:1]
-        while len(entry) > 1 and len(lines) + len(entry) + left - 1 > room:
-            entry.pop()
+        room += len(entry) - 1
         if len(lines) + len(entry) + (left > 1) > room:
             break
         covered = _coverage(row, width, paint) if row["verdict"] == "held" else []
@@ -113,7 +112,7 @@ def _expectation(row: Mapping[str, Any], wide: int, width: int, paint: Paint) ->
     line = f"  {truncate(clean(row['name']), wide):<{wide}}  {mark}  {recovered:>10}  {within:>8}"
     if word == "held":
         return [line]
-    return [line, *(f"      {part}" for part in wrap(row.get("reason", ""), width - 6, lines=2))]
+    return [line, *(f"      {part}" for part in wrap(row.get("reason", ""), width - 6))]
 
 
 def coverage_text(row: Mapping[str, Any]) -> str:
@@ -147,7 +146,7 @@ def _faults(rows: Sequence[Mapping[str, Any]], width: int, room: int, paint: Pai
     for done, i in enumerate(order):
         entry = [_fault(rows[i], truncate(labels[i], wide), wide, paint)]
         if why := _contrary_evidence(rows[i]):
-            entry.append("      " + truncate(why, width - 6))
+            entry += [f"      {part}" for part in wrap(why, width - 6)]
         if len(lines) + len(entry) + (done < len(rows) - 1) > room and done:
             lines.append(f"  … and {count(len(rows) - done, 'more fault')} (verdict.json)")
             break
@@ -306,7 +305,7 @@ def runs_table(
         )
         if code and (why := _first_reason(verdict, message)):
             where = f"{clean(verdict['run'])}: " if verdict and verdict.get("run") else ""
-            lines += [f"      {part}" for part in wrap(f"{where}{why}", 74, lines=2)]
+            lines += [f"      {part}" for part in wrap(f"{where}{why}", 74)]
     lines += ["", "  " + counts([v[1] for v in verdicts])]
     return "\n".join(lines) + "\n"
 

@@ -24,4 +24,6 @@ def confirm_coverage(live: EventLoop, logs: LogFollower, until: float) -> None:
         while not (logs.drain(until) or live.stop.asked or live.clock.now() > until + DRAIN_WITHIN_S):
             live.process_events(0)
     with suppress(LinkError):
+        logs.fetch_excerpts()
+    with suppress(LinkError):
         live.process_events(0)

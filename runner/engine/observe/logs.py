@@ -3,8 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
 from typing import Any
 
+from runner.engine.observe.log_archive import LogArchive
+from runner.networks.agents.link import LinkError
 from runner.networks.base import Driver
 from runner.predicates.arrivals import ID_PATTERN_PREFIX
 from runner.records.events.base import since
@@ -12,6 +15,9 @@ from runner.records.events.writing import Write, relay
 
 DRAIN_STEP_S = 0.5
 """The agents read for this long per request, so that the runner can react to signals in between."""
+EXCERPT_BYTES, ALL_EXCERPTS_BYTES = 1 << 19, 1 << 22
+MAX_CRASH_LOOKUPS = 20
+_CRASH_LINE_WITHIN_S = 1.0
 _REPLY_WITHIN_S = 5.0
 _HANDOVER_S = 3.0
 """A host that was silent for longer than this before its node moved has left lines unread."""
@@ -21,7 +27,8 @@ class LogFollower:
     """The logs of a run's nodes.
 
     ``patterns`` (of predicates) and ``facts`` (of observers) map ids to regular expressions. ``time_of``
-    converts monotonic time to the run's clock.
+    converts monotonic time to the run's clock. Logs outside the ``archive`` are followed even without patterns,
+    so that it can store excerpts of them.
     """
 
     def __init__(
@@ -33,6 +40,7 @@ class LogFollower:
         *,
         facts: Mapping[str, str] | None = None,
         time_of: Callable[[float], float] = float,
+        archive: LogArchive | None = None,
     ) -> None:
         self._driver, self._names, self._write, self._time_of = driver, names, write, time_of
         self._judged = bool(patterns)
@@ -48,24 +56,31 @@ class LogFollower:
         self._reports: dict[str, tuple[str, float]] = {}
         """Node → the host that last reported its log, and the time up to which it was read."""
         self._hosts: dict[str, float] = {}
+        self._archive, self._keeps_excerpts = archive, False
+        self._start_sizes: dict[str, int] = {}
+        self._crash_lookups = 0
 
     def follow(self, *, anew: bool = False) -> None:
         """Follow every log at its current path. Raises LinkError.
 
         ``anew``: send the request even if no path changed, because hosts may have.
         """
-        if not self._patterns:
-            return
         logs = {name: self._driver.log_of(name) for name in self._names}
+        if archive := self._archive:
+            self._keeps_excerpts |= not all(archive.holds(log) for log in logs.values() if log)
+        if not (self._patterns or self._keeps_excerpts):
+            return
         files = {name: str(log) for name, log in logs.items() if log is not None}
         if files == self._followed and not anew:
             return
         fields: dict[str, Any] = {"files": files, "patterns": self._patterns}
+        if self._keeps_excerpts:
+            fields["keep"] = min(EXCERPT_BYTES, ALL_EXCERPTS_BYTES // len(logs))
         if self._attached:
             fields["from"] = "end" if self._followed is None else "undated"
         absent = self._driver.link.request("tail", eye=True, **fields).get("absent", ())
         unread = [n for n in self._names if n not in files or (self._attached and n in absent)]
-        if unread != self._unread:
+        if unread != self._unread and self._patterns:
             self._write("unread", nodes=unread)
         self._followed, self._unread = files, unread
 
@@ -75,6 +90,30 @@ class LogFollower:
             return True
         reply = self._driver.link.request("logs", eye=True, within_s=_REPLY_WITHIN_S, limit_s=DRAIN_STEP_S)
         return self._time_of(reply["at"]) >= until
+
+    def fetch_excerpts(self) -> None:
+        """Store the agents' excerpts in the archive. Raises LinkError."""
+        if self._archive and self._keeps_excerpts:
+            asked = self._archive.now()
+            reply = self._driver.link.request("logs", eye=True, within_s=_REPLY_WITHIN_S, limit_s=DRAIN_STEP_S, excerpts=True)
+            for node, entries in reply.get("excerpts", {}).items():
+                self._archive.add_excerpt(node, entries, asked)
+
+    def with_crash_line(self, event: Mapping[str, Any]) -> Mapping[str, Any]:
+        """Return a node's event; if it reports a crash, add the fatal line of the node's log as ``text``."""
+        if event["event"] == "started":
+            self._start_sizes[event["node"]] = event.get("logged") or 0
+        is_crash = event["event"] in ("exited", "crashed") and event.get("certain", not event.get("expected"))
+        if not is_crash or self._crash_lookups >= MAX_CRASH_LOOKUPS:
+            return event
+        node, link = event["node"], self._driver.link
+        if link.reachable and (log := self._driver.log_of(node)):
+            self._crash_lookups += 1
+            fields: dict[str, Any] = {"node": node, "file": str(log), "from": self._start_sizes.get(node, 0)}
+            with suppress(LinkError):
+                if text := link.request("crash_line", eye=True, within_s=_CRASH_LINE_WITHIN_S, **fields)["text"]:
+                    return {**event, "text": text}
+        return event
 
     def handle_event(self, event: Mapping[str, Any]) -> None:
         """Journal an agent's ``line``, ``log_gap`` or ``log_read`` event, or a log gap due to lost events."""

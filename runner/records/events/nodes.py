@@ -26,6 +26,7 @@ class ExitedEvent(FromHost):
     code: int | None
     expected: bool
     logged: NotRequired[int]
+    text: NotRequired[str]
 
 
 class CrashedEvent(FromHost):
@@ -37,6 +38,7 @@ class CrashedEvent(FromHost):
     code: int | None
     program: str
     certain: bool
+    text: NotRequired[str]
 
 
 class DownEvent(FromHost):

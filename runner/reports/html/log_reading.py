@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
@@ -10,11 +11,17 @@ from pathlib import Path
 from faults.agent.monitor.logs.container_logs import parse_timestamp, strip_escapes
 from runner.judge.state.occurrences import Event
 from runner.records.log_times import EXCERPT_SUFFIX, read_log_times
-from runner.redaction import REGISTRY
+from runner.redaction import MASK, REGISTRY
 from runner.reports.formatting import clean
 from runner.reports.html.log_clock import LogClock
 
 MAX_LINE_CHARS = 500
+_LABELLED_SECRET = re.compile(
+    r"""((?:password|passwd|secret|token|(?:api|priv|private)[_-]?key|authorization)\\?["']?[:=] ?\\?["']?"""
+    r"""(?:(?:bearer|basic) )?|://[^/\s:@]*:(?=[^/\s]+@))[^\s"'\\]+""",
+    re.IGNORECASE,
+)
+"""Nodes have secrets that Seatrial does not know, and reports get shared."""
 _COMPARED_CHARS = 200
 """The journal truncates the lines that it quotes."""
 
@@ -57,14 +64,14 @@ class NodeLogs:
         if path := self._path(node):
             with suppress(OSError):
                 size = path.stat().st_size
-                self.partial |= size > limit
+                self.partial |= size > limit or path.name.endswith(EXCERPT_SUFFIX)
                 self.estimated |= size > 0 and not clock.growth
                 ranges = _ranges(size, limit, [0, *(clock.offset_at(t) or size for t in times)])
                 for offset, raw in _lines(path, ranges):
-                    if text := _printable(strip_escapes(raw).decode(errors="replace")):
+                    if text := printable(strip_escapes(raw).decode(errors="replace")):
                         seen.add(text.strip()[:_COMPARED_CHARS])
                         yield clock.time_of(offset, text), text
-        quoted = ((t, _printable(text)) for t, text in self._quoted[node])
+        quoted = ((t, printable(text)) for t, text in self._quoted[node])
         yield from ((t, text) for t, text in quoted if text.strip()[:_COMPARED_CHARS] not in seen)
 
     def _clock(self, node: str) -> LogClock:
@@ -80,9 +87,10 @@ class NodeLogs:
         return next((path for path in paths if not path.is_symlink() and path.is_file()), None)
 
 
-def _printable(line: str) -> str:
+def printable(line: str) -> str:
+    """Redact and truncate a log line, and remove its control characters."""
     line = clean(line[: 2 * MAX_LINE_CHARS]).rstrip()
-    return REGISTRY.text(line, MAX_LINE_CHARS) + ("…" if len(line) > MAX_LINE_CHARS else "")
+    return _LABELLED_SECRET.sub(rf"\1{MASK}", REGISTRY.text(line, MAX_LINE_CHARS)) + ("…" if len(line) > MAX_LINE_CHARS else "")
 
 
 def _ranges(size: int, limit: int, centres: Sequence[int]) -> list[tuple[int, int]]:

@@ -101,10 +101,10 @@ class Recording:
                     at, name, _track_value(value_of(view, name, fact), track) if node.answers else None
                 )
         for fact, height in self.conflicts.items():
-            ledger = history.memory.ledgers.get(fact)
-            for name, chain in ledger.latest.items() if ledger else ():
-                if height in chain:
-                    self._hashes[fact].record(at, name, chain[height])
+            if ledger := history.memory.ledgers.get(fact):
+                ledger.flush()
+                for name in (name for name, chain in ledger.latest.items() if height in chain):
+                    self._hashes[fact].record(at, name, ledger.latest[name][height])
 
     def _record_edges(
         self, at: int, graphs: Mapping[str, graph_algorithms.Edges | None], helpers: frozenset[str]

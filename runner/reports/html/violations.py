@@ -16,7 +16,8 @@ from runner.predicates.chain_safety import Agree, NoConflict
 from runner.predicates.graph import GraphPredicate
 from runner.predicates.log import Log
 from runner.predicates.workload import WorkloadPredicate
-from runner.reports.formatting import clean, format_names
+from runner.reports.formatting import format_names
+from runner.reports.html.log_reading import printable
 from runner.reports.html.request_histories import LABELS, Anomalies, count_track, success_track
 from runner.reports.html.timeline import Scale, failure_time
 from runner.reports.html.tracks import Track
@@ -158,7 +159,7 @@ class Explainer:
         times = {node: [line.end for line in own] for node, own in lines.items()}
         self.tracks[key] = count_track(key, f"Log entries with '{log.pattern}'", times, self._run_times)
         if negated:
-            matches = [(node, clean(line.text).rstrip()) for node in found.nodes for line in lines.get(node, [])[:1]]
+            matches = [(node, printable(line.text)) for node in found.nodes for line in lines.get(node, [])[:1]]
             found.matches.update(matches[:MAX_NODE_GROUPS])
         return Chart(key, "none", 0) if negated else Chart(key, "at least 1", 1)
 

@@ -10,6 +10,7 @@ from typing import Any
 from faults.agent.monitor.event_loop import MonitorLoop, Task
 from faults.agent.monitor.logs import container_logs
 from faults.agent.monitor.logs.line_matching import Block, Interval, Pattern, compile_patterns, search
+from faults.agent.monitor.logs.log_excerpt import LogExcerpt
 from faults.agent.monitor.logs.match_events import Matches
 from faults.agent.monitor.logs.rotation import NodeLog
 
@@ -40,19 +41,23 @@ class Tail:
         self._matches = Matches(emit)
         self._running = False
         self._slice_ends = 0.0
+        self._excerpts: dict[str, LogExcerpt] = {}
 
     def follow(
-        self, files: Mapping[str, str], patterns: Mapping[str, Any], *, existing: str = ""
+        self, files: Mapping[str, str], patterns: Mapping[str, Any], *, existing: str = "", keep: int = 0
     ) -> list[str]:
         """Follow exactly ``{node: path}``, and return the nodes without a readable file. Raises Refused.
 
         A ``*`` also matches files that appear later. For ``existing``, see ``NodeLog.move``.
+        ``keep`` is the size in bytes of the excerpt to keep of each log.
         """
         self._patterns = compile_patterns(patterns)
         wanted = {str(node): str(path) for node, path in files.items()}
         self._paths.clear()
         self._paths.update(wanted.values())
         for node in wanted:
+            if keep > 0:
+                self._excerpts.setdefault(node, LogExcerpt(keep))
             if node not in self._logs:
                 self._logs[node] = NodeLog(self._clock, partial(self._matches.gap, node), self._paths)
         for node, log in self._logs.items():
@@ -63,6 +68,10 @@ class Tail:
             self._running = True
             self._loop.task(self._work(), lambda _: None, self._failed)
         return [node for node in wanted if not self._logs[node].found]
+
+    def excerpts(self, now: float) -> dict[str, list[dict[str, Any]]]:
+        """Return the kept lines of each node, with their ages at the time ``now``."""
+        return {node: kept.entries(now) for node, kept in self._excerpts.items()}
 
     def close(self) -> None:
         """Stop following the nodes' log files."""
@@ -125,6 +134,8 @@ class Tail:
 
     def _search(self, node: str, blocks: Iterable[Block]) -> None:
         for block in blocks:
+            if node in self._excerpts:
+                self._excerpts[node].add(block.text, self._write_time(block))
             for name, lines in search(block, self._patterns):
                 if lines is None:
                     self._matches.gap(node, block.written, "unsearchable", name)

@@ -1,0 +1,51 @@
+"""A bounded copy of a followed log, for the report of a run."""
+
+from __future__ import annotations
+
+from collections import deque
+from typing import Any
+
+from faults.agent.excerpt import excerpt
+from faults.agent.monitor.logs.container_logs import strip_escapes
+from faults.agent.monitor.logs.line_matching import Interval
+
+_MAX_LINE_CHARS = 500
+_ENTRY_BYTES = 48
+"""The size of an entry's times in a reply, which counts towards the limit."""
+
+
+class LogExcerpt:
+    """Keeps about ``limit`` bytes: a third for the first lines, and the rest for the latest."""
+
+    def __init__(self, limit: int) -> None:
+        self._first_limit = limit // 3
+        self._first: list[tuple[Interval, bytes]] = []
+        self._latest: deque[tuple[Interval, bytes]] = deque()
+        self._first_size = self._latest_size = 0
+
+    def add(self, lines: bytes, written: Interval) -> None:
+        """Add lines that were written in one interval."""
+        if len(lines) > self._first_limit:
+            lines = lines[-self._first_limit - 1 :].partition(b"\n")[2]
+        size = len(lines) + _ENTRY_BYTES
+        if not self._latest and self._first_size + size <= self._first_limit:
+            self._first.append((written, lines))
+            self._first_size += size
+            return
+        self._latest.append((written, lines))
+        self._latest_size += size
+        while self._latest_size > 2 * self._first_limit:
+            self._latest_size -= len(self._latest.popleft()[1]) + _ENTRY_BYTES
+
+    def entries(self, now: float) -> list[dict[str, Any]]:
+        """Return the lines, with the greatest and least age in seconds that they can have."""
+        return [
+            {
+                "ages": [round(now - max(t, 0.0), 3) for t in written],
+                "text": [
+                    excerpt(line, _MAX_LINE_CHARS)
+                    for line in strip_escapes(lines).decode(errors="replace").split("\n")
+                ],
+            }
+            for written, lines in (*self._first, *self._latest)
+        ]

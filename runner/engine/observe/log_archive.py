@@ -1,0 +1,80 @@
+"""The node logs in a run directory: records when they grow, stores excerpts of others, and redacts all."""
+
+from __future__ import annotations
+
+from bisect import bisect_right
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
+from math import inf
+from pathlib import Path
+from typing import Any
+
+from faults.agent.monitor.logs.container_logs import size_of
+from runner.records.log_times import EXCERPT_SUFFIX, Growth, write_log_times
+from runner.redaction.log_files import redact_logs
+
+POLL_S = 0.05
+POLL_PER_LOG_S = 0.001
+MAX_STEPS = 200_000
+"""For all logs together. Beyond its share, a log's steps are merged in pairs."""
+
+
+class LogArchive:
+    """The ``logs`` folder of a run. ``now`` reads the run's clock."""
+
+    def __init__(self, folder: Path, names: Sequence[str], now: Callable[[], float]) -> None:
+        self._folder, self.now = folder, now
+        self._paths = {name: str(folder / f"{name}.log") for name in names}
+        self._growth: dict[str, list[Growth]] = {}
+        self._polled = 0.0
+        self._spellings = {folder, folder.absolute(), folder.resolve()}
+
+    def holds(self, log: Path) -> bool:
+        """Check whether a log is written directly into the folder."""
+        return log.parent in self._spellings and not log.is_symlink()
+
+    def poll_if_due(self) -> None:
+        """Record which logs have grown, at a rate that falls with their number."""
+        if self.now() - self._polled >= max(POLL_S, POLL_PER_LOG_S * len(self._paths)):
+            self._poll()
+
+    def _poll(self) -> None:
+        since, self._polled = self._polled, self.now()
+        for node, path in self._paths.items():
+            steps, size = self._growth.setdefault(node, []), size_of(path)
+            if steps and 0 < size < steps[-1].size:  # the log was truncated
+                steps.clear()
+            if size > (steps[-1].size if steps else 0):
+                steps.append(Growth(size, since, self.now()))
+            if len(steps) % 2 == 0 and len(steps) * len(self._paths) > MAX_STEPS:
+                steps[:] = [b._replace(start=a.start) for a, b in zip(steps[::2], steps[1::2], strict=True)]
+
+    def add_excerpt(self, node: str, entries: Sequence[Mapping[str, Any]], asked: float) -> None:
+        """Store an agent's excerpt of a node's log, whose ages count from the time ``asked``."""
+        if node not in self._paths or not entries:
+            return
+        path = self._folder / f"{node}{EXCERPT_SUFFIX}"
+        self._paths[node], self._growth[node] = str(path), []
+        with suppress(OSError), path.open("wb") as file:
+            for entry in entries:
+                file.write("".join(f"{line}\n" for line in entry["text"]).encode(errors="replace"))
+                start, end = (max(0.0, asked - age) for age in entry["ages"])
+                self._growth[node].append(Growth(file.tell(), start, end))
+
+    def close(self) -> None:
+        """Redact the logs, and write the times of their lines."""
+        self._poll()
+        shifts = redact_logs(self._folder)
+        times = {
+            node: [_shifted(step, shifts.get(self._paths[node], ())) for step in steps]
+            for node, steps in self._growth.items()
+            if steps
+        }
+        if times:
+            with suppress(OSError):  # without the file, the report uses the lines' own timestamps
+                write_log_times(self._folder, times)
+
+
+def _shifted(step: Growth, shifts: Sequence[tuple[int, int]]) -> Growth:
+    index = bisect_right(shifts, (step.size, inf))
+    return step._replace(size=step.size + shifts[index - 1][1]) if index else step
