@@ -121,7 +121,7 @@ def _watched(account: JournalIndex, expectations: Sequence[ExpectationVerdict]) 
 
 
 def _unmentioned_crash(account: JournalIndex, reasons: Sequence[str]) -> list[str]:
-    """Quote the first panic of a run that did not hold, unless a reason already does: it is a likely cause."""
+    """Quote the first panic of a run that did not hold, unless a reason already does."""
     crash = next((c for c in account.processes.crashes if c.text and c.t <= account.closed), None)
     if crash is None or not reasons or any(crash.text in reason for reason in reasons):
         return []

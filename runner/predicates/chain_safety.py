@@ -3,10 +3,8 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Mapping
-from collections.abc import Iterable
-from itertools import groupby
-from os.path import commonprefix
+from collections.abc import Iterable, Mapping
+from itertools import groupby, zip_longest
 from typing import TYPE_CHECKING, Annotated, Any, ClassVar
 
 from pydantic import Field
@@ -60,7 +58,7 @@ def short(value: Any, others: Iterable[Any] = ()) -> str:
     text, shown = str(value), set(range(SHOWN_CHARS))
     for other in map(str, others):
         if other != text and other[:SHOWN_CHARS] == text[:SHOWN_CHARS]:
-            first = len(commonprefix([text, other]))
+            first = next(i for i, (a, b) in enumerate(zip_longest(text, other)) if a != b)
             shown.update(range(first - SHOWN_CHARS // 2, first + SHOWN_CHARS // 2))
     parts = groupby(range(len(text)), key=shown.__contains__)
     return "".join("".join(text[i] for i in part) if is_shown else "…" for is_shown, part in parts)
@@ -245,7 +243,10 @@ class NoConflict(NodePredicate, name="no_conflict", short="fact"):
             return self._compared(view, ledger, targets)
         height = min(conflicts)
         ranked = sorted(conflicts[height].items(), key=lambda g: -len(g[1]))
-        parts = [f"{names(m, 5)} {'has' if len(m) == 1 else 'have'} {short(d, dict(ranked[:3]))}" for d, m in ranked]
+        parts = [
+            f"{names(m, 5)} {'has' if len(m) == 1 else 'have'} {short(d, dict(ranked[:3]))}"
+            for d, m in ranked
+        ]
         more = f" (and at {len(conflicts) - 1} more heights)" if len(conflicts) > 1 else ""
         nodes: dict[str, NodeEvidence] = {
             n: (Observed.MISMATCH, f"has {short(d, [ranked[0][0]])} at height {height}")

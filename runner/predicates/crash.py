@@ -44,7 +44,10 @@ class NoCrash(NodePredicate, name="no_crash"):
         nodes |= {node: (Observed.GAP, gap.text) for node, gap in gaps.items()}
         crashes = [c for c in index.crashes if view.since <= c.t <= view.until and c.node in nodes]
         for crash in reversed(crashes):
-            nodes[crash.node] = Observed.MISMATCH, f"exited unexpectedly at {view.at(crash.t)} ({crash.how}){crash.quote}"
+            nodes[crash.node] = (
+                Observed.MISMATCH,
+                f"exited unexpectedly at {view.at(crash.t)} ({crash.how}){crash.quote}",
+            )
             gaps.pop(crash.node, None)
         return Evidence(
             nodes=nodes,

@@ -83,7 +83,10 @@ class PrefixIntact(NodePredicate, name="prefix_intact"):
             old = {d for d, by in ledger.said[height].items() if min(by.values()) <= view.begun}
             now = ledger.latest[node].get(height)
             if old and now is not None and now not in old:
-                return Observed.MISMATCH, f"has {short(now, old)} at height {height} instead of {short(min(old), [now])}"
+                return (
+                    Observed.MISMATCH,
+                    f"has {short(now, old)} at height {height} instead of {short(min(old), [now])}",
+                )
         return None
 
     @staticmethod

@@ -81,7 +81,9 @@ class ProcessIndex:
             self._complete = True
 
     def _exit(self, event: ExitedEvent | CrashedEvent, t: float) -> None:
-        crash = Crash(t, event["node"], event.get("code"), str(event.get("program", "")), str(event.get("text", "")))
+        crash = Crash(
+            t, event["node"], event.get("code"), str(event.get("program", "")), str(event.get("text", ""))
+        )
         if event["event"] == "exited":
             spans = self._stopped.setdefault(crash.node, [])
             if not spans or spans[-1][1] != inf:

@@ -1,6 +1,6 @@
 """Draws one plot panel: the axes and, per parameter value, trials, median and confidence interval.
 
-Censored trials (no recovery before the deadline) are open triangles in a strip at the top. Series differ in
+Censored trials (no recovery before the deadline) are an open triangle in a strip at the top. Series differ in
 marker shape and dash pattern, so the plot works in greyscale.
 """
 
@@ -192,7 +192,7 @@ def _join(on: Drawing, axis: XAxis, scale: Scale, style: int, cells: Sequence[Ce
 
 
 def _trials(on: Drawing, cell: Cell, x: float, scale: Scale, colour: str, over: float) -> None:
-    """Draw each trial beside the median: a ring if it recovered, and one open triangle, with a count, for the rest.
+    """Draw a ring for each recovered trial, and one open triangle with a count for the others.
 
     A single recovered trial is skipped, because it equals the median.
     """

@@ -29,6 +29,8 @@ from runner.reports.workload_summary import format_availability, format_counts
 Verdict = Mapping[str, Any]
 
 NEXT_STEPS = "  next: seatrial judge (or replay) "
+MIN_FAILED_ROWS = 5
+"""This many expectations that did not hold are shown with their reasons, whatever the screen's height."""
 MAX_GRAPHS = 2
 MAX_REMEDIES = 2
 MAX_WORKLOADS = 2
@@ -50,9 +52,9 @@ def summary(
     foot = _footer(verdict, directory, width, paint)
     broken = len(NEXT_STEPS + clean(directory)) > width  # the terminal wraps it; a truncated path is useless
     room = max(height - 1 - len(head) - len(foot) - broken, 8)
-    faults = _faults(
-        verdict.get("faults", ()), width, max(room // 2, room - 4 - len(verdict["expectations"])), paint
-    )
+    required = len(_expectations(verdict["expectations"], told, width, 0, paint))
+    fault_room = min(room - required, max(room // 2, room - 4 - len(verdict["expectations"])))
+    faults = _faults(verdict.get("faults", ()), width, fault_room, paint)
     expectations = _expectations(verdict["expectations"], told, width, room - len(faults), paint)
     return "\n".join([*head, *expectations, *faults, *foot]) + "\n"
 
@@ -93,8 +95,8 @@ def _expectations(
         entry = _expectation(row, wide, width, paint)
         if f"{clean(row['name'])}: {clean(row.get('reason', ''))}" in told:
             entry = entry[:1]
-        room += len(entry) - 1
-        if len(lines) + len(entry) + (left > 1) > room:
+        is_required = row["verdict"] != "held" and len(first) - left < MIN_FAILED_ROWS
+        if not is_required and len(lines) + len(entry) + (left > 1) > room:
             break
         covered = _coverage(row, width, paint) if row["verdict"] == "held" else []
         lines += entry + covered

@@ -6,6 +6,7 @@ import tarfile
 
 import pytest
 
+from runner.records.log_times import Growth, write_log_times
 from runner.reports.html.run import render_run_report
 from runner.scenario import load
 from tests.released.test_released import HERE, RUNS
@@ -44,7 +45,9 @@ def opened(browser, tmp_path):
             )
         events = [json.loads(line) for line in journal.splitlines()]
         change(events)
-        page = render_run_report(load(scenario, file=name).scenario, events, json.loads(verdict), name)
+        page = render_run_report(
+            load(scenario, file=name).scenario, events, json.loads(verdict), str(tmp_path)
+        )
         (tmp_path / "report.html").write_text(page)
         browser.get((tmp_path / "report.html").as_uri())
         WebDriverWait(browser, 60).until(lambda b: b.find_elements("css selector", "body[data-ready]"))
@@ -104,3 +107,51 @@ def test_what_nodes_say_is_never_carried_out(opened):
     assert HOSTILE in page.find_element("id", "nodes").text
     assert page.title.startswith("upgrade")
     assert not page.find_elements("css selector", "img")
+
+
+def texts(page, selector):
+    return [found.get_attribute("textContent") for found in page.find_elements("css selector", selector)]
+
+
+def test_logs_are_ranked_filtered_escaped_and_follow_the_cursor(opened, tmp_path):
+    def write_log(events):
+        zero = next(e["t"] for e in events if e["event"] == "steady")
+        (tmp_path / "logs").mkdir()
+        with (tmp_path / "logs" / "n1.log").open("w") as log:
+            growth = []
+            for t, line in ((-1, "tick 1"), (12, f"ERROR {HOSTILE}"), (15, "tick 2")):
+                print(line, file=log)
+                growth.append(Growth(log.tell(), zero + t, zero + t))
+        write_log_times(tmp_path / "logs", {"n1": growth})
+
+    page, before_cursor = opened("devnet-halves-forgets-peers", write_log), ".line:has(+ .log-cursor) .text"
+    assert texts(page, "#log-kinds .text") == [f"ERROR {HOSTILE}"]
+    assert not page.find_elements("css selector", "img")
+    assert texts(page, before_cursor) == ["tick 2"]
+    page.find_element("css selector", "#log-kinds button").click()
+    assert said(page, "moment") == "+12.0 s"
+    assert texts(page, before_cursor) == [f"ERROR {HOSTILE}"]
+    page.find_element("id", "log-text").send_keys("TICK")
+    assert texts(page, "#logs .text") == ["tick 1", "tick 2"]
+
+
+def test_dragging_zooms_and_a_link_restores_the_view(opened):
+    from selenium.webdriver import ActionChains
+    from selenium.webdriver.support.wait import WebDriverWait
+
+    page = opened("devnet-halves-forgets-peers")
+    for choice in page.find_elements("css selector", "#charts label"):
+        choice.click()
+        assert texts(page, "#values .violated"), choice.text
+    whole, chart = texts(page, ".failure .ticks span"), page.find_element("id", "chart")
+    page.execute_script("arguments[0].scrollIntoView({block: 'center'})", chart)
+    ActionChains(page).drag_and_drop_by_offset(chart, 80, 0).perform()
+    zoomed = texts(page, ".failure .ticks span, #moment")
+    assert float(whole[0]) < float(zoomed[0]) < float(zoomed[-2]) < float(whole[-1])
+    link = page.find_element("id", "link").get_attribute("href")
+    page.get("about:blank")
+    page.get(link)
+    WebDriverWait(page, 60).until(lambda b: b.find_elements("css selector", "body[data-ready]"))
+    assert texts(page, ".failure .ticks span, #moment") == zoomed
+    page.find_element("id", "reset").click()
+    assert texts(page, ".failure .ticks span") == whole

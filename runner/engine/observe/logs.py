@@ -27,8 +27,8 @@ class LogFollower:
     """The logs of a run's nodes.
 
     ``patterns`` (of predicates) and ``facts`` (of observers) map ids to regular expressions. ``time_of``
-    converts monotonic time to the run's clock. Logs outside the ``archive`` are followed even without patterns,
-    so that it can store excerpts of them.
+    converts monotonic time to the run's clock. Logs outside the ``archive`` are followed even without
+    patterns, so that it can store excerpts of them.
     """
 
     def __init__(
@@ -95,7 +95,9 @@ class LogFollower:
         """Store the agents' excerpts in the archive. Raises LinkError."""
         if self._archive and self._keeps_excerpts:
             asked = self._archive.now()
-            reply = self._driver.link.request("logs", eye=True, within_s=_REPLY_WITHIN_S, limit_s=DRAIN_STEP_S, excerpts=True)
+            reply = self._driver.link.request(
+                "logs", eye=True, within_s=_REPLY_WITHIN_S, limit_s=DRAIN_STEP_S, excerpts=True
+            )
             for node, entries in reply.get("excerpts", {}).items():
                 self._archive.add_excerpt(node, entries, asked)
 
@@ -111,7 +113,9 @@ class LogFollower:
             self._crash_lookups += 1
             fields: dict[str, Any] = {"node": node, "file": str(log), "from": self._start_sizes.get(node, 0)}
             with suppress(LinkError):
-                if text := link.request("crash_line", eye=True, within_s=_CRASH_LINE_WITHIN_S, **fields)["text"]:
+                if text := link.request("crash_line", eye=True, within_s=_CRASH_LINE_WITHIN_S, **fields)[
+                    "text"
+                ]:
                     return {**event, "text": text}
         return event
 

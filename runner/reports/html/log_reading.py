@@ -90,7 +90,9 @@ class NodeLogs:
 def printable(line: str) -> str:
     """Redact and truncate a log line, and remove its control characters."""
     line = clean(line[: 2 * MAX_LINE_CHARS]).rstrip()
-    return _LABELLED_SECRET.sub(rf"\1{MASK}", REGISTRY.text(line, MAX_LINE_CHARS)) + ("…" if len(line) > MAX_LINE_CHARS else "")
+    return _LABELLED_SECRET.sub(rf"\1{MASK}", REGISTRY.text(line, MAX_LINE_CHARS)) + (
+        "…" if len(line) > MAX_LINE_CHARS else ""
+    )
 
 
 def _ranges(size: int, limit: int, centres: Sequence[int]) -> list[tuple[int, int]]:

@@ -82,7 +82,7 @@ def render_run_report(
 
 
 def _reasons(verdict: Mapping[str, Any], violations: Sequence[Violation]) -> dict[str, list[str]]:
-    """Split the reasons between the header and a list below the violations, from which they would distract."""
+    """Split the reasons between the header and a list below the violations."""
     explained = {f"{v.name}: {v.reason}" for v in violations}
     results = {f"{e['name']}: {e['reason']}" for e in verdict["expectations"]} if violations else set()
     return {

@@ -159,7 +159,9 @@ class Explainer:
         times = {node: [line.end for line in own] for node, own in lines.items()}
         self.tracks[key] = count_track(key, f"Log entries with '{log.pattern}'", times, self._run_times)
         if negated:
-            matches = [(node, printable(line.text)) for node in found.nodes for line in lines.get(node, [])[:1]]
+            matches = [
+                (node, printable(line.text)) for node in found.nodes for line in lines.get(node, [])[:1]
+            ]
             found.matches.update(matches[:MAX_NODE_GROUPS])
         return Chart(key, "none", 0) if negated else Chart(key, "at least 1", 1)
 

@@ -23,7 +23,7 @@ def drawn(*groups):
 
 def test_each_trial_is_there_and_who_never_recovered_too():
     svg, words = drawn(group({"lasting": "10s"}), group({"lasting": "30s"}, (4.0, None, None)))
-    assert (svg.count(RING), svg.count(NEVER)) == (4, 2)
+    assert (svg.count(RING), svg.count(NEVER), svg.count(">×2<")) == (4, 1, 1)
     assert "> 15" in words
     assert {"recovery after split (s)", "lasting (s)", "10", "30", "trials that held (%)"} <= set(words)
     note = " ".join(words[-4:])

@@ -1,0 +1,33 @@
+"""The agent's reading of panics and excerpts from a node's log."""
+
+import pytest
+
+from faults.agent.monitor.logs.crash_line import crash_line
+from faults.agent.monitor.logs.line_matching import Interval
+from faults.agent.monitor.logs.log_excerpt import LogExcerpt
+
+
+@pytest.mark.parametrize(
+    ("log", "expected"),
+    [
+        ("ok\npanic: nil map\n\ngoroutine 1:\npanic({0x1})\n\truntime/panic.go:7\n", "panic: nil map"),
+        ("thread 'a' panicked at x.rs:1:2:\nbad root\nnote\n", "thread 'a' panicked at x.rs:1:2: bad root"),
+        ("Traceback (most recent call last):\n  File 'a'\nKeyError: 3\n", "KeyError: 3"),
+        ("d: a.cpp:3: Assertion `tip' failed.", "d: a.cpp:3: Assertion `tip' failed."),
+        ("2026-01-01T00:00:00Z stderr F \x1b[31mFATAL\x1b[0m disk\n", "FATAL disk"),
+        ("INFO all is well\n", ""),
+    ],
+)
+def test_the_fatal_line_since_the_last_start_is_found(tmp_path, log, expected):
+    earlier = "panic: before the restart\n"
+    (tmp_path / "0.log").write_text(earlier + log)
+    assert crash_line(str(tmp_path / "*.log"), len(earlier)) == expected
+
+
+def test_an_excerpt_keeps_the_first_and_the_latest_lines():
+    kept = LogExcerpt(330)
+    for t in range(100):
+        kept.add(b"%d" % t, Interval(t, t + 1))
+    entries = kept.entries(100.0)
+    assert [entry["text"][0] for entry in entries] == ["0", "1", "96", "97", "98", "99"]
+    assert entries[-1]["ages"] == [1.0, 0.0]

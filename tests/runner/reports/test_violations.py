@@ -1,0 +1,74 @@
+"""Reports explain a violation: its time, nodes, chart, requests, panic and hashes."""
+
+from html import unescape
+
+import pytest
+
+from runner.judge.judge import judge
+from runner.reports.html.run import render_run_report
+from runner.reports.run_summary import summary
+from tests.builders.journals import Journal, World, chain, expect, names, scenario
+from tests.builders.workload_events import Load
+from tests.runner.reports.test_html_report import data_of, value
+
+
+def report(journal, *expectations):
+    given, events = scenario(*expectations), journal.events()
+    verdict = judge(given, events).to_json()
+    page = render_run_report(given, events, verdict, "runs/x")
+    return unescape(page), data_of(page), " ".join(summary(verdict, directory="runs/x").split())
+
+
+def lagging():
+    return Journal(
+        World(names(4), facts=lambda t, node: chain(min(t, 20) if node == "n3" else t)), until=40.0
+    )
+
+
+def test_violations_are_in_order_of_time_with_the_fact_that_failed_and_its_bound():
+    late, early = expect("always", "synced", "lag <= 9"), expect("always", {"agree": "head"}, name="heads")
+    _, data, _ = report(lagging(), late, early)
+    first, second = data["violations"]
+    assert first["nodes"] == second["nodes"] == ["n3"]
+    assert (first["charts"][0]["track"], first["charts"][0]["lag"]) == ("height", 1)
+    assert (second["charts"][0]["track"], second["charts"][0]["bound"]) == ("lag", 9)
+    at = data["times"].index(second["at"])
+    assert [value(data, "lag", node, at) for node in names(4)] == [0, 0, 10, 0]
+
+
+@pytest.mark.parametrize("predicate", ["no_conflict", "agree"])
+def test_hashes_with_a_common_prefix_are_shown_where_they_differ(predicate):
+    def facts(t, node):
+        return chain(t, "0" * 20 + ("abcd" if node == "n2" else "ef12"), since=20)
+
+    journal = Journal(World(names(3), facts=facts), until=30.0)
+    _, data, terminal = report(journal, expect("always", {predicate: "finalized"}))
+    assert "n1, n3 have 00000000…0000ef12…; n2 has 00000000…0000abcd…" in terminal
+    (violation,) = data["violations"]
+    at = data["times"].index(violation["at"])
+    assert value(data, violation["charts"][0]["track"], "n2", at).endswith("abcd0020")
+
+
+@pytest.mark.parametrize("condition", ["no_crash", "lag <= 9"])
+def test_a_panic_is_quoted_once_and_in_full(condition):
+    panic = "panic: " + "index out of range " * 15 + "[3]"
+    journal = lagging().add("exited", 35.0, node="n3", pid=1, code=2, expected=False, text=panic)
+    _, data, terminal = report(journal, expect("always", condition))
+    assert terminal.count(f"(exit code 2): {panic}") == 1
+    assert data["logs"]["lines"][0][4] == panic
+
+
+def test_each_lost_write_has_a_history():
+    journal = Journal(World(names(3)), until=40.0).split(15, 25, [["n1", "n2"], ["n3"]])
+    load = Load(names(3), until=38.0, stored=lambda reader, node, number, due: reader != "n3" or number != 7)
+    page, data, _ = report(load.write(journal), expect("always", "nothing_lost"))
+    (violation,) = data["violations"]
+    assert violation["nodes"] == ["n3"]
+    assert value(data, violation["charts"][0]["track"], "n3", len(data["times"])) == 3
+    for step in ("sent to n2", "fault split ended", "final read-back: missing at n3; present at n1 n2"):
+        assert step in page
+
+
+def test_the_header_names_the_program_under_test():
+    journal = lagging().add("programs", 1.0, programs=[{"group": "full", "program": "/opt/geth"}])
+    assert "<dt>programs</dt><dd>geth</dd>" in report(journal)[0]
