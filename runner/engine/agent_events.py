@@ -155,7 +155,7 @@ class AgentEvents:
             self._live.readiness.wiped(event["node"])
         if name == "place" and event["why"] != "found":
             self._live.if_reachable(self._live.logs.follow)
-        self._journal(event)
+        self._journal(self._live.logs.with_crash_line(event))
         if name == "lease":
             self._live.lease_ended()
 

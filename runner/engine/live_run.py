@@ -29,6 +29,7 @@ from runner.engine.kept_network import keep_running
 from runner.engine.lease import LeaseRenewal
 from runner.engine.observe.final_audit import run_audit
 from runner.engine.observe.final_coverage import confirm_coverage
+from runner.engine.observe.log_archive import LogArchive
 from runner.engine.observe.logs import LogFollower
 from runner.engine.observe.polling import Observation
 from runner.engine.observe.reachability import ReachabilityMonitor
@@ -49,7 +50,6 @@ from runner.plan.validate.host_requirements import faulted_disks, intercepted_no
 from runner.records.events.writing import Write
 from runner.records.machine import machine
 from runner.records.run_directory import RunDirectory
-from runner.redaction.log_files import redact_logs
 from runner.scenario.model import Expectation
 
 TICK_S = 0.05
@@ -103,6 +103,7 @@ class LiveRun:
         self.observation = Observation(self._scenario, self._names)
         self.scheduler: Scheduler
         self.witness: ReachabilityMonitor
+        self._log_archive = LogArchive(directory.logs, self._names, self.clock.now)
         self.logs = LogFollower(
             self.driver,
             self._names,
@@ -110,6 +111,7 @@ class LiveRun:
             self.write,
             facts=self.observation.patterns,
             time_of=self.clock.from_monotonic,
+            archive=self._log_archive,
         )
         self.agent_events = AgentEvents(self)
         self.readiness = Readiness(
@@ -365,6 +367,7 @@ class LiveRun:
             if self.lease.is_active:
                 self.if_reachable(self.lease.renew_if_due)
             wait_s = 0.0
+        self._log_archive.poll_if_due()
         self.run_control.retry_replies()
 
     # -- the end
@@ -445,7 +448,7 @@ class LiveRun:
         self.activities.close()
         self.readiness.close()
         left = self.driver.close() if self._opened else []
-        redact_logs(self._directory.logs)
+        self._log_archive.close()
         return left
 
     def finish(self, left: list[str], *, kept: bool) -> None:

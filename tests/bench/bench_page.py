@@ -1,6 +1,7 @@
 """Benchmark of a long run's HTML report: rendering time against judging time, size, and browser load time.
 
-The run lasts five minutes and has 1000 nodes (see ``--nodes``).
+The run lasts five minutes and has 1000 nodes (see ``--nodes``). Each logs a line per sample, and all violate
+an expectation.
 
 Needs no root. Targets: under 10 MB, and loaded in 2 s.
 """
@@ -8,12 +9,30 @@ Needs no root. Targets: under 10 MB, and loaded in 2 s.
 from __future__ import annotations
 
 import argparse
+import random
 import shutil
 import tempfile
 import time
 from pathlib import Path
 
-from bench_journal import cost, write_run
+from bench_journal import EVERY_S, SAMPLES, cost, write_run
+
+from runner.records.log_times import Growth, write_log_times
+
+
+def add_logs_and_violation(run: Path, nodes: int) -> None:
+    """Give each node a log with incompressible hashes, and add an expectation that fails."""
+    with (run / "scenario.yaml").open("a") as scenario:
+        scenario.write("- {always: height < 400, name: bounded}\n")
+    (run / "logs").mkdir()
+    rng, times = random.Random(1), {f"n{i}": list[Growth]() for i in range(1, nodes + 1)}
+    for node, growth in times.items():
+        with (run / "logs" / f"{node}.log").open("wb") as log:
+            for height in range(SAMPLES):
+                log.write(f"INFO imported height={height} hash={rng.randbytes(32).hex()}\n".encode())
+                if height % 4 == 3:
+                    growth.append(Growth(log.tell(), (height - 4) * EVERY_S, height * EVERY_S))
+    write_log_times(run / "logs", times)
 
 
 def shown_s(page: Path) -> float:
@@ -47,6 +66,7 @@ def main() -> None:
         run = Path(made) / "run"
         write_run(run, options.nodes)
         judged, _ = cost("-m", "runner.cli.main", "judge", str(run), "--json")
+        add_logs_and_violation(run, options.nodes)
         cpu_s, peak = cost("-m", "runner.cli.main", "report", str(run))
         page = run / "report.html"
         print(f"{options.nodes} nodes: {page.stat().st_size / 1e6:.2f} MB")

@@ -147,7 +147,7 @@ def test_dragging_zooms_and_a_link_restores_the_view(opened):
     page.execute_script("arguments[0].scrollIntoView({block: 'center'})", chart)
     ActionChains(page).drag_and_drop_by_offset(chart, 80, 0).perform()
     zoomed = texts(page, ".failure .ticks span, #moment")
-    assert float(whole[0]) < float(zoomed[0]) < float(zoomed[-2]) < float(whole[-1])
+    assert float(whole[0]) < float(zoomed[1]) < float(zoomed[-1]) < float(whole[-1])
     link = page.find_element("id", "link").get_attribute("href")
     page.get("about:blank")
     page.get(link)

@@ -20,6 +20,8 @@ from runner.workload.read_back import WritesByStream
 MAX_HISTORIES = 250
 """Per workload and kind of anomaly."""
 MAX_FAULT_STEPS = 4
+MAX_RATE_POINTS = 50_000
+"""For all nodes together; larger runs are plotted at a lower resolution."""
 LABELS = {"lost": "Lost writes", "duplicated": "Duplicated writes", "stale": "Stale reads"}
 
 
@@ -113,8 +115,9 @@ def count_track(key: str, label: str, events: Mapping[str, Sequence[float]], tim
 def success_track(key: str, load: WorkloadHistory, times: Sequence[float]) -> Track:
     """Build a track of the percentage of each node's latest requests that it acknowledged."""
     track, width = Track(key, f"Acknowledged requests ({load.name})", "number", "%"), max(1.0, load.every)
+    stride = 1 + len(load.streams) * len(times) // MAX_RATE_POINTS
     for node, stream in load.streams.items():
-        for at, t in enumerate(times):
+        for at, t in islice(enumerate(times), 0, None, stride):
             seen = tally([(stream, t - width, min(t, stream.due(stream.sent)))])
             track.record(at, node, round(100 * seen.acknowledged / seen.due) if seen.due else None)
     return track

@@ -130,3 +130,15 @@ class inside:
         os.close(self._ready)
         os.close(self._end)
         os.waitpid(self._pid, 0)
+
+
+@pytest.mark.lab
+@lab_needed
+def test_excerpts_and_crash_lines_need_no_pattern(lab, eye, tmp_path):
+    (log := tmp_path / "0.log").write_text(f"{AT}Z stdout F before the run\n")
+    eye.ask("tail", files={"n0": str(log)}, patterns={}, keep=3000, **{"from": "end"})
+    with log.open("a") as file:
+        file.write(f"{AT}Z stdout F up\n{AT}Z stderr F panic: state\n")
+    entries = eye.ask("logs", excerpts=True)["excerpts"]["n0"]
+    assert [line for entry in entries for line in entry["text"]] == ["up", "panic: state"]
+    assert eye.ask("crash_line", node="n0", file=str(log)) == {"text": "panic: state"}

@@ -106,6 +106,14 @@ def test_redaction_does_not_shift_the_times(tmp_path):
     assert timed(merged(tmp_path)) == [(1, "token ***"), (2, "red"), (3, "end")]
 
 
+@pytest.mark.parametrize(
+    "line", ["-rpcpassword=%s ok", 'got "api_key": "%s"', "Authorization: Bearer %s", "redis://me:%s@db"]
+)
+def test_labelled_secrets_are_masked(tmp_path, line):
+    write_logs(tmp_path, [(1, "n1", line % "hunter2")])
+    assert timed(merged(tmp_path)) == [(1, line.removesuffix("@db") % "***")]
+
+
 def test_a_linked_log_is_replaced_by_the_agents_excerpt_or_the_journal(tmp_path):
     (tmp_path / "outside").write_text("not redacted\n")
     for node in NODES:

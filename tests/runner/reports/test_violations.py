@@ -69,6 +69,15 @@ def test_each_lost_write_has_a_history():
         assert step in page
 
 
+def test_a_stale_read_has_a_history():
+    journal = Load(names(2), until=38.0).write(Journal(World(names(2)), until=40.0))
+    journal.add("read", 30.0, load="payments", node="n1", there={"1": "0-11"}, missing={"1": "400"})
+    page, data, _ = report(journal, expect("always", "no_stale_read"))
+    assert data["violations"][0]["nodes"] == ["n1"]
+    assert "sent to n2" in page
+    assert "read at n1: not found" in page
+
+
 def test_the_header_names_the_program_under_test():
     journal = lagging().add("programs", 1.0, programs=[{"group": "full", "program": "/opt/geth"}])
     assert "<dt>programs</dt><dd>geth</dd>" in report(journal)[0]
