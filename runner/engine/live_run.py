@@ -103,7 +103,7 @@ class LiveRun:
         self.observation = Observation(self._scenario, self._names)
         self.scheduler: Scheduler
         self.witness: ReachabilityMonitor
-        self._log_archive = LogArchive(directory.logs, self._names, self.clock.now)
+        self._log_archive = LogArchive(directory.logs, self.clock.now)
         self.logs = LogFollower(
             self.driver,
             self._names,

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from math import inf
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from runner.records.events.nodes import CrashedEvent, ExitedEvent
 from runner.records.events.union import JournalEvent
@@ -21,6 +22,12 @@ class Crash(NamedTuple):
     program: str = ""
     text: str = ""
     """The panic or other fatal line in the node's log, if there is one."""
+
+    @classmethod
+    def of(cls, event: Mapping[str, Any]) -> Crash:
+        """Read an ``exited`` or ``crashed`` event."""
+        program, text = str(event.get("program", "")), str(event.get("text", ""))
+        return cls(float(event["t"]), event["node"], event.get("code"), program, text)
 
     @property
     def quote(self) -> str:
@@ -81,9 +88,7 @@ class ProcessIndex:
             self._complete = True
 
     def _exit(self, event: ExitedEvent | CrashedEvent, t: float) -> None:
-        crash = Crash(
-            t, event["node"], event.get("code"), str(event.get("program", "")), str(event.get("text", ""))
-        )
+        crash = Crash.of(event)
         if event["event"] == "exited":
             spans = self._stopped.setdefault(crash.node, [])
             if not spans or spans[-1][1] != inf:

@@ -311,7 +311,7 @@ class ProgressReporter:
             return []
         code = event.get("code")
         how = f"killed by signal {-code}" if isinstance(code, int) and code < 0 else f"with code {code}"
-        return [self._line(f"{event['node']} exited unexpectedly, {how}", "bad")]
+        return [self._line(f"{event['node']} exited unexpectedly, {how}{Crash.of(event).quote}", "bad")]
 
     def _on_sample(self, event: Event) -> list[ProgressLine]:
         silent = {
@@ -347,9 +347,9 @@ class ProgressReporter:
         return lines
 
     def _on_crashed(self, event: Event) -> list[ProgressLine]:
-        crash = Crash(event["t"], event["node"], event["code"], event["program"])
+        crash = Crash.of(event)
         verb, tone = ("crashed", "bad") if event["certain"] else ("may have crashed", "warn")
-        return [self._line(f"{crash.node} {verb} ({crash.how})", tone)]
+        return [self._line(f"{crash.node} {verb} ({crash.how}){crash.quote}", tone)]
 
     def _on_log(self, event: Event) -> list[ProgressLine]:
         if "ids" in event:  # receipts for propagation figures, not notable lines

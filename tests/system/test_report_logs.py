@@ -17,14 +17,16 @@ exec "$@"
 """
 REST = """  observe: {http: /status, facts: {height: height}}
 timeline: [{at: 1s, for: 1s, kill: n2, name: crash}]
-expect: [{always: no_crash}, {after: crash, within: 30s, that: up}]
+expect: [{always: no_crash}, {after: crash, within: 6s, that: up}]
 """
 
 
 def test_a_panic_is_quoted_and_dated(scenario, tmp_path):
     (script := tmp_path / "node.sh").write_text(NODE)
-    network = mock_node.nodes(count=2).replace('"python3"', f'"sh", "{script}", "$data", "python3"')
-    ended = seatrial("run", str(scenario(REST, network=network)), "--out", str(tmp_path / "out"))
+    network = mock_node.nodes().replace('"python3"', f'"sh", "{script}", "$data", "python3"')
+    ended = seatrial(
+        "run", str(scenario(REST, network=network)), "--out", str(tmp_path / "out"), within_s=240
+    )
     assert ended.code == 1, str(ended)
     assert f"(exit code 2): {PANIC}" in " ".join(ended.out.split())
     logs = data_of(next(tmp_path.rglob("report.html")).read_text())["logs"]

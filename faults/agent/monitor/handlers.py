@@ -14,6 +14,7 @@ from faults.agent.monitor.connections.udp_flows import UdpFlows
 from faults.agent.monitor.connections.unidentified import unidentified_connections
 from faults.agent.monitor.dispatch import Request, dispatch_request
 from faults.agent.monitor.event_loop import MonitorLoop, Task
+from faults.agent.monitor.logs.crash_line import crash_line
 from faults.agent.monitor.logs.tail import Tail
 from faults.agent.monitor.logs.text_search import search_log
 from faults.agent.monitor.node_registry import WatchedNodes, is_address
@@ -87,6 +88,7 @@ class Monitor:
             "silence": self._do_silence,
             "tail": self._do_tail,
             "logs": self._do_logs,
+            "crash_line": self._do_crash_line,
             "logged": self._do_logged,
             "processes": self._do_processes,
             "load": self._loads.load,
@@ -231,7 +233,16 @@ class Monitor:
 
     def _do_logs(self, request: Request) -> None:
         limit_s = float(request.fields.get("limit_s", "inf"))
-        self._loop.task(self._tail.read(limit_s), lambda at: request.ok({"at": at}), request.failed)
+        asked = monotonic()
+
+        def reply(at: float) -> None:
+            excerpts = {"excerpts": self._tail.excerpts(asked)} if request.fields.get("excerpts") else {}
+            request.ok({"at": at, **excerpts})
+
+        self._loop.task(self._tail.read(limit_s), reply, request.failed)
+
+    def _do_crash_line(self, request: Request) -> None:
+        request.ok({"text": crash_line(str(request.fields["file"]), int(request.fields.get("from", 0)))})
 
     def _do_logged(self, request: Request) -> None:
         files, text = request.fields["files"], str(request.fields["text"])
@@ -272,5 +283,7 @@ class Monitor:
 
     def _do_tail(self, request: Request) -> None:
         fields = request.fields
-        existing = str(fields.get("from", ""))
-        request.ok({"absent": self._tail.follow(fields["files"], fields["patterns"], existing=existing)})
+        existing, keep = str(fields.get("from", "")), int(fields.get("keep", 0))
+        request.ok(
+            {"absent": self._tail.follow(fields["files"], fields["patterns"], existing=existing, keep=keep)}
+        )

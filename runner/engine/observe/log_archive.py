@@ -22,20 +22,23 @@ MAX_STEPS = 200_000
 class LogArchive:
     """The ``logs`` folder of a run. ``now`` reads the run's clock."""
 
-    def __init__(self, folder: Path, names: Sequence[str], now: Callable[[], float]) -> None:
+    def __init__(self, folder: Path, now: Callable[[], float]) -> None:
         self._folder, self.now = folder, now
-        self._paths = {name: str(folder / f"{name}.log") for name in names}
+        self._paths: dict[str, str] = {}
         self._growth: dict[str, list[Growth]] = {}
         self._polled = 0.0
         self._spellings = {folder, folder.absolute(), folder.resolve()}
 
-    def holds(self, log: Path) -> bool:
-        """Check whether a log is written directly into the folder."""
-        return log.parent in self._spellings and not log.is_symlink()
+    def watch(self, node: str, log: Path) -> bool:
+        """Record the growth of a log if it is written directly into the folder; return whether it is."""
+        is_inside = log.parent in self._spellings and not log.is_symlink()
+        if is_inside:
+            self._paths[node] = str(self._folder / log.name)
+        return is_inside
 
     def poll_if_due(self) -> None:
         """Record which logs have grown, at a rate that falls with their number."""
-        if self.now() - self._polled >= max(POLL_S, POLL_PER_LOG_S * len(self._paths)):
+        if self._paths and self.now() - self._polled >= max(POLL_S, POLL_PER_LOG_S * len(self._paths)):
             self._poll()
 
     def _poll(self) -> None:
@@ -51,8 +54,6 @@ class LogArchive:
 
     def add_excerpt(self, node: str, entries: Sequence[Mapping[str, Any]], asked: float) -> None:
         """Store an agent's excerpt of a node's log, whose ages count from the time ``asked``."""
-        if node not in self._paths or not entries:
-            return
         path = self._folder / f"{node}{EXCERPT_SUFFIX}"
         self._paths[node], self._growth[node] = str(path), []
         with suppress(OSError), path.open("wb") as file:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
-from contextlib import suppress
 from typing import Any
 
 from runner.engine.observe.log_archive import LogArchive
@@ -17,7 +16,6 @@ DRAIN_STEP_S = 0.5
 """The agents read for this long per request, so that the runner can react to signals in between."""
 EXCERPT_BYTES, ALL_EXCERPTS_BYTES = 1 << 19, 1 << 22
 MAX_CRASH_LOOKUPS = 20
-_CRASH_LINE_WITHIN_S = 1.0
 _REPLY_WITHIN_S = 5.0
 _HANDOVER_S = 3.0
 """A host that was silent for longer than this before its node moved has left lines unread."""
@@ -67,7 +65,8 @@ class LogFollower:
         """
         logs = {name: self._driver.log_of(name) for name in self._names}
         if archive := self._archive:
-            self._keeps_excerpts |= not all(archive.holds(log) for log in logs.values() if log)
+            outside = [name for name, log in logs.items() if log and not archive.watch(name, log)]
+            self._keeps_excerpts |= bool(outside)
         if not (self._patterns or self._keeps_excerpts):
             return
         files = {name: str(log) for name, log in logs.items() if log is not None}
@@ -99,7 +98,8 @@ class LogFollower:
                 "logs", eye=True, within_s=_REPLY_WITHIN_S, limit_s=DRAIN_STEP_S, excerpts=True
             )
             for node, entries in reply.get("excerpts", {}).items():
-                self._archive.add_excerpt(node, entries, asked)
+                if entries and node in self._names:
+                    self._archive.add_excerpt(node, entries, asked)
 
     def with_crash_line(self, event: Mapping[str, Any]) -> Mapping[str, Any]:
         """Return a node's event; if it reports a crash, add the fatal line of the node's log as ``text``."""
@@ -109,15 +109,16 @@ class LogFollower:
         if not is_crash or self._crash_lookups >= MAX_CRASH_LOOKUPS:
             return event
         node, link = event["node"], self._driver.link
-        if link.reachable and (log := self._driver.log_of(node)):
-            self._crash_lookups += 1
-            fields: dict[str, Any] = {"node": node, "file": str(log), "from": self._start_sizes.get(node, 0)}
-            with suppress(LinkError):
-                if text := link.request("crash_line", eye=True, within_s=_CRASH_LINE_WITHIN_S, **fields)[
-                    "text"
-                ]:
-                    return {**event, "text": text}
-        return event
+        if not (link.reachable and (log := self._driver.log_of(node))):
+            return event
+        self._crash_lookups += 1
+        fields: dict[str, Any] = {"node": node, "file": str(log), "from": self._start_sizes.get(node, 0)}
+        try:
+            text = link.request("crash_line", eye=True, within_s=_REPLY_WITHIN_S, **fields)["text"]
+        except LinkError:
+            self._crash_lookups = MAX_CRASH_LOOKUPS  # a slow agent must not hold up the run again
+            return event
+        return {**event, "text": text} if text else event
 
     def handle_event(self, event: Mapping[str, Any]) -> None:
         """Journal an agent's ``line``, ``log_gap`` or ``log_read`` event, or a log gap due to lost events."""

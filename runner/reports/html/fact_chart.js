@@ -92,7 +92,7 @@ class FactChart {
     pen.fillRect(0, top + CHART.row / 2, this.width, 1);
     for (const [from, to, value] of this.spans(series.values)) {
       const left = this.x(from), width = Math.max(1, this.x(to) - left - 1), text = run.formatValue(track, series.nodes[0], from);
-      pen.fillStyle = track.kind === "state" ? colours.states[value] : colours.chains[value % CHAINS];
+      pen.fillStyle = track.kind === "state" ? colours.states[value] : colours.text(track, value);
       pen.fillRect(left, top + 2, width, CHART.row - 4);
       const fits = Math.floor((text.length * (width - 8)) / pen.measureText(text).width);
       if (fits < Math.min(text.length, 6)) continue;

@@ -64,7 +64,7 @@ class Graph {
       pen.beginPath(); pen.arc(x, y, size, 0, 2 * Math.PI);
       pen.fillStyle = colours.node(i, at); pen.fill();
       if (few && run.cut && run.cut.of[i][at] > 0) { pen.strokeStyle = colours.of("force"); pen.lineWidth = 3; pen.stroke(); }
-      if (state === 3 || state === 4) {
+      if ([3, 4, 6].includes(state)) {
         pen.strokeStyle = colours.of(state === 3 ? "soft" : "ink"); pen.lineWidth = few ? 2 : 1;
         pen.beginPath(); pen.moveTo(x - size, y - size); pen.lineTo(x + size, y + size);
         pen.moveTo(x + size, y - size); pen.lineTo(x - size, y + size); pen.stroke();

@@ -45,7 +45,7 @@ class Lanes {
     if (track.kind === "state" || track.kind === "chain") return (i, at) => colours.node(i, at);
     if (track.kind === "text") return (i, at) => {
       const value = track.of[i][at];
-      return Number.isNaN(value) ? colours.of("unseen") : colours.chains[value % CHAINS];
+      return Number.isNaN(value) ? colours.of("unseen") : colours.text(track, value);
     };
     const grows = track.key === "height" || track.key === "finalized", top = grows ? maxima(track, run.samples) : null;
     const size = (i, at) => (top ? top[at] - track.of[i][at] : Math.abs(track.of[i][at]));

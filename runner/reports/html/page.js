@@ -155,7 +155,7 @@ class Page {
   // Draw the legend of the lanes.
   drawLegend(track) {
     const colours = new Colours(this.run), entries = [];
-    if (track.kind === "text") track.texts.slice(0, 12).forEach((text, i) => entries.push([colours.chains[i % CHAINS], text]));
+    if (track.kind === "text") track.texts.slice(0, 12).forEach((text, i) => entries.push([colours.text(track, i), text]));
     else if (track.kind === "number") entries.push([colours.of("low"), this.lanes.scale[0]], [colours.of("high"), this.lanes.scale[1]], [colours.of("unseen"), "not reported"]);
     else {
       const seen = (row) => new Set(row.flatMap((r) => [...new Set(r)]));

@@ -129,10 +129,12 @@ class Colours {
   constructor(run) {
     const style = getComputedStyle(document.documentElement);
     this.of = (name) => style.getPropertyValue(`--${name}`).trim();
-    this.states = run.states.map((_, i) => this.of(["nochain", "starting", "paused", "down", "silent", "unseen"][i]));
+    this.states = run.states.map((_, i) => this.of(["nochain", "starting", "paused", "down", "silent", "unseen", "violated"][i]));
     this.chains = Array.from({ length: CHAINS }, (_, i) => this.of(`chain${i}`));
     this.run = run;
   }
+
+  text(track, index) { return this.chains[{ true: 0, false: 1 }[track.texts[index]] ?? index % CHAINS]; }
 
   node(i, at) {
     const state = this.run.state.of[i][at];

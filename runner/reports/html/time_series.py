@@ -26,7 +26,7 @@ from runner.scenario.model import Scenario
 MAX_BUCKETS = 2400
 """Maximum number of time buckets in a report; longer runs are downsampled."""
 MAX_FACTS = 8
-STATES = ("up", "starting", "paused", "down", "silent", "not observed")
+STATES = ("up", "starting", "paused", "down", "silent", "not observed", "crashed")
 """Node states from best to worst. A bucket shows the worst state of its samples."""
 _CHAIN = frozenset(["height", "head", "clock_error", "degree"])
 _MAX_EXACT = 2**53
@@ -68,6 +68,7 @@ class Recording:
         """Add a snapshot to the time bucket ``at``."""
         asked = {fact: track for fact, track in self._told.items() if fact in history.memory.known}
         self._nodes(at, snapshot.nodes, asked)
+        self._record_crashes(at, snapshot, history)
         self._record_derived(at, snapshot, history)
         for node, chain in self._chains.assign(snapshot.nodes, history.memory).items():
             self.chain.record(at, node, chain)
@@ -88,6 +89,14 @@ class Recording:
             self.clock.record(at, name, round(error, 2) if isinstance(error, int | float) else None)
             for fact, track in asked.items():
                 track.record(at, name, _track_value(facts.get(fact), track))
+
+    def _record_crashes(self, at: int, snapshot: Snapshot, history: History) -> None:
+        processes = history.memory.processes
+        for name in {
+            crash.node for crash in processes.crashes if crash.t <= snapshot.t
+        } & snapshot.nodes.keys():
+            if snapshot.nodes[name].status != "down" and processes.was_stopped(name, snapshot.t, 0.0):
+                self.state.record(at, name, STATES.index("crashed"))
 
     def _record_derived(self, at: int, snapshot: Snapshot, history: History) -> None:
         zero = history.zero or 0.0

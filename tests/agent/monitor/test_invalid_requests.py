@@ -52,8 +52,10 @@ REQUESTS = {
         "files": {"n0": "/no/log"},
         "patterns": {"a": {"match": "a"}, "b": {"text": "b"}},
         "from": "end",
+        "keep": 300,
     },
-    "logs": {},
+    "logs": {"excerpts": True},
+    "crash_line": {"file": "/no/log", "from": 0},
     "processes": {"nodes": ["n0"]},
 }
 

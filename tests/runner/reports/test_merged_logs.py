@@ -15,7 +15,8 @@ FOCUS = Focus(at_s=30.0, fault_s=10.0, healed_s=20.0, nodes=frozenset({"n2"}))
 def write_logs(folder, lines):
     """Append (time, node, text) to the logs while an archive watches them."""
     now = 0.0
-    archive = LogArchive(folder, NODES, lambda: now)
+    archive = LogArchive(folder, lambda: now)
+    assert all(archive.watch(node, folder / f"{node}.log") for node in NODES)
     for t, node, text in lines:
         now = t - 0.05
         archive.poll_if_due()
@@ -118,7 +119,8 @@ def test_a_linked_log_is_replaced_by_the_agents_excerpt_or_the_journal(tmp_path)
     (tmp_path / "outside").write_text("not redacted\n")
     for node in NODES:
         (tmp_path / f"{node}.log").symlink_to(tmp_path / "outside")
-    archive = LogArchive(tmp_path, NODES, lambda: 50.0)
+    archive = LogArchive(tmp_path, lambda: 50.0)
+    assert not archive.watch("n1", tmp_path / "n1.log")
     archive.add_excerpt("n1", [{"ages": [28.0, 28.0], "text": ["one", "two"]}], 40.0)
     archive.close()
     data = merged(tmp_path, {"t": 13.0, "event": "log", "node": "n2", "text": "matched"})

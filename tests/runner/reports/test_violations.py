@@ -56,6 +56,7 @@ def test_a_panic_is_quoted_once_and_in_full(condition):
     _, data, terminal = report(journal, expect("always", condition))
     assert terminal.count(f"(exit code 2): {panic}") == 1
     assert data["logs"]["lines"][0][4] == panic
+    assert data["states"][int(value(data, "state", "n3", len(data["times"])))] == "crashed"
 
 
 def test_each_lost_write_has_a_history():
