@@ -86,6 +86,8 @@ class Network:
         """The expectations by name; None until one has a result."""
         self._raised: set[tuple[str, str]] = set()
         """The name and result of each expectation for which ``expect`` has raised."""
+        self._overdue: set[str] = set()
+        """The evidence gaps that have been waited for in vain."""
         self._is_closed = False
         self.addresses: Mapping[str, str] = {
             n["name"]: n["address"] for n in next(iter(self._journal))["nodes"]
@@ -192,7 +194,9 @@ class Network:
         self._is_closed = True
         undecided = [f"'{name}' was interrupted" for name, e in self._expectations.items() if e is None]
         try:
-            self._process.finish(why, expect=[*filter(None, self._expectations.values())], failed=undecided)
+            self._process.finish(
+                why, within_s=None, expect=[*filter(None, self._expectations.values())], failed=undecided
+            )
         finally:
             self._process.stop("the run could not be finished")
             self._process.wait()
@@ -213,7 +217,12 @@ class Network:
     def _await_evidence(self) -> None:
         """Wait for pending fault measurements. ``expect`` and ``close`` report any that stay missing."""
         deadline = time.monotonic() + EVIDENCE_WITHIN_S
-        while (began := time.monotonic()) < deadline and evidence_gaps(index_of(self._journal)[0]):
+        while True:
+            began = time.monotonic()
+            gaps = evidence_gaps(index_of(self._journal)[0]).keys()
+            if gaps <= self._overdue or began > deadline:
+                self._overdue = set(gaps)
+                return
             self._pause(began)
 
     def _pause(self, reading_began: float, least_s: float = 0.0) -> None:

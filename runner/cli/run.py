@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Annotated
 
 import typer
 
+from runner.api.loading import lease_seconds
 from runner.cli.shared import console, inputs, manifest
 from runner.cli.shared.export_targets import event_callback, open_exports, validate_targets
 from runner.cli.shared.options import (
@@ -232,10 +233,8 @@ def _print_dry_run(scenarios: Iterable[tuple[Path, Scenario]], seed: int | None)
 
 
 def _parse_lease(text: str) -> float:
-    seconds = inputs.seconds("--lease", text)
-    if seconds < 1:
-        console.fail(f"--lease: '{text}' is too short and could expire on a busy machine: use at least 1s")
-    return seconds
+    with inputs.exit_on_input_error():
+        return lease_seconds("--lease", text)
 
 
 def _run_serially(

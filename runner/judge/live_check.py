@@ -40,19 +40,19 @@ def check_status(scenario: Scenario, journal: Iterable[Event]) -> CheckStatus:
     (frame,) = frames_of(expectation, index, prove(index), scenario.network.units)
     remaining_s = max(frame.closes, index.checks[expectation.name]) + index.every() + SETTLE_S - index.last_t
     if result.verdict == "held" and (gaps := evidence_gaps(index)):
-        result = replace(result, verdict="unknown", reason="; ".join(gaps), remedy=UNVERIFIED)
+        result = replace(result, verdict="unknown", reason="; ".join(gaps.values()), remedy=UNVERIFIED)
     patience_s = max(LATE_EVIDENCE_S, EXTRA_HOLDS * float(index.learnt.get("hold_s") or HOLD_S))
     return CheckStatus(
         result, remaining_s, remaining_s <= (-patience_s if result.verdict == "unknown" else 0)
     )
 
 
-def evidence_gaps(index: JournalIndex) -> list[str]:
-    """Describe the lost hosts, and the faults whose start or end has passed but is not verified."""
-    gaps = [outage.text(index.start) for outage in index.outages]
+def evidence_gaps(index: JournalIndex) -> dict[str, str]:
+    """Describe by name the lost hosts, and the faults whose start or end has passed but is not verified."""
+    gaps = {f"host {outage.host}": outage.text(index.start) for outage in index.outages}
     for proof in prove(index).values():
         fault, trial = proof.verdict(index.start), proof.trial
         has_ended = trial.end is not None and trial.end <= index.last_t and not fault.permanent
         if trial.start <= index.last_t and (not proof.is_proved or (has_ended and not fault.healed)):
-            gaps.append(unproved_reason(fault))
+            gaps[trial.name] = unproved_reason(fault)
     return gaps

@@ -3,7 +3,7 @@
 The run has 100 nodes (see ``--nodes``), 600 samples and a partition. It is judged for agreement, progress,
 ``no_conflict`` and ``never_back``. ``--keep FOLDER`` keeps the runs for profiling.
 
-Needs no root. Target: 1000 nodes in 5 s and 200 MB.
+Needs no root. Target: 1000 nodes in 5 s and 200 MB, and ``facts()`` no slower than judging.
 """
 
 from __future__ import annotations
@@ -41,6 +41,7 @@ expect:
 - {{always: [{{no_conflict: finalized}}, {{never_back: finalized}}]}}
 """
 JSON_ALONE = "import json, sys\nfor line in open(sys.argv[1], 'rb'): json.loads(line)"
+FACTS = "import seatrial, sys\nseatrial.open_run(sys.argv[1]).facts()"
 
 
 def write_run(folder: Path, count: int) -> None:
@@ -153,6 +154,8 @@ def main() -> None:
         print(f"  json alone      {base:6.1f} s  x 1.0  {peak:6.0f} MB")
         cpu_s, peak = cost("-m", "runner.cli.main", "judge", str(run), "--json")
         print(f"  seatrial judge  {cpu_s:6.1f} s  x{cpu_s / base:4.1f}  {peak:6.0f} MB")
+        cpu_s, peak = cost("-c", FACTS, str(run))
+        print(f"  run.facts()     {cpu_s:6.1f} s  x{cpu_s / base:4.1f}  {peak:6.0f} MB")
 
 
 if __name__ == "__main__":

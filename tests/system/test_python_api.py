@@ -20,7 +20,7 @@ pytestmark = [pytest.mark.system, pytest.mark.lab, pytest.mark.timeout(400)]
 
 PAGE = (ROOT / "docs/python.md").read_text()
 *EXAMPLES, PYTEST_EXAMPLE = re.findall(r"```python\n(.+?)```", PAGE, re.S)
-NETWORK = {"driver": "local", "nodes": {"count": 2, "use": "devnet", "layer": "500ms"}}
+NETWORK = {"driver": "local", "nodes": {"count": 3, "use": "devnet", "layer": "500ms"}}
 
 
 @pytest.fixture(autouse=True)
@@ -50,6 +50,8 @@ def test_failures_raise_typed_errors_once_and_stay_in_the_verdict():
     with seatrial.network(NETWORK) as net:
         with pytest.raises(seatrial.InputError, match="did you mean 'partition'"):
             net.inject(partiton="halves")
+        with pytest.raises(seatrial.InputError, match="storage fault"):
+            net.inject(power_loss="n1")
         with pytest.raises(seatrial.InputError, match="log pattern"):
             net.expect({"not": {"log": "panic"}})
         with pytest.raises(seatrial.ViolatedError, match="not met within 2 s"):

@@ -13,7 +13,6 @@ from runner.engine.control.state import RequestRefused
 from runner.engine.control.timeline_handlers import TimelineContext, TimelineRequests
 from runner.engine.stop_signals import Stop
 from runner.networks.agents.link import LinkError
-from runner.networks.base import Driver
 from runner.plan import edits
 from runner.plan.model import PlanError
 
@@ -26,7 +25,6 @@ class ControlContext(TimelineContext, Protocol):
     """The parts of a run that control requests use."""
 
     agent_events: AgentEvents
-    driver: Driver
     stop: Stop
     is_down: bool
 

@@ -104,13 +104,13 @@ class RunProcess:
             return self.exit_reason or str(error)
         return ""
 
-    def finish(self, why: str = "", **more: Any) -> None:
+    def finish(self, why: str = "", *, within_s: float | None = FINISH_WITHIN_S, **more: Any) -> None:
         """Heal and judge the run. Repeated calls are safe.
 
         ``why`` is the reason for ending early, if any. ``more`` holds additional inputs to the verdict.
         """
         with contextlib.suppress(ControlError):
-            request(self.run, {"do": "finish", "why": why, **more}, within_s=FINISH_WITHIN_S)
+            request(self.run, {"do": "finish", "why": why, **more}, within_s=within_s)
 
 
 def serve(work: Callable[[Mapping[str, Any], Stop], Mapping[str, Any]], *, orphaned: str) -> None:

@@ -9,19 +9,20 @@ from typing import Any, Protocol
 
 from faults.activity import IDLE
 from runner.engine import journal_entries
+from runner.engine.control.injection_checks import require_injectable
 from runner.engine.control.state import RequestRefused, RunControl
 from runner.engine.end_time import judged_at
 from runner.engine.interfaces import Timeline
 from runner.engine.observe.reachability import ReachabilityMonitor
 from runner.engine.triggers import Triggers
 from runner.judge.live import LiveJudge
+from runner.networks.base import Driver
 from runner.plan import edits
 from runner.plan.model import Plan
 from runner.plan.planner import opens_at, why_open
 from runner.predicates.predicate import Answer
 from runner.scenario import yaml_parser
 from runner.scenario.model import Expectation, Scenario
-from runner.scenario.steps import TIMELINE_ONLY
 from runner.scenario.windows import wait_deadline, within_and_hold
 
 TIME_TOLERANCE_S = 0.002
@@ -32,6 +33,7 @@ Reply = Callable[[Mapping[str, Any]], None]
 class TimelineContext(Timeline, Protocol):
     """The parts of a run that timeline requests use."""
 
+    driver: Driver
     run_control: RunControl
     triggers: Triggers
     watch: LiveJudge
@@ -99,14 +101,7 @@ class TimelineRequests:
             unlimited=not live.run_control.led,
         )
         names = {s["name"] for s in steps}
-        for kind in {s.kind for s in grown.scenario.timeline if s.name in names} & TIMELINE_ONLY:
-            raise RequestRefused(
-                f"'{kind}' cannot be injected into a live network: add it to the scenario's timeline"
-            )
-        if any(s.fault.beside for s in grown.scenario.timeline if s.name in names):
-            raise RequestRefused(
-                "an activity cannot be injected into a live network: add it to the scenario's timeline"
-            )
+        require_injectable(grown, names, live.driver.network)
         new = [t for t in grown.trials if t.step in names]
         late = next((t for t in new if t.start_s < now), None)
         if late is not None:
