@@ -31,7 +31,7 @@ NETWORK = "kubernetes-network.yaml"
 _HEAL = """
 import runpy
 from runner.networks import orphans
-orphans.local_agents = orphans.remove_leftover_groups = list
+orphans.local_agents, orphans.remove_leftover_groups = list, dict
 runpy.run_module("runner.cli.main", run_name="__main__")
 """
 """Runs ``heal`` without its machine-wide search, which would remove the orphans of other tests."""

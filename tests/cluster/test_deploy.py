@@ -170,7 +170,7 @@ def test_helm_with_late_start_upgrade_wipe_and_setup(project: Project, last_host
     timeline = [
         {"at": "1s", "start": "late"},
         {"at": "2s", "upgrade": {"of": "my-node-0", "to": "v2"}},
-        {"at": "25s", "for": "2s", "kill": {"of": "my-node-0", "wipe": True}},
+        {"at": "45s", "for": "2s", "kill": {"of": ["my-node-0", "late-1"], "wipe": True}},
     ]
     expect = [{"after": "faults", "within": "120s", "hold": "10s", "that": "up"}, {"always": "no_crash"}]
     project.edit("leader.yaml", timeline=timeline, expect=expect, workload=None)
@@ -179,7 +179,7 @@ def test_helm_with_late_start_upgrade_wipe_and_setup(project: Project, last_host
     lines = {
         f.stem: re.findall(r"^(started.*|set up)$", f.read_text(), re.MULTILINE) for f in logs.glob("*.log")
     }
-    assert lines["late-1"] == lines["my-node-1"] == ["started v1 empty", "set up"]
+    assert lines["late-1"][-2:] == lines["my-node-1"] == ["started v1 empty", "set up"]
     assert "started v2 kept" in lines["my-node-0"]
     assert lines["my-node-0"][-2:] == ["started v2 empty", "set up"]
     assert "a,b" in next(logs.glob("genesis-*.log")).read_text()

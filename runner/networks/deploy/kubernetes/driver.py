@@ -66,6 +66,7 @@ class DeployedPods(KubernetesDriver):
         pod = self._cluster.find(PODS, self._pod_of(node).name, self._namespace)
         if pod is None:
             raise NetworkError("its pod no longer exists")
+        namespace.save_logs(pod, self.installation.logs / f"{node}.log")
         if wipe:
             result = self._wipe(node, pod)
         else:
@@ -111,7 +112,6 @@ class DeployedPods(KubernetesDriver):
         renewable = [f"{one['metadata']['name']}-{name}" for one in owner.get("volumeClaimTemplates", ())]
         renewable += [key.partition("/")[2] for key in sources if key.startswith("PersistentVolumeClaim/")]
         claims, result = storage.plan_wipe(pod, namespace.pods(), renewable)
-        namespace.save_logs(pod, self.installation.logs / f"{node}.log")
         doomed = [(CLAIMS, self._cluster.get(CLAIMS, claim, self._namespace)) for claim in claims]
         for claim in claims:
             self._cluster.delete(CLAIMS, claim, self._namespace)  # first, so that no new pod can mount it

@@ -35,6 +35,7 @@ class Namespace:
 
     def __init__(self, cluster: Cluster, name: str, within_s: float) -> None:
         self.cluster, self.name, self._within_s = cluster, name, within_s
+        self._saved: set[str] = set()
 
     def create(self, metadata: Json, meanwhile: Meanwhile) -> None:
         """Create the namespace with this additional metadata. An existing one is never adopted."""
@@ -77,20 +78,25 @@ class Namespace:
         ]
 
     def save_logs(self, pod: Json, file: Path) -> None:
-        """Append the output of a pod's containers, including their previous instances, to a file."""
+        """Append the output of a pod's current and previous containers to a file, once per container."""
         name, status = pod["metadata"]["name"], pod["status"]
         for container in (*status.get("initContainerStatuses", ()), *status.get("containerStatuses", ())):
-            has_started = "waiting" not in container["state"]
-            for previous, exists in ((True, container.get("lastState")), (False, has_started)):
-                if exists:
-                    with file.open("ab") as out:
-                        out.write(f"==> {name}/{container['name']}{' (previous)' * previous} <==\n".encode())
-                        try:
-                            out.writelines(
-                                self.cluster.log(self.name, name, container["name"], previous=previous)
-                            )
-                        except ApiError as error:
-                            out.write(f"seatrial: {error}\n".encode())
+            last = container.get("lastState", {}).get("terminated", {})
+            for previous, identity in (
+                (True, last.get("containerID")),
+                (False, container.get("containerID")),
+            ):
+                if not identity or identity in self._saved:
+                    continue
+                self._saved.add(identity)
+                with file.open("ab") as out:
+                    out.write(f"\n==> {name}/{container['name']} <==\n".encode())
+                    try:
+                        out.writelines(
+                            self.cluster.log(self.name, name, container["name"], previous=previous)
+                        )
+                    except ApiError as error:
+                        out.write(f"seatrial: {error}\n".encode())
 
     def remove(self, agents: str) -> None:
         """Delete the namespace, and its agents in the namespace ``agents``; wait until they are gone."""

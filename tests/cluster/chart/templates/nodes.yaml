@@ -4,6 +4,7 @@
   template:
     metadata: {labels: {app: {{ .app }}}}
     spec:
+      terminationGracePeriodSeconds: 2
       containers:
         - name: node
           image: {{ .image }}
