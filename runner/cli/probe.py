@@ -68,7 +68,13 @@ def probe(
     wait_s = None if wait is None else inputs.seconds("--wait", wait)
     scenario = inputs.load([file], network=network, params=param, sets=sets)[0]
     scenario = replace(scenario, workload=()) if no_workload else scenario
-    result = session.probe(scenario, nodes=node, wait_s=wait_s, allow_exec=allow_exec, progress=console.note)
+    result = session.probe(
+        scenario,
+        nodes=node,
+        wait_s=wait_s,
+        allow_exec=allow_exec,
+        progress=lambda text: console.note(clean(text)),
+    )
     if json:
         rows = [{**asdict(exchange), "ok": exchange.ok} for exchange in result.exchanges]
         data = {"ok": not result.exit_code, "requests": rows, "problems": result.problems}

@@ -88,7 +88,6 @@ class ExpectationStatus:
             else pending.answer.value,
             "reason": pending.reason,
             "settled": settled,
-            "told": False,
             "closes": None if pending.left_s is None or settled else now + pending.left_s,
         }
 

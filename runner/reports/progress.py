@@ -369,20 +369,7 @@ class ProgressReporter:
     # --- verdicts and the end ---------------------------------------------------------------------
 
     def _on_standing(self, event: Event) -> list[ProgressLine]:
-        lines = []
-        for row in event.get("expectations", ()):
-            name, answer = str(row["name"]), str(row["answer"])
-            if not row.get("told", row.get("settled")) or name in self._said:
-                continue
-            self._said[name] = answer
-            recovered = row.get("recovery_s")
-            if answer == "held":
-                after = f": recovered after {format_duration(recovered)}" if recovered is not None else ""
-                lines.append(self._line(f"{name} held{after}", "good"))
-            else:
-                tone = "bad" if answer == "violated" else "warn"
-                lines.append(self._line(f"{name} {answer}: {row.get('reason', '')}", tone))
-        return lines
+        return [self._line(text, tone) for text, tone in event.get("notices", ())]
 
     def _on_heal(self, event: Event) -> list[ProgressLine]:
         why = event.get("why")

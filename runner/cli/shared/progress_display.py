@@ -45,8 +45,6 @@ def _with_status_events(scenario: Scenario, show: Listener) -> Listener:
         show(event)
         if (stands := standing.feed(event)) is not None:
             show(stands)
-            for text, tone in stands["notices"]:
-                show({"t": event["t"], "event": "problem" if tone == "bad" else "progress", "text": text})
 
     return listen
 

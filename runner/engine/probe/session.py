@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import shutil
 import tempfile
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
+from typing import Any
 
 from runner.engine.exec_policy import exec_problems
 from runner.engine.live_run import LiveRun
@@ -19,7 +20,7 @@ from runner.engine.run import RunOptions, plan_of
 from runner.engine.stop_signals import Stop
 from runner.networks.agents.link import LinkError
 from runner.networks.base import Missing, NetworkError
-from runner.plan.model import PlanError
+from runner.plan.model import Plan, PlanError
 from runner.predicates.share import grouped
 from runner.records import exit_codes
 from runner.records.run_directory import RunDirectory, folder_name
@@ -33,6 +34,8 @@ START_S = 30.0
 SETTLE_S = 5.0
 """The default wait for missing facts once the nodes have started."""
 _RETRY_S = 1.0
+_SKIPPED_PROGRAMS = ("activity", "configuration", "control", "predicate file", "probe", "request", "rollback")
+"""The kinds of external programs that a probe never runs. All others need ``--allow-exec``."""
 
 
 @dataclass
@@ -60,7 +63,8 @@ def probe(
     problems = [f"there is no node '{n}'{nearest_or_all(n, known)}" for n in nodes if n not in known]
     problems += [] if allow_exec else map(str, exec_problems(scenario))
     observed = {name for group in groups if queries_of(scenario.network, group) for name in group.members}
-    chosen = list(dict.fromkeys(nodes)) or [n for group in groups for n in group.members[:NODES_PER_GROUP]]
+    started = (group for group in groups if not group.waits)
+    chosen = list(dict.fromkeys(nodes)) or [n for group in started for n in group.members[:NODES_PER_GROUP]]
     if not problems and not scenario.workload and observed.isdisjoint(chosen):
         problems.append("there is nothing to probe: add 'observe' to the network, or a 'workload'")
     try:
@@ -69,13 +73,27 @@ def probe(
         problems += map(str, error.problems)
     if problems:
         return ProbeResult(exit_codes.BAD_INPUT, problems=problems)
-    parent, result = Path(tempfile.mkdtemp(prefix="seatrial-probe-")), ProbeResult()
+    return _probe_live(plan, chosen, wait_s, progress)
+
+
+def _probe_live(
+    plan: Plan, nodes: Sequence[str], wait_s: float | None, progress: Callable[[str], None]
+) -> ProbeResult:
+    scenario, result = plan.scenario, ProbeResult()
+    parent = Path(tempfile.mkdtemp(prefix="seatrial-probe-"))
     directory = RunDirectory.named(parent, folder_name(scenario.name))
-    with Stop() as stop, LiveRun(plan, directory, None, None, stop) as live:
+
+    def listen(event: Mapping[str, Any]) -> None:
+        if event["event"] == "progress":
+            progress(event["text"])
+
+    with Stop() as stop, LiveRun(plan, directory, None, listen, stop) as live:
         try:
             progress(f"{scenario.name}: waiting for the nodes")
             live.bring_up()
-            result.exchanges.extend(_exchanges(ProbeClient(live), scenario, chosen, wait_s, progress))
+            if live.over:
+                raise NetworkError(live.why)
+            result.exchanges.extend(_exchanges(ProbeClient(live), scenario, nodes, wait_s, progress))
             result.exit_code = exit_codes.HELD if all(e.ok for e in result.exchanges) else exit_codes.VIOLATED
         except (PreflightError, Missing) as error:
             result.exit_code = exit_codes.BAD_INPUT
@@ -84,7 +102,7 @@ def probe(
             result.problems.append(str(error))
             result.logs = None if stop.asked else directory.logs
         if left := live.tear_down():
-            result.exit_code = exit_codes.NOT_HEALED
+            result.exit_code, result.logs = exit_codes.NOT_HEALED, directory.logs
             result.problems += left
     if result.logs is None:
         shutil.rmtree(parent, ignore_errors=True)
@@ -92,8 +110,8 @@ def probe(
 
 
 def _without_faults(scenario: Scenario) -> Scenario:
-    """Remove everything that changes a network or runs code, apart from observers and workloads."""
-    kinds = ("question", "workload") if scenario.workload else ("question",)
+    """Reduce a scenario to its network, without baseline links, and its workloads."""
+    skipped = _SKIPPED_PROGRAMS if scenario.workload else (*_SKIPPED_PROGRAMS, "workload")
     return replace(
         scenario,
         network=replace(scenario.network, links=()),
@@ -101,7 +119,7 @@ def _without_faults(scenario: Scenario) -> Scenario:
         expect=(),
         abort=(),
         chaostoolkit=Toolkit(),
-        programs=tuple(program for program in scenario.programs if program.kind in kinds),
+        programs=tuple(program for program in scenario.programs if program.kind not in skipped),
     )
 
 

@@ -166,20 +166,8 @@ def test_waiting_says_what_is_missing_where_all_answer():
         (event(9, "kept", verdict="violated", reasons=["because"]), "verdict: violated"),
         (event(9, "log", node="n1", pattern="panic", text="panic: \x1b[31mx"), "n1: panic: [31mx"),
         (
-            event(
-                9,
-                "standing",
-                expectations=[
-                    {
-                        "name": "after-split",
-                        "answer": "held",
-                        "settled": True,
-                        "reason": "",
-                        "recovery_s": 2.4,
-                    }
-                ],
-            ),
-            "after-split held: recovered after 2.4 s",
+            event(9, "standing", expectations=[], notices=[("always is violated", "bad")]),
+            "always is violated",
         ),
     ],
 )
