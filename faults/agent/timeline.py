@@ -126,7 +126,11 @@ class Timeline:
         """Remove all active and scheduled conditions. Pass undo failures to ``done``."""
         self._schedule.clear()
         self._arm_timer()
-        self._begin(Change(self._schedule.generation, now(), key, {}, ()), done)
+        # Only the runner could roll back a replaceable node, and it may be gone.
+        kept = {n.name: n.version for n in self._nodes.all.values() if n.spec.replaceable and n.version}
+        self._begin(
+            Change(self._schedule.generation, now(), key, {"versions": kept} if kept else {}, ()), done
+        )
 
     def exclude_nodes(self, names: Container[str], done: Callable[[list[str]], None]) -> None:
         """Remove these nodes' active and scheduled process conditions. Keep cuts and link faults."""

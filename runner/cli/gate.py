@@ -18,6 +18,7 @@ from runner.cli.shared.options import (
     Export,
     Image,
     JsonFlag,
+    KeepFailed,
     NetworkFile,
     NoColor,
     PodTemplate,
@@ -102,6 +103,7 @@ def gate(
     sign: Sign = None,
     export: Export = [],  # noqa: B006 - typer copies it
     allow_exec: AllowExec = False,
+    keep_failed: KeepFailed = False,
     in_cluster: Annotated[
         bool,
         typer.Option("--in-cluster", help="Run trials in Kubernetes pods; --jobs sets the number of pods."),
@@ -156,7 +158,7 @@ def gate(
             feed = event_callback(exports)
             course = CampaignScheduler(
                 asked, folder, parallel=parallel, baseline=before, results=listed, whole=whole,
-                words=["--allow-exec"] if allow_exec else [],
+                words=["--allow-exec"] * allow_exec + ["--keep-failed"] * keep_failed,
                 told=campaign_output.trial_reporter(
                     len(stored.history.results) if stored else 0, quiet=quiet
                 ),

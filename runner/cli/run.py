@@ -19,6 +19,7 @@ from runner.cli.shared.options import (
     Files,
     Image,
     JsonFlag,
+    KeepFailed,
     NetworkFile,
     NoColor,
     Params,
@@ -129,6 +130,7 @@ def run(
     events: Annotated[int | None, typer.Option("--events", hidden=True)] = None,
     run_name: Annotated[str, typer.Option("--run-name", hidden=True)] = "",
     allow_exec: AllowExec = False,
+    keep_failed: KeepFailed = False,
     in_cluster: Annotated[
         bool,
         typer.Option("--in-cluster", help="Run as a Kubernetes Job that continues if you disconnect."),
@@ -164,6 +166,7 @@ def run(
         sign=sign,
         name=Path(run_name).name,
         allow_exec=allow_exec,
+        keep_failed=keep_failed,
     )
     manifest.validate_key(sign)
     validate_targets(export, json=json)
@@ -198,7 +201,7 @@ def run(
         from runner.cli.shared import parallel_trials
 
         extra = [*(["--network", str(network)] if network else [])]
-        extra += ["--allow-exec"] if allow_exec else []
+        extra += ["--allow-exec"] * allow_exec + ["--keep-failed"] * keep_failed
         extra += [w for w, wanted in also.items() if wanted]
         extra += [w for p in param for w in ("--param", p)] + [w for s in sets for w in ("--set", s)]
         shared = [shared_network(s.network) for _, s in work]

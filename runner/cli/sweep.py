@@ -15,6 +15,7 @@ from runner.cli.shared.options import (
     Csv,
     Export,
     JsonFlag,
+    KeepFailed,
     Markdown,
     NetworkFile,
     NoColor,
@@ -104,6 +105,7 @@ def sweep(
     markdown: Markdown = None,
     export: Export = [],  # noqa: B006
     allow_exec: AllowExec = False,
+    keep_failed: KeepFailed = False,
     json: JsonFlag = False,
     quiet: Quiet = False,
     no_color: NoColor = False,
@@ -139,7 +141,7 @@ def sweep(
     gate, folder = asked.gate(), SweepFolder(path, asked)
     if not quiet:
         console.note(clean(f"{_describe_size(asked, len(gate.series))}; {path}"))
-    words = ["--allow-exec"] if allow_exec else []
+    words = ["--allow-exec"] * allow_exec + ["--keep-failed"] * keep_failed
     with open_exports(export) as exports, inputs.exit_on_setup_error():
         course = CampaignScheduler(
             gate,

@@ -19,7 +19,7 @@ from runner.records.events.writing import relay
 UNEXPECTED = "the agent ended unexpectedly; see logs/agent.log in the run directory"
 JOURNALLED_EVENTS = (
     *("started", "exited", "crashed", "down", "paused", "resumed", "place", "reset", "wiped", "storage"),
-    *("clock", "clocks", "lapsed", "blind", "lease", "problem", "port_beat", "programs"),
+    *("clock", "clocks", "lapsed", "blind", "lease", "problem", "port_beat", "programs", "replace"),
 )
 LONGEST_WAIT_S = 360.0
 """Covers the Kubernetes ``CrashLoopBackOff`` delay of up to five minutes."""
@@ -83,7 +83,7 @@ class AgentEvents:
             "gone": self._on_agent_lost,
             "link": self._link_changed,
             "given_up": self._on_host_abandoned,
-            **dict.fromkeys(("awaited", "replace"), self._on_restart_pending),
+            "awaited": self._on_restart_pending,
             "driver_error": lambda event: live.fail(event["text"]),
             "exec-exit": self._command_ended,
             "moved": self._on_node_moved,
@@ -151,6 +151,8 @@ class AgentEvents:
             self._set_alive(event, bool(event["pids"]) if name == "place" else name == "started")
         elif name == "down":
             self._awaited.pop(event["node"], None)  # another fault keeps the node down
+        elif name == "replace":
+            self._on_restart_pending(event)
         elif name == "wiped":
             self._live.readiness.wiped(event["node"])
         if name == "place" and event["why"] != "found":

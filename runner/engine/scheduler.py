@@ -11,6 +11,7 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
 from faults.conditions.condition import link_condition_kinds
+from faults.conditions.versions import Version
 from faults.model import NetworkModel
 from runner.engine.clock import RunClock
 from runner.networks.agents.clock_offsets import moved_state
@@ -157,7 +158,13 @@ class Scheduler:
     def heal(self) -> str:
         """Replace all pending changes with an immediate heal; return its key. Raises LinkError."""
         key = f"heal-{self._generation + 1}"
-        self._send([PlannedChange(self._clock.timeline(), key, NetworkModel(self.model.nodes))])
+        healed = NetworkModel(self.model.nodes)
+        if (
+            self.plan.scenario.network.replaces_nodes
+        ):  # a rollback would stop the nodes during the final reads
+            for node, version in self.model.on_nodes(Version).items():
+                healed = healed.with_version([node], version.name)
+        self._send([PlannedChange(self._clock.timeline(), key, healed)])
         return key
 
     def has_begun(self, key: str) -> bool:

@@ -109,7 +109,7 @@ def test_wipe_upgrade_late_start_and_setup(docker, trial, tmp_path):
     logs = {log.stem: log.read_text().splitlines() for log in running.directory.glob("logs/*.log")}
     assert (logs["wiped"][0], logs["wiped"][-1]) == ("old", "old")
     assert [event["gone"] for event in running.events("wiped")] == [True]
-    assert logs["pair-1"][:2] == ["old", "new /anonymous"]
+    assert logs["pair-1"] == ["old", "new /anonymous"]
     assert logs["pair-2"] == logs["late-1"] == ["old"]
     (anonymous,) = re.findall(r"pair-1 .*/volumes/(\w+)/_data /anonymous", "\n".join(logs["setup"]))
     assert anonymous not in docker("volume", "ls")

@@ -20,7 +20,7 @@ def request_replacement(emit: Emit, node: Node, resume: Callable[[], None]) -> b
         return False
     node.replacement = PendingReplacement(version, node.wipe_due, resume)
     node.expected = True  # a supervisor may have restarted the old container
-    emit("replace", node=node.name, version=version, wipe=node.wipe_due is not None)
+    emit("replace", node=node.name, version=version, wipe=node.wipe_due is not None, done=False)
     node.wipe_due = None
     return True
 
@@ -39,6 +39,7 @@ def finish_replacement(emit: Emit, node: Node, gone: bool | None, why: str) -> N
     if pending is None:
         raise ValueError(f"{node.name} is not being replaced")
     node.version, node.absent = pending.version, False
+    emit("replace", node=node.name, version=pending.version, wipe=pending.wiped_at is not None, done=True)
     if pending.wiped_at is not None:
         emit("wiped", node=node.name, gone=gone, why=why, at=pending.wiped_at)
     node.released_at = now()

@@ -303,6 +303,14 @@ def _restored_early(
     return free if verify_new_processes(account, node, start, float(free or 0))[0] else None
 
 
+def _start_deadline(account: JournalIndex, node: str, due: float) -> float:
+    """Return the time by which a start must be reported. Replacing the container does not count."""
+    events = [e for e in account.replacements if e["node"] == node and e["t"] >= due - TOLERANCE_S]
+    if events and events[0]["t"] <= due + RESTART_S:
+        due = next((e["t"] for e in events if e["done"]), due)
+    return due + RESTART_S
+
+
 def _momentary(
     account: JournalIndex, trial: Occurrence, interval: Interval, claim: ProcessClaim
 ) -> ClaimResult:
@@ -316,7 +324,7 @@ def _momentary(
         if claim == "restarted":
             gone = _find(account, "exited", node, start, interval.start + RESTART_S)
             t = float(gone["t"]) if gone else None
-        up = _find(account, "started", node, t, t + RESTART_S) if t is not None else None
+        up = _find(account, "started", node, t, _start_deadline(account, node, t)) if t is not None else None
         if up is None:
             missing.append(node)
             continue

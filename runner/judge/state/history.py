@@ -111,6 +111,8 @@ class History(Timeline):
             self._nodes.started(event)
         elif event["event"] == "exited":
             self._nodes.exited(event)
+        elif event["event"] == "replace":
+            self._nodes.replace(event)
         elif event["event"] == "down":
             self._nodes.down(event)
         elif event["event"] == "ready":

@@ -40,6 +40,7 @@ from runner.records.events.nodes import (
     LinkEvent,
     PlaceEvent,
     ProblemEvent,
+    ReplaceEvent,
     StorageEvent,
     WipedEvent,
 )
@@ -72,7 +73,7 @@ HANDLED = {
     *("run", "steady", "anew", "step", "model", "beat", "port_beat"),
     *("sweep", "sample", "processes", "streams", "clock", "clock_check", "links_check"),
     *("usage_check", "dns_check", "reset", "reset_check", "activity", "probe", "workload"),
-    *("load", "found", "read", "sought", "load_control", "place", "wiped", "storage"),
+    *("load", "found", "read", "sought", "load_control", "place", "replace", "wiped", "storage"),
     *("lapsed", "link", "blind", "problem", "trigger", "lease", "heal"),
     *("check", "healed", "end"),
 }
@@ -123,6 +124,7 @@ class JournalIndex(Timeline):
     places: list[PlaceEvent] = field(default_factory=list)
     storage: list[StorageEvent] = field(default_factory=list)
     """The outcomes of storage faults."""
+    replacements: list[ReplaceEvent] = field(default_factory=list)
     wipes: list[WipedEvent] = field(default_factory=list)
     """Observations of the disks that were to be wiped."""
     lapses: list[LapsedEvent] = field(default_factory=list)
@@ -343,6 +345,9 @@ class JournalIndex(Timeline):
         self.storage.append(event)
         if event["what"] == "crash_point":
             self.line.add_crash_point(float(event["t"]), event["node"])
+
+    def _replace(self, event: ReplaceEvent) -> None:
+        self.replacements.append(event)
 
     def _wiped(self, event: WipedEvent) -> None:
         self.wipes.append(event)

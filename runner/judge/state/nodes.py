@@ -14,7 +14,7 @@ from runner.predicates.fact_history import FactHistory
 from runner.predicates.sample_changes import Change
 from runner.predicates.snapshot import NodeView
 from runner.predicates.visibility import STARTUP_GRACE_S
-from runner.records.events.nodes import DownEvent, ExitedEvent, ReadyEvent, StartedEvent
+from runner.records.events.nodes import DownEvent, ExitedEvent, ReadyEvent, ReplaceEvent, StartedEvent
 from runner.records.events.observations import NodeEntry, SampleEvent
 from runner.records.events.run import RunEvent
 
@@ -107,6 +107,7 @@ class NodeTracker:
         self._line = line
         self._memory = memory
         self._starting: dict[str, float] = {}
+        self._replacing: set[str] = set()
         self._ending: set[str] = set()
         """Nodes due for a restart that have not exited yet. Their responses come from the old process."""
         self._renewed: set[str] = set()
@@ -165,6 +166,11 @@ class NodeTracker:
             self._settled.clear()
         if event.get("why") != "first":
             self._memory.restarts.setdefault(node, []).append(float(event["t"]))
+
+    def replace(self, event: ReplaceEvent) -> None:
+        """Suspend a node's startup grace period while Seatrial replaces its container."""
+        self._starting[event["node"]] = float(event["t"])
+        (self._replacing.discard if event["done"] else self._replacing.add)(event["node"])
 
     def exited(self, event: ExitedEvent) -> None:
         """Record an exit. An expected exit starts the node's startup grace period."""
@@ -350,6 +356,8 @@ class NodeTracker:
             return "down"  # The sample was taken before or during the start.
         if self._started and begun is None and node not in self._answered:
             return "down"  # A later step starts this node.
+        if node in self._replacing:
+            return "starting"
         if node in self._starting:
             answers_again = view is not None and view.answers and self._is_back(node, t)
             if t - self._starting[node] <= STARTUP_GRACE_S and not answers_again:

@@ -112,15 +112,15 @@ class ComposeBackend(Backend):
         """Recreate a node's container without starting it."""
         planned = self._nodes[node]
         digest = self._digests[image or planned.image]
+        self._retry("stop", "-t", "0", planned.name)  # first, to preempt its restart policy
         others = {one.name: one for one in self._containers()}
         if (old := others.pop(planned.name, None)) is None:
             raise NetworkError(f"another process removed the container {planned.name}")
         if old.state == "created" and old.image_id == digest and not wipe:
             return Replacement()
-        self._engine.ask("stop", "-t", "0", old.id)
         self._append_log(old, self._logs)
         anonymous = self._adopt_anonymous_volumes(old)
-        self._engine.ask("rm", "--force", old.id)
+        self._retry("rm", "--force", old.id)
         result = self._storage.wipe(old, others.values()) if wipe else Replacement()
         kept = {} if wipe else anonymous
         model = compose_model.single_container(self._model, planned.labels[SERVICE], old.name, digest, kept)
@@ -166,6 +166,14 @@ class ComposeBackend(Backend):
                 "volume", "create", "--label", f"{LABEL}={self.name}", self.name + _OWNS + volume
             )
         return found
+
+    def _retry(self, *words: str) -> None:
+        """Run a ``docker`` command that fails if the container exits or restarts at the same time."""
+        for _ in range(REMOVAL_ATTEMPTS):
+            if not (result := self.tool(self._engine.command(*words))).code:
+                return
+            time.sleep(RETRY_S)
+        result.checked(f"'docker {words[0]}'")
 
     def _render(self) -> Model:
         """Merge and interpolate the files. The result may hold secrets, so it is never stored."""

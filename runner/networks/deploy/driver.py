@@ -76,7 +76,7 @@ class DeployedDriver:
             raise NetworkError(f"the deployment failed: {self._backend.failure_cause() or error}") from None
         finally:
             self.nodes, self.link = self._attached.nodes, self._attached.link
-        self._setup = DeployedSetup(self._backend, self.nodes, run=folder.resolve(), link=self.link)
+        self._setup = DeployedSetup(self._backend, lambda: self.nodes, run=folder.resolve(), link=self.link)
 
     def start(self, report: Report, meanwhile: Meanwhile = nothing) -> None:
         """Wait until the nodes are ready, then run the set-up steps."""
@@ -145,12 +145,24 @@ class DeployedDriver:
 
     def _handle_event(self, event: Mapping[str, Any]) -> None:
         """Forward an agent's event. This runs in a link's thread, which must not block."""
-        if event["event"] == "replace":
+        if event["event"] == "replace" and not event["done"]:
             with suppress(RuntimeError):  # the run has ended
                 self._replacements.submit(self._replace, event["node"], event["version"], event["wipe"])
-        elif event["event"] == "place" and event["addresses"] and hasattr(self, "_setup"):
-            self._setup.addresses[event["node"]] = event["addresses"][0]
+        elif event["event"] == "place" and event["pids"]:
+            self._located(event)
         self._on_event(event)
+
+    def _located(self, event: Mapping[str, Any]) -> None:
+        """Report a node's first start, from which the judge knows its version; later, follow its address."""
+        node = event["node"]
+        if event["why"] == "found":
+            version = group_of(self.network, node).version
+            started = {"event": "started", "at": event["at"], "node": node, "pid": event["pids"][0]}
+            self._on_event({**started, "why": "first", **({"version": version} if version else {})})
+        elif event["addresses"]:
+            self.nodes = tuple(
+                replace(n, address=event["addresses"][0]) if n.name == node else n for n in self.nodes
+            )
 
     def _replace(self, node: str, version: str | None, wipe: bool) -> None:
         """Replace a node's container. A failure ends the run, so that the network is not blamed for it."""

@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 import random
-from collections.abc import Mapping, Sequence
-from dataclasses import replace
+from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -21,8 +20,10 @@ from runner.networks.setup_steps import SetupRunner, Values
 class DeployedSetup(SetupRunner):
     """Runs steps with targets through the back end, and other steps on the runner's machine."""
 
-    def __init__(self, backend: Backend, nodes: Sequence[NodeInfo], *, run: Path, link: Fleet) -> None:
-        pool = Pool(nodes=tuple(nodes), rng=random.Random(0), quorum=backend.network.quorum)
+    def __init__(
+        self, backend: Backend, nodes: Callable[[], Sequence[NodeInfo]], *, run: Path, link: Fleet
+    ) -> None:
+        pool = Pool(nodes=tuple(nodes()), rng=random.Random(0), quorum=backend.network.quorum)
         super().__init__(
             backend.network,
             base=backend.folder,
@@ -33,19 +34,17 @@ class DeployedSetup(SetupRunner):
             choose=lambda targets: select(targets, pool),
         )
         self._backend, self._nodes = backend, nodes
-        self.addresses = {node.name: node.address for node in nodes}
-        """The current address of each node. A replaced container may get a new one."""
 
     def _variables(self) -> Values:
         return {
             node.name: node_variables(
-                replace(node, address=self.addresses[node.name]),
+                node,
                 run=str(self._run),
                 data="",
                 ports=group_of(self._network, node.name).ports,
                 saved=self.saved(node.name),
             )
-            for node in self._nodes
+            for node in self._nodes()
         }
 
     def _attempt(

@@ -68,6 +68,16 @@ class ResumedEvent(FromHost):
     leaked_s: float
 
 
+class ReplaceEvent(FromHost):
+    """The replacement of a deployed node's container has begun, or is ``done``."""
+
+    event: NotRequired[Literal["replace"]]
+    node: str
+    version: str | None
+    wipe: bool
+    done: bool
+
+
 class WipedEvent(FromHost):
     """The outcome of an attempt to wipe a node's disk."""
 

@@ -27,6 +27,7 @@ JournalEvent = (
     | nodes.DownEvent
     | nodes.PausedEvent
     | nodes.ResumedEvent
+    | nodes.ReplaceEvent
     | nodes.WipedEvent
     | nodes.StorageEvent
     | nodes.ReadyEvent

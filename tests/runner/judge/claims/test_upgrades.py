@@ -61,6 +61,15 @@ def test_without_a_start_as_the_version_nothing_is_proved():
     assert fault(started(upgraded(), 10.3, "v3"))[0].effective is None
 
 
+@pytest.mark.parametrize(("done_at", "verdict"), [(49.0, "held"), (12.0, "violated")])
+def test_a_slow_replacement_is_excused_but_a_slow_start_is_not(done_at, verdict):
+    world = World(list(N), lambda t, node: "refused" if node == "n1" and 10 < t < 51 else chain(t))
+    made = started(upgraded(10.0, world, until=60.0, stays=True), done_at + 1, "v2")
+    for t, done in ((10.2, False), (done_at, True)):
+        made.add("replace", t, node="n1", version="v2", wipe=False, done=done)
+    assert judge(scenario(expect("always", "up")), made.events()).expectations[0].verdict == verdict
+
+
 def test_another_version_meanwhile_disproves_it():
     found, _ = fault(started(started(started(upgraded(), 10.3, "v2"), 14.0, "v1"), 20.4, "v1"))
     assert found.effective is False
