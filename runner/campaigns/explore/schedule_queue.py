@@ -23,7 +23,7 @@ TYPICAL_SCHEDULE_S = 15.0
 """Sizes the last trials of a time budget."""
 POWER_LOSS_FROM = 1 / 3
 """The part of the budget spent before default power losses, which hide other bugs if nodes sync lazily."""
-HAZARDS_FROM = {"full disk": 1 / 3, "disk wipe": 2 / 3}
+HAZARDS_FROM = {"full disk": 1 / 2, "disk wipe": 3 / 4}
 """The part of the budget spent before each default fault that a system need not survive."""
 
 

@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Any
 
 from runner.campaigns.explore.documents import finding_text, plan_timeline
-from runner.campaigns.explore.findings import FILE, Counterexample, Coverage, symptom
+from runner.campaigns.explore.findings import FILE, Counterexample, Coverage
 from runner.campaigns.explore.hazards import (
     cuts_power,
     hazardous_defaults,
@@ -32,7 +32,6 @@ from runner.campaigns.explore.simulate import can_simulate, fails_in_simulation
 from runner.campaigns.explore.trials import Interrupted, SearchError, Trial, TrialRunner
 from runner.engine.clock import RunClock
 from runner.judge.early_result import is_proved
-from runner.networks.drivers import nodes_of
 from runner.plan.model import Plan
 from runner.records.run_directory import RunDirectory
 
@@ -250,8 +249,7 @@ class Search(TrialRunner):
         """Compare symptoms. A failure without the known one's power loss or hazards is a new finding."""
         if any(map(cuts_power, known.timeline)) and not any(map(cuts_power, found.timeline)):
             return False
-        nodes = {node.name for node in nodes_of(self.scenario.network)}
-        is_alike = symptom(known.reason, nodes) == symptom(found.reason, nodes)
+        is_alike = self._symptom(known.reason) == self._symptom(found.reason)
         return is_alike and set(known.hazards) <= set(found.hazards)
 
     def _record(self, earlier: Sequence[Counterexample], found: Counterexample) -> None:

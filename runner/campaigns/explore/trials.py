@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import math
 import re
+import shutil
 from collections.abc import Callable, Generator, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from runner.campaigns import network_reset, trial_records
 from runner.campaigns.explore.documents import trial_text
+from runner.campaigns.explore.findings import symptom
 from runner.campaigns.explore.search_space import Schedule, SearchSpace, rounds_of
 from runner.campaigns.gate.folder import TRIALS
 from runner.campaigns.gate.tally import short_list
@@ -21,6 +23,7 @@ from runner.campaigns.trial_records import Attempt, TrialExit
 from runner.campaigns.trial_results import read_result
 from runner.input_files import read_json
 from runner.judge.outcome import UNVERIFIED
+from runner.networks.drivers import nodes_of
 from runner.records.exit_codes import ABORTED, BAD_INPUT, NOT_HEALED
 from runner.records.run_directory import RunDirectory, folder_name
 from runner.records.verdict import FaultVerdict, Verdict
@@ -117,6 +120,7 @@ class TrialRunner:
     trials: int = 0
     _is_stopped: Callable[[], bool] = lambda: False
     _running: dict[int, Attempt] = field(default_factory=dict)
+    _symptoms_with_data: set[str] = field(default_factory=set)
     _inputs: Identity | None = None
     """The inputs of the conclusive trials; None until there is one."""
 
@@ -216,7 +220,20 @@ class TrialRunner:
         ran = tuple(step for step in steps if step.round <= last)
         shown = "; ".join(" + ".join(map(self.space.kind, steps)) for steps in rounds_of(ran))
         self.note(f"{result.trial.number:>4}  {result.outcome}: {shown}")
-        return Trial(schedule, ran, result, verdict)
+        trial = Trial(schedule, ran, result, verdict)
+        self._discard_node_data(trial)
+        return trial
+
+    def _symptom(self, reason: str) -> str:
+        return symptom(reason, {node.name for node in nodes_of(self.scenario.network)})
+
+    def _discard_node_data(self, trial: Trial) -> None:
+        """Keep the nodes' data only for the first failure of each symptom, or a search fills the disk."""
+        failure = self._symptom(trial.reason if trial.failed else trial.uncounted_failure)
+        if failure and failure not in self._symptoms_with_data:
+            self._symptoms_with_data.add(failure)
+        elif trial.result.run:
+            shutil.rmtree(self.folder / TRIALS / trial.result.run / "data", ignore_errors=True)
 
     def _unsupported(self, schedule: Schedule, errors: str) -> dict[int, str]:
         """Return the default templates for which a host lacks a capability, each with the reason."""

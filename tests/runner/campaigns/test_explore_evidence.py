@@ -11,6 +11,7 @@ from runner.campaigns.explore.search import Search
 from runner.campaigns.explore.search_space import GeneratedStep, SearchSpace
 from runner.campaigns.explore.trials import Trial
 from runner.campaigns.model import GateTrial, Result
+from runner.campaigns.trial_processes import ProcessExit
 from runner.judge.outcome import UNVERIFIED
 from runner.records.verdict import ExpectationVerdict, FaultVerdict, Interval, Verdict
 from runner.scenario import load
@@ -102,6 +103,15 @@ def test_a_simpler_value_is_undone_if_it_rarely_fails(tmp_path):
     search.breaks, search.tried = lambda steps, before: next(fails), Counter()
     original = (GeneratedStep(0, (1,), 0),)
     assert search._shrink_and_confirm(next(search._run_schedules([original]))) == (original, 3)
+
+
+def test_node_data_is_kept_only_for_the_first_failure_of_a_symptom(tmp_path):
+    search = modelled(tmp_path, SearchSpace([KILL]))
+    for run, reason in {"a": "", "b": "n1 crashed", "c": "n2 crashed", "d": "n1 forked"}.items():
+        (tmp_path / "trials" / run / "data/n1").mkdir(parents=True)
+        result = Result(GateTrial("explore", 1), run, "violated" if reason else "held", 0, (reason,))
+        search._accept((GeneratedStep(0, (), 0),), result, ProcessExit(1, 0, "", ""))
+    assert {path.parent.name for path in tmp_path.glob("trials/*/data")} == {"b", "d"}
 
 
 def test_a_finding_with_a_default_wipe_does_not_end_the_search(tmp_path):
