@@ -134,6 +134,8 @@ def gate(
     from runner.campaigns.scheduler import CampaignScheduler, TrialProcesses
 
     with _errors_as_json(file, json=json), inputs.exit_on_setup_error():
+        if in_cluster and keep_failed:
+            console.fail("--keep-failed cannot be used with --in-cluster: replay the failed trial instead")
         manifest.validate_key(sign)
         validate_targets(export, json=json)
         own, stored = load_resumed(file)

@@ -180,9 +180,10 @@ def run(
     if in_cluster:
         from runner.cli.shared import cluster_trial
 
-        if len(files) * repeat > 1 or options.keep != "never":
+        if len(files) * repeat > 1 or options.keep != "never" or keep_failed:
             console.fail(
-                "--in-cluster runs a single trial, and cannot be used with --keep or --keep-on-violation"
+                "--in-cluster runs a single trial, and cannot be used with --keep, --keep-on-violation "
+                "or --keep-failed"
             )
         given = {"--seed": seed, "--timeout": timeout, "--lease": lease}
         words = [str(word) for option in given.items() if option[1] is not None for word in option]

@@ -36,6 +36,22 @@ def test_rights_for_chaos_mesh_are_given_where_it_is_asked_for():
     assert resources("chaos-mesh") - resources(None) == {"networkchaos"}
 
 
+def test_only_deploy_adds_cluster_wide_write_permissions(call):
+    def verbs(*options):
+        made = yaml.safe_load_all(call("kube", "plan-rights", *options).stdout)
+        return {v for o in made if o["kind"] == "ClusterRole" for rule in o["rules"] for v in rule["verbs"]}
+
+    assert verbs("--namespace", "one") == {"list"}
+    assert verbs("--deploy") >= {"create", "delete"}
+    assert call("kube", "plan-rights").exit_code == 2
+
+
+def test_a_failed_deployment_cannot_be_kept_from_inside_the_cluster(call, folder):
+    for command in ("run", "gate"):
+        done = call(command, "good.yaml", "--in-cluster", "--keep-failed")
+        assert (done.exit_code, "--keep-failed" in done.stderr) == (2, True)
+
+
 def test_a_dry_run_says_who_would_be_hit_and_does_nothing(call, folder):
     before = sorted(folder.iterdir())
     done = call("run", "good.yaml", "--dry-run", "--seed", 3)

@@ -69,7 +69,7 @@ class DeployedPods(KubernetesDriver):
         namespace.save_logs(pod, self.installation.logs / f"{node}.log")
         if wipe:
             result = self._wipe(node, pod)
-        else:
+        elif not self._has_started_image(node, pod):  # another tag of one image would restart it twice
             self._apply_image(node, pod)
         namespace.wait(lambda: self._pending_start(node), self._raise_if_ending)
         return result
@@ -95,14 +95,18 @@ class DeployedPods(KubernetesDriver):
         pod = self._cluster.find(PODS, self._pod_of(node).name, self._namespace)
         if pod is None or pod["metadata"]["uid"] != self._pod_of(node).uid:
             return "its pod was not recreated"
-        container = workloads.node_container(group_of(self.network, node), pod)
-        _, digest = pods.read(pod).images.get(container["name"], ("", ""))
-        wanted = self.installation.digests.get(self._image_of(node), digest)
-        if digest and digest.rpartition(":")[2] == wanted.rpartition(":")[2]:
+        if self._has_started_image(node, pod):
             return ""
         # A crash is for the scenario to judge, and kills look like crashes.
         cause = rollout.check(self.installation.namespace, pod, allow_crashes=True)
-        return cause or f"its container has not started {container['image']} with the digest '{wanted}'"
+        return cause or f"its container has not started the image {self._image_of(node)} as it was pulled"
+
+    def _has_started_image(self, node: str, pod: Json) -> bool:
+        """Return whether the node's latest container has the digest of the image that it must run."""
+        container = workloads.node_container(group_of(self.network, node), pod)
+        _, digest = pods.read(pod).images.get(container["name"], ("", ""))
+        wanted = self.installation.digests.get(self._image_of(node), digest)
+        return bool(digest) and digest.rpartition(":")[2] == wanted.rpartition(":")[2]
 
     def _wipe(self, node: str, pod: Json) -> Replacement:
         """Delete a pod and its own claims, and recreate those that no controller recreates."""
