@@ -201,7 +201,7 @@ class LiveRun:
         )
         self.scheduler.on_begun.append(lambda change, at: self.activities.on_change(change))
         self.lease.renew()
-        check_hosts(self._plan, self.scheduler, link.capabilities)
+        check_hosts(self._plan, self.scheduler, link)
         self.scheduler.apply_baseline()
         try:
             self.driver.start(lambda text: self.write("progress", text=text), self._poll_during_start)

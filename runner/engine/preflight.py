@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
-from typing import Any
+from collections.abc import Sequence
 
 from runner.engine.scheduler import Scheduler
+from runner.engine.verifiability import unverifiable
+from runner.networks.agents.fleet import Fleet
 from runner.plan.model import Plan
 from runner.plan.validate.host_requirements import (
     missing_capabilities,
@@ -22,14 +23,17 @@ class PreflightError(Exception):
         self.problems = tuple(problems)
 
 
-def check_hosts(plan: Plan, scheduler: Scheduler, hosts: Mapping[str, Any]) -> None:
-    """Check the plan against ``hosts`` (name → capabilities). Raises PreflightError, LinkError."""
-    wanted = required_capabilities(plan)
+def check_hosts(plan: Plan, scheduler: Scheduler, fleet: Fleet) -> None:
+    """Check the plan against the hosts' capabilities and firewalls. Raises PreflightError, LinkError."""
+    wanted, hosts = required_capabilities(plan), fleet.capabilities
     named = hosts if len(hosts) > 1 else {"this machine": next(iter(hosts.values()))}
     lacking = [p for name, can in named.items() for p in missing_capabilities(wanted, can, name)]
     problems = [str(p) for p in lacking or shaping_mismatch(wanted, named)]
     if not problems:
         refused = scheduler.dry_run()
         problems = [refused] if refused else []
+    if not problems and fleet.several:
+        found = (unverifiable(plan, trial, fleet.probe_routes, fleet.host_of) for trial in plan.trials)
+        problems = list(dict.fromkeys(one.text for one in found if one and one.fixable))
     if problems:
         raise PreflightError(problems)

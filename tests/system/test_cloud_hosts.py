@@ -2,11 +2,12 @@
 
 import json
 import socket
-import subprocess
 import sys
+from pathlib import Path
 
 import pytest
 
+from tests import cloud
 from tests.sshd import Hosts
 from tests.system.conftest import ROOT, seatrial
 from tests.system.external_devnet import PEERS, STATUS, ExternalDevnet
@@ -14,32 +15,13 @@ from tests.system.external_devnet import PEERS, STATUS, ExternalDevnet
 pytestmark = [pytest.mark.system, pytest.mark.root, pytest.mark.timeout(300)]
 
 ISOLATE = {"at": "1s", "for": "6s", "isolate": "n3", "name": "hit"}
+BLOCK = {"at": "1s", "for": "6s", "cut": {"between": ["n1", "n3"], "ports": ["p2p"]}, "name": "hit"}
 
 
 class NatDevnet(ExternalDevnet):
-    """Three nodes whose public addresses exist only in the NAT rules of the switch's namespace."""
+    """Devnet nodes that peer by public address."""
 
-    def public(self, name):
-        return f"203.0.113.{self.names.index(name) + 1}"
-
-    def route_through_nat(self):
-        rules = ["add table ip cloud"]
-        for hook in ("prerouting", "output", "postrouting"):
-            rules.append(f"add chain ip cloud {hook} {{ type nat hook {hook} priority 0; }}")
-        for name in self.names:
-            private, public = self.addresses[name][0], self.public(name)
-            rules += [
-                f"add rule ip cloud {h} ip daddr {public} dnat to {private}" for h in ("prerouting", "output")
-            ]
-            rules.append(f"add rule ip cloud postrouting ip saddr {private} ct status dnat snat to {public}")
-            gateway = f"{private.rpartition('.')[0]}.250"
-            self.execute(self.netns[name], "ip", "route", "add", "203.0.113.0/24", "via", gateway)
-        self.execute(self.switch, "nft", "\n".join(rules))
-        self.execute(self.switch, "ip", "route", "add", "203.0.113.0/24", "dev", "br0")
-        self.execute(self.switch, "sh", "-c", "echo 1 > /proc/sys/net/ipv4/ip_forward")
-
-    def execute(self, namespace, *argv):
-        subprocess.run(["ip", "netns", "exec", namespace, *argv], check=True)
+    public = staticmethod(cloud.public_address)
 
     def connects(self, source, target):
         try:
@@ -66,13 +48,11 @@ def nodes():
 def network(nodes):
     """The scenario's network, with public addresses in its inventory."""
     hosts = Hosts(nodes, nodes.names)
-    nodes.route_through_nat()
-    with hosts.config.open("a") as config:
-        config.write(f"    HostKeyAlias {hosts.addresses['n1']}\n")
+    cloud.route_through_nat(nodes)
     yield {
         "driver": "ssh",
         "ssh_config": str(hosts.config),
-        "inventory": [{"name": n, "address": nodes.public(n)} for n in nodes.names],
+        "inventory": cloud.public_inventory(hosts),
         "observe": "devnet",
         "quorum": "1/2",
         "nodes": {
@@ -97,7 +77,9 @@ def start(network, trial, tmp_path):
     return run
 
 
-def test_a_partition_covers_the_public_addresses(start, nodes):
+def test_a_partition_covers_the_public_addresses(start, nodes, network):
+    with Path(network["ssh_config"]).open("a") as config:  # n3 is known only by an alias
+        config.write(f"Host n3\n    HostName {network['inventory'][2].pop('address')}\n")
     assert nodes.connects("n1", "n3")
     running = start([ISOLATE], {"after": "hit", "within": "30s", "hold": "1s", "that": "connected"})
     running.wait_event("model", 120)
@@ -129,8 +111,54 @@ def test_pause_and_kill_of_a_plain_process_are_verified(start, nodes, network):
     assert ended.code == 0, ended
 
 
+def doctor(network, folder):
+    (folder / "network.yaml").write_text(json.dumps(network))
+    return seatrial("doctor", "--driver", "ssh", "--network", str(folder / "network.yaml"), within_s=120)
+
+
+def test_a_blocked_port_is_verified_behind_a_firewall(start, nodes):
+    cloud.add_firewall(nodes, [PEERS, STATUS])
+    ended = start([BLOCK], {"after": "hit", "within": "30s", "hold": "1s", "that": "connected"}).end()
+    assert ended.code == 0, ended
+
+
+def test_a_blocked_port_is_refused_if_no_other_port_is_open(start, nodes):
+    cloud.add_firewall(nodes, [PEERS])
+    ended = start([BLOCK], {"always": "up"}).end()
+    assert ended.code == 2, ended
+    assert "one other port must be open" in str(ended)
+
+
+def test_a_partition_that_no_probe_can_verify_is_reported_in_advance(start, nodes, network, tmp_path):
+    cloud.add_firewall(nodes, [])
+    report = doctor(network, tmp_path).out
+    assert "missing  verification of partitions: no probe passes n1→n2" in report
+    assert "missing  verification of link faults" in report
+    ended = start([ISOLATE], {"always": "up"}).end()
+    assert ended.code == 2, ended
+    assert "step 'hit' cannot be verified: no probe passes" in str(ended)
+
+
+def test_heal_uses_the_recorded_hosts_when_discovery_fails(nodes, network, trial, tmp_path):
+    inventory, file, scenario = (tmp_path / name for name in ("hosts.ini", "network.yaml", "split.yaml"))
+    inventory.write_text("".join(f"{name} ansible_host={nodes.public(name)}\n" for name in nodes.names))
+    file.write_text(json.dumps(network | {"inventory": inventory.name}))
+    fields = {"timeline": [ISOLATE | {"for": "200s"}], "expect": [{"always": "up"}]}
+    scenario.write_text(json.dumps({"seatrial": 1, "network": file.name, **fields}))
+    running = trial(scenario, "--json", "--lease", "200s")
+    running.wait_event("model", 120)
+    running.process.kill()
+    running.process.wait()
+    inventory.write_text("".join(inventory.read_text().splitlines(keepends=True)[:2]))
+    assert not nodes.connects("n1", "n3")
+    heal = ("heal", "--network", str(file), "--out", str(tmp_path / "elsewhere"))
+    assert "undone: packet filter rules" in seatrial(*heal, within_s=120).out
+    assert nodes.connects("n1", "n3")
+    inventory.unlink()
+    assert seatrial(*heal, within_s=120).code == 2, "the record is gone, so discovery runs again"
+
+
 def test_doctor_does_not_log_in_to_hosts_without_nodes(network, nodes, tmp_path):
     network["nodes"] |= {"count": 1, "host": "n1"}
-    (tmp_path / "network.yaml").write_text(json.dumps(network))
-    done = seatrial("doctor", "--driver", "ssh", "--network", str(tmp_path / "network.yaml"), within_s=120)
+    done = doctor(network, tmp_path)
     assert [f"host {name}" in done.out for name in nodes.names] == [True, False, False], done
