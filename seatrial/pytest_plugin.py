@@ -72,7 +72,7 @@ def pytest_runtest_call(item: pytest.Item) -> Generator[None, Any, None]:
         try:
             item.stash[_NETWORKS].__exit__(*outcome.excinfo or (None, None, None))
         except seatrial.SeatrialError as error:
-            outcome.force_exception(error)
+            outcome.force_exception(pytest.fail.Exception(f"{type(error).__name__}: {error}", pytrace=False))
 
 
 def pytest_collect_file(file_path: Path, parent: pytest.Collector) -> pytest.Collector | None:

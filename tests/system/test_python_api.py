@@ -104,4 +104,5 @@ def test_under_pytest_only_held_passes():
         "test_invariant": "FAILED",
         "unchecked": "FAILED",
     }, out
+    assert "ViolatedError: always" in out
     assert "InconclusiveError: the scenario has no expectations" in out
