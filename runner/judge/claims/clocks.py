@@ -169,18 +169,22 @@ def _remaining_skew(account: JournalIndex, nodes: list[str], since: float) -> di
     """
     found: dict[str, str] = {}
     for t, node, pid, offset, error, _ in _measurements(account, since, account.last_t):
-        index = account.line.index(t)
-        now = account.line.changes[index] if index >= 0 else None
-        # Applying a change takes time, and clocks are applied last.
-        since_s = TOLERANCE_S + (now.done - now.at if now else 0.0)
-        bent = any(s.get("clocks", {}).get(node) for s in account.line.states(t - since_s, t))
-        if node not in nodes or node in found or offset is None or bent:
+        if node not in nodes or node in found or offset is None:
             continue
-        if abs(offset) > max(TOLERANCE_NS, error or 0.0):
+        if abs(offset) > max(TOLERANCE_NS, error or 0.0) and not _may_be_skewed(account, node, t):
             found[node] = (
                 f"process {pid} still had a clock offset of {_seconds(offset)} at {t - account.start:.2f} s"
             )
     return found
+
+
+def _may_be_skewed(account: JournalIndex, node: str, t: float) -> bool:
+    """Check whether a clock fault is active at ``t``, or its removal may still be in progress."""
+    begun = account.line.changes[: account.line.index(t) + 1]
+    # Clocks are applied last, and later changes can overtake a slow one.
+    applying_s = [c.done - c.at for c in begun[-1:]] + [t - c.at for c in begun if c.done >= t]
+    since = t - TOLERANCE_S - max(applying_s, default=0.0)
+    return any(state.get("clocks", {}).get(node) for state in account.line.states(since, t))
 
 
 def _seconds(ns: float) -> str:

@@ -155,3 +155,15 @@ def test_a_clock_that_is_off_after_its_end_is_not_healed_whatever_was_told():
     found, verdict = fault(journal)
     assert (found.healed, verdict.exit_code) == (False, 5)
     assert "still had a clock offset of +30.000 s" in found.reason
+
+
+def test_skew_measured_during_a_slow_restoration_is_not_left_behind():
+    journal = Journal(World(names(4)), until=30.0)
+    state = {"offset_s": 30.0, "drifts": [], "strobes": [], "frozen_since": None}
+    journal.step("ahead", "clock", 10.0, 12.0, targets=["n1"], claims=("clock",))
+    journal.model(10.0, {"clocks": {"n1": state}}).model(13.5, {})
+    journal.add("clock", 14.0, node="n1", pids=[4], offset_ns=[[4, 30e9]], expected_ns=30e9, problems=[])
+    journal.add("clock", 16.0, node="n1", pids=[4], offset_ns=[[4, 0]], expected_ns=0, restored=True)
+    journal.add("model", 16.1, state={}, asked=12.0, at=12.005, done=16.0, key="c12")
+    found, verdict = fault(journal)
+    assert (found.effective, found.healed, verdict.exit_code) == (None, True, 3)
