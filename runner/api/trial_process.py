@@ -51,7 +51,8 @@ def _load(given: Mapping[str, Any], options: RunOptions) -> Scenario:
     """Load and validate the scenario as ``seatrial run`` does. Raises InputError and NetworkError."""
     source, file = given["scenario"], None
     if isinstance(source, str):
-        source, file = Path(source), source
+        file = source
+        source = Path(file)
     keys = top_level_keys(source) if file else source.keys()
     if options.led and keys and keys.isdisjoint({"seatrial", "network"}):  # only a network
         source = {"seatrial": 1, "network": str(source.absolute()) if file else source}

@@ -13,9 +13,10 @@ from faults.agent.discovery.container_engines import is_name, look_up, stop_star
 from faults.agent.discovery.location import NodeLocation, pack_address
 from faults.agent.discovery.lookup import FoundProcesses, NotFound, find, read_description
 from faults.agent.discovery.restart_records import RestartRecord
-from faults.agent.node_state import Node, read_spec, string_field
+from faults.agent.node_state import Node, read_spec
 from faults.agent.processes.members import ExcludedProcesses
 from faults.agent.processes.reconciler import Nodes
+from faults.agent.request_fields import string_field
 from faults.agent.undo import UndoLog
 
 _LOOKS_TO_BELIEVE = 4

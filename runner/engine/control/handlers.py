@@ -45,7 +45,7 @@ class ControlRequests:
             self._live.run_control.defer_reply(lambda: self._handle_after_run(message, reply))
             return
         try:
-            do = {
+            do: dict[str, Callable[[Mapping[str, Any], Reply], None]] = {
                 "status": self._status,
                 "exec": self._exec,
                 "wait": self._wait,

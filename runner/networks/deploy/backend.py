@@ -51,7 +51,7 @@ class Backend(abc.ABC):
 
     def image_of(self, group: Group, version: str | None) -> str | None:
         """Return the image of one of a group's ``versions``, or None for its initial version."""
-        return self.expand(group.images[version]) if version in group.images else None
+        return self.expand(group.images[version]) if version and version in group.images else None
 
     def tool(
         self, argv: Sequence[str], *, stdin: str = "", log: Path | None = None, meanwhile: Meanwhile = nothing

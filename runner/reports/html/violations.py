@@ -174,7 +174,9 @@ class Explainer:
                     self.tracks[key] = success_track(key, load, self._run_times)
                 yield Chart(key, predicate.name)
             elif load.prefix in found.reason and (affected := Anomalies(load, kind).by_node()):
-                counts = {node: [] for node in (*load.running_readers, *load.reads.readers)} | affected
+                counts = {
+                    n: affected.get(n, []) for n in (*load.running_readers, *load.reads.readers, *affected)
+                }
                 label = f"{LABELS[kind]} by time sent ({load.name})"
                 self.tracks[key] = count_track(key, label, counts, self._run_times)
                 for node, times in affected.items():
