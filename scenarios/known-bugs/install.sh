@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
-# Installs releases of etcd and NATS where Seatrial finds them. Needs no root.
+# Installs releases of etcd, NATS and CometBFT where Seatrial finds them. Needs no root.
 # Unpacks Debian's package if it has the exact version, and otherwise builds the Go module.
 set -euo pipefail
 programs=${SEATRIAL_PROGRAMS:-${XDG_CACHE_HOME:-$HOME/.cache}/seatrial/programs}
 
 usage() {
-  echo "usage: $0 NAME-VERSION...  (NAME is etcd or nats-server; for example etcd-3.5.16)" >&2
+  echo "usage: $0 NAME-VERSION...  (NAME is etcd, nats-server or cometbft; for example etcd-3.5.16)" >&2
   exit 2
 }
 
@@ -29,6 +29,7 @@ from_go() {
   echo "building $release, which takes a few minutes" >&2
   case $name in
     nats-server) GOBIN=$PWD go install "github.com/nats-io/nats-server/v2@v$version" ;;
+    cometbft) GOBIN=$PWD go install "github.com/cometbft/cometbft/cmd/cometbft@v$version" ;;
     etcd)  # 'go install' rejects this module's replace directives
       go mod init build
       go get "go.etcd.io/etcd/server/v3@v$version"
@@ -42,7 +43,7 @@ programs=$(cd "$programs" && pwd)
 scratch=$(mktemp -d "$programs/building-XXXXXX")
 trap 'rm -rf "$scratch"' EXIT
 for release; do
-  [[ $release =~ ^(etcd|nats-server)-([0-9][0-9a-z.-]*)$ ]] || usage
+  [[ $release =~ ^(etcd|nats-server|cometbft)-([0-9][0-9a-z.-]*)$ ]] || usage
   name=${BASH_REMATCH[1]} version=${BASH_REMATCH[2]}
   if [ ! -x "$programs/$release" ]; then
     mkdir "$scratch/$release"
