@@ -48,7 +48,7 @@ class Request(Fault, Targets, kind="request", momentary=True):
     timeout: DurationField = Duration(10)
     """Response timeout, at most 60s."""
     may_fail: bool = False
-    """Whether to accept an error response. A timeout or a failed connection is never accepted."""
+    """Whether to accept an error response, or no response from a node that hits a crash point meanwhile."""
 
     @field_validator("timeout")
     @classmethod

@@ -212,12 +212,15 @@ class Activities:
         """Return the journal fields that activities and probes share."""
         clock = self._live.clock
         moments = {k: clock.from_monotonic(answer[k]) for k in ("from", "to") if k in answer}
-        return {
+        fields: Result = {
             "t": moments.get("to", clock.now()),
             "from": moments.get("from", asked),
             "output": answer.get("output"),
             "why": answer.get("why", ""),
         }
+        if answer.get("unanswered"):
+            fields["unanswered"] = answer["unanswered"]
+        return fields
 
     # -- the end
 

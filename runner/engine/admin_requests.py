@@ -72,15 +72,20 @@ class AdminRequests:
 
 def result_of(request: Request, responses: Mapping[str, Mapping[str, Any]]) -> Reply:
     """Combine each node's ``fetch`` response into the step's result."""
-    output, failures = {}, []
+    output, failed = {}, []
     for node, response in responses.items():
         error = _error(request, response)
         text = ": ".join(filter(None, (error, response.get("body", "").strip())))
         output[node] = redact(text)[:EXCERPT_CHARS]
         responded = response.get("status") or error.startswith("exit code")
         if error and not (request.may_fail and responded):
-            failures.append(f"{node}: {output[node]}")
-    return {"status": "failed" if failures else "succeeded", "why": "; ".join(failures[:3]), "output": output}
+            failed.append(node)
+    return {
+        "status": "failed" if failed else "succeeded",
+        "why": "; ".join(f"{node}: {output[node]}" for node in failed[:3]),
+        "output": output,
+        "unanswered": failed if request.may_fail else [],
+    }
 
 
 def _error(request: Request, response: Mapping[str, Any]) -> str:

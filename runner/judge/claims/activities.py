@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from runner.judge.claims.claim import Claim
-from runner.judge.claims.result import ClaimResult
+from runner.judge.claims.result import TOLERANCE_S, ClaimResult
 from runner.judge.state.index import JournalIndex
 from runner.judge.state.occurrences import Interval, Occurrence
 from runner.predicates.probe import shown
@@ -23,11 +23,20 @@ def activity_claim(account: JournalIndex, trial: Occurrence, interval: Interval)
     begun = interval.start if (began := event.get("from")) is None else float(began)
     said = describe_activity(event)
     good = status == "succeeded"
+    if _interrupted(account, event, begun):
+        good, said = True, f"a crash point interrupted the request ({event['why']})"
     evidence = (Evidence("activity", "ends without an error", said, over, True if good else None),)
     if status == "unfinished":
         return ClaimResult(None, None, begun, None, evidence, said, said)
     # Rollback is up to the activity's author, so Seatrial has nothing to heal.
     return ClaimResult(True if good else None, True, begun, over, evidence, "" if good else said)
+
+
+def _interrupted(account: JournalIndex, event: ActivityEvent, begun: float) -> bool:
+    """Check whether every node that left a ``may_fail`` request unanswered hit a crash point during it."""
+    end, unanswered = event["t"] + TOLERANCE_S, event.get("unanswered", ())
+    crashed = {e["node"] for e in account.storage if e["what"] == "crash_point" and begun <= e["t"] <= end}
+    return bool(unanswered) and crashed.issuperset(unanswered)
 
 
 def describe_activity(event: ActivityEvent) -> str:

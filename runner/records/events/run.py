@@ -138,6 +138,8 @@ class Result(Stamped, _Began):
 
     output: Any
     why: str
+    unanswered: NotRequired[Sequence[str]]
+    """The nodes that did not respond to a ``request`` step with ``may_fail``."""
 
 
 class ActivityEvent(Result):

@@ -6,6 +6,9 @@ from faults.request import Request
 from runner.engine.admin_requests import result_of
 from runner.engine.credentials import preload
 from runner.engine.exec_policy import exec_problems
+from runner.judge.claims.activities import activity_claim
+from runner.judge.state.index import JournalIndex
+from runner.judge.state.occurrences import occurrence_of
 from runner.scenario import load
 
 HEAD = "seatrial: 1\nnetwork: {driver: local, nodes: {count: 3, use: devnet}}\n"
@@ -31,6 +34,27 @@ def loaded(request):
 def test_result(fields, response, strict, lenient):
     assert result_of(Request(**fields), {"n1": response})["status"] == strict
     assert result_of(Request(**fields, may_fail=True), {"n1": response})["status"] == lenient
+
+
+@pytest.mark.parametrize(
+    ("may_fail", "crashes", "verified"),
+    [
+        (True, {"n1": 5.5, "n2": 5.5}, True),
+        (False, {"n1": 5.5, "n2": 5.5}, None),
+        (True, {"n1": 5.5, "n3": 5.5}, None),
+        (True, {"n1": 5.5, "n2": 4.9}, None),
+        (True, {"n1": 5.5, "n2": 7.0}, None),
+    ],
+)
+def test_only_a_crash_point_during_the_request_excuses_a_missing_response(may_fail, crashes, verified):
+    responses = {"n1": {"why": "reset"}, "n2": {"why": "timeout"}, "n3": {"status": 200}}
+    result = result_of(Request(http="/", may_fail=may_fail), responses)
+    index = JournalIndex(
+        activities={"x": {"from": 5.0, "t": 6.0, **result}},
+        storage=[{"what": "crash_point", "node": node, "t": t} for node, t in crashes.items()],
+    )
+    step = occurrence_of({"step": "x", "trial": "x", "start": 5.0})
+    assert activity_claim(index, step, step.intervals[0]).effective is verified
 
 
 @pytest.mark.parametrize(
