@@ -5,12 +5,13 @@ parameters: {version: 3.5.4}
 network:
   driver: local
   observe: etcd
-  nodes: {names: n, count: 1, run: [etcd-$version, --data-dir, $data], ready: {port: 2379}}
+  # The long interval keeps the periodic database commit from saving the write by chance.
+  nodes: {names: n, count: 1, run: [etcd-$version, --data-dir, $data, --backend-batch-interval=1m], ready: {port: 2379}}
 limits: {lose_quorum: true, hit: 100%}
 workload: {send: etcd, find: {within: 5s}, rate: 20/s}
 timeline:
-  # The slow disk leaves time for the response to reach the client before the sync completes.
-  - {at: 2s, for: 4s, fsync: {of: n1, stall: true}, name: stall}
+  # A correct member acknowledges nothing while its fsync is stalled.
+  - {at: 2s, for: 4s, fsync: {of: n1, files: '*.wal', stall: true}, name: stall}
   - {at: 4s, for: 3s, power_loss: n1, name: outage}
 expect:
   - {before: faults, that: {is: leader, share: exactly 1}}

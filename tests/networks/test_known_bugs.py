@@ -1,4 +1,4 @@
-"""Each scenario in ``scenarios/known-bugs`` reproduces its documented symptom."""
+"""Each scenario in ``scenarios/known-bugs`` reproduces its symptom, and holds on a fixed release."""
 
 import re
 import shutil
@@ -11,9 +11,14 @@ from tests.system.conftest import ROOT
 
 pytestmark = [pytest.mark.system, pytest.mark.lab, pytest.mark.thirdparty, pytest.mark.timeout(900)]
 ATTEMPTS = 4
-"""Most of these failures depend on timing."""
+"""Some of these failures depend on timing."""
 SYMPTOMS = {
+    "cometbft-blocksync": ("cometbft-0.38.9", "v1 synced is false"),
+    "etcd-alarm-list": ("etcd-3.5.4", "n3.*code 2"),
+    "etcd-compaction-kill": ("etcd-3.4.23", "n1, n2 have 3; n3 has 1"),
     "etcd-defrag-full": ("etcd-3.5.16", "n3.*code 2"),
+    "etcd-defrag-kill": ("etcd-3.5.4", "n1, n2 have 2; n3 has 3"),
+    "etcd-early-ack": ("etcd-3.5.4", "is missing at n1"),
     "etcd-no-fsync": ("etcd-3.5.16", "is missing|does not respond|exited"),
     "etcd-rejoin": ("etcd-3.4.23", "became leader"),
     "geth-clique-deadlock": ("geth", "head differs.*did not rise"),
@@ -23,16 +28,36 @@ SYMPTOMS = {
     "redis-power-loss": ("redis-server", "is missing at r1, r2, r3"),
 }
 """Scenario → its program, and a pattern for the reason of a violated expectation."""
+FIXED = {
+    "cometbft-blocksync": "cometbft-0.38.26",
+    "etcd-alarm-list": "etcd-3.5.16",
+    "etcd-compaction-kill": "etcd-3.5.16",
+    "etcd-defrag-full": "etcd-3.5.30",
+    "etcd-defrag-kill": "etcd-3.5.16",
+    "etcd-early-ack": "etcd-3.5.16",
+    "nats-blackout": "nats-server-2.10.27",
+}
+"""Scenario → a release that has the upstream fix."""
+
+
+def run(trial, name, program, *options):
+    if not shutil.which(program, path=path()):
+        pytest.skip(f"{program} is not installed: see docs/known-bugs.md")
+    file = ROOT / "scenarios" / "known-bugs" / f"{name}.yaml"
+    return trial(file, "--json", "--brief", "--allow-exec", *options).end(200)
 
 
 @pytest.mark.parametrize("name", SYMPTOMS)
 def test_reproduces(trial, name):
     program, symptom = SYMPTOMS[name]
-    if not shutil.which(program, path=path()):
-        pytest.skip(f"{program} is not installed: see docs/known-bugs.md")
     for _ in range(ATTEMPTS):
-        file = ROOT / "scenarios" / "known-bugs" / f"{name}.yaml"
-        ended = trial(file, "--json", "--brief", "--allow-exec").end(200)
+        ended = run(trial, name, program)
         if any(result == "violated" and re.search(symptom, why) for result, why in verdicts(ended).values()):
             return
     pytest.fail(f"not reproduced in {ATTEMPTS} runs; the last: {ended}")
+
+
+@pytest.mark.parametrize("name", FIXED)
+def test_holds_on_a_fixed_release(trial, name):
+    ended = run(trial, name, FIXED[name], "--param", f"version={FIXED[name].rpartition('-')[2]}")
+    assert ended.code == 0, str(ended)
