@@ -6,6 +6,7 @@ import shutil
 import pytest
 
 from runner.networks.program_lookup import path
+from runner.records import exit_codes
 from tests.networks.conftest import verdicts
 from tests.system.conftest import ROOT
 
@@ -44,7 +45,10 @@ def run(trial, name, program, *options):
     if not shutil.which(program, path=path()):
         pytest.skip(f"{program} is not installed: see docs/known-bugs.md")
     file = ROOT / "scenarios" / "known-bugs" / f"{name}.yaml"
-    return trial(file, "--json", "--brief", "--allow-exec", *options).end(200)
+    live = trial(file, "--json", "--brief", "--allow-exec", *options)
+    ended = live.end(200)
+    shutil.rmtree(live.directory / "data", ignore_errors=True)  # etcd preallocates 128 MB per member
+    return ended
 
 
 @pytest.mark.parametrize("name", SYMPTOMS)
@@ -59,5 +63,8 @@ def test_reproduces(trial, name):
 
 @pytest.mark.parametrize("name", FIXED)
 def test_holds_on_a_fixed_release(trial, name):
-    ended = run(trial, name, FIXED[name], "--param", f"version={FIXED[name].rpartition('-')[2]}")
+    for _ in range(ATTEMPTS):
+        ended = run(trial, name, FIXED[name], "--param", f"version={FIXED[name].rpartition('-')[2]}")
+        if ended.code != exit_codes.ABORTED:  # a new NATS cluster sometimes fails to create its stream
+            break
     assert ended.code == 0, str(ended)
