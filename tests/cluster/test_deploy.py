@@ -173,7 +173,7 @@ def test_helm_with_late_start_upgrade_wipe_and_setup(project: Project, last_host
         {"at": "45s", "for": "2s", "kill": {"of": ["my-node-0", "late-1"], "wipe": True}},
     ]
     expect = [{"after": "faults", "within": "120s", "hold": "10s", "that": "up"}, {"always": "no_crash"}]
-    project.edit("leader.yaml", timeline=timeline, expect=expect, workload=None)
+    project.edit("leader.yaml", timeline=timeline, expect=expect, workload=None, limits={"lose_quorum": True})
     project.call(*RUN, "--brief")
     (logs,) = project.folder.glob("runs/*/logs")
     lines = {
