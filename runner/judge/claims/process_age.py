@@ -11,6 +11,9 @@ from runner.judge.claims.result import TOLERANCE_S
 from runner.judge.state.index import JournalIndex
 from runner.judge.state.process_samples import ProcessSample
 
+EXIT_REPORT_S = 1.0
+"""How long after a sample a busy agent may report the exit of a process that it had killed."""
+
 
 def verify_new_processes(
     account: JournalIndex, node: str, since: float, told: float
@@ -42,4 +45,5 @@ def first_sample_after(account: JournalIndex, node: str, t: float) -> ProcessSam
 def _ended(account: JournalIndex, node: str, start: float, end: float) -> bool:
     """Check whether the node exited or was killed in the time range."""
     ends = (e for e in account.life if e.get("node") == node and e["event"] in ("exited", "down"))
-    return any(start < float(e["t"]) <= end + TOLERANCE_S for e in ends)
+    delay_s = EXIT_REPORT_S if account.line.status(end + TOLERANCE_S, node) == "down" else TOLERANCE_S
+    return any(start < float(e["t"]) <= end + delay_s for e in ends)

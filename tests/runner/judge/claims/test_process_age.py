@@ -167,3 +167,11 @@ def test_skew_measured_during_a_slow_restoration_is_not_left_behind():
     journal.add("model", 16.1, state={}, asked=12.0, at=12.005, done=16.0, key="c12")
     found, verdict = fault(journal)
     assert (found.effective, found.healed, verdict.exit_code) == (None, True, 3)
+
+
+def test_the_next_kill_may_be_sampled_before_it_is_reported():
+    journal = restarted(looks=lambda t, n: "none" if n == "n1" and t > 10 else "running")
+    journal.model(10.5, {"status": {"n1": {"is": "down"}}})
+    assert fault(journal)[0].effective is False
+    journal.add("exited", 11.2, node="n1", pid=5, code=-9, expected=True)
+    assert fault(journal)[0].effective is True
