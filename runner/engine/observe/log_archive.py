@@ -71,6 +71,7 @@ class LogArchive:
             for node, steps in self._growth.items()
             if steps
         }
+        self._paths, self._growth = {}, {}  # a second call would mistake the redaction for a truncation
         if times:
             with suppress(OSError):  # without the file, the report uses the lines' own timestamps
                 write_log_times(self._folder, times)

@@ -25,6 +25,7 @@ def write_logs(folder, lines):
         now = t + 0.05
         archive.poll_if_due()
     archive.close()
+    archive.close()  # a run tears down again when it leaves its context
 
 
 def merged(folder, *events):
