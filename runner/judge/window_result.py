@@ -10,6 +10,7 @@ from runner.judge.sample_results import Resolution, samples, unknown
 from runner.judge.window import Window
 from runner.predicates.logic import SEVERITY
 from runner.predicates.predicate import Answer
+from runner.predicates.share import names
 from runner.predicates.soundness import FIX_CUSTOM_CODE
 
 
@@ -32,9 +33,13 @@ def resolve(window: Window) -> Resolution:
         )
         found = found._replace(reason="; ".join(reasons) or found.reason)
     sampled = [samples(window.joint.marks)] if window.joint.marks else []
+    caveats = [text for part in members for text in part.caveats]
+    unchecked = [node for node, own in window.nodes.items() if own.first.keys() == {Answer.UNKNOWN}]
+    if unchecked and found.answer is Answer.HELD:
+        caveats.append(f"no result in this window for {names(unchecked)}")
     return found._replace(
         coverage=tuple(dict.fromkeys([*(item for part in members for item in part.coverage), *sampled])),
-        caveats=tuple(dict.fromkeys(text for part in members for text in part.caveats)),
+        caveats=tuple(dict.fromkeys(caveats)),
     )
 
 

@@ -96,6 +96,8 @@ class NothingLost(ReadBackPredicate, name="nothing_lost", short="load"):
             counterexample = (
                 f"{describe_first_write(load, which, view, what)}; lost: {lost} of {total} acknowledged"
             )
+            if gone.unread:
+                counterexample += ", or more: the read-back is incomplete"
         return Evidence(
             summary=f"all {total} acknowledged writes are at {names(load.running_readers)}",
             counterexample=counterexample,

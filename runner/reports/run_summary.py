@@ -204,7 +204,14 @@ def _contrary_evidence(row: Mapping[str, Any]) -> str:
     return ""
 
 
-def format_recovery(value: Any) -> str:
+def recovery_by_group(verdict: Verdict) -> dict[str, str]:
+    """Format the recovery of the ``faulted`` nodes and the ``bystanders``."""
+    recovery, rows = verdict.get("recovery") or {}, verdict.get("expectations", ())
+    failed = any(row.get("phase") == "after" and row.get("verdict") == "violated" for row in rows)
+    return {group: format_recovery(recovery.get(group), failed=failed) for group in ("faulted", "bystanders")}
+
+
+def format_recovery(value: Any, *, failed: bool = True) -> str:
     """Format a node group's recovery: seconds, or a mapping with ``median_s`` and ``max_s``."""
     if isinstance(value, Mapping):
         parts = [
@@ -213,17 +220,18 @@ def format_recovery(value: Any) -> str:
             if key.endswith("_s") and isinstance(v, int | float)
         ]
         if never := value.get("not_recovered"):
-            return " / ".join([f"{clean(names(never, 3))} not recovered", *parts])
+            state = "not recovered" if failed else "not seen to recover"
+            return " / ".join([f"{clean(names(never, 3))} {state}", *parts])
         alike = {part.split(" ", 1)[1] for part in parts}
         return alike.pop() if len(alike) == 1 else " / ".join(parts) or "–"
     return format_duration(value) if isinstance(value, int | float) else "–"
 
 
 def _footer(verdict: Verdict, directory: str, width: int, paint: Paint) -> list[str]:
-    recovery = verdict.get("recovery") or {}
+    recovery = recovery_by_group(verdict)
     lines = [""]
-    groups = {"faulted nodes": recovery.get("faulted"), "other nodes": recovery.get("bystanders")}
-    measured = {label: text for label, value in groups.items() if (text := format_recovery(value)) != "–"}
+    groups = {"faulted nodes": recovery["faulted"], "other nodes": recovery["bystanders"]}
+    measured = {label: text for label, text in groups.items() if text != "–"}
     if measured:
         words = ", ".join(f"{label} {text}" for label, text in measured.items())
         lines += [

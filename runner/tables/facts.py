@@ -91,17 +91,18 @@ def fact_table(
     table.nodes = list(states.current)
     table.times_s = [round(t - zero, 3) for t in table.times_s]
     reported = [state if up else {} for state, up in zip(states.facts, states.responds, strict=True)]
-    table.states = {RESPONDS: states.responds, **_columns(reported, facts)}
+    owner = "the selection of nodes" if nodes else "the run"
+    table.states = {RESPONDS: states.responds, **_columns(reported, facts, owner)}
     return table
 
 
-def _columns(states: list[Mapping[str, Any]], wanted: Collection[str]) -> dict[str, list[Any]]:
+def _columns(states: list[Mapping[str, Any]], wanted: Collection[str], owner: str) -> dict[str, list[Any]]:
     """Return a column for each fact. A block becomes two: its height, and ``NAME_hash``."""
     names = sorted(
         n for n in set[str]().union(*states) if not is_peer_fact(n) and not n.startswith(ERROR_PREFIX)
     )
     derived = {"height": "head"} if "head" in names and "height" not in names else {}  # as in predicates
-    require_known("fact", wanted, [*names, *derived])
+    require_known("fact", wanted, [*names, *derived], owner)
     columns: dict[str, list[Any]] = {}
     for name in wanted or [*names, *derived]:
         source = derived.get(name, name)

@@ -18,12 +18,12 @@ class SelectionError(ValueError):
     """The run has no such node, fact, graph or time. The message is shown to the user."""
 
 
-def require_known(kind: str, names: Iterable[str], known: Collection[str]) -> None:
+def require_known(kind: str, names: Iterable[str], known: Collection[str], owner: str = "the run") -> None:
     """Raise SelectionError for the first name that is not in ``known``."""
     for name in names:
         if name not in known:
             hint = nearest_or_all(str(name), list(known)) if known else ""
-            raise SelectionError(f"the run has no {kind} '{name}'{hint}")
+            raise SelectionError(f"{owner} has no {kind} '{name}'{hint}")
 
 
 def run_time(index: JournalIndex, at: str | float) -> float:

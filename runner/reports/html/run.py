@@ -28,7 +28,7 @@ from runner.reports.html.violations import (
 from runner.reports.html.workload_charts import COLUMNS, HEIGHT, workload_lanes, workload_row
 from runner.reports.peer_summary import format_peer_comparison
 from runner.reports.propagation_summary import propagation_note, propagation_rows
-from runner.reports.run_summary import coverage_text, evidence_cells, format_recovery
+from runner.reports.run_summary import coverage_text, evidence_cells, recovery_by_group
 from runner.scenario.model import Scenario
 
 MAX_GROUPS = 24
@@ -109,7 +109,7 @@ def _focus(
 
 def _tables(verdict: Mapping[str, Any], index: JournalIndex) -> dict[str, Any]:
     """Return the template values for the sections below the timeline."""
-    recovery, faults = verdict.get("recovery") or {}, verdict.get("faults", ())
+    faults = verdict.get("faults", ())
     recoveries, ticks = dot_plots(_recoveries(verdict))
     return {
         "loads": [workload_row(name, load) for name, load in (verdict.get("workload") or {}).items()],
@@ -122,7 +122,7 @@ def _tables(verdict: Mapping[str, Any], index: JournalIndex) -> dict[str, Any]:
         "expectations": [_expectation(e) for e in verdict.get("expectations", ())],
         "spreads": recoveries,
         "recovery_ticks": ticks,
-        "recovery": {k: format_recovery(recovery.get(k)) for k in ("faulted", "bystanders")},
+        "recovery": recovery_by_group(verdict),
         "faults": [_fault(f) for f in faults],
         "propagation_rows": propagation_rows,
         "propagation_note": propagation_note,

@@ -272,6 +272,17 @@ def test_recovery_figures_name_the_nodes_that_did_not_recover():
     assert "recovery: faulted nodes n3 not recovered" in summary(verdict.to_json(), directory="run")
 
 
+def test_an_unknown_recovery_is_not_reported_as_a_failure():
+    verdict = judge(scenario(after("ok")), split(lambda t, n: {} if n == "n3" else {"ok": True}).events())
+    assert "n3 not seen to recover" in summary(verdict.to_json(), directory="run")
+
+
+def test_a_pass_names_a_target_that_was_never_checked():
+    journal = split(lambda t, n: {} if n == "n3" else {"ok": True}).kill(11.7, 25, ["n3"])
+    found = result(journal, expect("during", "ok", of="split", within="0s"))
+    assert (found.verdict, list(found.caveats)) == ("held", ["no result in this window for n3"])
+
+
 def test_recovery_figures_agree_with_a_collective_condition():
     journal = split(lambda t, n: {"leader": n == "n2" or (n == "n1" and t < 30)})
     wanted = leaders("after", "exactly 1", of="split", within=parse_duration("12s"))

@@ -104,6 +104,7 @@ def test_a_wrong_value_counts_even_if_the_read_back_is_incomplete():
     journal.add("found", 40.5, load="payments", node="n2", missing={"0": "7"}, wrong={"0": "7"})
     found = always(journal, "nothing_lost")
     assert (found.verdict, "has another value at n2; lost: 1 of" in found.reason) == ("violated", True)
+    assert found.reason.endswith("or more: the read-back is incomplete")
 
 
 @pytest.mark.parametrize(
