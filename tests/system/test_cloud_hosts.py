@@ -3,6 +3,8 @@
 import json
 import socket
 import sys
+import threading
+from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 
 import pytest
@@ -14,6 +16,7 @@ from tests.system.external_devnet import PEERS, STATUS, ExternalDevnet
 
 pytestmark = [pytest.mark.system, pytest.mark.root, pytest.mark.timeout(300)]
 
+QUIC = 4001
 ISOLATE = {"at": "1s", "for": "6s", "isolate": "n3", "name": "hit"}
 BLOCK = {"at": "1s", "for": "6s", "cut": {"between": ["n1", "n3"], "ports": ["p2p"]}, "name": "hit"}
 
@@ -39,8 +42,8 @@ class NatDevnet(ExternalDevnet):
 
 
 @pytest.fixture
-def nodes():
-    with NatDevnet(3) as made:
+def nodes(request):
+    with getattr(request, "param", NatDevnet)(3) as made:
         yield made
 
 
@@ -98,6 +101,44 @@ def test_a_partition_that_misses_the_public_addresses_is_not_verified(start, nod
     ended = start([ISOLATE], {"always": "up"}).end()
     assert ended.code == 3, ended
     assert "through NAT" in " ".join(ended.verdict["reasons"]), ended
+
+
+@contextmanager
+def udp_traffic(nodes, addresses):
+    """Keep sending from each host's port to the same port of the others, at ``addresses[port](name)``."""
+    stop, routes = threading.Event(), []
+
+    def send():
+        while not stop.wait(0.1):
+            for sock, target in routes:
+                with suppress(PermissionError):  # dropped by the partition
+                    sock.sendto(b"x", target)
+
+    with ExitStack() as stack:
+        for name in nodes.names:
+            for port, address_of in addresses.items():
+                sock = stack.enter_context(nodes.inside(name, lambda: socket.socket(type=socket.SOCK_DGRAM)))
+                sock.bind(("", port))
+                routes += [(sock, (address_of(other), port)) for other in nodes.names if other != name]
+        sender = threading.Thread(target=send)
+        sender.start()
+        stack.callback(sender.join)
+        stack.callback(stop.set)
+        yield
+
+
+@pytest.mark.parametrize("nodes", [ExternalDevnet], indirect=True)
+@pytest.mark.parametrize("through_nat", [True, False])
+def test_udp_through_an_unknown_address_matters_only_on_a_peer_port(start, nodes, network, through_nat):
+    private, public = {name: nodes.addresses[name][0] for name in nodes.names}, cloud.public_address
+    for host in network["inventory"]:
+        host["address"] = private[host["name"]]
+    network["nodes"]["ports"]["quic"] = QUIC
+    other_programs = dict.fromkeys((53, 123, 8301), public)
+    with udp_traffic(nodes, {QUIC: public if through_nat else private.get, **other_programs}):
+        ended = start([ISOLATE], {"after": "hit", "within": "30s", "hold": "1s", "that": "up"}).end()
+    assert ended.code == (3 if through_nat else 0), ended
+    assert (f"UDP port {QUIC}" in " ".join(ended.verdict["reasons"])) == through_nat, ended
 
 
 def test_pause_and_kill_of_a_plain_process_are_verified(start, nodes, network):

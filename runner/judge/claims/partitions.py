@@ -272,7 +272,7 @@ class StreamMeasurement(Measurement):
                 *(seen.get("datagrams", ()) if udp else ()),
             ]
             looks.record(at, streams, seen.get("unix", ()), seen.get("together", ()))
-            looks.record_unidentified(seen.get("unidentified", ()), cuts)
+            looks.record_unidentified(seen, cuts)
         if last:
             self._run.write("streams", trial=self._looking.pop(looks), **looks.journal_fields())
 

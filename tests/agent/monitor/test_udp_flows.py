@@ -109,3 +109,28 @@ def test_automatic_counting_distrusts_a_second_protocol(lab, monitor):
         assert isinstance(first_traffic(monitor)["n1"], list)
         send(lab, 0, 1, 9000)
         monitor.event("sample", lambda sample: "ports 4001 and 9000" in sample["udp"]["n1"])
+
+
+@pytest.mark.parametrize("shared", [False, True])
+def test_flows_with_unknown_addresses_are_reported_without_system_traffic(lab, monitor, shared):
+    local = lab.described(0)[0] | ({"pids": [os.getpid()]} if shared else {})
+    removed = [{"name": name, "ns": None} for name in ("n1", "n2")]
+    monitor.ask("nodes", nodes=[local, *removed], far={"far": [address(1)]})
+    of = {"blocks": [["n0"], ["far"]], "cut": [[0, 1], [1, 0]]}
+    observe(monitor, automatic=True)
+    monitor.ask("streams", of=of)
+    assert tables(lab) == ""
+    with lab.inside(0, lambda: socket.socket(type=socket.SOCK_DGRAM)) as sock:
+        sock.bind(("", 4001))
+        sock.settimeout(30)
+        monitor.ask("streams", of=of)
+        for target, port in ((1, 4002), (2, 4003), (2, 53), (2, 123)):
+            sock.sendto(b"x", (address(target), port))
+        send(lab, 2, 0, 9000)
+        for source in (1, 2):
+            send(lab, source, 0, 4001)
+            sock.recv(1)
+        reply = monitor.ask("streams", of=of)
+    flows = sorted(row[1:3] for row in reply["udp_unidentified"])
+    assert flows == [["across", 4002], ["in", 4001], ["out", 4003]]
+    assert (reply["udp_identified"], reply["udp_errors"]) == ([["far", "n0", 4001]], [])

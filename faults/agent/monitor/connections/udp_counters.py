@@ -1,4 +1,4 @@
-"""Packet counters for the UDP flows that arrive in one network namespace, in dynamic nftables sets.
+"""Packet counters for the UDP flows of one network namespace, in dynamic nftables sets.
 
 The table belongs to the netlink socket (Linux 5.12), so the kernel deletes it when the monitor process exits,
 however that happens. It needs neither a lease nor an undo record, and other programs cannot flush it.
@@ -21,6 +21,7 @@ _PRIORITY = 200
 """After the usual filters, so that dropped packets are not counted."""
 _VERSIONS = {4: (nft.NFPROTO_IPV4, nft.TYPE_IPV4, 12, 4), 6: (nft.NFPROTO_IPV6, nft.TYPE_IPV6, 8, 16)}
 """IP version → nftables family, address type, offset of the source address, and address length."""
+_SOCKET = re.compile(r"^ *\d+: (\w+):(\w+)(?: +\S+){7} +(\d+)", re.MULTILINE)
 
 
 def _header(length: int, kind: int) -> bytes:
@@ -46,22 +47,23 @@ def decode(key: bytes) -> tuple[bytes, bytes, int, int]:
     return key[:length], key[length:-4], source_port, port
 
 
-def bound_ports() -> set[int]:
-    """Return the ports of this thread's namespace that have a UDP socket, except on 127.0.0.0/8."""
-    ports = set()
+def bound_ports() -> dict[int, int]:
+    """Return inode → port for the UDP sockets of this thread's namespace, except on 127.0.0.0/8."""
+    ports = {}
     for path in filter(os.path.exists, ("/proc/thread-self/net/udp", "/proc/thread-self/net/udp6")):
         with open(path) as file:
-            for address, port in re.findall(r"^ *\d+: (\w+):(\w+)", file.read(), re.MULTILINE):
+            for address, port, inode in _SOCKET.findall(file.read()):
                 if len(address) > 8 or struct.pack("=I", int(address, 16))[0] != 127:
-                    ports.add(int(port, 16))
+                    ports[int(inode)] = int(port, 16)
     return ports
 
 
 class UdpCounters:
     """The counters of the namespace in which the object is created. Its methods raise OSError."""
 
-    def __init__(self) -> None:
-        self._name = f"udp_flows_seatrial_{os.getpid()}"
+    def __init__(self, suffix: str = "", hook: int = nft.HOOK_INPUT) -> None:
+        self._name = f"udp_flows_seatrial_{os.getpid()}{suffix}"
+        self._hook = hook
         self._versions: set[int] = set()
         self._nft = nft.Nft()
 
@@ -102,6 +104,6 @@ class UdpCounters:
         return [
             nft.table(self._name, family=family, owned=True),
             nft.new_set(self._name, "flows", 1, key, flags=flags, family=family),
-            nft.chain(self._name, "input", nft.HOOK_INPUT, _PRIORITY, family=family),
-            nft.rule(self._name, "input", *count, family=family),
+            nft.chain(self._name, "count", self._hook, _PRIORITY, family=family),
+            nft.rule(self._name, "count", *count, family=family),
         ]

@@ -12,6 +12,7 @@ from typing import Any, NamedTuple
 from faults.agent.monitor.connections.socket_table import Table
 from faults.agent.monitor.connections.tcp_diag import node_of
 from faults.agent.monitor.connections.udp_counters import UdpCounters, bound_ports, decode
+from faults.agent.monitor.connections.unidentified_udp import UnidentifiedFlows
 from faults.agent.monitor.event_loop import SLICE_S, Task
 from faults.agent.monitor.node_registry import WatchedNode, WatchedNodes
 from faults.agent.ports import numbers, read_port_references
@@ -49,6 +50,7 @@ class UdpFlows:
         self._first_ports: dict[str, tuple[int, int]] = {}
         self._listening: Mapping[str, list[int]] = {}
         self._counting = False
+        self.unidentified = UnidentifiedFlows(nodes, self._owners_of)
         self.configure(None)
         nodes.on_change(self._release)
 
@@ -59,6 +61,7 @@ class UdpFlows:
         self._helpers = frozenset(fields.get("helpers", ()))
         self._automatic = bool(fields.get("automatic"))
         self._counting = settings is not None and (self._counting or not self._automatic)
+        self.unidentified.enabled = settings is not None
         self.forget_addresses()
         if settings is None:
             self.close()
@@ -71,6 +74,7 @@ class UdpFlows:
 
     def close(self) -> None:
         """Remove all counters, in parallel because each removal waits for an RCU grace period."""
+        self.unidentified.close()
         if self._namespaces:
             from concurrent.futures import ThreadPoolExecutor  # slow to import, and most runs count nothing
 
@@ -90,13 +94,14 @@ class UdpFlows:
             return
         for node in list(self._nodes):
             with contextlib.suppress(Refused), self._nodes.inside(self._nodes.get(node.name)):
-                self._counting = any(not self._nodes.is_probe_port(node, port) for port in bound_ports())
+                self._counting = any(not self._nodes.is_probe_port(node, p) for p in bound_ports().values())
             if self._counting:
                 return
             yield None
 
     def read(self) -> Task[None]:
         """Read the UDP packet counters, yielding to the event loop between time slices."""
+        yield from self.unidentified.poll()
         names: dict[tuple[int, int], list[str]] = {}
         for node in self._nodes if self._counting else ():
             names.setdefault(node.identity, []).append(node.name)

@@ -1,0 +1,136 @@
+"""UDP flows whose remote address matches no node. Through NAT, they may still cross a partition.
+
+Unlike the peer graph's counters, these also run on TCP networks. They count sent packets too: at the
+receiver, a peer that expects no replies looks like a client.
+"""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Callable, Container, Iterator
+from dataclasses import dataclass, field
+from ipaddress import ip_address
+from time import monotonic
+from typing import Any
+
+from faults.agent.kernel import nft
+from faults.agent.monitor.connections.socket_owners import Owners
+from faults.agent.monitor.connections.udp_counters import UdpCounters, bound_ports, decode
+from faults.agent.monitor.event_loop import Task
+from faults.agent.monitor.node_registry import WatchedNode, WatchedNodes
+from faults.agent.reply import Refused
+
+_SYSTEM_PORTS = frozenset({53, 67, 68, 123, 546, 547, 1900, 5353, 5355})
+"""DNS, DHCP, NTP, SSDP, mDNS and LLMNR."""
+_HOOKS = {"in": nft.HOOK_INPUT, "out": nft.HOOK_POSTROUTING}
+_POLL_S = 10.0
+"""Shorter than the expiry of an idle flow, so that no flow is missed."""
+
+
+@dataclass
+class _NodeState:
+    owners: Owners = field(default_factory=Owners)
+    counters: dict[str, UdpCounters] = field(default_factory=dict)
+    """By direction. Empty until the node has a UDP socket."""
+    senders: dict[int, set[str]] = field(default_factory=dict)
+    """Open port → the nodes from whose known addresses it has received packets."""
+    next_poll: float = 0.0
+
+
+class UnidentifiedFlows:
+    """Counts the flows of the nodes that have UDP sockets, on networks of several hosts."""
+
+    def __init__(self, nodes: WatchedNodes, nodes_at: Callable[[bytes, int], list[WatchedNode]]) -> None:
+        self.enabled = False
+        self._nodes, self._nodes_at = nodes, nodes_at
+        self._states: dict[str, _NodeState] = {}
+        nodes.on_change(self._release)
+
+    def close(self) -> None:
+        """Remove all counters."""
+        self._release(frozenset(self._states))
+
+    def poll(self) -> Task[None]:
+        """Start counting where necessary, and record the known senders before a partition blocks them."""
+        for node, state in self._watched():
+            if monotonic() >= state.next_poll:
+                with contextlib.suppress(OSError, Refused):  # ``report`` returns lasting errors
+                    self._read(node, state, set())
+                yield None
+
+    def report(
+        self, crossing: set[tuple[str, str]], blocked: Container[int] | None
+    ) -> Task[dict[str, list[list[Any]]]]:
+        """Return the ``udp_`` fields of a ``streams`` reply. ``blocked`` restricts the ports."""
+        flows: list[list[Any]] = []
+        identified: list[list[Any]] = []
+        errors: list[list[Any]] = []
+        for node, state in self._watched():
+            across = {name for pair in crossing if node.name in pair for name in pair} - {node.name}
+            try:
+                rows = self._read(node, state, across)
+                flows += [row for row in rows if blocked is None or row[2] in blocked or row[3] in blocked]
+            except (OSError, Refused) as error:
+                errors.append([node.name, str(error)])
+            identified += [[a, node.name, p] for p, names in state.senders.items() for a in names & across]
+            yield None
+        return {"udp_unidentified": flows, "udp_identified": identified, "udp_errors": errors}
+
+    def _watched(self) -> Iterator[tuple[WatchedNode, _NodeState]]:
+        for node in list(self._nodes) if self._nodes.far else ():
+            # Nodes and settings may change while the caller yields to the event loop.
+            if self.enabled and node in iter(self._nodes) and not node.lacks_namespace:
+                yield node, self._states.setdefault(node.name, _NodeState())
+
+    def _release(self, names: frozenset[str]) -> None:
+        for name in names & self._states.keys():
+            for counters in self._states.pop(name).counters.values():
+                counters.close()
+
+    def _open_ports(self, node: WatchedNode, state: _NodeState) -> set[int]:
+        """Return the ports of the node's own UDP sockets, without those of other programs on its host."""
+        with self._nodes.inside(node):
+            ports = {i: p for i, p in bound_ports().items() if not self._is_ignored(node, p)}
+        own = state.owners.of([node], set(ports)) if node.shared or node.pids else ports
+        declared = self._nodes.ports_of(node.name).values()
+        return {port for inode, port in ports.items() if inode in own or port in declared}
+
+    def _is_ignored(self, node: WatchedNode, port: int) -> bool:
+        is_system = port in _SYSTEM_PORTS and port not in self._nodes.ports_of(node.name).values()
+        return is_system or self._nodes.is_probe_port(node, port)
+
+    def _read(self, node: WatchedNode, state: _NodeState, across: set[str]) -> list[list[Any]]:
+        """Update the node's senders and return its ``udp_unidentified`` rows. Raises OSError, Refused."""
+        ports = self._open_ports(node, state)
+        if ports and not state.counters:
+            with self._nodes.inside(node):
+                state.counters = {d: UdpCounters(f"_{node.index}_{d}", hook) for d, hook in _HOOKS.items()}
+        if state.counters:
+            state.next_poll = monotonic() + _POLL_S
+        state.senders = {port: state.senders.get(port, set()) for port in ports}
+        rows = []
+        for source, _, source_port, port, packets in self._flows(node, state, "in"):
+            if port not in ports:
+                continue
+            if senders := self._nodes_at(source, source_port):
+                state.senders[port].update(sender.name for sender in senders)
+            else:
+                rows.append([node.name, "in", port, source_port, source.hex(), packets])
+        for _, target, source_port, port, packets in self._flows(node, state, "out"):
+            receivers = {receiver.name for receiver in self._nodes_at(target, port)}
+            if not receivers or receivers & across:
+                direction = "across" if receivers else "out"
+                rows.append([node.name, direction, port, source_port, target.hex(), packets])
+        return rows
+
+    def _flows(
+        self, node: WatchedNode, state: _NodeState, direction: str
+    ) -> Iterator[tuple[bytes, bytes, int, int, int]]:
+        """Yield the decoded key and packet count of each flow that could be with another host's node."""
+        for version in (4, 6) if state.counters else ():
+            for key, packets in state.counters[direction].read(version):
+                source, target, source_port, port = decode(key)
+                address = ip_address(target)
+                is_local = source == target or address.is_loopback or address.is_multicast
+                if not (is_local or self._is_ignored(node, port) or self._is_ignored(node, source_port)):
+                    yield source, target, source_port, port, int.from_bytes(packets, "big")
