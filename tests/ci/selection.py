@@ -52,6 +52,7 @@ FULL_ONLY = (
     *variants("conformance/test_contract.py::*", "two-hosts containers-over-ssh cloud"),
     *variants("networks/test_etcd_on_cloud_hosts.py::*", "process remapped"),
     "system/test_cloud_hosts.py::test_a_blocked_port",
+    "system/test_cloud_hosts.py::test_udp_through",
     *(f"agent/test_every_fault.py::*-{number}-found]" for number in range(1, 8)),
     *variants(
         "chaos/test_chaos.py::test_nothing_is_left",
