@@ -9,6 +9,7 @@ from pathlib import Path
 from queue import SimpleQueue
 from typing import Any
 
+from faults.agent.workload.outcomes import ACKED, ResponseClassifier
 from faults.request import Request
 from runner.engine.activity_process import Reply
 from runner.engine.credentials import CredentialUnavailable
@@ -64,9 +65,8 @@ class AdminRequests:
         for node in nodes:
             observer = queries.observer_of(ask, group_of(self._driver.network, node))
             query = queries.NodeQuery(node, node, observer, ask=ask, timeout_s=request.timeout_s)
-            entries.append(
-                queries.fetch_entry(query, query.every_s, self._folder, addresses[node], substitute[node])
-            )
+            entry = queries.fetch_entry(query, query.every_s, self._folder, addresses[node], substitute[node])
+            entries.append({**entry, "once": True})
         return entries
 
 
@@ -92,8 +92,11 @@ def _error(request: Request, response: Mapping[str, Any]) -> str:
     status = response.get("status", 0)
     if not 200 <= status < 300:
         return str(response.get("why") or (f"status {status}" if status else "no response"))
-    if request.rpc is None:
+    if request.command is not None:
         return ""
+    if request.rpc is None:
+        outcome, _ = ResponseClassifier({}).judge(status, response.get("body", "").encode())
+        return "" if outcome == ACKED else "error in the response"
     try:
         reply = json.loads(response["body"])
     except (ValueError, RecursionError):

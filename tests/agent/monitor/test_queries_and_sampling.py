@@ -41,6 +41,9 @@ def serve_one(conn, number, asked=itertools.count()):  # noqa: B008  one counter
                 conn.sendall(answer(f"connection {number}".encode()))
             case "/count":
                 conn.sendall(answer(str(next(asked)).encode()))
+            case "/drop":
+                next(asked)
+                return
             case "/same":
                 conn.sendall(answer(b"always the same"))
             case "/echo":
@@ -120,6 +123,13 @@ def test_an_api_on_loopback_is_reached_while_the_link_is_cut(lab, eye):
     assert fetch(eye, "n1", "/same") | {"at": 0} == {"status": 0, "why": "refused", "at": 0}
     far = fetch(eye, "n1", "/same", host=address(0), timeout=0.3)
     assert far["status"] == 0
+
+
+def test_a_request_marked_once_is_not_sent_again(lab, eye):
+    start(lab, eye, 0)
+    before = int(fetch(eye, "n0", "/count")["body"])
+    assert fetch(eye, "n0", "/drop", once=True)["why"] == "reset"
+    assert int(fetch(eye, "n0", "/count")["body"]) == before + 2
 
 
 def test_the_connection_is_kept_and_opened_anew_when_the_node_closes_it(lab, eye):

@@ -132,7 +132,7 @@ class Connection:
         if complete:
             self._used, self.current = True, None
             answer, following, self.next = self._answer, self.next, None
-            if not answer.keep or not data or self._out:
+            if not answer.keep or not data or self._out or exchange.question.once:
                 self.close()
             why = f"it redirects to {answer.elsewhere}" if answer.elsewhere else ""
             exchange.settle(QueryResult(monotonic(), answer.status, answer.body, why))
@@ -225,7 +225,7 @@ class HttpClient:
         kept = self._kept.setdefault(place, [])
         for connection in [c for c in kept if c.lost]:
             connection.close()
-        for connection in kept:
+        for connection in () if exchange.question.once else kept:
             if connection.current is None:
                 connection.ask(node, exchange)
                 return

@@ -36,6 +36,8 @@ class HttpQuery:
     most: int | None = None
     """The maximum response size in bytes, if it exceeds the default."""
     tls: TlsClient | None = None
+    once: bool = False
+    """Whether to use a connection of its own, so that the request is never sent twice."""
 
     @property
     def endpoint(self) -> Endpoint:
@@ -228,7 +230,8 @@ def read_request(
     method = str(described.get("method") or ("POST" if sends else "GET"))
     if not method.isascii() or not method.isalpha():
         raise Refused(f"node {node}: {method!r} is not an HTTP method")
-    return HttpQuery(node, host, port, f"{method} {path} HTTP/1.1\r\n{head}\r\n".encode() + body, most, tls)
+    data = f"{method} {path} HTTP/1.1\r\n{head}\r\n".encode() + body
+    return HttpQuery(node, host, port, data, most, tls, bool(described.get("once")))
 
 
 def _text(described: Mapping[str, Any], name: str, default: str | None = None) -> str:
