@@ -108,7 +108,8 @@ class ProgressReporter:
             have, all_ = len(self.scene.started), len(self.scene.names)
             if have == all_:
                 self._quiet_until = self.scene.now + SETUP_EVERY_S
-                return [self._line(f"all {count(all_, 'node')} started; waiting for the steady state")]
+                waiting = "; waiting for the steady state" if self.scene.zero is None else ""
+                return [self._line(f"all {count(all_, 'node')} started{waiting}")]
             return self._throttled_line(f"{have} of {all_} nodes started")
         version = f"as {event.get('version')}" if why == "upgrade" else f"again ({why})"
         lines = [] if why == "heal" else [self._line(f"{node} was started {version}")]
@@ -269,6 +270,11 @@ class ProgressReporter:
             return lines  # the node has no process whose clock could be read
         return lines + self._record_evidence("clock", node, began=not restored)
 
+    def _on_storage(self, event: Event) -> list[ProgressLine]:
+        if str(event["what"]).endswith("_end"):
+            return []
+        return [self._line(f"{event['node']}: {event['why']}", "" if event["verified"] else "bad")]
+
     def _on_activity(self, event: Event) -> list[ProgressLine]:
         """Report a finished Chaos Toolkit activity; one without a ``trial`` is a rollback."""
         good = event.get("status") == "succeeded"
@@ -416,7 +422,7 @@ def _describe_step(step: Event) -> str:
         beside = set(step.get("targets", ())).difference(*sides.values())
         hit = f" {format_names(n for n in step['targets'] if n in beside)}" if beside else ""
         return f"{kind}{hit}: " + ", ".join(f"{side} = {format_names(of)}" for side, of in sides.items())
-    draws = {} if kind == "churn" else step.get("draws") or {}
+    draws = {} if step.get("kind") in ("churn", "damage") else step.get("draws") or {}
     drawn = "".join(f", {field} {_format_range(field, of)}" for field, of in draws.items() if of)
     return f"{kind} {format_names(step.get('targets', ()))}{drawn}"
 

@@ -11,4 +11,6 @@ def matching_name(path: str, data: str, pattern: str) -> str | None:
     if path != data and not path.startswith(data + os.sep):
         return None
     name = os.fsencode(path[len(data) + 1 :] or ".").decode(errors="replace")
+    if pattern.startswith("./"):
+        return name if fnmatchcase(name, pattern[2:]) else None
     return name if fnmatchcase(name, pattern) or fnmatchcase(os.path.basename(name), pattern) else None

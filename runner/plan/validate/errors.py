@@ -83,18 +83,26 @@ def _starts_after_time_limit(plan: Plan) -> Iterator[PlanProblem]:
 
 
 def _conflicts(plan: Plan) -> Iterator[PlanProblem]:
-    """Report overlapping faults of the same kind that cannot be active together."""
+    """Report overlapping faults that cannot be active together."""
     before = TrialIndex()
     for one in plan.trials:
         for two in before.within(one.start_s, one.last_s):
-            if one.kind != two.kind or not _overlap(one, two):
+            if not _overlap(one, two):
                 continue
             others = set(two.chosen.targets)
             both = [n for n in one.chosen.targets if n in others]
-            why = one.fault.conflict(two.fault, both)
+            why = _conflict(one, two, both)
             if why:
                 yield _problem(plan, one, f"{why}: this step overlaps '{two.name}'")
         before.add(one)
+
+
+def _conflict(one: PlannedTrial, two: PlannedTrial, shared: list[str]) -> str | None:
+    if one.kind == two.kind:
+        return one.fault.conflict(two.fault, shared)
+    if shared and {"crash_pause", "fsync"} <= one.fault.claims() | two.fault.claims():
+        return "a crash point cannot pause a node during an fsync fault"
+    return None
 
 
 def _overlap(one: PlannedTrial, two: PlannedTrial) -> bool:

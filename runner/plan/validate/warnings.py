@@ -52,8 +52,22 @@ def plan_warnings(plan: Plan) -> list[str]:
         _unsatisfiable(plan, predicted),
         unobserved_fact_warnings(plan),
         unknown_disks(plan),
+        _missing_backups(plan),
     )
     return list(dict.fromkeys(warning for kind in found for warning in kind))
+
+
+def _missing_backups(plan: Plan) -> Iterator[str]:
+    """Warn about nodes that are restored before any backup."""
+    if any("backup" in plan.steps[name].fault.claims() for name in plan.open_steps):
+        return
+    saved: set[str] = set()
+    for trial in sorted(plan.trials, key=_START):
+        claims, targets = trial.fault.claims(), trial.chosen.targets
+        if "backup" in claims:
+            saved.update(targets)
+        elif "restore" in claims and (missing := [n for n in targets if n not in saved]):
+            yield f"{trial.name}: no backup of {missing[0]} is scheduled before it: add a 'backup' step"
 
 
 def _no_op_faults(plan: Plan) -> Iterator[str]:

@@ -55,3 +55,8 @@ def test_a_node_restarts_with_its_damaged_data(agent, tmp_path):
         agent.change(2 * step + 1)
         assert agent.event("storage", what=do)["verified"] is True
         assert f"'wal': '{wal}'" in line(log, step + 1)
+
+
+def test_a_pattern_may_start_with_the_current_directory(tmp_path):
+    (tmp_path / "db").write_bytes(b"record")
+    assert damage_file(str(tmp_path), "truncate", "./db", 1, 0)["verified"] is True

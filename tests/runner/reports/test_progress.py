@@ -228,3 +228,21 @@ def test_what_is_known_at_the_end_is_not_called_unknown_before():
     standing = ExpectationStatus(scenario(*asked))
     rows = [row for event in journal.events() for row in (standing.feed(event) or {}).get("expectations", ())]
     assert {row["name"] for row in rows if row["settled"]} == {"isolated (split)"}
+
+
+def test_storage_outcomes_are_reported_but_not_the_seed_of_a_flip(run):
+    from tests.runner.reports.example_run import model, step
+
+    flip = step(ZERO, "flip", "damage", ["n2"], 26.0, 40.0, ["flip"]) | {"draws": {"seed": {"n2": 7.0}}}
+    outcomes = [
+        event(ZERO + 26.1, "storage", node="n2", what=what, verified=None, why="no file matches")
+        for what in ("flip", "fsync_end")
+    ]
+    started, outcome = told([*run[:12], flip, model(26.0, {}, "x"), *outcomes])[-2:]
+    assert started.endswith("flip: damage n2")
+    assert outcome.endswith("n2: no file matches")
+
+
+def test_a_late_joiner_does_not_wait_for_the_steady_state(run):
+    late = next(e for e in run if e["event"] == "started")
+    assert told([*(e for e in run if e is not late), late])[-1].endswith("all 6 nodes started")
