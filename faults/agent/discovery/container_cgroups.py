@@ -23,6 +23,8 @@ _TREES = ("pids", "memory")
 """Cgroup v1 hierarchies in which every container has its own cgroup."""
 _SANDBOX = ("pause", "pod")
 """Process names of the sandbox: usually ``pause``, but ``pod`` on OpenShift."""
+_UNNAMED_INIT = re.compile(r"exe|runc|\d+|memfd:runc.*")
+"""Process names of ``runc init`` until it renames itself: it runs from /proc/self/exe or a descriptor."""
 
 
 class ContainerProcesses(NamedTuple):
@@ -61,12 +63,20 @@ def _tree() -> str:
 
 def container_processes(way: str, folder: str, foreign: ExcludedProcesses) -> ContainerProcesses:
     """List the processes in a container's or pod's cgroup, except the runtime's set-up processes."""
-    found = [
-        m
-        for pid in pids_in(folder)
-        if (m := read(pid, foreign)) and not m.comm.startswith(RUNTIME_INIT_PREFIX)
-    ]
+    found = [m for pid in pids_in(folder) if (m := read(pid, foreign)) and not _is_runtime_init(m)]
     found.sort(key=lambda m: (m.started, m.pid))
     if way == POD and found and found[0].comm in _SANDBOX:
         return ContainerProcesses(found[1:], found[0])
     return ContainerProcesses(found, None)
+
+
+def _is_runtime_init(member: Member) -> bool:
+    """Return whether this is ``runc init``, which joins the cgroup while still in the host's namespaces."""
+    if not _UNNAMED_INIT.fullmatch(member.comm):
+        return member.comm.startswith(RUNTIME_INIT_PREFIX)
+    try:
+        with open(f"/proc/{member.pid}/cmdline", "rb") as file:
+            arguments = file.read()
+    except OSError:
+        return True  # it has exited
+    return not arguments or arguments.split(b"\0")[1:] == [b"init", b""]  # empty during an exec

@@ -13,6 +13,7 @@ from typing import Any
 
 import pytest
 
+from faults.agent.discovery.container_cgroups import CONTAINER, container_processes
 from faults.agent.discovery.location import NodeLocation
 from faults.agent.discovery.lookup import Description, NotFound, find
 from faults.agent.processes.members import ExcludedProcesses
@@ -55,6 +56,26 @@ def described(network: FakeContainers, *names: str, **fields: Any) -> list[dict[
 
 def status(pid: int) -> str:
     return Path(f"/proc/{pid}/stat").read_text().rsplit(")", 1)[1].split()[0]
+
+
+@pytest.mark.parametrize(
+    ("name", "argument", "counts"),
+    [("exe", "init", False), ("6", "init", False), ("exe", "serve", True), ("geth", "init", True)],
+)
+def test_runc_is_not_the_node_before_it_renames_itself(tmp_path, name, argument, counts):
+    (tmp_path / name).symlink_to("/bin/sh")
+    (tmp_path / argument).write_text("echo; read line")
+    with subprocess.Popen(
+        [tmp_path / name, argument],
+        cwd=tmp_path,
+        stdin=subprocess.PIPE,
+        stdout=subprocess.PIPE,
+        start_new_session=True,
+    ) as process:
+        process.stdout.readline()
+        (tmp_path / "cgroup.procs").write_text(f"{process.pid}\n")
+        found = container_processes(CONTAINER, str(tmp_path), ExcludedProcesses())
+    assert bool(found.members) == counts
 
 
 # --- the names of groups
