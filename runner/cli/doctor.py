@@ -15,7 +15,7 @@ from typing import Annotated
 import typer
 
 from runner.cli.shared import console, inputs
-from runner.cli.shared.options import JsonFlag, NoColor
+from runner.cli.shared.options import JsonFlag, NoColor, Params
 from runner.networks.capability import Capability
 from runner.records import exit_codes
 from runner.reports.formatting import clean
@@ -58,6 +58,7 @@ def doctor(
     ] = None,
     json: JsonFlag = False,
     no_color: NoColor = False,
+    param: Params = [],  # noqa: B006
 ) -> None:
     """Check the capabilities of this machine or a cluster, and show how to enable missing ones."""
     from runner.engine.diagnostics.machine import check_machine
@@ -65,7 +66,7 @@ def doctor(
     findings = (
         check_machine()
         if driver == LOCAL_DRIVER and network is None
-        else list(_check_driver(driver, network))
+        else list(_check_driver(driver, network, param))
     )
     able = all(f.ok for f in findings if f.needed)
     if json:
@@ -80,7 +81,7 @@ def _to_json(finding: Capability) -> dict[str, object]:
     return {**asdict(finding), "name": JSON_NAMES.get(finding.name, finding.name), "title": finding.name}
 
 
-def _check_driver(driver: str, file: Path | None) -> Iterator[Capability]:
+def _check_driver(driver: str, file: Path | None, params: list[str]) -> Iterator[Capability]:
     """Check the capabilities of a driver other than ``local``, then those of the network's hosts."""
     from runner.engine.diagnostics.hosts import check_hosts, node_term, settings_for_used_hosts
     from runner.networks import drivers
@@ -90,7 +91,7 @@ def _check_driver(driver: str, file: Path | None) -> Iterator[Capability]:
         console.fail(f"unknown driver '{driver}': expected one of {', '.join(DRIVERS)}")
     if driver == LOCAL_DRIVER:
         console.fail("--network needs the driver of an existing network: add, for example, --driver ssh")
-    network = None if file is None else inputs.load_network(file)
+    network = None if file is None else inputs.load_network(file, params)
     if network is not None and network.driver != driver:
         console.fail(f"{file}: its driver is '{network.driver}': use --driver {network.driver}")
     able = True
@@ -102,7 +103,7 @@ def _check_driver(driver: str, file: Path | None) -> Iterator[Capability]:
         yield Capability(f"{node_term(driver)} and hosts", False, False, "not checked", hint)
     elif able and file is not None and network is not None:
         yield from check_hosts(
-            network if network.surveyed else inputs.load_network(file, survey=drivers.survey)
+            network if network.surveyed else inputs.load_network(file, params, survey=drivers.survey)
         )
 
 

@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Annotated
 import typer
 
 from runner.cli.shared import console, inputs
-from runner.cli.shared.options import JsonFlag
+from runner.cli.shared.options import JsonFlag, Params
 from runner.records import exit_codes
 from runner.reports.formatting import clean
 
@@ -51,6 +51,7 @@ def heal(
         ),
     ] = None,
     json: JsonFlag = False,
+    param: Params = [],  # noqa: B006
 ) -> None:
     """Clean up the faults, agents, cgroups and deployments that earlier runs on this machine left.
 
@@ -67,7 +68,7 @@ def heal(
     running = [a for a in found if a.runner is not None]
     groups = remove_leftover_groups()
     folders = {str(folder): healed for folder, healed in state_directories.heal_all()}
-    folders |= _heal_remote(out, network)
+    folders |= _heal_remote(out, network, param)
     folders |= dict(deployments.heal_all())
     dead = unfinished_runs(out)
     if json:
@@ -98,7 +99,7 @@ def heal(
     raise typer.Exit(exit_codes.NOT_HEALED if unhealed else exit_codes.HELD)
 
 
-def _heal_remote(runs: Path, file: Path | None) -> dict[str, state_directories.HealResult]:
+def _heal_remote(runs: Path, file: Path | None, params: list[str]) -> dict[str, state_directories.HealResult]:
     """Heal the SSH hosts that dead runs recorded, and the network in ``file`` unless one of them used it."""
     from runner.networks import drivers, host_records, ssh
     from runner.networks.base import NetworkError
@@ -112,7 +113,7 @@ def _heal_remote(runs: Path, file: Path | None) -> dict[str, state_directories.H
     if healed:  # report this now, because discovery may fail
         console.note(f"checked {len(healed)} recorded hosts of unfinished runs in {runs}")
     try:
-        return dict(drivers.heal(inputs.load_network(file))) | healed
+        return dict(drivers.heal(inputs.load_network(file, params))) | healed
     except NetworkError as error:
         console.fail(clean(str(error)), exit_codes.ABORTED)
 

@@ -110,7 +110,7 @@ def read(
     return found, problems
 
 
-def load_network(file: Path, *, survey: Discovery | None = None) -> Network:
+def load_network(file: Path, params: Sequence[str] = (), *, survey: Discovery | None = None) -> Network:
     """Load a network file, discovering its nodes only if ``survey`` is given.
 
     Exit if the file is invalid or discovery fails.
@@ -118,8 +118,10 @@ def load_network(file: Path, *, survey: Discovery | None = None) -> Network:
     from runner.networks.base import NetworkError
     from runner.scenario import load
 
+    values = parse_pairs("--param", params)
+    scenario = {"seatrial": 1, "parameters": values, "network": str(file.absolute())}
     try:
-        loaded = load({"seatrial": 1, "network": str(file.absolute())}, file=str(file), survey=survey)
+        loaded = load(scenario, params=values, file=str(file), survey=survey)
     except NetworkError as error:
         console.fail(clean(str(error)), exit_codes.ABORTED)
     print_notes(loaded.told)

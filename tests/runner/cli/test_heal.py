@@ -138,3 +138,11 @@ def test_heal_says_who_still_holds_a_network(call, agent, monkeypatch):
     assert (
         "held by run one.abc of me (pid 7 on east) since 2026-01-01T00:00:00Z (agent 9): left alone" in said
     )
+
+
+def test_a_network_file_can_use_parameters(call, folder, agent, monkeypatch):
+    healed = []
+    monkeypatch.setattr("runner.networks.drivers.heal", lambda network: healed.append(network) or {})
+    (folder / "net.yaml").write_text("{driver: docker, project: $project, nodes: {find: {service: node}}}")
+    assert call("heal", "--network", "net.yaml", "--param", "project=mine").exit_code == 0
+    assert [network.place["project"] for network in healed] == ["mine"]
