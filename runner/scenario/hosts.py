@@ -107,6 +107,7 @@ def _discover_hosts(source: str, place: Mapping[str, Any], loc: Loc, context: Co
             hosts = allowed_hosts(machines, place["allow"])
         except InventoryError as error:
             context.report.add((*loc, "allow"), str(error))
+            return ()
     elif not context.report.found_at((*loc, "allow")):
         text = (
             "'allow' is missing in the network: list the machines on which Seatrial may inject faults, "

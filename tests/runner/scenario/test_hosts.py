@@ -122,6 +122,11 @@ def test_nothing_else_of_a_state_is_touched(tmp_path, more, said):
     assert said in found[0]
 
 
+def test_a_missing_address_is_not_reported_as_an_exclusion(tmp_path):
+    loaded = load(of_state(tmp_path, ("host: v", ", allow: [t-*]")), file=str(tmp_path / "s.yaml"))
+    assert (len(loaded.problems), loaded.told) == (1, [])
+
+
 def test_the_token_of_consul_stands_elsewhere(tmp_path, monkeypatch):
     monkeypatch.delenv("CHAIN_TOKEN", raising=False)
     text = network("{find: {unit: chain}}").replace(
