@@ -134,9 +134,14 @@ def _none(trial: str, why: str, remedy: str = "repeat the run and let it finish"
     return Frame(trial, 0.0, 0.0, 0.0, 0.0, 0.0, (), why, remedy)
 
 
+def _not_steady(trial: str, account: JournalIndex) -> Frame:
+    why, remedy = NOT_STEADY
+    return _none(trial, why, "correct the error; see logs/" if account.end_reason == "error" else remedy)
+
+
 def _before(expectation: Expectation, account: JournalIndex, units: Mapping[str, float]) -> Frame:
     if account.begun is None:
-        return _none("faults", *NOT_STEADY)
+        return _not_steady("faults", account)
     learnt = float(account.learnt.get("hold_s") or HOLD_S)
     opens = window_times(expectation, units, account.begun, None, learnt).opens
     if account.samples:
@@ -148,7 +153,7 @@ def _before(expectation: Expectation, account: JournalIndex, units: Mapping[str,
 
 def _always(account: JournalIndex) -> Frame:
     if account.begun is None:
-        return _none("", *NOT_STEADY)
+        return _not_steady("", account)
     closed = account.closed
     return Frame("", account.begun, account.begun, closed, 0.0, account.begun, ((account.begun, closed),))
 

@@ -148,11 +148,23 @@ def test_a_crashed_node_is_reported_and_can_be_kept(docker, trial, tmp_path):
     result = running.end(WITHIN_S)
     assert result.code == 4, result
     assert "one-1 ended before it was ready" in running.events("end")[0]["detail"]
+    assert "raise 'within'" not in result.out
     assert "bad genesis" in running.events("end")[0]["detail"]
     assert leftovers(docker, tmp_path)
     seatrial("heal", within_s=WITHIN_S)
     assert leftovers(docker, tmp_path) == []
     assert (running.directory / "logs/one-1.log").read_text() == "bad genesis\n"
+
+
+def test_a_node_that_exits_at_once_after_an_upgrade_has_crashed(docker, trial, tmp_path):
+    command = ["sh", "-c", f"[ -f /anonymous/used ] && exit 7; {SERVICE['command'][2]}"]
+    services = {"one": {**SERVICE, "command": command, "volumes": ["/anonymous"]}, "two": SERVICE}
+    upgrade = [{"at": "1s", "upgrade": {"of": "one-1", "to": "v2"}}]
+    nodes = {**NODES, "versions": {"v2": {"image": FAULTY}}}
+    running = trial(write(tmp_path, {"services": services}, upgrade, nodes=nodes))
+    result = running.end(WITHIN_S)
+    assert result.code == 1, result
+    assert [event["node"] for event in running.events("exited") if not event["expected"]] == ["one-1"]
 
 
 def test_a_failed_pull_is_reported(docker, trial, tmp_path):

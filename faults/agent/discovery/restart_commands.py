@@ -14,6 +14,8 @@ from faults.agent.discovery.host_command import CommandRun
 from faults.agent.event_loop import Loop, now
 from faults.agent.node_state import DOWN, Awaited, Node, QueuedCommand
 
+NO_PROCESS = "none of its processes appeared"
+"""The end of the problem's text if a restart command succeeded, but no process was seen."""
 _DONE_WITHIN_S, _SEEN_WITHIN_S = 30.0, 20.0
 """Timeouts for a command, and for the node's process to appear after a restart command."""
 _LATER = ("systemctl",)
@@ -35,7 +37,7 @@ def run_restart_command(loop: Loop, node: Node, awaited: Awaited) -> None:
         elif why:
             over(why)
         else:
-            loop.after(_SEEN_WITHIN_S, partial(over, "none of its processes appeared"))
+            loop.after(_SEEN_WITHIN_S, partial(over, NO_PROCESS))
 
     def order() -> None:
         _enqueue(loop, node, QueuedCommand(node.spec.back, lambda: node.awaited is awaited, ended))
