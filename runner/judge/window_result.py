@@ -36,11 +36,19 @@ def resolve(window: Window) -> Resolution:
     caveats = [text for part in members for text in part.caveats]
     unchecked = [node for node, own in window.nodes.items() if own.first.keys() == {Answer.UNKNOWN}]
     if unchecked and found.answer is Answer.HELD:
-        caveats.append(f"no result in this window for {names(unchecked)}")
+        text = f"no result in this window for {names(unchecked)}"
+        if not window.expectation.missing and _starts_with_gap(window):
+            return unknown(text, "check that these nodes report the facts, or lengthen the window")
+        caveats.append(text)
     return found._replace(
         coverage=tuple(dict.fromkeys([*(item for part in members for item in part.coverage), *sampled])),
         caveats=tuple(dict.fromkeys(caveats)),
     )
+
+
+def _starts_with_gap(window: Window) -> bool:
+    """Return whether the first result needed a node that was unknown, which a ``share`` may not."""
+    return any(mark.is_gap for mark in window.joint.marks[:1])
 
 
 def worst(results: Sequence[Resolution]) -> Resolution:

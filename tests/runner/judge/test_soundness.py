@@ -277,10 +277,10 @@ def test_an_unknown_recovery_is_not_reported_as_a_failure():
     assert "n3 not seen to recover" in summary(verdict.to_json(), directory="run")
 
 
-def test_a_pass_names_a_target_that_was_never_checked():
+def test_a_short_gap_does_not_excuse_a_target_that_was_never_checked():
     journal = split(lambda t, n: {} if n == "n3" else {"ok": True}).kill(11.7, 25, ["n3"])
     found = result(journal, expect("during", "ok", of="split", within="0s"))
-    assert (found.verdict, list(found.caveats)) == ("held", ["no result in this window for n3"])
+    assert (found.verdict, found.reason) == ("unknown", "no result in this window for n3")
 
 
 def test_recovery_figures_agree_with_a_collective_condition():
