@@ -41,6 +41,7 @@ FULL_ONLY = (
         "thirds upgrade upgrade-in-partition ../halves ../gossip",
     ),
     "system/test_examples.py",
+    *variants("system/test_python_api.py::test_the_network_is_healed*", "run killed"),
     "system/test_deploy.py::test_the_shipped_gate",
     "system/test_deploy.py::test_a_node_that_exits_at_once_after_an_upgrade_has_crashed",
     *variants("system/test_deploy.py::test_nothing_remains_after_a_signal", "fault-SIGINT deploying-SIGKILL"),

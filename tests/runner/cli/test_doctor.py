@@ -16,6 +16,15 @@ from runner.networks.drivers import DRIVERS, DriverEntry
 from runner.networks.kubernetes.config import Pods
 from tests import world_readable_checkout
 
+NO_SERVERS = {"DOCKER_HOST": "unix:///nonexistent/docker.sock", "KUBECONFIG": os.devnull}
+
+
+@pytest.fixture(autouse=True)
+def _no_servers(monkeypatch):
+    """Keep the tests away from the developer's own Docker engine and cluster."""
+    for name, value in NO_SERVERS.items():
+        monkeypatch.setenv(name, value)
+
 
 @pytest.mark.lab
 def test_on_this_machine(program):
@@ -62,7 +71,7 @@ def test_as_nobody_with_home_unset():
         os.setgid(nobody.pw_gid)
         os.setuid(nobody.pw_uid)
 
-    env = {"PATH": os.environ["PATH"], "PYTHONDONTWRITEBYTECODE": "1"}
+    env = {"PATH": os.environ["PATH"], "PYTHONDONTWRITEBYTECODE": "1", **NO_SERVERS}
     env["PYTHONPATH"] = os.pathsep.join(
         map(str, (world_readable_checkout.checkout(), world_readable_checkout.packages()))
     )

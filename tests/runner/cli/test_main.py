@@ -42,6 +42,8 @@ COMMANDS = (
         "exec",
         "heal",
         "doctor",
+        "facts",
+        "probe",
         "export",
         "import",
         "dashboard",

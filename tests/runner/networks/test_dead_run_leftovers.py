@@ -75,7 +75,7 @@ class Kept:
     """A cluster that only keeps objects, and what was deleted of them; its clock stands at midnight."""
 
     context = "test"
-    about, renew = Cluster.about, Cluster.renew
+    about, renew, find = Cluster.about, Cluster.renew, Cluster.find
 
     def __init__(self, *pods: dict, renewed: str | None = None) -> None:
         self.pods, self.agents, self.deleted = list(pods), [], []
