@@ -48,7 +48,7 @@ def test_the_plugin_imports_and_collects_nothing_unless_requested(tmp_path):
 
     def run(*words):
         command = [sys.executable, "-m", "pytest", "-q", "-p", "seatrial.pytest_plugin", *words]
-        env = {**os.environ, "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
+        env = {**os.environ, "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1", "PYTEST_ADDOPTS": ""}
         return subprocess.check_output(command, cwd=tmp_path, env=env, text=True)
 
     assert "1 passed" in run()
