@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Any, Literal
 
 from faults.agent.processes.executables import is_program
+from runner.networks.deploy.compose_inputs import inputs_of
 from runner.networks.deploy.config import Deploy
 from runner.networks.deploy.kubernetes import kustomization
 from runner.scenario.command_files import MAX_FILES, SYSTEM, CommandFiles
@@ -78,7 +79,7 @@ def _deployment_mentions(deploy: Deploy, folder: str) -> Iterator[tuple[tuple[st
     for written in deploy.manifests or ():
         yield ("network", "deploy", "files"), kustomization.bases_of(Path(_absolute(written, folder)))
     if deploy.compose:
-        yield ("network", "deploy", "files"), [os.path.join(os.path.dirname(deploy.compose[0]), ".env")]
+        yield ("network", "deploy", "files"), inputs_of([_absolute(file, folder) for file in deploy.compose])
     for words in (deploy.up, deploy.down, deploy.logs):
         yield from _mentions(words, ("network", "deploy", "command"))
 

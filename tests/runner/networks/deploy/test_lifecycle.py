@@ -64,8 +64,9 @@ def test_a_stored_scenario_keeps_the_deployment_variable(read):
     assert driver.network.place["project"] == driver.name
 
 
-@pytest.mark.parametrize("file", ["v1.yaml", ".env"])
+@pytest.mark.parametrize("file", ["v1.yaml", ".env", "node.toml"])
 def test_an_edited_compose_file_changes_the_identity(read, tmp_path, file):
+    (tmp_path / "v1.yaml").write_text("services: {n: {volumes: [./node.toml:/node.toml]}}")
     (tmp_path / file).write_text("a")
     before = of_scenario(read(**COMPOSE).scenario)
     (tmp_path / file).write_text("bb")
