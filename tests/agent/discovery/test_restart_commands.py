@@ -15,7 +15,9 @@ def test_what_a_late_command_still_ends_is_not_the_node_that_came_back(tmp_path)
     spec = SimpleNamespace(
         down=command("down", f"while ! test -e {go}; do sleep 0.01; done"), back=command("back")
     )
-    node = SimpleNamespace(name="n1", spec=spec, orders=[], awaited=None, want=SimpleNamespace(status=DOWN))
+    node = SimpleNamespace(
+        name="n1", spec=spec, orders=[], awaited=None, replacement=None, want=SimpleNamespace(status=DOWN)
+    )
     loop, problems, seen = Loop(), [], []
     run_stop_command(loop, node, problems.append)
     node.want.status = RUNNING
