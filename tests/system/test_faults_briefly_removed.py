@@ -34,6 +34,7 @@ def in_place(live: Trial, take: Callable[[], object], put: Callable[[], object])
     take()
     since = time.monotonic() - zero
     pause(AWAY_S)
+    assert live.events("model")[-1]["state"], "the faults ended before the test had removed them"
     put()
     return since, time.monotonic() - zero
 
