@@ -230,8 +230,8 @@ def test_what_is_injected_while_the_run_ends_lasts_as_long_as_it_says(trial, sce
     live.wait_event("kept")
     time.sleep(max(0.0, begun["ends_s"] - begun["in_force_s"] + 1))
     assert live.status()["state"] == {}
-    cuts = [e["t"] for e in live.events("model") if "cuts" in e["state"]]
-    free = next(e["t"] for e in live.events("model") if e["t"] > cuts[-1])
+    cuts = sorted(e["asked"] for e in live.events("model") if "cuts" in e["state"])
+    free = min(e["asked"] for e in live.events("model") if e["asked"] > cuts[-1])
     assert 1.9 < free - cuts[0] < 2.5
 
 
