@@ -74,7 +74,7 @@ def engine(*, remapped: bool = False) -> Engine:
     found = Engine(folder)
     try:
         fcntl.lockf(lock, fcntl.LOCK_EX)  # of another kind than the shared one: it says who starts the engine
-        if not (folder / "ready").exists():
+        if not ((folder / "ready").exists() and (folder / "socket").exists()):  # a teardown may have failed
             _start(found, folder.with_suffix(".lock"))
         fcntl.lockf(lock, fcntl.LOCK_UN)
     except BaseException:
@@ -136,9 +136,10 @@ def keep(folder: Path, lock: Path) -> None:
             docker("rm", "--force", *containers, check=False)
         engine.terminate()
         engine.wait()
-        for left in sorted(Path("/sys/fs/cgroup").glob(f"**{group}"), reverse=True):
+        # No recursive glob: it fails if another engine removes its cgroup at the same time.
+        for hierarchy in ("", *os.listdir("/sys/fs/cgroup")):
             with contextlib.suppress(OSError):
-                left.rmdir()
+                os.rmdir(f"/sys/fs/cgroup/{hierarchy}{group}")
         mounts = [line.split()[4] for line in Path("/proc/self/mountinfo").read_text().splitlines()]
         if ours := [m for m in reversed(mounts) if m.startswith(f"{folder}/")]:
             subprocess.run(["umount", "--lazy", *ours], check=False)
