@@ -16,7 +16,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import replace
-from ipaddress import ip_address
+from ipaddress import ip_address, ip_network
 from pathlib import Path, PurePosixPath
 from typing import Any
 
@@ -29,12 +29,15 @@ from runner.networks.agents.link import LinkError, OnEvent
 from runner.networks.agents.probe_routes import survey_routes
 from runner.networks.agents.transports import CommandTransport
 from runner.networks.attach import AttachDriver
-from runner.networks.base import NetworkError
+from runner.networks.base import NetworkError, group_of
 from runner.networks.capability import Capability
 from runner.networks.description import Network
 from runner.networks.host_records import HostRecord, this_process
 from runner.networks.inventory.host import Host
 
+_INTERNAL = tuple(
+    map(ip_network, ("10.0.0.0/8", "100.64.0.0/10", "169.254.0.0/16", "172.16.0.0/12", "192.168.0.0/16"))
+)
 CONNECT_WITHIN_S = 10
 OPTIONS = {
     "BatchMode": "yes",  # never prompt
@@ -123,6 +126,11 @@ class SshDriver(AttachDriver):
                 hosts=self._used_hosts(),
             ).save()
         if self.link.several:
+            self.link.unlisted = frozenset(
+                name
+                for name, known in self.link.known_addresses().items()
+                if not group_of(self.network, name).addresses and not any(map(_is_public, known))
+            )
             hosts = {node.name: node.host for node in self.nodes}
             ports = {
                 name: set(group.ports.values()) for group in self.network.groups for name in group.members
@@ -222,6 +230,12 @@ def _heal_hosts(
 
     with ThreadPoolExecutor(MAX_CONCURRENT_REQUESTS) as pool:
         yield from pool.map(lambda one: heal(*one), hosts)
+
+
+def _is_public(address: str) -> bool:
+    """Check for a public IPv4 address. A host with a public IPv6 address may still be behind IPv4 NAT."""
+    parsed = ip_address(address)
+    return parsed.version == 4 and not any(parsed in network for network in _INTERNAL)
 
 
 def login_addresses(host: Host, place: Mapping[str, Any]) -> list[str]:

@@ -45,8 +45,8 @@ class ExternalDevnet(ExternalNetwork):
         group = f"{{count: {len(self.names)}, {find}, {log}{more and ', ' + more}}}"
         return f"network:\n  driver: attach\n  nodes: {group}\n  observe: devnet\n  units: {{layer: {LAYER_S:g}s}}\n"
 
-    def start(self, name: str, *, wait: bool = True) -> int:
-        """Start a node, and wait until it answers."""
+    def start(self, name: str, *, wait: bool = True, pass_fds: tuple[int, ...] = ()) -> int:
+        """Start a node, and wait until it responds."""
         config = self.folder / f"{name}.json"
         config.write_text(json.dumps(self._config(name)))
         argv = [sys.executable, "-m", "runner.devnet.node", "--config", str(config)]
@@ -57,6 +57,7 @@ class ExternalDevnet(ExternalNetwork):
                 stdout=log,
                 stderr=log,
                 start_new_session=True,
+                pass_fds=pass_fds,
                 env={**os.environ, "PYTHONPATH": str(ROOT)},
             )
             self._processes[name] = process

@@ -141,6 +141,40 @@ def test_udp_through_an_unknown_address_matters_only_on_a_peer_port(start, nodes
     assert (f"UDP port {QUIC}" in " ".join(ended.verdict["reasons"])) == through_nat, ended
 
 
+@contextmanager
+def idle_connection(nodes):
+    """Connect n1 to n3's public address, from the listening port as libp2p does, and exchange some bytes."""
+
+    def bound(name):
+        sock = nodes.inside(name, socket.socket)
+        sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEPORT, 1)
+        sock.bind(("", QUIC))
+        return sock
+
+    with bound("n3") as server, bound("n1") as client:
+        server.listen()
+        client.connect((cloud.public_address("n3"), QUIC))
+        with server.accept()[0] as accepted:
+            client.sendall(bytes(300))
+            accepted.sendall(bytes(70))
+            for name, sock in (("n1", client), ("n3", accepted)):  # only a node's own sockets count
+                nodes.end(name)
+                nodes.start(name, pass_fds=(sock.fileno(),))
+            yield
+
+
+@pytest.mark.parametrize("nodes", [ExternalDevnet], indirect=True)
+@pytest.mark.parametrize(("path", "length"), [("tcp", "6s"), ("tcp", "900ms"), ("udp", "6s")])
+def test_a_second_path_through_nat_is_not_verified(start, nodes, network, path, length):
+    """The nodes also peer by their known addresses."""
+    for host in network["inventory"]:
+        host["address"] = nodes.addresses[host["name"]][0]
+    with idle_connection(nodes) if path == "tcp" else udp_traffic(nodes, {PEERS: cloud.public_address}):
+        ended = start([ISOLATE | {"for": length}], {"always": "up"}).end()
+    assert ended.code == 3, ended
+    assert "through NAT" in " ".join(ended.verdict["reasons"]), ended
+
+
 def test_pause_and_kill_of_a_plain_process_are_verified(start, nodes, network):
     command = [sys.executable, "-m", "runner.devnet.node", "--config", f"{nodes.folder}/$name.json"]
     network["nodes"] |= {"run": command, "env": {"PYTHONPATH": str(ROOT)}}

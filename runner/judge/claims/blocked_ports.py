@@ -17,8 +17,9 @@ from faults.model import NetworkModel
 from runner.judge.claims.claim import Claim
 from runner.judge.claims.heartbeats import Heartbeats, cut_by, monitoring_gap, verify_heal
 from runner.judge.claims.measurement import Probe
-from runner.judge.claims.partitions import StreamMeasurement, active_midpoint, bypass_reason, traffic_across
+from runner.judge.claims.partitions import active_midpoint, bypass_reason, traffic_across
 from runner.judge.claims.result import TOLERANCE_S, ClaimResult
+from runner.judge.claims.stream_measurement import StreamMeasurement
 from runner.judge.state.index import JournalIndex
 from runner.judge.state.occurrences import Interval, Occurrence
 from runner.plan.model import Plan
@@ -98,7 +99,7 @@ def port_claim(account: JournalIndex, trial: Occurrence, interval: Interval) -> 
         _unverified_port(account, trial, middle, probed, silent)
         or next((_unverified_probe(w) for w in usable if w not in silent and not w.is_hidden(start, end)), "")
         or monitoring_gap(account, start, end)
-        or bypass_reason(account, trial, start, end)
+        or bypass_reason(account, trial)
     )
     effective = False if passed or moved else (None if why else True)
     return ClaimResult(

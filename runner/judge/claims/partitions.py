@@ -2,25 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Iterator
 from functools import partial
 from math import inf
-from typing import Any, ClassVar
 
 from faults.conditions.cuts import LinkCut
 from runner.judge.claims.claim import Claim
 from runner.judge.claims.escapes import escaped_at
 from runner.judge.claims.heartbeats import Heartbeats, cut_by, longest_transit_s, monitoring_gap, verify_heal
-from runner.judge.claims.measurement import (
-    BEFORE_END_S,
-    OPEN_PHASE_SAMPLE_S,
-    SETTLE_S,
-    Measurement,
-    Phase,
-    Schedule,
-)
-from runner.judge.claims.partition_traffic import PartitionTraffic, sample_times
 from runner.judge.claims.result import TOLERANCE_S, ClaimResult, format_span
+from runner.judge.claims.stream_measurement import StreamMeasurement
 from runner.judge.state.index import JournalIndex
 from runner.judge.state.occurrences import Interval, Occurrence
 from runner.predicates.graph_algorithms import block_of
@@ -80,7 +71,7 @@ def cut_claim(account: JournalIndex, trial: Occurrence, interval: Interval) -> C
         unproved
         or _never_reachable(account, trial, middle, pairs)
         or monitoring_gap(account, interval.start, end)
-        or bypass_reason(account, trial, interval.start, end)
+        or bypass_reason(account, trial)
     )
     if effective and unproved:
         effective = None
@@ -158,10 +149,11 @@ def _cut_links(
             yield blocks[i], blocks[j]
 
 
-def bypass_reason(account: JournalIndex, trial: Occurrence, start: float, end: float) -> str:
+def bypass_reason(account: JournalIndex, trial: Occurrence, start: float = -inf, end: float = inf) -> str:
     """Describe two nodes that could bypass the partition, or return an empty string.
 
-    Dropped heartbeats do not prove that such nodes were isolated.
+    Dropped heartbeats do not prove that such nodes were isolated. The path exists with or without the
+    partition, so by default it counts whenever it was seen.
     """
     for event in account.streams:
         inside = start <= float(event["from"]) and float(event["to"]) <= end + TOLERANCE_S
@@ -222,59 +214,6 @@ def traffic_across(
                 Evidence("connections across the partition", "no byte is acknowledged", seen, since, False)
             )
     return wrong, looked
-
-
-class StreamMeasurement(Measurement):
-    """Measurement of connection traffic across partitions. Heartbeats and scans run separately."""
-
-    of: ClassVar[str] = LinkCut.key
-    """The key of the model state that holds the cuts."""
-
-    def __init__(self, schedule: Schedule) -> None:
-        super().__init__(schedule)
-        self._looking: dict[PartitionTraffic, str] = {}
-        """Connection samples in progress, mapped to the name of their occurrence."""
-
-    def forget(self, trials: Collection[str]) -> None:
-        """Stop sampling the connections of these fault occurrences."""
-        self._looking = {looks: trial for looks, trial in self._looking.items() if trial not in trials}
-
-    def begun(self, phase: Phase) -> None:
-        """Schedule several samples if the phase is long enough."""
-        for trial in phase.present:
-            cuts = phase.state_of(trial).get(self.of)
-            if cuts and phase.length_s > 2 * SETTLE_S + BEFORE_END_S:
-                self._plan(trial.name, cuts, phase)
-
-    def _plan(self, trial: str, cuts: Mapping[str, Any], phase: Phase) -> None:
-        end = phase.now_s + OPEN_PHASE_SAMPLE_S if phase.next_s is None else phase.next_s - BEFORE_END_S
-        looks = PartitionTraffic()
-        self._looking[looks] = trial
-        times = sample_times(phase.now_s + SETTLE_S, end)
-        ends = inf if phase.next_s is None else phase.next_s + self._run.now() - self._run.timeline()
-        for i, at_s in enumerate(times):
-            udp = i > 0 or len(times) == 2  # on a slow link, datagrams are still in flight at first
-            self._run.look(at_s, partial(self._sample, looks, cuts, ends, udp=udp, last=at_s == times[-1]))
-
-    def _sample(
-        self, looks: PartitionTraffic, cuts: Mapping[str, Any], ends: float, *, udp: bool, last: bool
-    ) -> None:
-        """Sample the connections across a partition. Journal the traffic after the last sample."""
-        if looks not in self._looking:
-            return
-        seen = self._run.fleet.request("streams", eye=True, of=cuts)
-        at = self._run.journalled(seen["at"])
-        # A reading that outlasts the phase may include traffic from after the heal.
-        if at + max(seen.get("took_s", [0.0])) < ends or looks.is_empty:
-            streams = [
-                *seen["streams"],
-                *seen.get("relayed", ()),
-                *(seen.get("datagrams", ()) if udp else ()),
-            ]
-            looks.record(at, streams, seen.get("unix", ()), seen.get("together", ()))
-            looks.record_unidentified(seen, cuts)
-        if last:
-            self._run.write("streams", trial=self._looking.pop(looks), **looks.journal_fields())
 
 
 CLAIMS = (Claim("cut", cut_claim, of=LinkCut.key, lapses=("cuts", "cut"), measure=StreamMeasurement),)

@@ -60,6 +60,8 @@ class Fleet:
         self._lock = threading.Lock()
         self.nat_addresses: Mapping[str, Sequence[str]] = {}
         """Host → the IP addresses under which NAT may make its nodes appear to other hosts."""
+        self.unlisted: frozenset[str] = frozenset()
+        """The nodes that may have a public address that is not known."""
         self.probe_routes = ProbeRoutes()
         self._addresses: dict[str, list[str]] = {}
         self._ports: dict[str, dict[str, int]] = {}

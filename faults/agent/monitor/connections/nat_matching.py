@@ -26,6 +26,8 @@ class UnmatchedEndpoint(NamedTuple):
     last_ms: int
     acked: int
     received: int
+    peer: bytes = b""
+    """The remote address, which tells apart connections that have the same ports."""
 
 
 def relayed_pairs(

@@ -131,7 +131,9 @@ def endpoints_of(
         else:
             peer = foreign.get((target, row.peer_port), index.get(row.target))
         if peer is None:
-            strays.append(UnmatchedEndpoint(node, row.port, row.peer_port, *row.seen, row.received))
+            strays.append(
+                UnmatchedEndpoint(node, row.port, row.peer_port, *row.seen, row.received, row.target)
+            )
         elif node_of(peer) != node:
             found[_number(row.source, node, index), row.port, peer, row.peer_port] = row.seen
     return found

@@ -210,8 +210,8 @@ def _read(
             elif peer is None and target[0] != _LOOPBACK and target != _LOOPBACK6:
                 info = _info(buffer, offset, size, info)
                 if info:
-                    flow = _FLOW.unpack_from(buffer, offset + info + _ACKED_AT)
-                    strays.append(UnmatchedEndpoint(own, port, peer_port, *flow))
+                    last_ms, acked, received = _FLOW.unpack_from(buffer, offset + info + _ACKED_AT)
+                    strays.append(UnmatchedEndpoint(own, port, peer_port, last_ms, acked, received, target))
         offset += size + 3 & ~3
     return False
 

@@ -9,7 +9,7 @@ from faults.agent.monitor.connections.socket_table import Table
 
 
 def unidentified_connections(table: Table, blocked: Container[int] | None) -> list[list[Any]]:
-    """Return ``[node, "in" or "out", server port, client port, bytes]`` for each such connection.
+    """Return a row for each such connection, as in ``unidentified`` of a ``streams`` reply.
 
     ``blocked`` restricts the server ports. On a single host, ``nat_matching`` sees both ends instead.
     """
@@ -22,7 +22,6 @@ def unidentified_connections(table: Table, blocked: Container[int] | None) -> li
         local, remote = int.from_bytes(end.port, "big"), int.from_bytes(end.peer_port, "big")
         # A listening port may also be the source port of outgoing connections, as in libp2p.
         roles = [("out", remote, local)] + ([("in", local, remote)] if local in table.listening[name] else [])
-        rows += [
-            [name, *role, end.acked + end.received] for role in roles if blocked is None or role[1] in blocked
-        ]
+        fields = end.peer.hex(), end.acked, end.received
+        rows += [[name, *role, *fields] for role in roles if blocked is None or role[1] in blocked]
     return rows

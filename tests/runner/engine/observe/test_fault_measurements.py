@@ -36,6 +36,7 @@ class Fleet:
         self.asked = []
         self.fails = False
         self.streams, self.more = [], {}
+        self.several, self.unlisted = False, frozenset()
 
     def host_of(self, name):
         return "here"
@@ -283,3 +284,18 @@ def test_a_datagram_disproves_a_cut_unless_it_was_in_flight_or_read_after_the_he
     run.fleet.more = {"datagrams": [["n1", "n2", "1>2 udp", 8]], "at": 109.85, "took_s": [took_s]}
     run.play(11)
     assert run.events("streams")[0]["moved"] == moved
+
+
+@pytest.mark.parametrize(("length", "ends_at"), [("500ms", None), ("60s", 1.2), ("60s", 5.0), ("4s", None)])
+def test_paths_through_nat_are_checked_once_however_soon_a_partition_ends(length, ends_at):
+    run = Run(step("apart", "isolate", "n1", "1s", length))
+    run.fleet.several = True
+    run.fleet.more = {"udp_unidentified": [["n1", "out", 9, 9, "aa", 1], ["n2", "in", 9, 9, "bb", 1]]}
+    if ends_at:
+        run.play(ends_at)
+        run.measurements.end()
+        run.left = [PlannedChange(ends_at, "heal", NetworkModel(run.names))]
+    run.play(8.0)
+    (event,) = run.events("streams")
+    assert [bypass[:2] for bypass in event["beyond"]] == [("n1", "n2")]
+    assert not run.measurements.busy

@@ -1,7 +1,5 @@
 """Detection of traffic across a partition from repeated connection samples."""
 
-import pytest
-
 from runner.judge.claims.partition_traffic import (
     MAX_SAMPLES,
     SHARED_NAMESPACE,
@@ -33,34 +31,3 @@ def test_nodes_that_a_cut_may_not_reach_are_told():
     seen.record(2.0, [["a", "c", "3>2", 10]], [["b", "c"]], pairs)
     told = {(a, b): why for a, b, why in seen.journal_fields()["beyond"]}
     assert told == {("b", "c"): UNIX, ("a", "c"): SHARED_NAMESPACE}  # a–c: connected by the end of the cut
-
-
-PEERS = [("a", "out", 4001, 4001), ("b", "in", 4001, 4001)]
-KNOWN_UDP = {"udp_identified": [["a", "b", 4001]]}
-OTHER_TCP = {"streams": [["a", "b", "50000>7000", 1]]}
-NO_COUNTERS = {"udp_errors": [["a", "not supported"]]}
-UDP_CASES = {
-    "peers": (PEERS, {}, True),
-    "rewritten source port": ([("a", "out", 4001, 50000), ("b", "in", 4001, 60000)], {}, True),
-    "TCP on another port": (PEERS, OTHER_TCP, True),
-    "second path": ([("a", "out", 4001, 50000), ("b", "in", 4001, 50000)], KNOWN_UDP, True),
-    "unknown source only": ([("a", "across", 4001, 4001), ("b", "in", 4001, 4001)], {}, True),
-    "no counters": ([], NO_COUNTERS, True),
-    "no counters on a TCP network": ([], NO_COUNTERS | OTHER_TCP, False),
-    "external peers": (PEERS, KNOWN_UDP, False),
-    "external discovery": (PEERS, {"streams": [["a", "b", "50000>4001", 1]]}, False),
-    "clients": ([("a", "in", 4001, 50000), ("a", "out", 50000, 4001), ("b", "in", 4001, 50000)], {}, False),
-    "retries and a client": ([("a", "across", 4001, 4001), ("b", "in", 4001, 50000)], {}, False),
-    "same side": ([("c", "out", 4001, 4001), ("b", "in", 4001, 4001)], {}, False),
-    "stalled": ([], {"udp_unidentified": [[*flow, "cb007101", 9] for flow in PEERS]}, False),
-}
-
-
-@pytest.mark.parametrize(("flows", "fields", "is_unverified"), UDP_CASES.values(), ids=UDP_CASES)
-def test_udp_traffic_with_unknown_addresses(flows, fields, is_unverified):
-    seen = PartitionTraffic()
-    for packets in (1, 2):
-        reply = {"udp_unidentified": [[*flow, "cb007101", packets] for flow in flows], **fields}
-        seen.record(float(packets), reply.get("streams", ()))
-        seen.record_unidentified(reply, {"blocks": [["a"], ["b", "c"]], "cut": [[0, 1], [1, 0]]})
-    assert ("beyond" in seen.journal_fields()) == is_unverified

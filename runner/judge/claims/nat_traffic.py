@@ -1,0 +1,146 @@
+"""Detection of traffic that may cross a partition through addresses that Seatrial does not know. Pure.
+
+No rule blocks a flow whose remote address is unknown at both ends, so even an idle flow is an open path.
+Such flows may also lead to external peers, which must not make every partition unverified.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Iterable, Iterator, Mapping
+from dataclasses import dataclass, field
+from itertools import chain, product
+from typing import Any
+
+from faults.agent.monitor.connections.nat_matching import LEAST
+
+UNIDENTIFIED = (
+    "may be connected through NAT: both carry traffic for {protocol} port {port} with addresses that "
+    "belong to no known node; list all private and public addresses of the nodes under 'addresses'"
+)
+UNCOUNTED = (
+    "may be connected over UDP: packets cannot be counted at {node} ({error}); this needs nftables and "
+    "Linux 5.12, or set 'udp: {{ports: []}}' if the nodes do not peer over UDP"
+)
+_SLACK_BYTES = 1
+"""The SYN may count as one acknowledged byte."""
+
+Counts = tuple[int, ...]
+"""Bytes acknowledged and received for TCP; packets for UDP."""
+
+
+@dataclass
+class _Flow:
+    """One end of a flow with an unknown address."""
+
+    client_port: int
+    counts: dict[int, Counts] = field(default_factory=dict)
+    """Sample number → the cumulative counts."""
+
+    @property
+    def is_active(self) -> bool:
+        """Whether a count grew after the first sample."""
+        return any(i and sum(now) > sum(self.counts.get(i - 1, ())) for i, now in self.counts.items())
+
+    def mirrors(self, other: _Flow) -> bool:
+        """Check whether the byte counts fit the two ends of one TCP connection.
+
+        Hosts are not sampled at the same instant, so each end is compared with the other's next sample.
+        """
+        common = self.counts.keys() & other.counts.keys()
+        steps = [i for i in common if i + 1 in common]
+        if not steps or min(sum(end.counts[max(common)]) for end in (self, other)) < LEAST:
+            return False
+        return all(
+            earlier <= later + _SLACK_BYTES
+            for here, there in ((self, other), (other, self))
+            for i in steps
+            for earlier, later in zip(here.counts[i], reversed(there.counts[i + 1]), strict=True)
+        )
+
+
+class NatTraffic:
+    """Accumulator of the ``streams`` replies for one partition.
+
+    ``unlisted`` names the nodes that may have a public address that Seatrial does not know.
+    """
+
+    def __init__(self, cuts: Mapping[str, Any], unlisted: Collection[str] = ()) -> None:
+        self._block = {node: i for i, nodes in enumerate(cuts["blocks"]) for node in nodes}
+        self._cut = {frozenset(one[:2]) for one in cuts["cut"]}
+        self._unlisted = frozenset(unlisted)
+        self._samples = 0
+        self._flows: dict[tuple[str, str, int], dict[str, dict[tuple[int, str], _Flow]]] = {}
+        """(protocol, direction, server port) → node → (client port, remote address) → flow."""
+        self._connected: set[str] = set()
+        """The nodes that had a connection across the partition by known addresses."""
+        self._known_ports: dict[int, set[str]] = {}
+        """Port number → the nodes that used it across the partition by known addresses."""
+        self._udp_errors: dict[str, str] = {}
+
+    def record(self, reply: Mapping[str, Any], *, is_active: bool = True) -> None:
+        """Record a sample. ``is_active`` is false if the partition may have ended before it."""
+        rows = {"TCP": reply.get("unidentified", ()), "UDP": reply.get("udp_unidentified", ())}
+        for protocol in rows:
+            for node, direction, port, client_port, address, *counts in rows[protocol]:
+                if is_active or direction != "across":
+                    flows = self._flows.setdefault((protocol, direction, port), {}).setdefault(node, {})
+                    flow = flows.setdefault((client_port, address), _Flow(client_port))
+                    flow.counts[self._samples] = tuple(counts)
+        self._samples += 1
+        for a, b, *_ in chain(*(reply.get(kind, ()) for kind in ("streams", "relayed", "datagrams"))):
+            self._connected.update((a, b))
+        for a, b, port in reply.get("udp_identified", ()):
+            self._known_ports.setdefault(port, set()).update((a, b))
+        for a, b, ends, _ in reply.get("streams", ()):
+            for port in re.findall(r"(?:^|>)(\d+)", str(ends)):
+                self._known_ports.setdefault(int(port), set()).update((a, b))
+        self._udp_errors.update(reply.get("udp_errors", ()))
+
+    def bypasses(self) -> list[tuple[str, str, str]]:
+        """Return a pair of partitioned nodes that may still be connected, with the reason; or nothing."""
+        for (protocol, direction, port), clients in sorted(self._flows.items()):
+            servers = self._flows.get((protocol, "in", port), {}) if direction != "in" else {}
+            for a, b in self._separated(clients, servers):
+                ends = (a, b), clients[a].values(), servers[b].values()
+                if self._may_join(protocol, direction, port, *ends):
+                    return [(a, b, UNIDENTIFIED.format(protocol=protocol, port=port))]
+        for a, b in self._separated(self._udp_errors.keys() - self._connected, self._block):
+            return [(a, b, UNCOUNTED.format(node=a, error=self._udp_errors[a]))]
+        return []
+
+    def _may_join(
+        self,
+        protocol: str,
+        direction: str,
+        port: int,
+        pair: tuple[str, str],
+        sent: Collection[_Flow],
+        received: Collection[_Flow],
+    ) -> bool:
+        """Check whether the flows that one node sends could be those that the other node receives.
+
+        For UDP, known addresses count only on the same port number, because each protocol of a node may
+        advertise a different address.
+        """
+        known = self._connected if protocol == "TCP" else self._known_ports.get(port, set())
+        uses_known_addresses = known.issuperset(pair)
+        # Nodes that use known addresses may have a second path, unless all their addresses are known.
+        is_external = uses_known_addresses and self._unlisted.isdisjoint(pair)
+        if protocol == "TCP" and not is_external and any(x.mirrors(y) for x, y in product(sent, received)):
+            return True
+        if protocol == "TCP" or direction == "across":  # an idle flow may be blocked, or a client's
+            sent, received = ([flow for flow in flows if flow.is_active] for flows in (sent, received))
+        same_ports = {flow.client_port for flow in sent} & {flow.client_port for flow in received}
+        if same_ports - {port}:  # a listening port may be the source port of every peer
+            return True
+        if direction == "across":  # normally dropped, so only the source port is evidence
+            return bool(same_ports) and not uses_known_addresses
+        # Packet counts cannot tell UDP flows apart: segmentation offload changes them on the way.
+        return bool(sent and received) and not (uses_known_addresses if protocol == "TCP" else is_external)
+
+    def _separated(self, these: Iterable[str], those: Iterable[str]) -> Iterator[tuple[str, str]]:
+        """Yield the pairs that the partition separates in either direction."""
+        for a, b in product(sorted(these), sorted(those)):
+            if a != b and frozenset((self._block.get(a), self._block.get(b))) in self._cut:
+                yield a, b

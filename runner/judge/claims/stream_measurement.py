@@ -1,0 +1,122 @@
+"""Sampling of the connections and flows across partitions and blocked ports."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass
+from functools import partial
+from math import inf
+from typing import Any, ClassVar
+
+from faults.conditions.cuts import LinkCut
+from runner.judge.claims.measurement import (
+    BEFORE_END_S,
+    OPEN_PHASE_SAMPLE_S,
+    SETTLE_S,
+    Measurement,
+    Phase,
+    Schedule,
+)
+from runner.judge.claims.nat_traffic import NatTraffic
+from runner.judge.claims.partition_traffic import PartitionTraffic, sample_times
+
+LATE_SAMPLE_S = 0.4
+"""The delay before each of the two samples of a cut that ended before it was fully sampled."""
+
+
+@dataclass
+class _Cut:
+    """One shape of a fault occurrence's cut."""
+
+    trial: str
+    state: Mapping[str, Any]
+    is_journalled: bool = False
+    has_late_samples: bool = False
+
+
+class StreamMeasurement(Measurement):
+    """Measurement of connection traffic across partitions. Heartbeats and scans run separately."""
+
+    of: ClassVar[str] = LinkCut.key
+    """The key of the model state that holds the cuts."""
+
+    def __init__(self, schedule: Schedule) -> None:
+        super().__init__(schedule)
+        self._cuts: dict[tuple[str, str], _Cut] = {}
+        """By occurrence and shape."""
+
+    def forget(self, trials: Collection[str]) -> None:
+        """Stop sampling the connections of these fault occurrences."""
+        self._cuts = {key: cut for key, cut in self._cuts.items() if cut.trial not in trials}
+
+    def begun(self, phase: Phase) -> None:
+        """Schedule several samples if the phase is long enough.
+
+        Paths through NAT exist with or without the cut, so a cut that was too short is sampled afterwards.
+        """
+        active = set()
+        for trial in () if phase.healed else phase.present:
+            if state := phase.state_of(trial).get(self.of):
+                active.add(key := (trial.name, repr(state)))
+                cut = self._cuts.setdefault(key, _Cut(trial.name, state))
+                if phase.length_s > 2 * SETTLE_S + BEFORE_END_S:
+                    self._plan(cut, phase)
+        for key, cut in self._cuts.items() if self._run.fleet.several else ():
+            # The end of a run drops the samples that were scheduled before it.
+            if not cut.is_journalled and (phase.healed or not (key in active or cut.has_late_samples)):
+                cut.has_late_samples = True
+                self._plan_late(cut, NatTraffic(cut.state, self._run.fleet.unlisted), last=False)
+
+    def _plan(self, cut: _Cut, phase: Phase) -> None:
+        end = phase.now_s + OPEN_PHASE_SAMPLE_S if phase.next_s is None else phase.next_s - BEFORE_END_S
+        times = sample_times(phase.now_s + SETTLE_S, end)
+        ends = inf if phase.next_s is None else phase.next_s + self._run.now() - self._run.timeline()
+        nat = NatTraffic(cut.state, self._run.fleet.unlisted)
+        sample = partial(self._sample, cut, PartitionTraffic(), nat, ends)
+        for i, at_s in enumerate(times):
+            udp = i > 0 or len(times) == 2  # on a slow link, datagrams are still in flight at first
+            self._run.look(at_s, partial(sample, udp=udp, last=at_s == times[-1]))
+
+    def _sample(
+        self, cut: _Cut, traffic: PartitionTraffic, nat: NatTraffic, ends: float, *, udp: bool, last: bool
+    ) -> None:
+        """Sample the connections across a partition. Journal the traffic after the last sample."""
+        if self._is_forgotten(cut):
+            return
+        seen = self._run.fleet.request("streams", eye=True, of=cut.state)
+        at = self._run.journalled(seen["at"])
+        # A reading that outlasts the phase may include traffic from after the heal.
+        is_active = at + max(seen.get("took_s", [0.0])) < ends
+        if is_active or traffic.is_empty:
+            streams = [
+                *seen["streams"],
+                *seen.get("relayed", ()),
+                *(seen.get("datagrams", ()) if udp else ()),
+            ]
+            traffic.record(at, streams, seen.get("unix", ()), seen.get("together", ()))
+        nat.record(seen, is_active=is_active)
+        if last:
+            self._journal(cut, traffic, nat)
+
+    def _plan_late(self, cut: _Cut, nat: NatTraffic, *, last: bool) -> None:
+        self._run.ahead(self._run.timeline() + LATE_SAMPLE_S, partial(self._sample_late, cut, nat, last=last))
+
+    def _sample_late(self, cut: _Cut, nat: NatTraffic, *, last: bool) -> None:
+        """Sample only the flows with unknown addresses: the other connections may carry data again."""
+        if cut.is_journalled or self._is_forgotten(cut):
+            return
+        seen = self._run.fleet.request("streams", eye=True, of=cut.state)
+        nat.record(seen, is_active=False)
+        if last:
+            traffic = PartitionTraffic()
+            traffic.record(self._run.journalled(seen["at"]), ())
+            self._journal(cut, traffic, nat)
+        else:
+            self._plan_late(cut, nat, last=True)
+
+    def _journal(self, cut: _Cut, traffic: PartitionTraffic, nat: NatTraffic) -> None:
+        cut.is_journalled = True
+        self._run.write("streams", trial=cut.trial, **traffic.journal_fields(nat.bypasses()))
+
+    def _is_forgotten(self, cut: _Cut) -> bool:
+        return self._cuts.get((cut.trial, repr(cut.state))) is not cut
