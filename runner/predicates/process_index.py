@@ -60,6 +60,7 @@ class ProcessIndex:
         self._link_lost: dict[str, float] = {}
         self._events_lost: dict[str, float] = {}
         self._stopped: dict[str, list[tuple[float, float]]] = {}
+        self._not_restarted: dict[str, float] = {}
         self._latest: dict[str, Crash] = {}
         self._complete = False
 
@@ -69,6 +70,7 @@ class ProcessIndex:
         if event["event"] == "exited" or event["event"] == "crashed":
             self._exit(event, t)
         elif event["event"] == "started" or (event["event"] == "place" and event.get("pids")):
+            self._not_restarted.pop(event["node"], None)
             spans = self._stopped.get(event["node"])
             if spans and spans[-1][1] == inf:
                 spans[-1] = spans[-1][0], t
@@ -93,6 +95,8 @@ class ProcessIndex:
             spans = self._stopped.setdefault(crash.node, [])
             if not spans or spans[-1][1] != inf:
                 spans.append((t, inf))
+                if event.get("expected"):
+                    self._not_restarted[crash.node] = t
         if not event.get("certain", True):
             self.suspects.append(crash)
         elif not event.get("expected"):
@@ -107,6 +111,10 @@ class ProcessIndex:
         if node in self._confirmed or not (self._complete and self.records_coverage):
             return self._events_lost.get(host, inf)
         return self._events_lost.get(host, self._link_lost.get(host, -inf))
+
+    def awaits_start(self, node: str, t: float) -> bool:
+        """Check whether a fault had stopped the node by ``t``, and no later process of it was ever seen."""
+        return self._not_restarted.get(node, inf) <= t
 
     def was_stopped(self, node: str, t: float, slack_s: float) -> bool:
         """Check whether the node had exited by ``t``, and was not restarted more than ``slack_s`` before."""

@@ -43,7 +43,6 @@ FULL_ONLY = (
     "system/test_examples.py",
     *variants("system/test_python_api.py::test_the_network_is_healed*", "run killed"),
     "system/test_deploy.py::test_the_shipped_gate",
-    "system/test_deploy.py::test_a_node_that_exits_at_once_after_an_upgrade_has_crashed",
     *variants("system/test_deploy.py::test_nothing_remains_after_a_signal", "fault-SIGINT deploying-SIGKILL"),
     "system/test_docker.py::test_the_shipped_scenario",
     "cluster/test_scenarios.py::test_they_hold",

@@ -167,6 +167,28 @@ def test_a_node_that_exits_at_once_after_an_upgrade_has_crashed(docker, trial, t
     assert [event["node"] for event in running.events("exited") if not event["expected"]] == ["one-1"]
 
 
+@pytest.mark.parametrize("policy", ["no", "always"])
+def test_a_node_from_up_that_exits_at_once_has_crashed(docker, trial, tmp_path, policy):
+    command = ["sh", "-c", f"[ -f /anonymous/used ] && exit 7; {SERVICE['command'][2]}"]
+    services = {
+        "one": {**SERVICE, "command": command, "volumes": ["/anonymous"], "restart": policy},
+        "b": SERVICE,
+        "c": SERVICE,
+    }
+    compose = ["docker-compose", "--project-name", "$deployment"]
+    deploy = {"up": [*compose, "up", "--detach"], "down": [*compose, "down", "--volumes"]}
+    network = {
+        "deploy": deploy,
+        "project": "$deployment",
+        "nodes": {**NODES, "names": ["one-1", "b-1", "c-1"]},
+    }
+    timeline = [{"at": "1s", "for": "2s", "kill": "one-1"}, {"at": "4s", "for": "6s", "pause": "b-1"}]
+    running = trial(write(tmp_path, {"services": services}, timeline, **network), "--allow-exec")
+    result = running.end(WITHIN_S)
+    assert result.code == 1, result
+    assert {event["node"] for event in running.events("exited") if not event["expected"]} == {"one-1"}
+
+
 def test_a_failed_pull_is_reported(docker, trial, tmp_path):
     running = trial(
         write(tmp_path, {"services": {"one": {**SERVICE, "image": "127.0.0.1:1/no"}}}, LONG_PAUSE)

@@ -16,6 +16,7 @@ from typing import Any, NamedTuple
 ENGINES = ("docker", "podman")
 _ID = re.compile(r"[0-9a-f]{64}")
 _WITHIN_S = 5.0
+_EXIT_CODE = '{{if eq .State.Status "exited" "restarting"}}{{.State.ExitCode}}{{end}}'
 
 
 class ContainerInfo(NamedTuple):
@@ -59,8 +60,17 @@ def look_up(name: str) -> ContainerInfo:
 
 def stop_start_commands(container: ContainerInfo, name: str) -> dict[str, list[str]]:
     """Return the commands that stop a container, despite its restart policy, and restart it."""
-    down, back = ([*container.client, do, "--time", "0", name] for do in ("stop", "restart"))
-    return {"down": down, "back": back}
+    return lifecycle_commands(container.client, name)
+
+
+def lifecycle_commands(client: Sequence[str], name: str) -> dict[str, list[str]]:
+    """Return a container's ``down``, ``back`` and ``exit_code`` commands for an engine's CLI."""
+    down, back = ([*client, do, "--time", "0", name] for do in ("stop", "restart"))
+    return {
+        "down": down,
+        "back": back,
+        "exit_code": [*client, "container", "inspect", "-f", _EXIT_CODE, name],
+    }
 
 
 def _endpoint(engine: str) -> list[str]:

@@ -28,6 +28,8 @@ class CommandRun:
         outputs = (self._said, self._said)
         self._child = spawn(argv, env=_ENV, cwd="/", stdio=outputs, namespace=None, host=above)
         self.pidfd = self._child.pidfd
+        self.last_line = ""
+        """The last line of output, which ``failure`` reads."""
 
     def end(self) -> None:
         """Send SIGKILL to the command's process group."""
@@ -42,9 +44,10 @@ class CommandRun:
         os.close(self._child.status)
         said = os.pread(self._said, _MOST_SAID, 0).decode(errors="replace").strip().splitlines()
         os.close(self._said)
+        self.last_line = said[-1] if said else ""
         if error or not code:
             return error
-        return f"{' '.join(self._argv)}: {said[-1] if said else f'it ended with code {code}'}"
+        return f"{' '.join(self._argv)}: {self.last_line or f'it ended with code {code}'}"
 
 
 def run(argv: Sequence[str], within_s: float) -> str | None:

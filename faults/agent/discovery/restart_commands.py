@@ -14,17 +14,21 @@ from faults.agent.discovery.host_command import CommandRun
 from faults.agent.event_loop import Loop, now
 from faults.agent.node_state import DOWN, Awaited, Node, QueuedCommand
 
-NO_PROCESS = "none of its processes appeared"
-"""The end of the problem's text if a restart command succeeded, but no process was seen."""
 _DONE_WITHIN_S, _SEEN_WITHIN_S = 30.0, 20.0
 """Timeouts for a command, and for the node's process to appear after a restart command."""
 _LATER = ("systemctl",)
 """Commands that are retried on failure: systemd's start rate limit lasts a few seconds."""
 _SUPERVISOR_S, _ONCE_MORE_S = 1.0, 1.0
+_FIRST_CHECK_S = 0.2
 
 
-def run_restart_command(loop: Loop, node: Node, awaited: Awaited) -> None:
-    """Restart a node by running its ``back`` command on the host."""
+def run_restart_command(
+    loop: Loop, node: Node, awaited: Awaited, crashed: Callable[[int], None] | None = None
+) -> None:
+    """Restart a node by running its ``back`` command on the host.
+
+    If the node exits before any of its processes is seen, ``crashed`` receives the exit code instead.
+    """
 
     def over(why: str) -> None:
         if node.awaited is awaited:
@@ -37,7 +41,9 @@ def run_restart_command(loop: Loop, node: Node, awaited: Awaited) -> None:
         elif why:
             over(why)
         else:
-            loop.after(_SEEN_WITHIN_S, partial(over, NO_PROCESS))
+            loop.after(_SEEN_WITHIN_S, partial(over, "none of its processes appeared"))
+            if node.spec.exit_code and crashed:
+                _await_early_exit(loop, node, awaited, crashed, _FIRST_CHECK_S)
 
     def order() -> None:
         _enqueue(loop, node, QueuedCommand(node.spec.back, lambda: node.awaited is awaited, ended))
@@ -45,6 +51,28 @@ def run_restart_command(loop: Loop, node: Node, awaited: Awaited) -> None:
     last = now() + _SEEN_WITHIN_S
     node.awaited = awaited
     order()
+
+
+def _await_early_exit(
+    loop: Loop, node: Node, awaited: Awaited, crashed: Callable[[int], None], delay_s: float
+) -> None:
+    """Run the node's ``exit_code`` command, with backoff, for as long as no process has appeared."""
+
+    def is_unseen() -> bool:
+        return node.awaited is awaited and node.pid is None and not node.unwanted
+
+    def printed(text: str) -> None:
+        if text.isdecimal() and is_unseen():
+            node.awaited = None
+            crashed(int(text))
+
+    def ended(why: str | None) -> None:
+        if is_unseen():
+            _await_early_exit(loop, node, awaited, crashed, min(2 * delay_s, _ONCE_MORE_S))
+
+    loop.after(
+        delay_s, partial(_enqueue, loop, node, QueuedCommand(node.spec.exit_code, is_unseen, ended, printed))
+    )
 
 
 def run_stop_command(loop: Loop, node: Node, complain: Callable[[str], None]) -> None:
@@ -93,7 +121,10 @@ def _run_next(loop: Loop, node: Node) -> None:
     def ended() -> None:
         loop.forget(running.pidfd)
         late.cancel()
-        over(running.failure())
+        why = running.failure()
+        if why is None and order.printed:
+            order.printed(running.last_line)
+        over(why)
 
     def over(why: str | None) -> None:
         node.orders.pop(0)

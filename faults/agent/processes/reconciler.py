@@ -128,7 +128,8 @@ class Nodes:
                 name, lambda: self.start(name, why, done) if node.begun else tell(name, None, None)
             )
         elif node.spec.back:
-            run_restart_command(self._loop, node, partial(self._ready, why, tell, node))
+            seen, crashed = (partial(then, why, tell, node) for then in (self._ready, self._exited_unseen))
+            run_restart_command(self._loop, node, seen, crashed)
         else:
             self._stop_timer(node)
             node.logged = size(node.spec.log) if node.spec.log else 0
@@ -157,6 +158,17 @@ class Nodes:
         elif error is not None and (why != "first" or node.spec.replaceable):
             self._emit("problem", text=error, node=node.name)
         done(node.name, pid, error)
+
+    def _exited_unseen(self, why: str, done: Started, node: Node, code: int) -> None:
+        """Report the start and the crash of a node that exited before any of its processes was seen."""
+        version = {} if node.version is None else {"version": node.version}
+        self._emit("started", node=node.name, pid=None, why=why, **version)
+        node.ended_at = now()
+        logged = {"logged": size(node.spec.log)} if node.spec.log else {}
+        self._emit("exited", node=node.name, pid=None, code=code, expected=False, **logged)
+        if node.revival:
+            node.revival.done()
+        done(node.name, None, None)
 
     def _on_started(self, node: Node, pid: int, pidfd: int) -> None:
         node.pid, node.pidfd, node.silent = pid, pidfd, False

@@ -108,10 +108,6 @@ class Backend(abc.ABC):
         """Describe a node that has crashed since ``create``, as "NODE ended before it was ready …", or ""."""
         return ""
 
-    def exit_code(self, node: str) -> int | None:
-        """Return the exit code of a node's container; None if it runs, has never run, or that is unknown."""
-        return None
-
     def driver(self, network: Network, default: Callable[..., FoundDriver]) -> FoundDriver:
         """Construct the driver that attaches to the nodes. ``network`` includes ``settings``."""
         return default(network, folder=str(self.folder))

@@ -97,11 +97,6 @@ class ComposeBackend(Backend):
                 )
         return ""
 
-    def exit_code(self, node: str) -> int | None:
-        """Return the exit code of a node's container if it has stopped or is in a crash loop."""
-        ended = {one.name: one.code for one in self._containers() if one.state in ("exited", "restarting")}
-        return ended.get(self._nodes[node].name)
-
     def version_digests(self) -> Mapping[str, str]:
         """Return the IDs of the images."""
         return self._digests

@@ -11,7 +11,6 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any, ClassVar
 
-from faults.agent.discovery.restart_commands import NO_PROCESS
 from faults.fault import NodeInfo
 from runner.networks import fingerprints
 from runner.networks.agents.fleet import MAX_CONCURRENT_REQUESTS, Fleet
@@ -43,8 +42,6 @@ class DeployedDriver:
         self._record: DeploymentRecord | None = None
         self._logs: Path | None = None
         """The folder for logs, while they remain to be collected."""
-        self._versions: dict[str, str | None] = {}
-        """The current versions of the nodes that were replaced."""
         self._replacements = ThreadPoolExecutor(MAX_CONCURRENT_REQUESTS, thread_name_prefix="replace")
 
     def deploy(self, folder: Path, report: Report, meanwhile: Meanwhile) -> None:
@@ -149,30 +146,11 @@ class DeployedDriver:
     def _handle_event(self, event: Mapping[str, Any]) -> None:
         """Forward an agent's event. This runs in a link's thread, which must not block."""
         if event["event"] == "replace" and not event["done"]:
-            self._versions[event["node"]] = event["version"]
             with suppress(RuntimeError):  # the run has ended
                 self._replacements.submit(self._replace, event["node"], event["version"], event["wipe"])
         elif event["event"] == "place" and event["pids"]:
             self._located(event)
-        elif event["event"] == "problem" and event["text"].endswith(NO_PROCESS):
-            with suppress(RuntimeError):
-                self._replacements.submit(self._report_unseen_start, event)
-                return
         self._on_event(event)
-
-    def _report_unseen_start(self, problem: Mapping[str, Any]) -> None:
-        """Report a crash if a container exited too soon for the agent to see it; otherwise the problem."""
-        node, code = problem["node"], None
-        with suppress(NetworkError, KeyError):
-            code = self._backend.exit_code(node)
-        if code is None:
-            self._on_event(problem)
-            return
-        version = self._versions.get(node, group_of(self.network, node).version)
-        common = {"at": problem["at"], "node": node, "pid": None}
-        started = {"event": "started", "why": "restart", **({"version": version} if version else {})}
-        self._on_event({**common, **started})
-        self._on_event({**common, "event": "exited", "code": code, "expected": False})
 
     def _located(self, event: Mapping[str, Any]) -> None:
         """Report a node's first start, from which the judge knows its version; later, follow its address."""

@@ -9,6 +9,7 @@ from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
+from faults.agent.discovery.container_engines import lifecycle_commands
 from faults.fault import NodeInfo
 from runner.networks import fingerprints
 from runner.networks.agents import state_directories
@@ -132,9 +133,8 @@ class DockerDriver(FoundDriver):
 
     def _described(self, node: NodeInfo) -> dict[str, Any]:
         """Add ``docker stop`` and ``docker restart`` commands, which override the restart policy."""
-        name = self._containers[node.name].name
-        down, back = ([*self._client, do, "--time", "0", name] for do in ("stop", "restart"))
-        return {**super()._described(node), "find": dict(self._find(node)), "down": down, "back": back}
+        commands = lifecycle_commands(self._client, self._containers[node.name].name)
+        return {**super()._described(node), "find": dict(self._find(node)), **commands}
 
     # -- container replacement
 

@@ -46,6 +46,9 @@ def crashed(t, certain=True):
     return {"event": "crashed", "t": t, "node": "n1", "code": -6, "program": "geth", "certain": certain}
 
 
+STOPPED = {"event": "exited", "t": 1, "node": "n1", "code": None, "expected": True}
+
+
 @pytest.mark.parametrize(
     ("that", "events", "verdict", "reason"),
     [
@@ -69,6 +72,13 @@ def crashed(t, certain=True):
         ("no_crash", [watched(), crashed(15, certain=False)], "unknown", "may have crashed"),
         ("no_crash", [watched(["n1"])], "unknown", "not watched"),
         ("no_crash", [watched(n1=28)], "unknown", "has not been running"),
+        ("no_crash", [watched(), STOPPED], "unknown", "not seen again"),
+        (
+            "no_crash",
+            [watched(), STOPPED, {"event": "started", "t": 2, "node": "n1"}],
+            "held",
+            "no node crashed",
+        ),
     ],
 )
 def test_verdict(that, events, verdict, reason):
