@@ -59,7 +59,7 @@ class AgentEvents:
         self.sampled = self.risen = float("-inf")
         """When the last sample was taken, and when a node was last started or resumed."""
         self._awaited: dict[str, float] = {}
-        """Node → the time since which its own supervisor has been due to restart it."""
+        """Node → the time since which its supervisor or a host command has been due to restart it."""
         self._late_s = 0.0
         self.gone = ""
         """Why an agent is permanently lost."""
@@ -124,7 +124,10 @@ class AgentEvents:
             reply({"code": event["code"]})
 
     def _on_restart_pending(self, event: Mapping[str, Any]) -> None:
-        self._awaited.setdefault(event["node"], self._time(event["at"]))
+        if event.get("failed"):
+            self._awaited.pop(event["node"], None)
+        else:
+            self._awaited.setdefault(event["node"], self._time(event["at"]))
 
     def _on_node_moved(self, event: Mapping[str, Any]) -> None:
         self.moved = True

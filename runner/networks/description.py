@@ -38,7 +38,10 @@ class Ready(Values):
     log: Annotated[Argument, Field(min_length=1)] | None = None
     """Text that appears in the node's log once it is ready."""
     within: DurationField = Duration(60)
-    """Start-up timeout. The run ends if a node of the group is not ready by then."""
+    """Start-up timeout. Before the first fault, the run ends if a node of the group is not ready by then.
+
+    After a late start or a restart, the run continues and the node violates ``up``.
+    """
     tls: TlsField = None
     """CA and client certificate for an ``https://`` URL."""
 

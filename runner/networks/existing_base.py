@@ -55,7 +55,7 @@ class FoundDriver(abc.ABC):
         self.nodes: Sequence[NodeInfo] = describe_nodes(network)
         self.link: Fleet
         self.later_programs: Sequence[fingerprints.NodeProgram] = ()
-        """The images that upgrades may start, reported together with the running programs."""
+        """The images of upgrades and of helper containers, reported together with the running programs."""
         self._base = Path(folder)
         self._complaints: Path
         """The file that collects the stderr of agents and relays."""

@@ -129,6 +129,16 @@ def test_failure_has_its_cause(project: Project, old: str, new: str, cause: str)
     assert re.search(cause, project.call(*RUN, *within, code=4))
 
 
+def test_a_restarted_container_does_not_hide_a_crash(project: Project) -> None:
+    count = "echo >> /data/starts; n=0; while read line; do n=$$((n+1)); done < /data/starts"
+    file = project.folder / "statefulset.yaml"
+    script = f"{count}; [ $n = 2 ] && exit 7; exec etcd"
+    file.write_text(file.read_text().replace("[etcd]", f"[sh, -c, '{script}']"))
+    timeline = [{"at": "1s", "restart": "etcd-0"}]
+    project.edit("leader.yaml", timeline=timeline, expect=[{"always": "no_crash"}], workload=None)
+    assert "etcd-0 exited unexpectedly" in project.call(*RUN, code=1)
+
+
 def add_volume(project: Project, number: int, host: str) -> None:
     """Add a volume on a host. Claims take the smallest free volume, which has the lowest number."""
     name = f"{project.agents}-{number}"

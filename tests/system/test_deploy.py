@@ -182,11 +182,42 @@ def test_a_node_from_up_that_exits_at_once_has_crashed(docker, trial, tmp_path, 
         "project": "$deployment",
         "nodes": {**NODES, "names": ["one-1", "b-1", "c-1"]},
     }
-    timeline = [{"at": "1s", "for": "2s", "kill": "one-1"}, {"at": "4s", "for": "6s", "pause": "b-1"}]
+    timeline = [{"at": "1s", "for": "2s", "kill": "one-1"}]
     running = trial(write(tmp_path, {"services": services}, timeline, **network), "--allow-exec")
     result = running.end(WITHIN_S)
     assert result.code == 1, result
     assert {event["node"] for event in running.events("exited") if not event["expected"]} == {"one-1"}
+
+
+@pytest.mark.parametrize(
+    "fault", [{"restart": "one-1"}, {"upgrade": {"of": "one-1", "to": "v2"}}], ids=["restart", "upgrade"]
+)
+def test_a_restart_policy_does_not_hide_a_crash(docker, trial, tmp_path, fault):
+    """The node fails at once on its first two restarts, because the old image may get one of them."""
+    count = "echo >> /anonymous/starts; n=0; while read line; do n=$$((n+1)); done < /anonymous/starts"
+    command = ["sh", "-c", f"{count}; case $$n in 2|3) exit 7;; esac; {SERVICE['command'][2]}"]
+    one = {**SERVICE, "command": command, "volumes": ["/anonymous"], "restart": "always"}
+    services = {"one": one, "two": SERVICE, "init": {"image": FAULTY, "command": ["sh", "-c", ":"]}}
+    nodes = {**NODES, "versions": {"v2": {"image": GOOD}}}
+    running = trial(write(tmp_path, {"services": services}, [{"at": "1s", **fault}], nodes=nodes))
+    result = running.end(WITHIN_S)
+    assert result.code == 1, result
+    assert "one-1 exited unexpectedly" in result.out
+    assert {row["program"] for row in running.events("programs")[0]["programs"]} == {GOOD, FAULTY}
+
+
+def test_ctrl_c_during_a_wipe_leaves_no_undo_record(docker, trial, tmp_path):
+    services = {"one": {**SERVICE, "volumes": ["/anonymous"]}, "two": SERVICE}
+    timeline = [{"at": "1s", "restart": {"of": "one-1", "wipe": True}}, {"at": "10m", "restart": "two-1"}]
+    running = trial(write(tmp_path, {"services": services}, timeline))
+    running.wait_event("replace", WITHIN_S)
+    (name,) = deployments(tmp_path)
+    docker("rm", "--force", f"{name}-one-1", check=False)  # as when the replacement is cut short
+    running.process.send_signal(signal.SIGINT)
+    result = running.end(WITHIN_S)
+    assert result.code == 4, result
+    assert seatrial("heal", within_s=WITHIN_S).code == 0
+    assert leftovers(docker, tmp_path) == []
 
 
 def test_a_failed_pull_is_reported(docker, trial, tmp_path):

@@ -102,7 +102,9 @@ def undo_kill(record: Mapping[str, Any]) -> str | None:
     Does nothing if the node is already running or its private namespace contains any process.
     """
     if "back" in record:
-        return None if _is_found(record) else host_command.run(record["back"], _BACK_WITHIN_S)
+        error = None if _is_found(record) else host_command.run(record["back"], _BACK_WITHIN_S)
+        # A removed container can never be restarted, so its record would stay forever.
+        return None if error and "no such container" in error.lower() else error
     inode = int(record["inode"])
     namespace = namespace_of(inode)
     if namespace is None:

@@ -130,6 +130,7 @@ class Nodes:
         elif node.spec.back:
             seen, crashed = (partial(then, why, tell, node) for then in (self._ready, self._exited_unseen))
             run_restart_command(self._loop, node, seen, crashed)
+            self._emit("awaited", node=name, why=why)
         else:
             self._stop_timer(node)
             node.logged = size(node.spec.log) if node.spec.log else 0
@@ -157,6 +158,8 @@ class Nodes:
                 node.revival.done()
         elif error is not None and (why != "first" or node.spec.replaceable):
             self._emit("problem", text=error, node=node.name)
+            if node.spec.back:
+                self._emit("awaited", node=node.name, why=why, failed=True)
         done(node.name, pid, error)
 
     def _exited_unseen(self, why: str, done: Started, node: Node, code: int) -> None:

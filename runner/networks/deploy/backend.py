@@ -120,6 +120,10 @@ class Backend(abc.ABC):
         """Return image → digest for the groups' ``versions``. It is called after ``create``."""
         return {}
 
+    def helper_digests(self) -> Mapping[str, str]:
+        """Return image → digest for the containers that are not nodes. It is called after ``create``."""
+        return {}
+
     def execute(
         self, node: str, argv: Sequence[str], within_s: float, meanwhile: Meanwhile
     ) -> tuple[int, str, str]:

@@ -101,6 +101,13 @@ class ComposeBackend(Backend):
         """Return the IDs of the images."""
         return self._digests
 
+    def helper_digests(self) -> Mapping[str, str]:
+        """Return the IDs of the images that only other services run."""
+        images = {service["image"] for service in self._model["services"].values()}
+        return {
+            image: self._digests[image] for image in sorted(images - {c.image for c in self._nodes.values()})
+        }
+
     def execute(
         self, node: str, argv: Sequence[str], within_s: float, meanwhile: Meanwhile
     ) -> tuple[int, str, str]:

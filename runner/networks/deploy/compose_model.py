@@ -54,7 +54,7 @@ def _shared_resources(model: Model) -> Iterator[str]:
         for mount in writable_mounts(service, "volume"):
             volume = model.get("volumes", {}).get(mount.get("source"), {})
             if volume.get("external") or volume.get("driver_opts", {}).get("device", "tmpfs") != "tmpfs":
-                yield f"service '{key}' can write to the external volume '{mount['source']}'"
+                yield f"service '{key}' can write to the external or host-backed volume '{mount['source']}'"
 
 
 def _add_aliases(service: Model, names: list[str]) -> None:

@@ -65,7 +65,7 @@ class DeployedDriver:
             for group in self.network.groups
             for version in group.versions
             if (image := backend.image_of(group, version))
-        ]
+        ] + [fingerprints.of_image("", *helper) for helper in backend.helper_digests().items()]
 
     def open(self, folder: Path, *, run: str, lease_s: float, on_event: OnEvent) -> None:
         """Attach to the deployed nodes."""

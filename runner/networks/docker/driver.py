@@ -17,11 +17,12 @@ from runner.networks.agents.link import LinkError, OnEvent
 from runner.networks.agents.transports import AgentWay, local_transport
 from runner.networks.base import Missing, NetworkError
 from runner.networks.capability import Capability
+from runner.networks.container_exits import ExitAudit
 from runner.networks.description import Network
 from runner.networks.docker import discovery
 from runner.networks.docker.agent_container import AgentContainer
 from runner.networks.docker.engine import Container, DockerEngine
-from runner.networks.docker.watcher import ContainerWatcher
+from runner.networks.docker.watcher import ContainerWatcher, ExitEvents
 from runner.networks.existing_base import FoundDriver
 
 HOST = "the engine's machine"
@@ -62,12 +63,16 @@ class DockerDriver(FoundDriver):
         yield replace(_check_engine(str(place.get("engine", ""))), needed=True, remedy="")
 
     def open(self, folder: Path, *, run: str, lease_s: float, on_event: OnEvent) -> None:
-        """Repeat discovery, attach the agent to the containers, and watch for replacements."""
+        """Repeat discovery, attach the agent to the containers, and watch for exits and replacements."""
         self._on_event = on_event
-        super().open(folder, run=run, lease_s=lease_s, on_event=on_event)
+        audit = ExitAudit(on_event, lambda: self.link)
+        super().open(folder, run=run, lease_s=lease_s, on_event=audit.forward)
         self._node_of = {container.name: name for name, container in self._containers.items()}
         known = {container.name: container.id for container in self._containers.values()}
-        self._follower = ContainerWatcher(self._engine, known, self._changed)
+        exits = ExitEvents(
+            self._containers.values(), lambda name, ended: audit.check(self._node_of[name], ended)
+        )
+        self._follower = ContainerWatcher(self._engine, known, self._changed, exits)
 
     def close(self) -> list[str]:
         """Heal, disconnect, and remove the agent's container if there is one."""

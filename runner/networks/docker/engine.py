@@ -7,6 +7,7 @@ import re
 import subprocess
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
+from datetime import datetime
 from typing import Any
 
 from runner.networks.base import NetworkError
@@ -51,6 +52,8 @@ class Container:
     passing: bool = False
     """Whether the container is removed on exit (``--rm``)."""
     mounts: tuple[Mount, ...] = ()
+    started_ns: int = 0
+    """The Unix time of the last start, on the engine's clock."""
 
 
 class DockerEngine:
@@ -74,6 +77,7 @@ class DockerEngine:
                 errors="replace",
                 timeout=within_s,
                 check=False,
+                process_group=0,  # Ctrl-C must not interrupt a change, or the removal that follows it
             )
         except FileNotFoundError:
             raise NetworkError(
@@ -137,6 +141,7 @@ class DockerEngine:
 
 def _read(raw: Mapping[str, Any]) -> Container:
     state, mode = raw["State"], str(raw["HostConfig"].get("NetworkMode", ""))
+    started = state.get("StartedAt")
     return Container(
         id=raw["Id"],
         name=raw["Name"].lstrip("/"),
@@ -148,6 +153,7 @@ def _read(raw: Mapping[str, Any]) -> Container:
         log=raw.get("LogPath", ""),
         image=raw["Config"].get("Image", ""),
         image_id=raw.get("Image", ""),
+        started_ns=int(datetime.fromisoformat(started).timestamp() * 1e9) if started else 0,
         passing=bool(raw["HostConfig"].get("AutoRemove")),
         mounts=tuple(
             Mount(m["Source"], m["Destination"], m.get("Name", ""), m["RW"])

@@ -20,6 +20,7 @@ from runner.networks.agents.relay import Pipe
 from runner.networks.agents.transports import AgentWay, heal_and_list_leftovers
 from runner.networks.base import Meanwhile, NetworkError, Report, describe_nodes, group_of, nothing
 from runner.networks.capability import Capability
+from runner.networks.container_exits import ExitAudit
 from runner.networks.description import Network
 from runner.networks.existing_base import FoundDriver
 from runner.networks.kubernetes import discovery, doctor_checks, healing, rbac
@@ -28,6 +29,7 @@ from runner.networks.kubernetes.api_client import Cluster
 from runner.networks.kubernetes.chaos_mesh import ChaosMesh, MeshFleet
 from runner.networks.kubernetes.formatting import join_names
 from runner.networks.kubernetes.namespace_lock import NAME, NamespaceLock
+from runner.networks.kubernetes.pod_exits import PodExits
 from runner.networks.kubernetes.pods import Pod
 from runner.networks.kubernetes.watcher import PodWatcher
 
@@ -113,8 +115,13 @@ class KubernetesDriver(FoundDriver):
     def open(self, folder: Path, *, run: str, lease_s: float, on_event: OnEvent) -> None:
         """Repeat discovery, lock the namespace, deploy agents, and attach them to the pods."""
         self._lease_s, self._on_event = lease_s, on_event
-        super().open(folder, run=run, lease_s=lease_s, on_event=self._heard)
-        self._follower = PodWatcher(self._cluster, self._namespace, self._found, self._changed)
+        audit = ExitAudit(self._heard, lambda: self.link)
+        super().open(folder, run=run, lease_s=lease_s, on_event=audit.forward)
+        containers = {
+            node.name: group_of(self.network, node.name).find.get("container") for node in self.nodes
+        }
+        exits = PodExits(audit, self._found.pods, containers)
+        self._follower = PodWatcher(self._cluster, self._namespace, self._found, self._changed, exits.update)
 
     def start(self, report: Report, meanwhile: Meanwhile = nothing) -> None:
         """Wait for pods that earlier kills left in CrashLoopBackOff, then for readiness."""

@@ -7,7 +7,7 @@ Other workloads get numbered slots, initially assigned by pod age; a replacement
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any
 
 HASH = "pod-template-hash"
@@ -54,6 +54,10 @@ class Pod:
     """Whether every waiting container was killed, as opposed to failing on its own."""
     is_held: bool = False
     """Whether the pod waits for Seatrial to remove ``HELD`` from its images."""
+    exits: Mapping[str, tuple[int, int | None]] = field(default_factory=dict)
+    """Container name → (the number of its exits, the last exit code if it is known)."""
+    init_images: tuple[tuple[str, str], ...] = ()
+    """The (image, digest) of each init container that has started."""
 
     @property
     def is_in_backoff(self) -> bool:
@@ -104,6 +108,12 @@ def read(item: Mapping[str, Any]) -> Pod:
         host_uid=meta.get("annotations", {}).get(STATIC, meta["uid"]),
         was_killed=all(map(_was_killed, containers)),
         is_held=any(c.get("image", "").endswith(HELD) for c in containers_of(item)),
+        exits={c["name"]: _exits(c) for c in containers},
+        init_images=tuple(
+            (c.get("image", ""), c["imageID"])
+            for c in status.get("initContainerStatuses", ())
+            if c.get("imageID")
+        ),
         containers={
             c["name"]: c["containerID"].rpartition("//")[2] for c in containers if c.get("containerID")
         },
@@ -116,6 +126,17 @@ def read(item: Mapping[str, Any]) -> Pod:
 def containers_of(pod: Mapping[str, Any]) -> list[dict[str, Any]]:
     """Return the init containers and containers of a pod or a pod template."""
     return [*pod["spec"].get("initContainers", ()), *pod["spec"].get("containers", ())]
+
+
+def _exits(container: Mapping[str, Any]) -> tuple[int, int | None]:
+    """Return the number of a container's exits and its last exit code.
+
+    ``restartCount`` is the number of the latest instance, also while the next one waits to start.
+    """
+    state = container.get("state", {})
+    last = state.get("terminated") or container.get("lastState", {}).get("terminated")
+    has_exited = bool(last) and "running" not in state
+    return container.get("restartCount", 0) + has_exited, (last or {}).get("exitCode")
 
 
 def _was_killed(container: Mapping[str, Any]) -> bool:

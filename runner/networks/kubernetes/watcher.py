@@ -21,7 +21,8 @@ PAUSE_S = 0.5
 class PodWatcher:
     """A background thread that calls ``changed(node, pod)`` when a pod or its containers change.
 
-    ``pod`` is None if the pod was deleted and has no replacement yet.
+    ``pod`` is None if the pod was deleted and has no replacement yet. ``updated(node, pod)`` is called first,
+    for every new status of a node's pod.
     """
 
     def __init__(
@@ -30,7 +31,9 @@ class PodWatcher:
         namespace: str,
         found: DiscoveredPods,
         changed: Callable[[str, Pod | None], None],
+        updated: Callable[[str, Pod], None] = lambda node, pod: None,
     ) -> None:
+        self._updated = updated
         self._cluster, self._namespace, self._changed = cluster, namespace, changed
         self._nodes = dict(found.pods)
         self._node_of = {pod.uid: name for name, pod in found.pods.items()}
@@ -89,7 +92,9 @@ class PodWatcher:
             return  # already replaced by another pod
         if gone:
             self._changed(name, None)
-        elif pod.containers != before.containers:
+            return
+        self._updated(name, pod)
+        if pod.containers != before.containers:
             self._changed(name, pod)
 
     def _new(self, pod: Pod, *, gone: bool) -> None:
@@ -105,4 +110,5 @@ class PodWatcher:
         self._nodes[name], self._node_of[pod.uid] = pod, name
         if name in self._lost:
             self._lost.remove(name)
+        self._updated(name, pod)
         self._changed(name, pod)

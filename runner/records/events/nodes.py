@@ -30,11 +30,11 @@ class ExitedEvent(FromHost):
 
 
 class CrashedEvent(FromHost):
-    """A process under a node's wrapper crashed, or may have."""
+    """A process under a node's wrapper, or a container that no agent saw, crashed or may have."""
 
     event: NotRequired[Literal["crashed"]]
     node: str
-    pid: int
+    pid: int | None
     code: int | None
     program: str
     certain: bool

@@ -137,7 +137,12 @@ class DeployedPods(KubernetesDriver):
     # -- KubernetesDriver hooks
 
     def _programs(self, found: Mapping[str, Any]) -> Iterator[fingerprints.NodeProgram]:
-        yield from super()._programs(found)
+        own = list(super()._programs(found))
+        yield from own
+        others = {one for pod in self._pods.values() for one in (*pod.init_images, *pod.images.values())}
+        helpers = (fingerprints.of_image("", *one) for one in sorted(others))
+        digests = {program.sha256 for program in own}
+        yield from (helper for helper in helpers if helper.sha256 not in digests)
         for node in sorted(self._absent):
             image = self._image_of(node)
             yield fingerprints.of_image(

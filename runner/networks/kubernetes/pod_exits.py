@@ -1,0 +1,38 @@
+"""The exits of node containers, from successive pod statuses."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from runner.networks.container_exits import ContainerExit, ExitAudit
+from runner.networks.kubernetes.pods import Pod
+
+
+class PodExits:
+    """Reports each new exit to an audit. ``containers`` has each node's ``find.container``, if any.
+
+    A node that is a whole pod of several containers is left out: its agent reports only the main process, so
+    the other exits could not be told from those that a fault causes.
+    """
+
+    def __init__(
+        self, audit: ExitAudit, pods: Mapping[str, Pod], containers: Mapping[str, str | None]
+    ) -> None:
+        self._audit, self._containers = audit, containers
+        self._counted = {node: (pod.uid, self._exits(node, pod)[0]) for node, pod in pods.items()}
+        """Node → its pod's UID and the number of exits so far."""
+
+    def update(self, node: str, pod: Pod) -> None:
+        """Report the exits since the pod's previous status."""
+        uid, counted = self._counted[node]
+        if uid != pod.uid:
+            self._audit.forget(node)
+            counted = 0
+        count, code = self._exits(node, pod)
+        self._counted[node] = pod.uid, max(counted, count)
+        for number in range(counted + 1, count + 1):  # a status has only the last exit code
+            self._audit.check(node, ContainerExit(code if number == count else None, pod.leaving))
+
+    def _exits(self, node: str, pod: Pod) -> tuple[int, int | None]:
+        only = next(iter(pod.exits)) if len(pod.exits) == 1 else ""
+        return pod.exits.get(self._containers[node] or only, (0, None))

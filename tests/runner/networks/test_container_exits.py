@@ -1,0 +1,101 @@
+"""Exits in a container runtime's record, compared with those that the agent reported."""
+
+import json
+from types import SimpleNamespace
+
+import pytest
+
+from runner.networks.container_exits import ContainerExit, ExitAudit
+from runner.networks.docker.engine import Container
+from runner.networks.docker.watcher import ExitEvents
+from runner.networks.kubernetes.pod_exits import PodExits
+from runner.networks.kubernetes.pods import read
+
+EXITED = {"event": "exited", "node": "n", "pid": 5, "at": 1.0}
+
+
+class Audited:
+    """An audit whose agent delivers ``late`` events only when it gets a request."""
+
+    def __init__(self, late=(), reachable=True):
+        self.events, self.late, self.reachable = [], list(late), reachable
+        self.audit = ExitAudit(self.events.append, lambda: SimpleNamespace(request=self.request))
+
+    def request(self, do, within_s):
+        while self.late:
+            self.audit.forward(self.late.pop())
+        return {"nodes": ["n"] if self.reachable else []}
+
+    def crashes(self):
+        return [(e["code"], e["certain"]) for e in self.events if e["event"] == "crashed"]
+
+
+@pytest.mark.parametrize(
+    ("ended", "crashes"),
+    [
+        (ContainerExit(7), [(7, True)]),
+        (ContainerExit(0), [(0, False)]),
+        (ContainerExit(None), [(None, False)]),
+        (ContainerExit(137), []),
+        (ContainerExit(2, is_requested=True), []),
+    ],
+)
+def test_an_unreported_exit(ended, crashes):
+    run = Audited()
+    run.audit.check("n", ended)
+    assert run.crashes() == crashes
+
+
+def test_each_report_of_the_agent_excuses_one_exit_even_if_it_is_late():
+    run = Audited(late=[EXITED])
+    run.audit.check("n", ContainerExit(2))
+    assert run.crashes() == []
+    run.audit.forward({"event": "started", "node": "n", "pid": 6, "at": 3.0})
+    run.audit.check("n", ContainerExit(7))
+    assert (run.crashes(), run.events[-1]["at"]) == ([(7, True)], 3.0)
+
+
+def test_an_unreachable_agent_may_have_seen_the_exit():
+    run = Audited(reachable=False)
+    run.audit.check("n", ContainerExit(2))
+    assert run.crashes() == []
+
+
+def test_docker_events_are_read_once_and_only_for_nodes():
+    seen = []
+    events = ExitEvents([Container("id", "n", {}, "running", started_ns=10)], lambda *exit: seen.append(exit))
+    history = [("n", "die", 9, 1), ("n", "kill", 11, 0), ("n", "die", 12, 2), ("n", "start", 13, 0)]
+    history += [("other", "die", 14, 3), ("n", "die", 15, 7)]
+    for name, action, at, code in history * 2:
+        actor = {"Attributes": {"name": name, "exitCode": str(code)}}
+        events.read(json.dumps({"Action": action, "Actor": actor, "timeNano": at}).encode())
+    events.read(b"not JSON")
+    assert seen == [("n", ContainerExit(2, is_requested=True)), ("n", ContainerExit(7))]
+
+
+def pod(restarts, state, last=None, uid="a", names=("node",)):
+    status = {"restartCount": restarts, "state": {state: {"reason": "x"}}}
+    if last is not None:
+        status["state" if state == "terminated" else "lastState"] = {"terminated": {"exitCode": last}}
+    meta = {"name": "n", "uid": uid, "creationTimestamp": ""}
+    statuses = [{**status, "name": name} for name in names]
+    return read({"metadata": meta, "spec": {}, "status": {"phase": "Running", "containerStatuses": statuses}})
+
+
+POD_HISTORIES = {
+    "restart": ([pod(0, "terminated", 2), pod(0, "waiting", 2), pod(1, "running", 2)], []),
+    "crash": ([pod(1, "terminated", 7), pod(1, "waiting", 7), pod(2, "running", 7)], [(7, True)]),
+    "skipped statuses": ([pod(2, "running", 7)], [(7, True)]),
+    "new pod": ([pod(0, "waiting", uid="b"), pod(1, "running", 7, uid="b")], [(7, True)]),
+    "sidecar": ([pod(2, "running", 7, names=("node", "proxy"))], []),
+}
+
+
+@pytest.mark.parametrize(("statuses", "crashes"), POD_HISTORIES.values(), ids=POD_HISTORIES)
+def test_pod_statuses_after_the_agent_reported_one_exit(statuses, crashes):
+    run = Audited()
+    exits = PodExits(run.audit, {"n": pod(0, "running")}, {"n": None})
+    run.audit.forward(EXITED)
+    for status in statuses:
+        exits.update("n", status)
+    assert run.crashes() == crashes
