@@ -71,6 +71,7 @@ def test_a_host_that_is_started_anew(
     network, scenario = tmp_path / "network.yaml", tmp_path / "reboot.yaml"
     network.write_text(NETWORK.format(host=host, **about))
     scenario.write_text(SCENARIO)
+    host.wait()  # an earlier test may have left it booting
     going = trial(scenario, "--network", str(network), "--json", "--lease", "120s")
     going.wait_event("down", 200)
     before = host.state()
