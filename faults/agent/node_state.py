@@ -109,8 +109,8 @@ class Spec(NamedTuple):
     """Whether the node's ``fsync`` and ``rename`` calls pass through the agent."""
     replaceable: bool = False
     """Whether the runner performs wipes and upgrades, by replacing the node's container."""
-    exit_code: Sequence[str] = ()
-    """The host command that prints the node's exit code if it has stopped."""
+    state: Sequence[str] = ()
+    """The host command that prints a container's status and exit code."""
 
     def program(self, version: str | None) -> Program:
         """Return the program of a version, or the initial program for None."""
@@ -266,7 +266,7 @@ def read_spec(raw: Mapping[str, Any]) -> Spec:
         versions={str(k): _read_version(v) for k, v in (raw.get("versions") or {}).items()},
         back=tuple(map(str, raw.get("back") or ())),
         down=tuple(map(str, raw.get("down") or ())),
-        exit_code=tuple(map(str, raw.get("exit_code") or ())),
+        state=tuple(map(str, raw.get("state") or ())),
         supervised=bool(raw.get("supervised")),
         disk=read_disk(raw.get("disk")),
         kept=string_field(raw, "kept"),

@@ -56,7 +56,7 @@ class Clock(RunClock):
 class Hosts:
     """All agents of a network as one, like a ``Fleet``. ``state`` is what the kernel was made to do."""
 
-    several, reachable = False, True
+    several, reachable, unlisted = False, True, frozenset()
     awaited = unhealed = frozenset()
 
     def __init__(self, clock: Clock, names: Sequence[str]) -> None:

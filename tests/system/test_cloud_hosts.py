@@ -175,6 +175,25 @@ def test_a_second_path_through_nat_is_not_verified(start, nodes, network, path, 
     assert "through NAT" in " ".join(ended.verdict["reasons"]), ended
 
 
+class LoneDevnet(ExternalDevnet):
+    """Devnet nodes that keep no connections."""
+
+    def _config(self, name):
+        return super()._config(name) | {"peers": {}}
+
+
+@pytest.mark.parametrize("nodes", [LoneDevnet], indirect=True)
+def test_a_connection_per_request_through_nat_is_not_verified(nodes, network, trial, tmp_path):
+    for host in network["inventory"]:
+        host["address"] = nodes.addresses[host["name"]][0]
+    nodes.inside("n1", lambda: socket.create_connection((cloud.public_address("n3"), PEERS), 5).close())
+    scenario = {"seatrial": 1, "network": network, "timeline": [ISOLATE], "expect": [{"always": "up"}]}
+    (tmp_path / "rpc.yaml").write_text(json.dumps(scenario))
+    ended = trial(tmp_path / "rpc.yaml", "--brief", "--json").end()
+    assert ended.code == 3, ended
+    assert f"short connections on TCP port {PEERS}" in " ".join(ended.verdict["reasons"]), ended
+
+
 def test_pause_and_kill_of_a_plain_process_are_verified(start, nodes, network):
     command = [sys.executable, "-m", "runner.devnet.node", "--config", f"{nodes.folder}/$name.json"]
     network["nodes"] |= {"run": command, "env": {"PYTHONPATH": str(ROOT)}}

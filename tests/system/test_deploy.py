@@ -206,6 +206,17 @@ def test_a_restart_policy_does_not_hide_a_crash(docker, trial, tmp_path, fault):
     assert {row["program"] for row in running.events("programs")[0]["programs"]} == {GOOD, FAULTY}
 
 
+def test_a_restart_policy_does_not_disturb_restarts(docker, trial, tmp_path):
+    services = {
+        policy: {**SERVICE, "restart": policy} for policy in ("always", "unless-stopped", "on-failure")
+    }
+    timeline = [{"at": f"{1 + 3 * i}s", "restart": f"{name}-1"} for i, name in enumerate(services)]
+    running = trial(write(tmp_path, {"services": services}, timeline))
+    result = running.end(WITHIN_S)
+    assert result.code == 0, result
+    assert len(running.events("exited")) == len(timeline)
+
+
 def test_ctrl_c_during_a_wipe_leaves_no_undo_record(docker, trial, tmp_path):
     services = {"one": {**SERVICE, "volumes": ["/anonymous"]}, "two": SERVICE}
     timeline = [{"at": "1s", "restart": {"of": "one-1", "wipe": True}}, {"at": "10m", "restart": "two-1"}]

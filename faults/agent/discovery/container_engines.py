@@ -16,7 +16,7 @@ from typing import Any, NamedTuple
 ENGINES = ("docker", "podman")
 _ID = re.compile(r"[0-9a-f]{64}")
 _WITHIN_S = 5.0
-_EXIT_CODE = '{{if eq .State.Status "exited" "restarting"}}{{.State.ExitCode}}{{end}}'
+_STATE = "{{.State.Status}} {{.State.ExitCode}}"
 
 
 class ContainerInfo(NamedTuple):
@@ -64,12 +64,12 @@ def stop_start_commands(container: ContainerInfo, name: str) -> dict[str, list[s
 
 
 def lifecycle_commands(client: Sequence[str], name: str) -> dict[str, list[str]]:
-    """Return a container's ``down``, ``back`` and ``exit_code`` commands for an engine's CLI."""
+    """Return a container's ``down``, ``back`` and ``state`` commands for an engine's CLI."""
     down, back = ([*client, do, "--time", "0", name] for do in ("stop", "restart"))
     return {
         "down": down,
         "back": back,
-        "exit_code": [*client, "container", "inspect", "-f", _EXIT_CODE, name],
+        "state": [*client, "container", "inspect", "-f", _STATE, name],
     }
 
 

@@ -19,7 +19,9 @@ _DONE_WITHIN_S, _SEEN_WITHIN_S = 30.0, 20.0
 _LATER = ("systemctl",)
 """Commands that are retried on failure: systemd's start rate limit lasts a few seconds."""
 _SUPERVISOR_S, _ONCE_MORE_S = 1.0, 1.0
-_FIRST_CHECK_S = 0.2
+_POLL_S = 0.1
+_POLICY_S = 5.0
+"""The time for a container's restart policy to start it, before ``back`` does."""
 
 
 def run_restart_command(
@@ -42,37 +44,54 @@ def run_restart_command(
             over(why)
         else:
             loop.after(_SEEN_WITHIN_S, partial(over, "none of its processes appeared"))
-            if node.spec.exit_code and crashed:
-                _await_early_exit(loop, node, awaited, crashed, _FIRST_CHECK_S)
+            if node.spec.state and crashed:
+                _poll_state(loop, node, awaited, partial(_report_exit, node, crashed), _POLL_S)
 
     def order() -> None:
         _enqueue(loop, node, QueuedCommand(node.spec.back, lambda: node.awaited is awaited, ended))
 
     last = now() + _SEEN_WITHIN_S
     node.awaited = awaited
-    order()
+    if not node.spec.state:
+        order()
+        return
+    patience = now() + _POLICY_S
+
+    def start_if_stopped(status: str, code: int) -> bool:
+        """Leave the container to its restart policy, if any: ``back`` would kill the policy's instance."""
+        if status in ("running", "restarting") and now() < patience:
+            return False
+        order()
+        return True
+
+    _poll_state(loop, node, awaited, start_if_stopped, 0.0)
 
 
-def _await_early_exit(
-    loop: Loop, node: Node, awaited: Awaited, crashed: Callable[[int], None], delay_s: float
+def _report_exit(node: Node, crashed: Callable[[int], None], status: str, code: int) -> bool:
+    """End the wait for a started container if it has exited unseen; return whether it has."""
+    if status not in ("exited", "restarting") or node.pid is not None or node.unwanted:
+        return False
+    node.awaited = None
+    crashed(code)
+    return True
+
+
+def _poll_state(
+    loop: Loop, node: Node, awaited: Awaited, handle: Callable[[str, int], bool], delay_s: float
 ) -> None:
-    """Run the node's ``exit_code`` command, with backoff, for as long as no process has appeared."""
+    """Run the node's ``state`` command with backoff, until ``handle`` returns True or the wait ends.
 
-    def is_unseen() -> bool:
-        return node.awaited is awaited and node.pid is None and not node.unwanted
-
-    def printed(text: str) -> None:
-        if text.isdecimal() and is_unseen():
-            node.awaited = None
-            crashed(int(text))
+    ``handle`` receives the status and the exit code. The status is empty if the command failed.
+    """
+    output = [""]
 
     def ended(why: str | None) -> None:
-        if is_unseen():
-            _await_early_exit(loop, node, awaited, crashed, min(2 * delay_s, _ONCE_MORE_S))
+        status, _, code = output[-1].partition(" ")
+        if node.awaited is awaited and not handle(status, int(code) if code.isdecimal() else 0):
+            _poll_state(loop, node, awaited, handle, min(max(2 * delay_s, _POLL_S), _ONCE_MORE_S))
 
-    loop.after(
-        delay_s, partial(_enqueue, loop, node, QueuedCommand(node.spec.exit_code, is_unseen, ended, printed))
-    )
+    command = QueuedCommand(node.spec.state, lambda: node.awaited is awaited, ended, output.append)
+    loop.after(delay_s, partial(_enqueue, loop, node, command))
 
 
 def run_stop_command(loop: Loop, node: Node, complain: Callable[[str], None]) -> None:

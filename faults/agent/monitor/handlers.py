@@ -179,6 +179,8 @@ class Monitor:
                 seen = {what: at_ports(found, ports, self._nodes.ports) for what, found in seen.items()}
             blocked = {n for (_, b), cut in ports.items() for n in numbers(self._nodes.ports_of(b), cut)}
             seen["unidentified"] = unidentified_connections(table, blocked if ports else None)
+            closed = yield from self._sockets.closed_connections(names)
+            seen["closed"] = [row for row in closed if not ports or row[2] in blocked]
             seen |= yield from self._udp.unidentified.report(pairs, blocked if ports else None)
             return {"at": table.at, "took_s": [monotonic() - table.at], **seen, **beyond}
 

@@ -121,7 +121,7 @@ class Nodes:
             tell(name, None, text)
         elif node.unwanted:
             tell(name, None, None)
-        elif node.pid is not None or node.starting or node.awaited:
+        elif _is_running(node) or node.starting or node.awaited:
             tell(name, node.pid, f"{name} is already running")
         elif self.storage.is_busy(name):
             self.storage.when_idle(
@@ -529,3 +529,11 @@ def _gone_for_good(name: str, left: set[str], done: Callable[[], None], task: Ta
     left.discard(name)
     if not left:
         done()
+
+
+def _is_running(node: Node) -> bool:
+    """Return whether the node has a main process that a host command need not replace.
+
+    A container's last processes may be gone before the exit of its main process is reported.
+    """
+    return node.pid is not None and not (node.spec.back and (node.expected or is_stopping(node)))

@@ -18,6 +18,11 @@ UNIDENTIFIED = (
     "may be connected through NAT: both carry traffic for {protocol} port {port} with addresses that "
     "belong to no known node; list all private and public addresses of the nodes under 'addresses'"
 )
+SHORT_LIVED = (
+    "may be connected through NAT: {node} has short connections on TCP port {port} with addresses that "
+    "belong to no known node, and no known address was used across the partition; list all private and "
+    "public addresses of the nodes under 'addresses'"
+)
 UNCOUNTED = (
     "may be connected over UDP: packets cannot be counted at {node} ({error}); this needs nftables and "
     "Linux 5.12, or set 'udp: {{ports: []}}' if the nodes do not peer over UDP"
@@ -77,6 +82,8 @@ class NatTraffic:
         self._known_ports: dict[int, set[str]] = {}
         """Port number → the nodes that used it across the partition by known addresses."""
         self._udp_errors: dict[str, str] = {}
+        self._closed: set[tuple[str, str | None, int]] = set()
+        """Recently closed TCP connections: node, peer (None if unknown) and port."""
 
     def record(self, reply: Mapping[str, Any], *, is_active: bool = True) -> None:
         """Record a sample. ``is_active`` is false if the partition may have ended before it."""
@@ -96,6 +103,7 @@ class NatTraffic:
             for port in re.findall(r"(?:^|>)(\d+)", str(ends)):
                 self._known_ports.setdefault(int(port), set()).update((a, b))
         self._udp_errors.update(reply.get("udp_errors", ()))
+        self._closed.update(map(tuple, reply.get("closed", ())))
 
     def bypasses(self) -> list[tuple[str, str, str]]:
         """Return a pair of partitioned nodes that may still be connected, with the reason; or nothing."""
@@ -107,6 +115,19 @@ class NatTraffic:
                     return [(a, b, UNIDENTIFIED.format(protocol=protocol, port=port))]
         for a, b in self._separated(self._udp_errors.keys() - self._connected, self._block):
             return [(a, b, UNCOUNTED.format(node=a, error=self._udp_errors[a]))]
+        return self._short_lived_bypasses()
+
+    def _short_lived_bypasses(self) -> list[tuple[str, str, str]]:
+        """Return a pair that may use a new connection for each request, so that no sample sees it open.
+
+        Only the end that closed a connection remembers it, so it cannot be matched with the other end.
+        """
+        if self._connected or any(any(self._separated([a], [b])) for a, b, _ in self._closed if b):
+            return []
+        for node, port in sorted((node, port) for node, peer, port in self._closed if peer is None):
+            for a, b in self._separated([node], self._block):
+                if not self._unlisted.isdisjoint((a, b)):
+                    return [(a, b, SHORT_LIVED.format(node=a, port=port))]
         return []
 
     def _may_join(
@@ -125,8 +146,10 @@ class NatTraffic:
         """
         known = self._connected if protocol == "TCP" else self._known_ports.get(port, set())
         uses_known_addresses = known.issuperset(pair)
-        # Nodes that use known addresses may have a second path, unless all their addresses are known.
-        is_external = uses_known_addresses and self._unlisted.isdisjoint(pair)
+        # Nodes that use known addresses may have a second path, unless all their addresses are known. Even
+        # then, flows that only appear during the partition look like a fallback to a further address.
+        is_fallback = not any(0 in flow.counts for flow in chain(sent, received))
+        is_external = uses_known_addresses and self._unlisted.isdisjoint(pair) and not is_fallback
         if protocol == "TCP" and not is_external and any(x.mirrors(y) for x, y in product(sent, received)):
             return True
         if protocol == "TCP" or direction == "across":  # an idle flow may be blocked, or a client's

@@ -137,7 +137,7 @@ class DockerDriver(FoundDriver):
         return {"container": self._containers[node.name].id}
 
     def _described(self, node: NodeInfo) -> dict[str, Any]:
-        """Add ``docker stop`` and ``docker restart`` commands, which override the restart policy."""
+        """Add the commands that stop, restart and inspect the container."""
         commands = lifecycle_commands(self._client, self._containers[node.name].name)
         return {**super()._described(node), "find": dict(self._find(node)), **commands}
 

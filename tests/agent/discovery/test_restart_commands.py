@@ -13,7 +13,9 @@ def test_what_a_late_command_still_ends_is_not_the_node_that_came_back(tmp_path)
 
     go = tmp_path / "go"
     spec = SimpleNamespace(
-        down=command("down", f"while ! test -e {go}; do sleep 0.01; done"), back=command("back"), exit_code=()
+        down=command("down", f"while ! test -e {go}; do sleep 0.01; done"),
+        back=command("back"),
+        state=(),
     )
     node = SimpleNamespace(
         name="n1", spec=spec, orders=[], awaited=None, replacement=None, want=SimpleNamespace(status=DOWN)

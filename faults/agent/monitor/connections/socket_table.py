@@ -26,10 +26,12 @@ from faults.agent.monitor.connections.tcp_diag import (
     End,
     address_ids,
     address_position,
+    closed_rows,
     dump,
     node_of,
     open_diag_socket,
     rows,
+    unmap_address,
 )
 from faults.agent.monitor.connections.unix_diag import connected
 from faults.agent.monitor.event_loop import SLICE_S, Task
@@ -304,6 +306,26 @@ class Sockets:
             "unix": sorted([a, b] for a, b in ordered if (a, b) in by_unix or (b, a) in by_unix),
             "together": sorted([a, b] for a, b in ordered if (a, b) in shared or (b, a) in shared),
         }
+
+    def closed_connections(self, names: Iterable[str]) -> Task[list[list[Any]]]:
+        """Return ``[node, peer or None, port]`` for the TIME_WAIT sockets at the nodes' declared ports.
+
+        Such sockets have no owner, so other ports could be those of other programs. Raises Refused.
+        """
+        everybody = {n.index: n for n in (*self._nodes.far.values(), *self._nodes)}
+        index = address_ids(everybody.values())
+        declared = {port for ports in self._nodes.ports.values() for port in ports.values()}
+        found: set[tuple[str, str | None, int]] = set()
+        for node in self._nodes.select(names) if self._nodes.far and declared else ():
+            for row in (
+                () if node.lacks_namespace else self._query(node, lambda s: closed_rows(s, self._buffer))
+            ):
+                if unmap_address(row.source) != unmap_address(row.target):  # not over loopback
+                    peer = everybody[node_of(index[row.target])].name if row.target in index else None
+                    ports = {int.from_bytes(port, "big") for port in (row.port, row.peer_port)}
+                    found.update((node.name, peer, port) for port in ports & declared)
+            yield None
+        return [list(row) for row in found]
 
     def _group_by_namespace(self) -> dict[tuple[int, int], _Shared]:
         """Group the nodes that have an explicit PID list by namespace."""

@@ -17,7 +17,7 @@ from faults.agent.monitor.node_registry import WatchedNode, WatchedNodes
 from faults.agent.reply import Refused
 
 NETLINK_SOCK_DIAG = 4
-ESTABLISHED, LISTEN = 1, 10
+ESTABLISHED, TIME_WAIT, LISTEN = 1, 6, 10
 _GETSOCK = 18  # TCPDIAG_GETSOCK: sockets of both families
 _REQUEST_DUMP = 0x301  # NLM_F_REQUEST | NLM_F_DUMP
 _DONE, _ERROR = 3, 2
@@ -155,6 +155,13 @@ def rows(sock: socket.socket, buffer: bytearray, listening: set[int]) -> list[Ro
     """Return a namespace's established sockets and fill in ``listening``. Raises Refused."""
     found: list[Row] = []
     _request_dump(sock, buffer, lambda length: _read_whole(buffer, length, found, listening))
+    return found
+
+
+def closed_rows(sock: socket.socket, buffer: bytearray) -> list[Row]:
+    """Return the connections that a namespace closed in the last minute. Raises Refused."""
+    found: list[Row] = []
+    _request_dump(sock, buffer, lambda n: _read_whole(buffer, n, found, set()), _dump_request(TIME_WAIT))
     return found
 
 

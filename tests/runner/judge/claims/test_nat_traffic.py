@@ -97,3 +97,15 @@ def test_an_idle_connection_does_not_hide_another_with_the_same_ports():
     for reply in replies:
         reply["unidentified"].append(["b", "in", 4001, 4001, "cc", 9000, 9000])
     assert is_bypassed(replies)
+
+
+def test_flows_that_appear_during_the_partition_are_a_fallback_path():
+    assert is_bypassed([KNOWN_UDP, *udp(PEERS, KNOWN_UDP)])
+
+
+def test_short_connections_with_unknown_addresses_need_evidence_that_known_ones_are_used():
+    unknown, same_side, across = ["b", None, 80], ["b", "c", 80], ["b", "a", 80]
+    assert is_bypassed([{"closed": [unknown, same_side]}], unlisted="a")
+    assert not is_bypassed([{"closed": [unknown]}])
+    assert not is_bypassed([{"closed": [unknown, across]}], unlisted="a")
+    assert not is_bypassed([{"closed": [unknown], **OTHER_TCP}], unlisted="a")
