@@ -146,8 +146,8 @@ def _run_next(loop: Loop, node: Node) -> None:
         over(why)
 
     def over(why: str | None) -> None:
+        order.ended(why)  # first, so that a command that it queues does not start twice
         node.orders.pop(0)
-        order.ended(why)
         _run_next(loop, node)
 
     try:

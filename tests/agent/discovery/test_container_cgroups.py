@@ -338,15 +338,16 @@ def test_a_killed_agent_has_it_brought_back_from_the_record(agent: FoundAgent) -
 
 
 @pytest.mark.root
-def test_a_command_that_fails_is_told_and_what_is_left_too(agent: FoundAgent) -> None:
+@pytest.mark.parametrize(("error", "is_left"), [("the engine is down", True), ("No such container", False)])
+def test_a_command_that_fails_is_told_and_what_is_left_too(agent: FoundAgent, error, is_left) -> None:
     with FakeContainers(1) as network:
-        back = ["sh", "-c", "echo first; echo no such container >&2; exit 1"]
+        back = ["sh", "-c", f"echo first; echo {error} >&2; exit 1"]
         agent.ask("attach", nodes=described(network, "n1", back=back))
         agent.change(1, DOWN)
         agent.event("down", node="n1")
         agent.change(2)
-        assert agent.event("problem")["text"].endswith("exit 1: no such container")
-        assert "no such container" in agent.ask("bye")["left"][0]
+        assert agent.event("problem")["text"].endswith(f"exit 1: {error}")
+        assert [error in text for text in agent.ask("bye")["left"]] == [True] * is_left
 
 
 @pytest.mark.root
