@@ -14,8 +14,8 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Callable, Hashable, Sequence
-from contextlib import suppress
+from collections.abc import Callable, Hashable, Iterator, Sequence
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from pathlib import Path
@@ -101,6 +101,8 @@ class Processes(Generic[Key]):
         self._heard, self._side_by_side = heard, side_by_side
         self._running: dict[int, _Child[Key]] = {}
         self._before: dict[signal.Signals, object] = {}
+        self._deferred: list[int] | None = None
+        """The signals that arrived while a child was starting, and so could not be forwarded to it."""
         self.stopped = ""
         """Why no further trials may start; empty until then."""
         self.inherited: tuple[int, ...] = ()
@@ -145,18 +147,19 @@ class Processes(Generic[Key]):
     ) -> None:
         """Start a command in its own session, so that Ctrl-C reaches it only once, via this process."""
         out, err = tempfile.TemporaryFile(), tempfile.TemporaryFile()  # noqa: SIM115 - read when it is over
-        process = subprocess.Popen(
-            argv,
-            cwd=folder,
-            stdin=subprocess.DEVNULL,
-            stdout=out,
-            stderr=err,
-            env={**os.environ, LEADER: str(os.getpid())},
-            start_new_session=True,
-            pass_fds=(told.write_fd, *keep) if told else keep,
-        )
-        ended = syscalls.pidfd_open(process.pid)
-        self._running[ended] = _Child(key, process, out, err, ended, told)
+        with self._signals_deferred():
+            process = subprocess.Popen(
+                argv,
+                cwd=folder,
+                stdin=subprocess.DEVNULL,
+                stdout=out,
+                stderr=err,
+                env={**os.environ, LEADER: str(os.getpid())},
+                start_new_session=True,
+                pass_fds=(told.write_fd, *keep) if told else keep,
+            )
+            ended = syscalls.pidfd_open(process.pid)
+            self._running[ended] = _Child(key, process, out, err, ended, told)
 
     def wait(self, within_s: float = POLL_INTERVAL_S) -> list[ProcessExit[Key]]:
         """Return exited processes, waiting up to ``within_s`` for the first."""
@@ -201,8 +204,22 @@ class Processes(Generic[Key]):
             self._forward_event(child, {"event": "exit", "wall": now, "code": ended.code})
         return ended
 
+    @contextmanager
+    def _signals_deferred(self) -> Iterator[None]:
+        """Handle signals after the block. A signal mask would not do, because children inherit it."""
+        self._deferred = deferred = []
+        try:
+            yield
+        finally:
+            self._deferred = None
+            for number in deferred:
+                self._handle_signal(number, None)
+
     def _handle_signal(self, number: int, frame: FrameType | None) -> None:
-        self.stop("Ctrl-C" if number == signal.SIGINT else signal.Signals(number).name)
+        if self._deferred is not None:
+            self._deferred.append(number)
+        else:
+            self.stop("Ctrl-C" if number == signal.SIGINT else signal.Signals(number).name)
 
 
 def _ended(child: _Child[Key]) -> ProcessExit[Key]:

@@ -1,6 +1,8 @@
 """Trial subprocesses stream their events without ever blocking on the parent."""
 
 import json
+import signal
+import subprocess
 import sys
 
 import pytest
@@ -54,3 +56,18 @@ def test_a_leader_that_does_not_read_costs_a_trial_no_moment(monkeypatch):
         exports.feed({"event": "end", "text": "v" * 1000})
     assert "did not reach" in exports.finish()[0]
     os.close(read)
+
+
+def test_a_signal_reaches_a_child_that_is_just_starting(monkeypatch):
+    popen = subprocess.Popen
+
+    def interrupted(*arguments, **options):
+        process = popen(*arguments, **options)
+        signal.raise_signal(signal.SIGINT)
+        return process
+
+    monkeypatch.setattr(subprocess, "Popen", interrupted)
+    with Processes() as processes:
+        processes.start("a", ["sleep", "5"])
+        assert [ended.code for ended in processes.wait(30)] == [-signal.SIGTERM]
+    assert processes.stopped == "Ctrl-C"
