@@ -207,7 +207,8 @@ class Processes(Generic[Key]):
     @contextmanager
     def _signals_deferred(self) -> Iterator[None]:
         """Handle signals after the block. A signal mask would not do, because children inherit it."""
-        self._deferred = deferred = []
+        deferred: list[int] = []
+        self._deferred = deferred
         try:
             yield
         finally:
