@@ -24,6 +24,8 @@ class ReorgTracer:
         """Former tips that were not read again yet → when the node was seen to leave them."""
         self._suspects: list[int] = []
         """Known heights below a replaced block that may be replaced too, highest first."""
+        self._postponed: dict[int, float] = {}
+        """Heights replaced above a running search → when that was seen. Their searches follow it."""
         self._step = 0
         self._searched_from = inf
         self._attempts = (-1, 0)
@@ -67,6 +69,9 @@ class ReorgTracer:
 
     def next_height(self, tip: int) -> int | None:
         """Choose the next height to query. A height that cannot be read is given up."""
+        while self._postponed and not self._suspects:
+            lowest = min(self._postponed)
+            self._search_below(lowest, self._postponed.pop(lowest))
         if self._suspects:
             height = self._suspects[min(self._step, len(self._suspects) // 2)]
         elif (height := next((h for h in self._left if h <= tip), -1)) < 0:
@@ -78,6 +83,12 @@ class ReorgTracer:
         return height
 
     def _search_below(self, height: int, t: float) -> None:
+        if self._suspects and height > self._suspects[0]:
+            # The new search would end at a block of the earlier reorg, and leave that reorg's depth open.
+            self._postponed[height] = t
+            if len(self._postponed) > BACKLOG:
+                del self._postponed[max(self._postponed)]
+            return
         self._suspects = sorted(
             (h for h, x in self._blocks.items() if h < height and x != EMPTY), reverse=True
         )
