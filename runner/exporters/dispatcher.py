@@ -17,6 +17,7 @@ MEASUREMENTS = frozenset(
     (
         *("sample", "missed", "beat", "port_beat", "sweep", "streams", "clocks", "clock_check"),
         *(
+            "nat_check",
             "links_check",
             "usage_check",
             "dns_check",

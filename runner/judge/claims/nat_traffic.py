@@ -75,6 +75,8 @@ class NatTraffic:
         self._cut = {frozenset(one[:2]) for one in cuts["cut"]}
         self._unlisted = frozenset(unlisted)
         self._samples = 0
+        self._complete: set[int] = set()
+        """The numbers of the samples that cover every host."""
         self._flows: dict[tuple[str, str, int], dict[str, dict[tuple[int, str], _Flow]]] = {}
         """(protocol, direction, server port) → node → (client port, remote address) → flow."""
         self._connected: set[str] = set()
@@ -85,8 +87,15 @@ class NatTraffic:
         self._closed: set[tuple[str, str | None, int]] = set()
         """Recently closed TCP connections: node, peer (None if unknown) and port."""
 
-    def record(self, reply: Mapping[str, Any], *, is_active: bool = True) -> None:
+    @property
+    def has_enough_samples(self) -> bool:
+        """Whether two consecutive samples covered every host, as the comparison of counts requires."""
+        return any(i + 1 in self._complete for i in self._complete)
+
+    def record(self, reply: Mapping[str, Any], *, is_active: bool = True, is_complete: bool = True) -> None:
         """Record a sample. ``is_active`` is false if the partition may have ended before it."""
+        if is_complete:
+            self._complete.add(self._samples)
         rows = {"TCP": reply.get("unidentified", ()), "UDP": reply.get("udp_unidentified", ())}
         for protocol in rows:
             for node, direction, port, client_port, address, *counts in rows[protocol]:

@@ -20,6 +20,10 @@ from runner.records.verdict import Evidence
 
 SCAN_MARGIN_S = 0.5
 """Margin at phase boundaries. A reachability scan takes time and may span two phases."""
+NAT_UNCHECKED = (
+    "paths through NAT were not ruled out, because the connections could not be sampled on every host; "
+    "check the connections to the hosts, and run the trial again"
+)
 Pair = tuple[str, str]
 
 
@@ -150,9 +154,9 @@ def _cut_links(
 
 
 def bypass_reason(account: JournalIndex, trial: Occurrence, start: float = -inf, end: float = inf) -> str:
-    """Describe two nodes that could bypass the partition, or return an empty string.
+    """Describe why traffic could have bypassed the partition, or return an empty string.
 
-    Dropped heartbeats do not prove that such nodes were isolated. The path exists with or without the
+    Dropped heartbeats do not prove that the nodes were isolated. A path exists with or without the
     partition, so by default it counts whenever it was seen.
     """
     for event in account.streams:
@@ -160,7 +164,7 @@ def bypass_reason(account: JournalIndex, trial: Occurrence, start: float = -inf,
         if event.get("trial") == trial.name and inside:
             for a, b, why in event.get("beyond", ()):
                 return f"{a} and {b} {why}"
-    return ""
+    return NAT_UNCHECKED if account.pending_nat_checks.get(trial.name) else ""
 
 
 def _scan_evidence(

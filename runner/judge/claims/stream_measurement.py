@@ -30,7 +30,7 @@ class _Cut:
 
     trial: str
     state: Mapping[str, Any]
-    is_journalled: bool = False
+    needs_nat_check: bool
     has_late_samples: bool = False
 
 
@@ -58,14 +58,21 @@ class StreamMeasurement(Measurement):
         for trial in () if phase.healed else phase.present:
             if state := phase.state_of(trial).get(self.of):
                 active.add(key := (trial.name, repr(state)))
-                cut = self._cuts.setdefault(key, _Cut(trial.name, state))
+                cut = self._cuts[key] = self._cuts.get(key) or self._register(trial.name, state)
                 if phase.length_s > 2 * SETTLE_S + BEFORE_END_S:
                     self._plan(cut, phase)
-        for key, cut in self._cuts.items() if self._run.fleet.several else ():
+        for key, cut in self._cuts.items():
             # The end of a run drops the samples that were scheduled before it.
-            if not cut.is_journalled and (phase.healed or not (key in active or cut.has_late_samples)):
+            if cut.needs_nat_check and (phase.healed or not (key in active or cut.has_late_samples)):
                 cut.has_late_samples = True
                 self._plan_late(cut, NatTraffic(cut.state, self._run.fleet.unlisted), last=False)
+
+    def _register(self, trial: str, state: Mapping[str, Any]) -> _Cut:
+        """Journal that a new cut across hosts is unverified until its NAT check is done."""
+        cut = _Cut(trial, state, needs_nat_check=self._run.fleet.several)
+        if cut.needs_nat_check:
+            self._run.write("nat_check", trial=trial, done=False)
+        return cut
 
     def _plan(self, cut: _Cut, phase: Phase) -> None:
         end = phase.now_s + OPEN_PHASE_SAMPLE_S if phase.next_s is None else phase.next_s - BEFORE_END_S
@@ -83,7 +90,7 @@ class StreamMeasurement(Measurement):
         """Sample the connections across a partition. Journal the traffic after the last sample."""
         if self._is_forgotten(cut):
             return
-        seen = self._run.fleet.request("streams", eye=True, of=cut.state)
+        seen, is_complete = self._request(cut)
         at = self._run.journalled(seen["at"])
         # A reading that outlasts the phase may include traffic from after the heal.
         is_active = at + max(seen.get("took_s", [0.0])) < ends
@@ -94,7 +101,7 @@ class StreamMeasurement(Measurement):
                 *(seen.get("datagrams", ()) if udp else ()),
             ]
             traffic.record(at, streams, seen.get("unix", ()), seen.get("together", ()))
-        nat.record(seen, is_active=is_active)
+        nat.record(seen, is_active=is_active, is_complete=is_complete)
         if last:
             self._journal(cut, traffic, nat)
 
@@ -103,20 +110,30 @@ class StreamMeasurement(Measurement):
 
     def _sample_late(self, cut: _Cut, nat: NatTraffic, *, last: bool) -> None:
         """Sample only the flows with unknown addresses: the other connections may carry data again."""
-        if cut.is_journalled or self._is_forgotten(cut):
+        if not cut.needs_nat_check or self._is_forgotten(cut):
             return
-        seen = self._run.fleet.request("streams", eye=True, of=cut.state)
-        nat.record(seen, is_active=False)
+        cut.has_late_samples = False  # if the samples fail, the next phase repeats them
+        seen, is_complete = self._request(cut)
+        nat.record(seen, is_active=False, is_complete=is_complete)
         if last:
             traffic = PartitionTraffic()
             traffic.record(self._run.journalled(seen["at"]), ())
             self._journal(cut, traffic, nat)
         else:
+            cut.has_late_samples = True
             self._plan_late(cut, nat, last=True)
 
+    def _request(self, cut: _Cut) -> tuple[Mapping[str, Any], bool]:
+        """Return a sample, and whether it is complete: the response leaves out unreachable hosts."""
+        fleet = self._run.fleet
+        was_complete = not fleet.awaited
+        return fleet.request("streams", eye=True, of=cut.state), was_complete and not fleet.awaited
+
     def _journal(self, cut: _Cut, traffic: PartitionTraffic, nat: NatTraffic) -> None:
-        cut.is_journalled = True
         self._run.write("streams", trial=cut.trial, **traffic.journal_fields(nat.bypasses()))
+        if cut.needs_nat_check and nat.has_enough_samples:
+            cut.needs_nat_check = False
+            self._run.write("nat_check", trial=cut.trial, done=True)
 
     def _is_forgotten(self, cut: _Cut) -> bool:
         return self._cuts.get((cut.trial, repr(cut.state))) is not cut

@@ -26,6 +26,7 @@ from runner.records.events.evidence import (
     DnsCheckEvent,
     LapsedEvent,
     LinksCheckEvent,
+    NatCheckEvent,
     PortBeatEvent,
     ProcessesEvent,
     ResetCheckEvent,
@@ -71,7 +72,7 @@ from runner.workload.history import WorkloadHistories
 
 HANDLED = {
     *("run", "steady", "anew", "step", "model", "beat", "port_beat"),
-    *("sweep", "sample", "processes", "streams", "clock", "clock_check", "links_check"),
+    *("sweep", "sample", "processes", "streams", "nat_check", "clock", "clock_check", "links_check"),
     *("usage_check", "dns_check", "reset", "reset_check", "activity", "probe", "workload"),
     *("load", "found", "read", "sought", "load_control", "place", "replace", "wiped", "storage"),
     *("lapsed", "link", "blind", "problem", "trigger", "lease", "heal"),
@@ -108,6 +109,8 @@ class JournalIndex(Timeline):
     sweeps: list[tuple[float, Reach]] = field(default_factory=list)
     _dates: ScanTimes = field(default_factory=ScanTimes)
     streams: list[StreamsEvent] = field(default_factory=list)
+    pending_nat_checks: dict[str, int] = field(default_factory=dict)
+    """Fault occurrence → the number of its cuts whose check for paths through NAT is not done."""
     life: list[LifeEvent] = field(default_factory=list)
     clocks: list[ClockEvent | ClockCheckEvent] = field(default_factory=list)
     links: list[LinksCheckEvent] = field(default_factory=list)
@@ -218,6 +221,7 @@ class JournalIndex(Timeline):
         super()._anew(event)
         gone = event["forgotten"]
         self.streams = [e for e in self.streams if e.get("trial") not in gone]
+        self.pending_nat_checks = {name: n for name, n in self.pending_nat_checks.items() if name not in gone}
         self.links = [e for e in self.links if e.get("trial") not in gone]
         self.resets = [e for e in self.resets if e.get("trial") not in gone]
 
@@ -296,6 +300,10 @@ class JournalIndex(Timeline):
 
     def _streams(self, event: StreamsEvent) -> None:
         self.streams.append(event)
+
+    def _nat_check(self, event: NatCheckEvent) -> None:
+        pending = self.pending_nat_checks.get(event["trial"], 0)
+        self.pending_nat_checks[event["trial"]] = pending - 1 if event["done"] else pending + 1
 
     def _clock(self, event: ClockEvent | ClockCheckEvent) -> None:
         self.clocks.append(event)

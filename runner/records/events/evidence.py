@@ -52,6 +52,14 @@ class StreamsEvent(Stamped, Since):
     beyond: NotRequired[Sequence[Sequence[str]]]
 
 
+class NatCheckEvent(Stamped):
+    """The check for paths through NAT around a partition became necessary, or is done."""
+
+    event: NotRequired[Literal["nat_check"]]
+    trial: str
+    done: bool
+
+
 class ProcessesEvent(Stamped):
     """The state of processes between two samples."""
 

@@ -50,6 +50,7 @@ JournalEvent = (
     | evidence.BlindEvent
     | evidence.SweepEvent
     | evidence.StreamsEvent
+    | evidence.NatCheckEvent
     | evidence.ProcessesEvent
     | evidence.ClockEvent
     | evidence.ClockCheckEvent

@@ -184,6 +184,18 @@ def test_heartbeats_prove_nothing_of_nodes_that_may_talk_where_no_cut_reaches():
     assert "n2 and n4 are connected by a Unix socket" in found.reason
 
 
+@pytest.mark.parametrize(
+    ("checks", "effective"), [([False], None), ([False, True], True), ([False, True, False], None)]
+)
+def test_a_partition_is_unverified_while_a_nat_check_is_pending(checks, effective):
+    journal = commanded(plain()).beats(PAIRS, (10.04, False), (20.06, True))
+    for at, done in enumerate(checks, 11):
+        journal.add("nat_check", at, trial="split", done=done)
+    found, _ = fault(journal)
+    assert found.effective is effective
+    assert effective or "paths through NAT were not ruled out" in found.reason
+
+
 def test_what_lapsed_behind_our_back_is_reported_from_to():
     journal = commanded(plain()).beats(PAIRS, (10.04, False), (20.06, True))
     journal.add(
