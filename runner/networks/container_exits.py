@@ -62,12 +62,13 @@ class ExitAudit:
         if self._match(node):
             return
         is_current = self._flush(node)
-        if self._match(node) or not is_current or ended.is_requested or ended.code in _SIGNALLED:
+        if self._match(node) or ended.is_requested or ended.code in _SIGNALLED:
             return
         # The runtime reports late, but the exit precedes the start of the process that runs now.
         at = self._running_since.get(node, time.monotonic())
-        # A program may exit with code 0 when the kubelet stops it.
-        fields = {"pid": None, "code": ended.code, "program": "", "certain": bool(ended.code)}
+        # A program may exit with code 0 when the kubelet stops it, and with any code after a fault's signal
+        # that an unreachable agent has yet to report.
+        fields = {"pid": None, "code": ended.code, "program": "", "certain": is_current and bool(ended.code)}
         self._on_event({"event": "crashed", "at": at, "node": node, **fields})
 
     def _match(self, node: str) -> bool:

@@ -61,7 +61,7 @@ class ContainerWatcher:
         engine: DockerEngine,
         containers: Mapping[str, str],
         changed: Changed,
-        exits: ExitEvents | None = None,
+        exits: ExitEvents,
     ) -> None:
         self._engine, self._changed, self._exits = engine, changed, exits
         self._known: dict[str, str | None] = dict(containers)
@@ -99,9 +99,8 @@ class ContainerWatcher:
                 if not (output := os.read(events, 1 << 16)):
                     return not select.select([self._done], [], [], RETRY_INTERVAL_S)[0]
                 *lines, partial_line = (partial_line + output).split(b"\n")
-                if self._exits is not None:
-                    for line in lines:
-                        self._exits.read(line)
+                for line in lines:
+                    self._exits.read(line)
             behind = not self._report_changes()
 
     def _report_changes(self) -> bool:

@@ -57,8 +57,9 @@ def test_each_report_of_the_agent_excuses_one_exit_even_if_it_is_late():
 
 def test_an_unreachable_agent_may_have_seen_the_exit():
     run = Audited(reachable=False)
+    run.audit.check("n", ContainerExit(137))
     run.audit.check("n", ContainerExit(2))
-    assert run.crashes() == []
+    assert run.crashes() == [(2, False)]
 
 
 def test_docker_events_are_read_once_and_only_for_nodes():
