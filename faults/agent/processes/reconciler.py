@@ -129,8 +129,8 @@ class Nodes:
             )
         elif node.spec.back:
             seen, crashed = (partial(then, why, tell, node) for then in (self._ready, self._exited_unseen))
+            self._emit("awaited", node=name, why=why)  # first, because the command may fail at once
             run_restart_command(self._loop, node, seen, crashed)
-            self._emit("awaited", node=name, why=why)
         else:
             self._stop_timer(node)
             node.logged = size(node.spec.log) if node.spec.log else 0
