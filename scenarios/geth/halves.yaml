@@ -16,5 +16,6 @@ expect:
   - {during: crash, within: 2s, that: {progress: height}}
   - {after: crash, within: 20s, that: healthy}
   - {during: skew, within: 2s, that: {progress: {fact: height, but: skew}}}
-  - {after: skew, within: 14s, that: healthy}
+  # The skewed signer stays on its own fork until its last block's timestamp has passed: up to 10 s.
+  - {after: skew, within: 24s, that: healthy}
   - {always: [no_crash, fork_depth <= 3]}
