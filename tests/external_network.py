@@ -309,13 +309,14 @@ class ExternalNetwork:
             shutil.rmtree(self.folder, ignore_errors=True)
 
     def end_all(self, space: str) -> None:
-        """Kill what lives in one of our namespaces, whoever started it there."""
+        """Kill all processes in one of our namespaces, so that none of them sees another exit."""
         with contextlib.suppress(OSError):
             inode = os.stat(f"/run/netns/{space}").st_ino
-            for pid in [int(p) for p in os.listdir("/proc") if p.isdecimal()]:
-                with contextlib.suppress(OSError):
-                    if os.stat(f"/proc/{pid}/ns/net").st_ino == inode and pid != os.getpid():
-                        os.kill(pid, signal.SIGKILL)
+            for number in (signal.SIGSTOP, signal.SIGKILL):
+                for pid in [int(p) for p in os.listdir("/proc") if p.isdecimal()]:
+                    with contextlib.suppress(OSError):
+                        if os.stat(f"/proc/{pid}/ns/net").st_ino == inode and pid != os.getpid():
+                            os.kill(pid, number)
 
 
 def differences(before: Mapping[str, Any], after: Mapping[str, Any], at: str = "") -> list[str]:

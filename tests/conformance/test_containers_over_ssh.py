@@ -30,7 +30,8 @@ def test_one_that_its_policy_starts_again_is_seen_and_stays_cut(session, bench):
     os.kill(pid, signal.SIGKILL)
     session.until(lambda: bench.pids(one) not in ([], [pid]), "its policy has started it again")
     (again,) = bench.pids(one)
-    session.until(lambda: session.event("place", node=one)["pids"] == [again], "the new one was found")
+    # One poll can see the new process but not yet its namespace, to which the next poll applies the cut.
+    session.event("place", node=one, pids=[again], netns=os.stat(f"/proc/{again}/ns/net").st_ino)
     assert bench.reach() == cut
 
 
