@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 from itertools import chain, product
 from typing import Any
 
-from faults.agent.monitor.connections.nat_matching import LEAST
+from faults.agent.monitor.connections.nat_matching import LEAST, SYN_BYTES
 
 UNIDENTIFIED = (
     "may be connected through NAT: both carry traffic for {protocol} port {port} with addresses that "
@@ -27,8 +27,6 @@ UNCOUNTED = (
     "may be connected over UDP: packets cannot be counted at {node} ({error}); this needs nftables and "
     "Linux 5.12, or set 'udp: {{ports: []}}' if the nodes do not peer over UDP"
 )
-_SLACK_BYTES = 1
-"""The SYN may count as one acknowledged byte."""
 
 Counts = tuple[int, ...]
 """Bytes acknowledged and received for TCP; packets for UDP."""
@@ -57,7 +55,7 @@ class _Flow:
         if not steps or min(sum(end.counts[max(common)]) for end in (self, other)) < LEAST:
             return False
         return all(
-            earlier <= later + _SLACK_BYTES
+            earlier <= later + SYN_BYTES
             for here, there in ((self, other), (other, self))
             for i in steps
             for earlier, later in zip(here.counts[i], reversed(there.counts[i + 1]), strict=True)

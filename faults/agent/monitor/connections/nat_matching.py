@@ -13,7 +13,7 @@ from typing import NamedTuple
 
 LEAST = 20
 """The minimum bytes for a match. Smaller counts often coincide."""
-_BEGINNING = 1
+SYN_BYTES = 1
 """The SYN may count as one acknowledged byte."""
 
 
@@ -46,8 +46,8 @@ def relayed_pairs(
     for end in asking if asked else ():
         found = [
             other
-            for sent in (end.acked - _BEGINNING, end.acked)
-            for said in (end.received, end.received + _BEGINNING)
+            for sent in (end.acked - SYN_BYTES, end.acked)
+            for said in (end.received, end.received + SYN_BYTES)
             for other in asked.get((said, sent), ())
         ]
         if len(found) == 1 and found[0].node != end.node:
