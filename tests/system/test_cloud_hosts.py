@@ -4,11 +4,13 @@ import json
 import socket
 import sys
 import threading
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import ExitStack, contextmanager, nullcontext, suppress
 from pathlib import Path
 
 import pytest
 
+from seatrial import SeatrialError
+from seatrial import network as live_network
 from tests import cloud
 from tests.sshd import Hosts
 from tests.system.conftest import ROOT, seatrial
@@ -256,3 +258,15 @@ def test_doctor_does_not_log_in_to_hosts_without_nodes(network, nodes, tmp_path)
     network["nodes"] |= {"count": 1, "host": "n1"}
     done = doctor(network, tmp_path)
     assert [f"host {name}" in done.out for name in nodes.names] == [True, False, False], done
+
+
+@pytest.mark.parametrize("has_public_addresses", [True, False])
+def test_a_live_expectation_waits_for_the_nat_check(nodes, network, tmp_path, has_public_addresses):
+    for host in () if has_public_addresses else network["inventory"]:
+        host["address"] = nodes.addresses[host["name"]][0]
+    (path := tmp_path / "network.yaml").write_text(json.dumps(network))
+    verdicts = []
+    outcome = nullcontext() if has_public_addresses else pytest.raises(SeatrialError, match="through NAT")
+    with outcome, live_network(path, out=tmp_path / "runs") as net, net.inject(isolate="n3", lasting="90s"):
+        verdicts.append(net.expect("up", hold="1s").verdict)
+    assert verdicts == (["held"] if has_public_addresses else [])

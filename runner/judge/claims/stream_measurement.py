@@ -60,7 +60,8 @@ class StreamMeasurement(Measurement):
                 active.add(key := (trial.name, repr(state)))
                 cut = self._cuts[key] = self._cuts.get(key) or self._register(trial.name, state)
                 if phase.length_s > 2 * SETTLE_S + BEFORE_END_S:
-                    self._plan(cut, phase)
+                    for end_s in _sampling_ends(phase, needs_nat_check=cut.needs_nat_check):
+                        self._plan(cut, phase, end_s)
         for key, cut in self._cuts.items():
             # The end of a run drops the samples that were scheduled before it.
             if cut.needs_nat_check and (phase.healed or not (key in active or cut.has_late_samples)):
@@ -74,9 +75,8 @@ class StreamMeasurement(Measurement):
             self._run.write("nat_check", trial=trial, done=False)
         return cut
 
-    def _plan(self, cut: _Cut, phase: Phase) -> None:
-        end = phase.now_s + OPEN_PHASE_SAMPLE_S if phase.next_s is None else phase.next_s - BEFORE_END_S
-        times = sample_times(phase.now_s + SETTLE_S, end)
+    def _plan(self, cut: _Cut, phase: Phase, end_s: float) -> None:
+        times = sample_times(phase.now_s + SETTLE_S, end_s)
         ends = inf if phase.next_s is None else phase.next_s + self._run.now() - self._run.timeline()
         nat = NatTraffic(cut.state, self._run.fleet.unlisted)
         sample = partial(self._sample, cut, PartitionTraffic(), nat, ends)
@@ -137,3 +137,15 @@ class StreamMeasurement(Measurement):
 
     def _is_forgotten(self, cut: _Cut) -> bool:
         return self._cuts.get((cut.trial, repr(cut.state))) is not cut
+
+
+def _sampling_ends(phase: Phase, *, needs_nat_check: bool) -> list[float]:
+    """Return the end of each series of samples in a phase.
+
+    A long phase gets an early series as well, because clients of a live network wait for the NAT check.
+    """
+    early = phase.now_s + OPEN_PHASE_SAMPLE_S
+    if phase.next_s is None:
+        return [early]
+    last = phase.next_s - BEFORE_END_S
+    return [early, last] if needs_nat_check and phase.length_s > 2 * OPEN_PHASE_SAMPLE_S else [last]

@@ -314,3 +314,12 @@ def test_the_nat_check_needs_two_samples_of_every_host_and_is_repeated(outage, e
         run.fleet.fails, run.fleet.awaited = False, frozenset()
     run.play(12.0)
     assert [check["done"] for check in run.events("nat_check")] == done
+
+
+def test_the_nat_check_of_a_long_partition_is_done_early():
+    run = Run(step("apart", "isolate", "n1", "1s", "60s"))
+    run.fleet.several = True
+    run.play(7.0)
+    assert [check["done"] for check in run.events("nat_check")] == [False, True]
+    run.play(62.0)
+    assert (len(run.events("streams")), len(run.events("nat_check"))) == (2, 2)
