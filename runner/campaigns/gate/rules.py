@@ -96,7 +96,7 @@ def never(name: str, tallies: Sequence[Tally], results: Sequence[Result]) -> Rul
     if brief := sum(r.ended == "decided" for r in counted):
         rule.notes.append(f"an earlier version of Seatrial ended {count(brief, 'trial')} early ('brief')")
     if blind:
-        rule.notes.append(f"not checked by {short_list(blind)}")
+        rule.caveats.append(f"'{name}' is not checked by {short_list(blind)}")
     return rule
 
 
