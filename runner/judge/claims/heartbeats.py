@@ -145,10 +145,10 @@ def verify_heal(
     if not silent:
         return True, max(passing, default=end), ""
     text = f"heartbeats {names([w.name for w, _ in silent], 5)} still blocked"
-    seen = account.last_t - max(t for _, t in silent)
+    seen = account.observed_until - max(t for _, t in silent)
     if seen < SEEN_AFTER_S + TOLERANCE_S + longest_transit_s(account):
         return None, None, f"the run ended {seen:.1f} s after the heal, too soon to verify it"
-    return False, None, f"{text} {account.last_t - end:.1f} s after the heal"
+    return False, None, f"{text} {account.observed_until - end:.1f} s after the heal"
 
 
 def monitoring_gap(account: JournalIndex, start: float, end: float) -> str:

@@ -253,7 +253,7 @@ def _verify_heal(
         return True, max(at_once or [t for t in times.values() if t is not None]), ""
     done = "started again" if claim == "down" else "resumed"
     left = f"{names(late)} {'was' if len(late) == 1 else 'were'} not {done}"
-    if account.last_t - max(float(free[n] or end) for n in late) < 2.0:
+    if account.observed_until - max(float(free[n] or end) for n in late) < 2.0:
         return None, None, left
     return False, None, left
 

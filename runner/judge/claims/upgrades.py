@@ -187,7 +187,7 @@ def _verify_rollback(
     if not late:
         return True, max((t for t in times.values() if t is not None), default=end), ""
     left = f"the agent did not report the rollback of {names(late)}"
-    return (None if account.last_t - end < GRACE_S else False), None, left
+    return (None if account.observed_until - end < GRACE_S else False), None, left
 
 
 def _comes_back(account: JournalIndex, node: str, end: float) -> bool:

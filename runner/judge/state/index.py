@@ -404,6 +404,11 @@ class JournalIndex(Timeline):
         for event in self.heals:
             if event.get("why") != "plan":
                 return float(event["t"])
+        return self.observed_until
+
+    @property
+    def observed_until(self) -> float:
+        """The end of observation after the final heal, which excludes the teardown."""
         return float(self.end.get("over", self.end["t"])) if self.end else self.last_t
 
     @property
