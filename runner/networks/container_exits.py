@@ -8,10 +8,10 @@ from __future__ import annotations
 
 import threading
 import time
-from collections import Counter
-from collections.abc import Callable, Mapping
+from collections import defaultdict, deque
+from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
-from typing import Any, NamedTuple
+from typing import Any, Literal, NamedTuple
 
 from runner.networks.agents.fleet import Fleet
 from runner.networks.agents.link import LinkError, OnEvent
@@ -30,6 +30,8 @@ class ContainerExit(NamedTuple):
 
 
 OnExit = Callable[[str, ContainerExit], None]
+_Report = Literal["crash", "fault", "repeat"]
+"""An agent's explanation of an exit. A ``repeat`` stops an instance that a policy started during a fault."""
 
 
 class ExitAudit:
@@ -38,44 +40,69 @@ class ExitAudit:
     def __init__(self, on_event: OnEvent, link: Callable[[], Fleet]) -> None:
         self._on_event, self._link = on_event, link
         self._lock = threading.Lock()
-        self._unmatched: Counter[str] = Counter()
-        """Node → the number of exits that its agent has reported, but the runtime has not."""
+        self._unmatched: defaultdict[str, deque[_Report]] = defaultdict(deque)
+        """Node → the exits that its agent has reported, but the runtime has not."""
         self._running_since: dict[str, float] = {}
+        self._stopped: set[str] = set()
+        """The nodes that a fault has stopped, and that have not been started since."""
+        self._fault_codes: dict[str, int | None] = {}
+        """Node → its exit code in response to the last fault's signal."""
 
     def forward(self, event: Mapping[str, Any]) -> None:
         """Record an agent's event and pass it on. This runs in a link's thread."""
         if event["event"] == "exited" and event["pid"] is not None:
             with self._lock:
-                self._unmatched[event["node"]] += 1
-                self._running_since.pop(event["node"], None)
+                self._record_exit(event["node"], is_expected=bool(event.get("expected")))
         elif event["event"] == "started" and event["pid"] is not None:
             self._running_since[event["node"]] = event["at"]
+            self._stopped.discard(event["node"])
         self._on_event(event)
+
+    def _record_exit(self, node: str, *, is_expected: bool) -> None:
+        self._running_since.pop(node, None)
+        if is_expected:
+            self._unmatched[node].append("repeat" if node in self._stopped else "fault")
+            self._stopped.add(node)
+        else:
+            self._unmatched[node].append("crash")
 
     def forget(self, node: str) -> None:
         """Stop expecting the exits of a node's previous container, whose record is gone."""
         with self._lock:
             self._unmatched.pop(node, None)
 
+    def report_deployment_exits(self, nodes: Iterable[str]) -> None:
+        """Report the nodes of a new deployment that exited before the agents attached."""
+        for node in nodes:
+            self._report(node, None, certain=False, in_deployment=True)
+
     def check(self, node: str, ended: ContainerExit) -> None:
         """Match an exit with the agent's reports. This may block, so do not call it in a link's thread."""
-        if self._match(node):
+        report, is_current = self._match(node), True
+        if report is None:
+            is_current = self._flush(node)
+            report = self._match(node)
+        if report == "fault":
+            self._fault_codes[node] = ended.code
+        if report in ("crash", "fault") or ended.code in _SIGNALLED:
             return
-        is_current = self._flush(node)
-        if self._match(node) or ended.is_requested or ended.code in _SIGNALLED:
-            return
+        if report is None and not ended.is_requested:
+            # A program may exit with code 0 when the kubelet stops it, and with any code after a fault's
+            # signal that an unreachable agent has yet to report.
+            self._report(node, ended.code, certain=is_current and bool(ended.code))
+        elif ended.code and ended.code != self._fault_codes.get(node):
+            self._report(node, ended.code, certain=False)  # it may have failed just before it was stopped
+
+    def _report(self, node: str, code: int | None, **fields: bool) -> None:
         # The runtime reports late, but the exit precedes the start of the process that runs now.
         at = self._running_since.get(node, time.monotonic())
-        # A program may exit with code 0 when the kubelet stops it, and with any code after a fault's signal
-        # that an unreachable agent has yet to report.
-        fields = {"pid": None, "code": ended.code, "program": "", "certain": is_current and bool(ended.code)}
-        self._on_event({"event": "crashed", "at": at, "node": node, **fields})
+        self._on_event(
+            {"event": "crashed", "at": at, "node": node, "pid": None, "code": code, "program": "", **fields}
+        )
 
-    def _match(self, node: str) -> bool:
+    def _match(self, node: str) -> _Report | None:
         with self._lock:
-            is_reported = self._unmatched[node] > 0
-            self._unmatched[node] -= is_reported
-        return is_reported
+            return self._unmatched[node].popleft() if self._unmatched[node] else None
 
     def _flush(self, node: str) -> bool:
         """Wait for the events that the node's agent has yet to send; return whether it is reachable."""

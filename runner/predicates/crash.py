@@ -67,6 +67,9 @@ def _gap(view: View, node: str) -> Gap | None:
     if node in view.memory.unfollowed:
         text = f"its processes cannot be observed ({view.memory.unfollowed[node]})"
         return Gap(text, "make sure that an agent can start on the node's new host")
+    if view.phase == "always" and node in index.deployment_exits:
+        remedy = "check the node's log; if it exits to wait for a dependency, order the start-up instead"
+        return Gap("exited during the deployment, and was restarted", remedy)
     if index.watched_until(node) < until:
         text = "its processes were not watched to the end of the window"
         return Gap(text, "check the connection to the node's host and run again")

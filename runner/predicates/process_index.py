@@ -51,6 +51,8 @@ class ProcessIndex:
         self.crashes: list[Crash] = []
         self.suspects: list[Crash] = []
         """Exits of child processes that may have been the node's program or a helper."""
+        self.deployment_exits: set[str] = set()
+        """The nodes that exited during their deployment, and were restarted."""
         self.records_coverage = False
         """False for an old journal, in which only main processes were watched."""
         self.missing_since: dict[str, float] = {}
@@ -97,7 +99,9 @@ class ProcessIndex:
                 spans.append((t, inf))
                 if event.get("expected"):
                     self._not_restarted[crash.node] = t
-        if not event.get("certain", True):
+        if event.get("in_deployment"):
+            self.deployment_exits.add(crash.node)
+        elif not event.get("certain", True):
             self.suspects.append(crash)
         elif not event.get("expected"):
             before, self._latest[crash.node] = self._latest.get(crash.node), crash

@@ -206,6 +206,28 @@ def test_a_restart_policy_does_not_hide_a_crash(docker, trial, tmp_path, fault):
     assert {row["program"] for row in running.events("programs")[0]["programs"]} == {GOOD, FAULTY}
 
 
+def test_a_crash_during_the_deployment_is_not_hidden(docker, trial, tmp_path):
+    """The node fails on its first start, and has recovered when Compose returns."""
+    script = f"[ -f /anonymous/failed ] || {{ : > /anonymous/failed; exit 7; }}; {SERVICE['command'][2]}"
+    one = {**SERVICE, "command": ["sh", "-c", script], "volumes": ["/anonymous"], "restart": "always"}
+    services = {"one": one, "init": {"image": GOOD, "command": ["sleep", "8"]}}
+    services["two"] = {**SERVICE, "depends_on": {"init": {"condition": "service_completed_successfully"}}}
+    timeline = [{"at": "1s", "for": "2s", "pause": "two-1"}]
+    result = trial(write(tmp_path, {"services": services}, timeline), "--json").end(WITHIN_S)
+    assert result.code == 3, result
+    assert "exited during the deployment" in result.verdict["reasons"][0]
+
+
+def test_ctrl_c_while_a_node_is_down_leaves_no_fault(docker, trial, tmp_path):
+    services = dict.fromkeys(("one", "two", "three"), SERVICE)
+    running = trial(write(tmp_path, {"services": services}, [{"at": "0s", "for": "10m", "kill": "one-1"}]))
+    running.wait_event("processes", WITHIN_S)
+    running.process.send_signal(signal.SIGINT)
+    result = running.end(WITHIN_S)
+    assert result.code == 4, result
+    assert leftovers(docker, tmp_path) == []
+
+
 def test_a_restart_policy_does_not_disturb_restarts(docker, trial, tmp_path):
     services = {
         policy: {**SERVICE, "restart": policy} for policy in ("always", "unless-stopped", "on-failure")

@@ -67,6 +67,8 @@ class DockerDriver(FoundDriver):
         self._on_event = on_event
         audit = ExitAudit(on_event, lambda: self.link)
         super().open(folder, run=run, lease_s=lease_s, on_event=audit.forward)
+        if "deployment" in self.network.place:
+            audit.report_deployment_exits(name for name, one in self._containers.items() if one.restarts)
         self._node_of = {container.name: name for name, container in self._containers.items()}
         known = {container.name: container.id for container in self._containers.values()}
         exits = ExitEvents(

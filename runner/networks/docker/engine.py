@@ -54,6 +54,8 @@ class Container:
     mounts: tuple[Mount, ...] = ()
     started_ns: int = 0
     """The Unix time of the last start, on the engine's clock."""
+    restarts: int = 0
+    """The number of starts by its restart policy."""
 
 
 class DockerEngine:
@@ -154,6 +156,7 @@ def _read(raw: Mapping[str, Any]) -> Container:
         image=raw["Config"].get("Image", ""),
         image_id=raw.get("Image", ""),
         started_ns=int(datetime.fromisoformat(started).timestamp() * 1e9) if started else 0,
+        restarts=raw.get("RestartCount", 0),
         passing=bool(raw["HostConfig"].get("AutoRemove")),
         mounts=tuple(
             Mount(m["Source"], m["Destination"], m.get("Name", ""), m["RW"])

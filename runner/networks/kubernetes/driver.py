@@ -121,6 +121,8 @@ class KubernetesDriver(FoundDriver):
             node.name: group_of(self.network, node.name).find.get("container") for node in self.nodes
         }
         exits = PodExits(audit, self._found.pods, containers)
+        if "deployment" in self.network.place:
+            audit.report_deployment_exits(exits.exited_nodes)
         self._follower = PodWatcher(self._cluster, self._namespace, self._found, self._changed, exits.update)
 
     def start(self, report: Report, meanwhile: Meanwhile = nothing) -> None:

@@ -22,6 +22,11 @@ class PodExits:
         self._counted = {node: (pod.uid, self._exits(node, pod)[0]) for node, pod in pods.items()}
         """Node → its pod's UID and the number of exits so far."""
 
+    @property
+    def exited_nodes(self) -> list[str]:
+        """The nodes whose container has exited in its current pod."""
+        return [node for node, (_, count) in self._counted.items() if count]
+
     def update(self, node: str, pod: Pod) -> None:
         """Report the exits since the pod's previous status."""
         uid, counted = self._counted[node]

@@ -38,6 +38,7 @@ class CrashedEvent(FromHost):
     code: int | None
     program: str
     certain: bool
+    in_deployment: NotRequired[bool]
     text: NotRequired[str]
 
 

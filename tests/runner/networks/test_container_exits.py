@@ -37,7 +37,8 @@ class Audited:
         (ContainerExit(0), [(0, False)]),
         (ContainerExit(None), [(None, False)]),
         (ContainerExit(137), []),
-        (ContainerExit(2, is_requested=True), []),
+        (ContainerExit(0, is_requested=True), []),
+        (ContainerExit(2, is_requested=True), [(2, False)]),
     ],
 )
 def test_an_unreported_exit(ended, crashes):
@@ -53,6 +54,20 @@ def test_each_report_of_the_agent_excuses_one_exit_even_if_it_is_late():
     run.audit.forward({"event": "started", "node": "n", "pid": 6, "at": 3.0})
     run.audit.check("n", ContainerExit(7))
     assert (run.crashes(), run.events[-1]["at"]) == ([(7, True)], 3.0)
+
+
+@pytest.mark.parametrize(
+    ("codes", "is_started_between", "crashes"),
+    [((137, 1), False, [(1, False)]), ((137, 137), False, []), ((2, 2), False, []), ((137, 2), True, [])],
+)
+def test_a_failure_of_an_instance_that_a_policy_started_during_a_fault(codes, is_started_between, crashes):
+    run = Audited()
+    for code in codes:
+        run.audit.forward({**EXITED, "expected": True})
+        run.audit.check("n", ContainerExit(code))
+        if is_started_between:
+            run.audit.forward({"event": "started", "node": "n", "pid": 6, "at": 3.0})
+    assert run.crashes() == crashes
 
 
 def test_an_unreachable_agent_may_have_seen_the_exit():
