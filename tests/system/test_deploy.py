@@ -6,10 +6,12 @@ import json
 import re
 import shutil
 import signal
+import subprocess
 from pathlib import Path
 
 import pytest
 
+from runner.networks.docker.driver import down_command
 from runner.networks.program_lookup import path
 from tests.builders.etcd_image import FAULTY, GOOD, load_into
 from tests.dockerd import engine
@@ -283,3 +285,16 @@ def test_the_shipped_gate(docker, tmp_path, image, code):
     digest = docker("image", "inspect", "--format", "{{.Id}}", image).removeprefix("sha256:")
     assert digest in next(tmp_path.glob("runs/*/evidence.json")).read_text()
     assert leftovers(docker, tmp_path) == []
+
+
+def test_the_down_command_sends_no_signal_that_a_node_can_handle(docker):
+    """As PID 1, a Go program exits with code 2 on an early SIGTERM, which would look like a crash."""
+    container = docker("run", "--detach", "--restart", "always", GOOD, "sleep", "3600")
+    try:
+        for _ in range(2):  # also when it has stopped
+            subprocess.run(down_command(["docker"], container), check=True, capture_output=True)
+        selection = ["--since=10m", "--until=-2s", f"-f=container={container}", "-f=event=kill"]  # 2 s ahead
+        assert docker("events", *selection, "--format", "{{.Actor.Attributes.signal}}").split() == ["9"]
+        assert docker("inspect", "--format", "{{.State.Status}}", container) == "exited"
+    finally:
+        docker("rm", "--force", container)

@@ -119,7 +119,9 @@ class ComposeBackend(Backend):
         """Recreate a node's container without starting it."""
         planned = self._nodes[node]
         digest = self._digests[image or planned.image]
-        self._retry("stop", "-t", "0", planned.name)  # first, to preempt its restart policy
+        # First preempt its restart policy, with SIGKILL: an exit on SIGTERM could look like a crash.
+        self.tool(self._engine.command("kill", planned.name))
+        self._retry("stop", "-t", "0", planned.name)
         others = {one.name: one for one in self._containers()}
         if (old := others.pop(planned.name, None)) is None:
             raise NetworkError(f"another process removed the container {planned.name}")
