@@ -61,6 +61,14 @@ def said(page, place):
     return page.find_element("id", place).text
 
 
+def open_node_table(page):
+    """Return the table's rows, which are added by an asynchronous ``toggle`` event."""
+    from selenium.webdriver.support.wait import WebDriverWait
+
+    page.find_element("css selector", "#all-nodes summary").click()
+    return WebDriverWait(page, 60).until(lambda b: b.find_elements("css selector", "#nodes tr"))
+
+
 def test_it_opens_at_what_broke_and_keys_move_the_moment(opened):
     from selenium.webdriver.common.keys import Keys
 
@@ -79,8 +87,7 @@ def test_a_row_leads_to_its_moment_and_the_table_says_the_same(opened):
     page = opened("devnet-kill-f")
     page.find_element("css selector", ".name button").click()
     assert "down" in said(page, "summary")
-    page.find_element("css selector", "#all-nodes summary").click()
-    rows = page.find_elements("css selector", "#nodes tr")
+    rows = open_node_table(page)
     assert len(rows) == 8
     down = [row.text for row in rows if " down" in row.text]
     assert f"{len(down)} down" in said(page, "summary")
@@ -103,7 +110,7 @@ def test_what_nodes_say_is_never_carried_out(opened):
     page = opened("devnet-upgrade", change)
     for choice in page.find_elements("css selector", "#pick label"):
         choice.click()
-    page.find_element("css selector", "#all-nodes summary").click()
+    open_node_table(page)
     assert HOSTILE in page.find_element("id", "nodes").text
     assert page.title.startswith("upgrade")
     assert not page.find_elements("css selector", "img")
