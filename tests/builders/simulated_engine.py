@@ -57,7 +57,7 @@ class Hosts:
     """All agents of a network as one, like a ``Fleet``. ``state`` is what the kernel was made to do."""
 
     several, reachable, unlisted = False, True, frozenset()
-    awaited = unhealed = frozenset()
+    unreachable = awaited = unhealed = frozenset()
 
     def __init__(self, clock: Clock, names: Sequence[str]) -> None:
         self.clock, self.names = clock, tuple(names)

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-from runner.networks.docker.driver import down_command
+from faults.agent.discovery.container_engines import lifecycle_commands
 from runner.networks.program_lookup import path
 from tests.builders.etcd_image import FAULTY, GOOD, load_into
 from tests.dockerd import engine
@@ -292,7 +292,7 @@ def test_the_down_command_sends_no_signal_that_a_node_can_handle(docker):
     container = docker("run", "--detach", "--restart", "always", GOOD, "sleep", "3600")
     try:
         for _ in range(2):  # also when it has stopped
-            subprocess.run(down_command(["docker"], container), check=True, capture_output=True)
+            subprocess.run(lifecycle_commands(["docker"], container)["down"], check=True, capture_output=True)
         selection = ["--since=10m", "--until=-2s", f"-f=container={container}", "-f=event=kill"]  # 2 s ahead
         assert docker("events", *selection, "--format", "{{.Actor.Attributes.signal}}").split() == ["9"]
         assert docker("inspect", "--format", "{{.State.Status}}", container) == "exited"

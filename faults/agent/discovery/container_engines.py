@@ -65,10 +65,12 @@ def stop_start_commands(container: ContainerInfo, name: str) -> dict[str, list[s
 
 def lifecycle_commands(client: Sequence[str], name: str) -> dict[str, list[str]]:
     """Return a container's ``down``, ``back`` and ``state`` commands for an engine's CLI."""
-    down, back = ([*client, do, "--time", "0", name] for do in ("stop", "restart"))
+    # ``stop`` suspends a restart policy, but alone it sends SIGTERM to an instance that the policy has just
+    # started. The resulting exit code could not be told from that of a crash.
+    kill_and_stop = '"$@" kill "$0" >/dev/null 2>&1; exec "$@" stop --time 0 "$0"'
     return {
-        "down": down,
-        "back": back,
+        "down": ["sh", "-c", kill_and_stop, name, *client],
+        "back": [*client, "restart", "--time", "0", name],
         "state": [*client, "container", "inspect", "-f", _STATE, name],
     }
 

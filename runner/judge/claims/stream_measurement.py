@@ -126,8 +126,8 @@ class StreamMeasurement(Measurement):
     def _request(self, cut: _Cut) -> tuple[Mapping[str, Any], bool]:
         """Return a sample, and whether it is complete: the response leaves out unreachable hosts."""
         fleet = self._run.fleet
-        was_complete = not fleet.awaited
-        return fleet.request("streams", eye=True, of=cut.state), was_complete and not fleet.awaited
+        was_complete = not fleet.unreachable
+        return fleet.request("streams", eye=True, of=cut.state), was_complete and not fleet.unreachable
 
     def _journal(self, cut: _Cut, traffic: PartitionTraffic, nat: NatTraffic) -> None:
         self._run.write("streams", trial=cut.trial, **traffic.journal_fields(nat.bypasses()))

@@ -186,6 +186,11 @@ class Fleet:
         return bool(self._hosts.keys() - self._away)
 
     @property
+    def unreachable(self) -> frozenset[str]:
+        """Hosts that responses leave out, including those that will not reconnect."""
+        return frozenset(self._away)
+
+    @property
     def awaited(self) -> frozenset[str]:
         """Unreachable hosts that may still reconnect."""
         return frozenset(self._away - self._given_up)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 import time
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -141,7 +141,7 @@ class DockerDriver(FoundDriver):
     def _described(self, node: NodeInfo) -> dict[str, Any]:
         """Add the commands that stop, restart and inspect the container."""
         name = self._containers[node.name].name
-        commands = {**lifecycle_commands(self._client, name), "down": down_command(self._client, name)}
+        commands = lifecycle_commands(self._client, name)
         return {**super()._described(node), "find": dict(self._find(node)), **commands}
 
     # -- container replacement
@@ -179,15 +179,6 @@ _OUT_OF_REACH = (
     "cannot access the containers' processes: run as root on the Docker host, or run the agent in a "
     "container by setting 'agent: {image: …}' in the network to an image that has python3"
 )
-
-
-def down_command(client: Sequence[str], name: str) -> list[str]:
-    """Return a command that stops a container in any state, and suspends its restart policy.
-
-    ``stop`` alone sends SIGTERM to an instance that the policy has just started. The resulting exit code
-    could not be told from that of a crash.
-    """
-    return ["sh", "-c", '"$@" kill "$0" >/dev/null 2>&1; exec "$@" stop --time 0 "$0"', name, *client]
 
 
 def _check_engine(engine: str) -> Capability:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import subprocess
 from pathlib import Path
 from typing import Any
 
@@ -31,13 +32,18 @@ def client(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Any:
     return make
 
 
-def test_docker_knows_it(client: Any, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_docker_knows_it(client: Any, monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     client("docker", DOCKER)
     monkeypatch.setenv("DOCKER_HOST", "unix:///run/other.sock")
     found = container_engines.look_up("chain-1")
     assert (found.id, found.log, found.passing) == (ID, DOCKER["LogPath"], False)
-    words = ["docker", "-H", "unix:///run/other.sock", "stop", "--time", "0", "chain-1"]
-    assert container_engines.stop_start_commands(found, "chain-1")["down"] == words
+    down = container_engines.stop_start_commands(found, "chain-1")["down"]
+    (tmp_path / "docker").write_text(f'#!/bin/sh\necho "$@" >> {tmp_path}/calls\n')
+    subprocess.run(down, check=True)
+    assert (tmp_path / "calls").read_text().splitlines() == [
+        "-H unix:///run/other.sock kill chain-1",
+        "-H unix:///run/other.sock stop --time 0 chain-1",
+    ]
 
 
 def test_podman_is_asked_where_docker_does_not_know_it(client: Any) -> None:

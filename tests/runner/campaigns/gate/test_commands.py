@@ -202,3 +202,12 @@ def test_a_launch_states_what_was_not_tested(user, old, new, text):
     for part in user.output.split("\n\n")[:2]:  # the headline and the rules
         assert text in " ".join(part.split())
     assert all(text in (user.folder / name).read_text() for name in ("summary.md", "report.html"))
+
+
+def test_a_launch_names_the_scenarios_that_do_not_check_a_never_predicate(user):
+    user.define(1, "never: no_conflict")
+    unchecked = "{file: s.yaml, name: blind, times: 1, set: {expect: [{always: up}]}}"
+    put(user.project.path / "g.yaml", "times: 1}", f"times: 1}}, {unchecked}")
+    assert user("gate", "g.yaml") == 0
+    summary = (user.folder / "summary.md").read_text()
+    assert "is not checked by blind" in summary.split("\n\n## ")[0]

@@ -36,7 +36,7 @@ class Fleet:
         self.asked = []
         self.fails = False
         self.streams, self.more = [], {}
-        self.several, self.unlisted, self.awaited = False, frozenset(), frozenset()
+        self.several, self.unlisted, self.unreachable = False, frozenset(), frozenset()
 
     def host_of(self, name):
         return "here"
@@ -302,7 +302,7 @@ def test_paths_through_nat_are_checked_once_however_soon_a_partition_ends(length
     assert not run.measurements.busy
 
 
-@pytest.mark.parametrize("outage", [{"fails": True}, {"awaited": frozenset("h")}], ids=["error", "host away"])
+@pytest.mark.parametrize("outage", [{"fails": True}, {"unreachable": frozenset("h")}], ids=["error", "host away"])
 @pytest.mark.parametrize(("ends_at", "done"), [(4.7, [False, True]), (7.0, [False, True]), (99.0, [False])])
 def test_the_nat_check_needs_two_samples_of_every_host_and_is_repeated(outage, ends_at, done):
     run = Run(step("apart", "isolate", "n1", "1s", "4s"), step("off", "pause", "n4", "8s", "1s"))
@@ -311,7 +311,7 @@ def test_the_nat_check_needs_two_samples_of_every_host_and_is_repeated(outage, e
     run.play(min(ends_at, 12.0))
     assert [check["done"] for check in run.events("nat_check")] == [False]
     if ends_at < 12.0:
-        run.fleet.fails, run.fleet.awaited = False, frozenset()
+        run.fleet.fails, run.fleet.unreachable = False, frozenset()
     run.play(12.0)
     assert [check["done"] for check in run.events("nat_check")] == done
 

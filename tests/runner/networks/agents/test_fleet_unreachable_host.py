@@ -92,3 +92,4 @@ def test_the_agents_are_gone_with_the_last_host(fleet, hosts, told):
     ]
     assert not fleet.reachable
     assert not fleet.unhealed
+    assert (fleet.awaited, fleet.unreachable) == (set(), {"east", "west"})
