@@ -139,6 +139,15 @@ def test_a_restarted_container_does_not_hide_a_crash(project: Project) -> None:
     assert "etcd-0 exited unexpectedly" in project.call(*RUN, code=1)
 
 
+def test_a_crash_during_the_deployment_is_not_hidden(project: Project) -> None:
+    file = project.folder / "statefulset.yaml"
+    script = "[ -f /data/failed ] || { : > /data/failed; exit 7; }; exec etcd"
+    file.write_text(file.read_text().replace("[etcd]", f"[sh, -c, '{script}']"))
+    timeline = [{"at": "1s", "for": "2s", "pause": "etcd-0"}]
+    project.edit("leader.yaml", timeline=timeline, expect=[{"always": "no_crash"}], workload=None)
+    assert "exited during the deployment" in " ".join(project.call(*RUN, code=3).split())
+
+
 def add_volume(project: Project, number: int, host: str) -> None:
     """Add a volume on a host. Claims take the smallest free volume, which has the lowest number."""
     name = f"{project.agents}-{number}"

@@ -22,7 +22,7 @@ class Member(NamedTuple):
     started: int
     parent: int
     exiting: bool = False
-    """The PF_EXITING flag, independent of ``state``: a stopped process runs again when it is killed."""
+    """Whether it is exiting or has SIGKILL pending. A stopped process becomes runnable in order to exit."""
 
     @property
     def stopped(self) -> bool:
@@ -98,12 +98,14 @@ def read(pid: int, foreign: ExcludedProcesses) -> Member | None:
     except OSError:
         return None
     end = stat.rindex(b")")
-    fields = stat[end + 2 :].split(None, 20)
+    fields = stat[end + 2 :].split(None, 29)
     state, flags = fields[0].decode(), int(fields[6])
     if state in "ZX" or flags & _KERNEL_THREAD or foreign.client.get(pid) == int(fields[19]):
         return None
     comm = stat[stat.index(b"(") + 1 : end].decode(errors="replace")
-    return Member(pid, state, comm, int(fields[19]), int(fields[1]), bool(flags & _EXITING))
+    exiting = bool(flags & (_EXITING | _SIGNALED) or int(fields[28]) & _SIGKILL_PENDING)
+    return Member(pid, state, comm, int(fields[19]), int(fields[1]), exiting)
 
 
-_KERNEL_THREAD, _EXITING = 0x0020_0000, 0x4
+_KERNEL_THREAD, _EXITING, _SIGNALED = 0x0020_0000, 0x4, 0x400
+_SIGKILL_PENDING = 1 << 8

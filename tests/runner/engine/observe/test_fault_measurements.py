@@ -302,7 +302,9 @@ def test_paths_through_nat_are_checked_once_however_soon_a_partition_ends(length
     assert not run.measurements.busy
 
 
-@pytest.mark.parametrize("outage", [{"fails": True}, {"unreachable": frozenset("h")}], ids=["error", "host away"])
+@pytest.mark.parametrize(
+    "outage", [{"fails": True}, {"unreachable": frozenset("h")}], ids=["error", "host away"]
+)
 @pytest.mark.parametrize(("ends_at", "done"), [(4.7, [False, True]), (7.0, [False, True]), (99.0, [False])])
 def test_the_nat_check_needs_two_samples_of_every_host_and_is_repeated(outage, ends_at, done):
     run = Run(step("apart", "isolate", "n1", "1s", "4s"), step("off", "pause", "n4", "8s", "1s"))
