@@ -53,6 +53,8 @@ from runner.records.run_directory import RunDirectory
 from runner.scenario.model import Expectation
 
 TICK_S = 0.05
+MAX_START_WAIT_S = 60.0
+"""The longest extension of a run for nodes that are still starting."""
 NO_SAMPLES_TIMEOUT_S = 60.0
 
 
@@ -315,7 +317,8 @@ class LiveRun:
         if self._closes[0] is not self.scheduler.plan:
             self._closes = self.scheduler.plan, closes_at(self.scheduler.plan, self._scenario.expect)
         closes, late_s = self._closes[1], self.agent_events.restart_delay_s(self.clock.now())
-        is_over = closes is not None and self.clock.timeline() >= closes + late_s
+        overdue_s = -1.0 if closes is None else self.clock.timeline() - closes - late_s
+        is_over = overdue_s >= 0 and not (overdue_s < MAX_START_WAIT_S and self.watch.awaits_start)
         if is_over and not self.run_control.led and not self.watch.awaits_progress:
             self.process_events()
             self.end("plan", "")

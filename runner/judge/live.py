@@ -26,6 +26,7 @@ from runner.predicates.predicate import Answer, Finding
 from runner.predicates.reported import missing_lists
 from runner.predicates.share import grouped, names
 from runner.predicates.snapshot import Snapshot
+from runner.predicates.visibility import exceeds_resolution
 from runner.scenario.model import Expectation, Scenario, That
 from runner.scenario.windows import BEFORE_WITHIN_S, WindowTimes, window_times, within_and_hold
 
@@ -274,6 +275,26 @@ class LiveJudge:
             hold.is_open and last.confirmed is not None and not last.neutral
             for hold, last in self._holds.values()
         )
+
+    @property
+    def awaits_start(self) -> bool:
+        """Whether the run must continue because ``always`` has no result yet for a restarted node.
+
+        A node that is still unresponsive when its start-up grace ends is observed for another resolution.
+        """
+        now, memory = self.history.snapshot, self.history.memory
+        if now is None or not any(e.phase == "always" for e in self._scenario.expect):
+            return False
+        for name, spans in memory.down.items():
+            node, back = now.nodes.get(name), spans[-1][1] if spans else None
+            if node is None:
+                continue
+            if node.status == "starting":
+                return True
+            is_up = node.answers and node.unready is None
+            if not (is_up or back is None or exceeds_resolution(now.t - back, memory.sample_s)):
+                return True
+        return False
 
     def _times(self, expectation: Expectation, begins: float, ends: float | None) -> WindowTimes:
         return window_times(expectation, self._units, begins, ends)

@@ -25,6 +25,7 @@ from runner.judge.node_results import NodeResults
 from runner.judge.sample_results import EPSILON, Resolution, SampleResult, unknown
 from runner.predicates.logic import applicable, conjunction
 from runner.predicates.predicate import Answer, Finding
+from runner.predicates.snapshot import Snapshot
 from runner.predicates.view import View
 from runner.predicates.visibility import Span, exceeds_resolution
 from runner.scenario.model import Expectation, That
@@ -140,6 +141,7 @@ class Window:
         self.stopped_unrecovered: dict[str, float] = {}
         """Node → when a later fault stopped it, if it was failing then and has not complied since."""
         self._failing: set[str] = set()
+        self.last_snapshot: Snapshot | None = None
         self.finished = False
         self.end = max((end for _, end in frame.spans), default=frame.opens)
         """The time of the last sample that counts, unless a hold is extended."""
@@ -181,7 +183,7 @@ class Window:
     def _feed_tracks(self, view: View) -> None:
         t = view.now.t
         if not view.now.is_blind:
-            self._last_sample = t
+            self._last_sample, self.last_snapshot = t, view.now
         for track in self.members:
             if track.cumulative and track.needs_sample(view):
                 track.evaluate(view)

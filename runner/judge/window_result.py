@@ -40,10 +40,18 @@ def resolve(window: Window) -> Resolution:
         if not window.expectation.missing and _starts_with_gap(window):
             return unknown(text, "check that these nodes report the facts, or lengthen the window")
         caveats.append(text)
+    if window.phase == "always" and found.answer is Answer.HELD and (starting := _still_starting(window)):
+        caveats.append(f"the run ended during the start-up grace of {names(starting)}")
     return found._replace(
         coverage=tuple(dict.fromkeys([*(item for part in members for item in part.coverage), *sampled])),
         caveats=tuple(dict.fromkeys(caveats)),
     )
+
+
+def _still_starting(window: Window) -> list[str]:
+    """Return the nodes that were exempt from the last sample because they had not responded yet."""
+    nodes = window.last_snapshot.nodes.values() if window.last_snapshot else ()
+    return [node.name for node in nodes if node.status == "starting"]
 
 
 def _starts_with_gap(window: Window) -> bool:

@@ -38,3 +38,17 @@ def test_a_node_that_another_fault_keeps_away_is_not_waited_for(run):
     run.clock.at(26.0, lambda: run.hosts.tell("down", node="n1", gone=[], leaked_s=0.0))
     assert run.end()[0] == "plan"
     assert run.when("heal") == [pytest.approx(run.when("steady")[0] + CLOSES_S, abs=0.1)]
+
+
+@pytest.mark.parametrize(("back_after_s", "ends_after_s"), [(0.2, 1.0), (4.0, 4.5), (99.0, 13.0)])
+def test_a_run_waits_for_the_start_up_grace_of_a_node(monkeypatch, tmp_path, back_after_s, ends_after_s):
+    """Otherwise ``always: up`` would hold for a node that never responds again."""
+    with simulated_run(monkeypatch, tmp_path, timeline=[KILL], expect=[{"always": "up"}]) as run:
+
+        def silence(*nodes):
+            run.hosts.silent = frozenset(nodes)
+
+        run.clock.at(10.0, lambda: silence("n1"))
+        run.clock.at(11.0, lambda: run.clock.at(run.when("steady")[0] + 25 + back_after_s, silence))
+        assert run.end()[0] == "plan"
+        assert run.when("heal") == [pytest.approx(run.when("steady")[0] + 25 + ends_after_s, abs=0.7)]

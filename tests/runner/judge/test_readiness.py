@@ -70,3 +70,11 @@ def test_an_answer_of_before_its_end_does_not_bring_a_node_back():
     events.insert(next(i for i, e in enumerate(events) if e["event"] == "sample" and e["t"] == 20.0), ended)
     (awaited,) = judge(scenario(expect("always", "up")), events).expectations
     assert (awaited.verdict, awaited.reason) == ("held", "up")
+
+
+def test_a_run_that_ends_during_the_start_up_grace_has_a_caveat():
+    always_up = scenario(expect("always", "up"))
+    (short,) = judge(always_up, killed(None, until=15).events()).expectations
+    assert "the run ended during the start-up grace of n1" in short.caveats
+    assert judge(always_up, killed(None).events()).verdict == "violated"
+    assert not judge(always_up, killed(1, until=15).events()).expectations[0].caveats
