@@ -155,6 +155,8 @@ class Result:
     """Whether the run reached its steady state, and so may have injected faults."""
     failed_start: bool = field(default=False, compare=False)
     """Whether the network, not Seatrial, is the reason that the steady state was not reached."""
+    may_have_crashed: bool = field(default=False, compare=False)
+    """Whether an inconclusive trial recorded an exit of a node that no fault explains."""
     identity: Identity = field(default_factory=Identity, compare=False)
 
     @property

@@ -24,6 +24,8 @@ from runner.records.verdict import Verdict, VerdictError
 _MILESTONE = re.compile(rb'"event": ?"(steady|end)"')
 _NODE_FAILURE = re.compile("not ready within|ended before it was ready|ended by itself")
 """Errors during start-up that the nodes cause."""
+_START_CRASH = re.compile("ended before it was ready|ended by itself|exited with code")
+_EXIT = re.compile(rb'"event": ?"(exited|crashed)"')
 
 
 def read_result(trial: GateTrial, folder: Path, *, never: Sequence[str] = (), message: str = "") -> Result:
@@ -61,7 +63,17 @@ def read_result(trial: GateTrial, folder: Path, *, never: Sequence[str] = (), me
         ended=ended,
         began=began,
         failed_start=is_down and not began and verdict.verdict == "inconclusive",
+        may_have_crashed=verdict.verdict == "inconclusive"
+        and "no_crash" in unchecked
+        and (bool(ended == "error" and _START_CRASH.search(detail)) or _has_unexpected_exit(directory)),
     )
+
+
+def _has_unexpected_exit(directory: RunDirectory) -> bool:
+    """Return whether the journal has an exit that no fault caused, even an uncertain or early one."""
+    with suppress(OSError, ValueError), open_content(directory.journal) as journal:
+        return any(_EXIT.search(line, 0, 120) and not json.loads(line).get("expected") for line in journal)
+    return False
 
 
 def _is_unhealthy(verdict: Verdict) -> bool:

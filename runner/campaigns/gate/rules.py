@@ -90,6 +90,12 @@ def never(name: str, tallies: Sequence[Tally], results: Sequence[Result]) -> Rul
         rule.gaps.append(
             f"{short_list(unchecked)} did not fully check '{name}': ended early or had observation gaps"
         )
+    if name == "no_crash":  # the allowance for inconclusive trials must not excuse a possible crash
+        rule.gaps += [
+            f"a node exited unexpectedly in {r.trial}: {'; '.join(r.reasons[:1])}"
+            for r in results
+            if r.may_have_crashed and not r.counts
+        ]
     rule.gaps += [_incomplete(t) for t in tallies if not t.is_complete]
     if counted:
         rule.support.append(f"no violation in {count(len(counted), 'trial')}")
