@@ -29,7 +29,9 @@ class Variant:
             return changes
         # A run that recorded less is compatible with anything, so it must not stand for the cell.
         files = identity.files if known.files is None else known.files
-        self._cells[cell] = replace(known, programs=known.programs or identity.programs, files=files)
+        variables = identity.variables if known.variables is None else known.variables
+        programs = known.programs or identity.programs
+        self._cells[cell] = replace(known, programs=programs, files=files, variables=variables)
         return []
 
 

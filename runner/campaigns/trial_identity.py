@@ -63,15 +63,18 @@ class Identity:
     files: Mapping[str, InputFile] | None = None
     """Referenced files by relative path; None for runs that predate ``inputs.json``."""
     programs: tuple[Program, ...] = ()
+    variables: Mapping[str, str] | None = None
+    """Hashes of the shell variables that the deployment uses and that were set; None if not recorded."""
 
     def release(self) -> str:
         """Return the node programs with short hashes."""
         return ", ".join(sorted(set(map(str, self.programs))))
 
     def contents(self) -> frozenset[str]:
-        """Return the hashes of all programs and input files."""
+        """Return the hashes of all programs, input files and shell variables."""
         files = (file.digest for file in (self.files or {}).values() if not file.is_output)
-        return frozenset({*files, *(program.sha256 or program.name for program in self.programs)})
+        programs = (program.sha256 or program.name for program in self.programs)
+        return frozenset({*files, *programs, *(self.variables or {}).values()})
 
     def is_interpreter_only(self) -> bool:
         """Return whether the nodes' interpreter is known, but none of the code that it runs."""
@@ -81,23 +84,33 @@ class Identity:
 
     def to_json(self) -> dict[str, Any]:
         """Return the identity as plain data."""
-        return {**asdict(self), "programs": [asdict(program) for program in self.programs]}
+        data = {**asdict(self), "programs": [asdict(program) for program in self.programs]}
+        if self.variables is None:
+            del data["variables"]
+        return data
 
     @classmethod
     def from_json(cls, data: Mapping[str, Any]) -> Identity:
         """Read plain data. Raises KeyError, TypeError, ValueError or AttributeError if it is damaged."""
         files = None if data["files"] is None else {k: InputFile(**v) for k, v in data["files"].items()}
-        return cls(dict(data["settings"]), files, tuple(Program(**p) for p in data["programs"]))
+        programs = tuple(Program(**p) for p in data["programs"])
+        return cls(dict(data["settings"]), files, programs, _variables(data))
 
 
 def of_run(folder: Path) -> Identity:
     """Read the identity that a run folder records."""
     run = RunDirectory(folder)
     settings, home = _parsed(read_file(run.scenario, "", []) or b"")
-    files = None
+    files = variables = None
     with suppress(OSError, ValueError, KeyError, TypeError):
-        files = _relative([InputFile(**f) for f in json.loads(run.inputs.read_bytes())["files"]], home)
-    return Identity(settings, files, _programs(run))
+        data = json.loads(run.inputs.read_bytes())
+        files = _relative([InputFile(**f) for f in data["files"]], home)
+        variables = _variables(data)
+    return Identity(settings, files, _programs(run), variables)
+
+
+def _variables(data: Mapping[str, Any]) -> dict[str, str] | None:
+    return {k: str(v) for k, v in dict(data["variables"]).items()} if "variables" in data else None
 
 
 def of_scenario(scenario: Scenario) -> Identity:
@@ -133,6 +146,7 @@ def differences(before: Identity, after: Identity, *, ignore_release: bool = Fal
     found = [
         *_diff_programs(before.programs, after.programs),
         *_diff_settings(before.settings, after.settings),
+        *_diff_variables(before.variables, after.variables),
     ]
     if before.files is not None and after.files is not None:
         # Files that both trials ran as node programs are compared above.
@@ -174,7 +188,21 @@ def conflicts(one: Identity, other: Identity) -> list[str]:
         programs = [tuple(replace(p, group="") for p in own if p.name in names) for own in programs]
     first, second = ({file.path: file for file in (i.files or {}).values()} for i in (one, other))
     files = [{path: own[path] for path in first.keys() & second.keys()} for own in (first, second)]
-    return [text for text, _ in (*_diff_programs(*programs), *_diff_files(*files))]
+    shells = [i.variables or {} for i in (one, other)]
+    variables = [{name: own[name] for name in shells[0].keys() & shells[1].keys()} for own in shells]
+    found = (*_diff_programs(*programs), *_diff_files(*files), *_diff_variables(*variables))
+    return [text for text, _ in found]
+
+
+def _diff_variables(
+    before: Mapping[str, str] | None, after: Mapping[str, str] | None
+) -> Iterator[tuple[str, bool]]:
+    if before is None or after is None:
+        return
+    for name in sorted({*before, *after}):
+        old, new = (own.get(name, "unset") for own in (before, after))
+        if old != new:
+            yield f"shell variable {name} ({old[:7]} → {new[:7]})", True
 
 
 def _diff_settings(before: Mapping[str, str], after: Mapping[str, str]) -> Iterator[tuple[str, bool]]:

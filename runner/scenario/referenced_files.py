@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Any, Literal
 
 from faults.agent.processes.executables import is_program
-from runner.networks.deploy.compose_inputs import inputs_of
+from runner.networks.deploy.compose_inputs import inputs_of, variables_of
 from runner.networks.deploy.config import Deploy
 from runner.networks.deploy.kubernetes import kustomization
 from runner.scenario.command_files import MAX_FILES, SYSTEM, CommandFiles
@@ -70,6 +70,17 @@ def references(scenario: Scenario) -> list[Reference]:
             found.setdefault(path, False)
     named = [Reference(p, found[p], "program" if is_program(p) else "data") for p in sorted(found)]
     return [*named, *(one for one in _of_folders(folders, scenario) if one.path not in found)]
+
+
+def shell_variables(scenario: Scenario) -> list[str]:
+    """Return the variables that a Compose deployment may take from the shell, whether or not they are set."""
+    deploy = scenario.network.deploy
+    if not (deploy and deploy.compose):
+        return []
+    overridden = {*deploy.env, "SEATRIAL_DEPLOYMENT"}
+    if scenario.network.place.get("engine"):
+        overridden |= {"DOCKER_HOST", "DOCKER_CONTEXT"}
+    return sorted(variables_of([_absolute(file, scenario.folder) for file in deploy.compose]) - overridden)
 
 
 def _deployment_mentions(deploy: Deploy, folder: str) -> Iterator[tuple[tuple[str, ...], list[str]]]:

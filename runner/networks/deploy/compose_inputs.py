@@ -1,9 +1,10 @@
-"""Finds the local files that Compose files mount or include, without running Compose."""
+"""Finds the local files and the variables that Compose files refer to, without running Compose."""
 
 from __future__ import annotations
 
 import os
-from collections.abc import Iterator, Sequence
+import re
+from collections.abc import Collection, Iterator, Sequence
 from contextlib import suppress
 from pathlib import Path
 
@@ -15,6 +16,13 @@ from runner.limits import MAX_INVENTORY_BYTES
 _PATH_KEYS = frozenset({"env_file", "include", "file", "path"})
 _MOUNT_KEYS = frozenset({"volumes", "source"})
 _SKIPPED = frozenset({"secrets", "build", "develop", "environment", "labels"})
+_NAME = r"[A-Za-z_][A-Za-z0-9_]*"
+_INTERPOLATION = re.compile(rf"\$(?:\$|\{{?({_NAME}))")
+_WITHOUT_VALUE = re.compile(rf"^[ \t]*(?:export[ \t]+)?({_NAME})[ \t\r]*$", re.MULTILINE)
+_INHERITING = (("environment",), ("build", "args"))
+"""The sections in which an entry without a value takes it from the shell."""
+_IMPLICIT = frozenset({"COMPOSE_PROFILES", "COMPOSE_ENV_FILES", "COMPOSE_DISABLE_ENV_FILE"})
+"""Variables that change the deployment although no file refers to them."""
 
 
 def inputs_of(files: Sequence[str]) -> list[str]:
@@ -27,7 +35,8 @@ def inputs_of(files: Sequence[str]) -> list[str]:
     pending, seen = [(file, project) for file in files], set(map(os.path.realpath, files))
     while pending:
         file, base = pending.pop()
-        for keys, text in _scalars(file):
+        for keys, node in _scalars(file, _SKIPPED):
+            text = node.value
             is_mount = keys[-1] in _MOUNT_KEYS and text.startswith(".")
             if not (is_mount or keys[-1] in _PATH_KEYS) or os.path.isabs(text):
                 continue
@@ -41,8 +50,48 @@ def inputs_of(files: Sequence[str]) -> list[str]:
     return sorted(found)
 
 
-def _scalars(file: str) -> Iterator[tuple[tuple[str, ...], str]]:
-    """Yield each scalar with the keys that lead to it."""
+def variables_of(files: Sequence[str]) -> set[str]:
+    """Return the variables that these Compose files (absolute paths) may take from the shell.
+
+    Included files and environment files count too. The top-level ``secrets`` are not inputs.
+    """
+    project = os.path.dirname(files[0])
+    names, env_files = set(_IMPLICIT), set()
+    pending, seen = [(file, project) for file in files], set(map(os.path.realpath, files))
+    while pending:
+        file, base = pending.pop()
+        env_files.add(os.path.join(base, ".env"))
+        for keys, node in _scalars(file):
+            if keys[1:2] == ("secrets",):
+                continue
+            names.update(_INTERPOLATION.findall(node.value), _inherited(keys, node))
+            if keys[-1] not in _PATH_KEYS or not os.path.isfile(path := os.path.join(base, node.value)):
+                continue
+            if "env_file" in keys:
+                env_files.add(path)
+            elif {"include", "extends"} & {*keys} and os.path.realpath(path) not in seen:
+                seen.add(os.path.realpath(path))
+                pending.append((path, os.path.dirname(path)))
+    for path in filter(os.path.isfile, env_files):
+        with suppress(OSError):
+            text = input_files.read_text(Path(path), MAX_INVENTORY_BYTES)
+            text = re.sub(r"(?m)^[ \t]*#.*", "", text)
+            names.update(_INTERPOLATION.findall(text), _WITHOUT_VALUE.findall(text))
+    return names - {""}
+
+
+def _inherited(keys: tuple[str, ...], node: yaml.ScalarNode) -> list[str]:
+    """Return the variable that an entry without a value names, in list or mapping syntax."""
+    keys = tuple(key for key in keys if key != "<<")
+    if node.tag.endswith(":null"):
+        keys, names = keys[:-1], [keys[-1]]
+    else:
+        names = _WITHOUT_VALUE.findall(node.value)
+    return names if any(keys[-len(section) :] == section for section in _INHERITING) else []
+
+
+def _scalars(file: str, skipped: Collection[str] = ()) -> Iterator[tuple[tuple[str, ...], yaml.ScalarNode]]:
+    """Yield each scalar with the keys that lead to it, except those below a ``skipped`` key."""
     pending: list[tuple[tuple[str, ...], yaml.Node | None]] = []
     with suppress(OSError, yaml.YAMLError, yaml_size.TooLarge):  # Compose reports an invalid file
         text = input_files.read_text(Path(file), MAX_INVENTORY_BYTES)
@@ -51,8 +100,8 @@ def _scalars(file: str) -> Iterator[tuple[tuple[str, ...], str]]:
     while pending:
         keys, node = pending.pop()
         if isinstance(node, yaml.ScalarNode):
-            yield keys, node.value
+            yield keys, node
         elif isinstance(node, yaml.SequenceNode):
             pending += [(keys, item) for item in node.value]
         elif isinstance(node, yaml.MappingNode):
-            pending += [((*keys, str(k.value)), v) for k, v in node.value if str(k.value) not in _SKIPPED]
+            pending += [((*keys, str(k.value)), v) for k, v in node.value if str(k.value) not in skipped]

@@ -172,3 +172,13 @@ def test_an_interpreter_alone_does_not_identify_a_release(project, module, statu
     (rule,) = (r for r in decision.rules if r.name == "inputs")
     assert (decision.answer, rule.status) == ("launch", status)
     assert ("unchanged" in str(rule.evidence)) != ("only an interpreter" in str(decision.reasons))
+
+
+def test_shell_variables_are_compared_if_both_trials_recorded_them():
+    first, second, unset = (Identity(variables=own) for own in ({"NOTE": "a"}, {"NOTE": "b"}, {}))
+    assert differences(first, second) == conflicts(first, second) == ["shell variable NOTE (a → b)"]
+    assert differences(unset, first) == ["shell variable NOTE (unset → a)"]
+    assert not differences(first, second, ignore_release=True)
+    assert not differences(Identity(), first)
+    for identity in (first, unset, Identity()):
+        assert Identity.from_json(identity.to_json()) == identity

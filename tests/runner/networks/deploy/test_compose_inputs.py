@@ -1,10 +1,10 @@
-"""The files that count as inputs of a Compose deployment."""
+"""The files and variables that count as inputs of a Compose deployment."""
 
 import os
 
 import pytest
 
-from runner.networks.deploy.compose_inputs import inputs_of
+from runner.networks.deploy.compose_inputs import inputs_of, variables_of
 
 
 @pytest.mark.parametrize(
@@ -26,3 +26,30 @@ def test_inputs(tmp_path, text, expected):
         (tmp_path / name).write_text(content)
     found = inputs_of([str(tmp_path / "compose.yaml")])
     assert [os.path.relpath(path, tmp_path) for path in found] == [".env", *expected]
+
+
+@pytest.mark.parametrize(
+    ("text", "expected"),
+    [
+        ("services: {n: {image: 'n:${A:-${B}}', labels: [$C, $$D, $$$E]}}  # $F", "A B C E"),
+        ("services: {n: {environment: [A, B=1, C=]}}", "A"),
+        ("services: {n: {environment: {A: null, B: C, D: ''}, build: {args: [E]}}}", "A E"),
+        ("x-env: &env {A: null}\nservices: {n: {environment: {<<: *env}}}", "A"),
+        ("services: {n: {env_file: node.env, volumes: ['./start.sh:/start.sh']}}", "BARE IN_VALUE"),
+        ("include: [more.yaml]", "INCLUDED"),
+        ("configs: {c: {environment: A}}\nsecrets: {s: {environment: B}}", "A"),
+        ("volumes: &loop [*loop]", ""),
+        ("services: [", ""),
+    ],
+)
+def test_variables(tmp_path, text, expected):
+    files = {
+        "compose.yaml": text,
+        "more.yaml": "include: [more.yaml]\nservices: {m: {image: $INCLUDED}}",
+        "node.env": "# $COMMENT\nBARE\nFIXED=${IN_VALUE}\n",
+        "start.sh": "echo $HOME",
+    }
+    for name, content in files.items():
+        (tmp_path / name).write_text(content)
+    found = variables_of([str(tmp_path / "compose.yaml")])
+    assert sorted(name for name in found if not name.startswith("COMPOSE_")) == expected.split()
