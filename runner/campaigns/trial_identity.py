@@ -23,7 +23,7 @@ from runner.scenario import yaml_parser
 from runner.scenario.chaostoolkit_settings import without_secrets
 from runner.scenario.model import Scenario
 from runner.scenario.overrides import read_file
-from runner.scenario.parameters import format_scalar
+from runner.scenario.parameters import format_scalar, recorded_values
 from runner.scenario.plugin_usage import PluginUsage
 from runner.scenario.validation import RESOLVED
 
@@ -271,7 +271,7 @@ def _settings(document: Mapping[str, Any]) -> tuple[Mapping[str, str], str]:
     kept = {k: v for k, v in document.items() if k not in _LABELS}
     for plugin in PluginUsage(origin).stored_plugins():
         kept[f"{plugin.kind} {plugin.name}"] = f"{plugin.source} {plugin.sha256}"
-    leaves = _leaves({**kept, "parameters": origin.get("parameters") or {}}, "")
+    leaves = _leaves({**kept, "parameters": recorded_values(origin) or {}}, "")
     return {path: _masked(text.replace(f"{home}/", "./") if home else text) for path, text in leaves}, home
 
 

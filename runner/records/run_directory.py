@@ -13,6 +13,8 @@ from typing import Any, Protocol
 from runner.records.compression import exists
 from runner.records.verdict import Verdict
 
+_NUMBER = re.compile(r"(0o[0-7]+|[-+]?(\.[0-9]+|[0-9]+(\.[0-9]*)?)([eE][-+]?[0-9]+)?)\Z")
+
 
 class DirectoryError(Exception):
     """A run directory cannot be created or written. The message is shown to the user."""
@@ -105,9 +107,13 @@ class RunDirectory:
         """Write the resolved scenario."""
         import yaml
 
+        class Dumper(yaml.CSafeDumper):  # libyaml, for speed with thousands of discovered nodes
+            """Also quotes the strings that only YAML 1.2 reads as numbers, such as ``008`` and ``1e3``."""
+
+        Dumper.add_implicit_resolver("tag:yaml.org,2002:float", _NUMBER, list("+-.0123456789"))
         text = yaml.dump(
             _plain(scenario.resolved),
-            Dumper=yaml.CSafeDumper,  # libyaml, for speed with thousands of discovered nodes
+            Dumper=Dumper,
             sort_keys=False,
             allow_unicode=True,
             width=110,

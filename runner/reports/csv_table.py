@@ -31,18 +31,25 @@ PROVENANCE = (
 )
 
 
+class _Numeral(str):
+    """A number as written, such as ``1.10``. It needs no escaping."""
+
+
 def render_csv(summary: Mapping[str, Any]) -> str:
     """Return the CSV text with a header row; parameter columns follow the scenario column."""
-    heading, rows = tidy_table(summary["trials"])
+    heading, rows = tidy_table(summary["trials"], as_written=True)
     return csv_line(heading) + "".join(map(csv_line, rows))
 
 
-def tidy_table(trials: Sequence[Mapping[str, Any]]) -> tuple[list[str], list[list[object]]]:
-    """Return the column names and the unescaped rows."""
+def tidy_table(
+    trials: Sequence[Mapping[str, Any]], *, as_written: bool = False
+) -> tuple[list[str], list[list[object]]]:
+    """Return the column names and the unescaped rows. ``as_written`` keeps the spelling of plain numbers."""
     names = dict.fromkeys(name for trial in trials for name in trial["values"])
     factors = [factor(name, (trial["values"].get(name, "") for trial in trials)) for name in names]
     first, *more = TRIAL
-    return [first, *_columns(factors), *more, *EXPECTATION, *PROVENANCE], list(_rows(trials, factors))
+    rows = list(_rows(trials, factors, as_written))
+    return [first, *_columns(factors), *more, *EXPECTATION, *PROVENANCE], rows
 
 
 def csv_line(row: Iterable[object]) -> str:
@@ -63,9 +70,11 @@ def _columns(factors: Sequence[Factor]) -> list[str]:
     return [f"parameter_{f.column}" if f.column in taken else f.column for f in factors]
 
 
-def _rows(trials: Sequence[Mapping[str, Any]], factors: Sequence[Factor]) -> Iterator[list[object]]:
+def _rows(
+    trials: Sequence[Mapping[str, Any]], factors: Sequence[Factor], as_written: bool
+) -> Iterator[list[object]]:
     for trial in trials:
-        given = [_value(f, trial["values"].get(f.name, "")) for f in factors]
+        given = [_value(f, trial["values"].get(f.name, ""), as_written) for f in factors]
         of_trial = [trial["run"], bool(trial["undisturbed"]), trial["seed"], trial["verdict"]]
         machine = trial["machine"] or {}
         made = [trial["seatrial"], _programs(trial["programs"])]
@@ -86,15 +95,17 @@ def _expectation(found: Mapping[str, Any]) -> list[object]:
     return [found["name"], found["phase"], found["verdict"], recovered, time, found["within_s"]]
 
 
-def _value(of: Factor, given: str) -> object:
+def _value(of: Factor, given: str, as_written: bool) -> object:
     number = of.numbers.get(given)
+    if number is not None and as_written and not of.unit:
+        return _Numeral(given)
     return given if number is None else int(number) if number.is_integer() else number
 
 
 def _cell(value: object) -> object:
     if isinstance(value, bool):
         return "true" if value else "false"
-    return escape_formula(value) if isinstance(value, str) else value
+    return escape_formula(value) if isinstance(value, str) and not isinstance(value, _Numeral) else value
 
 
 def _programs(found: Sequence[Mapping[str, Any]] | None) -> str:

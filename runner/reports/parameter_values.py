@@ -54,7 +54,9 @@ def factor(name: str, texts: Iterable[str]) -> Factor:
     units = {number[1] for number in read.values() if number}
     if read and all(read.values()) and len(units) == 1:
         numbers = {text: number[0] for text, number in read.items() if number}
-        return Factor(name, tuple(sorted(found, key=lambda t: numbers.get(t, -1e300))), numbers, units.pop())
+        # Two spellings of one plain number, such as 1.1 and 1.10, are labels.
+        if (unit := units.pop()) or len(set(numbers.values())) == len(numbers):
+            return Factor(name, tuple(sorted(found, key=lambda t: numbers.get(t, -1e300))), numbers, unit)
     return Factor(name, tuple(sorted(found)), {})
 
 

@@ -85,4 +85,4 @@ def x_axis(of: Factor, left: float, right: float) -> XAxis:
     words = ", ".join(filter(None, [unit, "log scale" if scale.is_log else ""]))
     name = f"{of.name} ({words})" if words else of.name
     places = {t: scale.at(n) for t, n in numbers.items()}
-    return XAxis(places, {t: f"{n / size:.4g}" for t, n in numbers.items()}, name, True)
+    return XAxis(places, {t: f"{n / size:.4g}" if unit else t for t, n in numbers.items()}, name, True)

@@ -56,6 +56,8 @@ class Substitution:
     used: set[str] = field(default_factory=set)
     came_from: dict[Loc, str] = field(default_factory=dict)
     command_names: set[str] = field(default_factory=set)
+    spellings: dict[str, str] = field(default_factory=dict)
+    """The numbers that were substituted as text and would print differently, such as ``1.10``."""
     _expanded: int = 0
 
     def document(self, data: Any) -> Any:
@@ -125,7 +127,10 @@ class Substitution:
 
     def _source_text(self, name: str) -> str:
         value = self.values[name]
-        return value if isinstance(value, str) else self.texts.get(name) or format_scalar(value)
+        text = value if isinstance(value, str) else self.texts.get(name) or format_scalar(value)
+        if type(value) in (int, float) and text != format_scalar(value):
+            self.spellings[name] = text
+        return text
 
     def _expand_reference(self, written: str, name: str, loc: Loc, network: bool, command: bool) -> str:
         """Expand one reference in a string. A name ends at a ``-`` if the longer name is unknown."""
@@ -153,6 +158,18 @@ class Substitution:
         hint = nearest_or_all(name, self.values)
         self.report.add(loc, f"there is no parameter '{name}'{hint}", settle=True)
         return written
+
+
+def recorded(values: Mapping[str, Any], spellings: Mapping[str, str]) -> dict[str, Any]:
+    """Return the parameters for a resolved scenario: as written, and as ``numbers`` if these differ."""
+    numbers = {name: values[name] for name in values if name in spellings}
+    return {"parameters": {**values, **spellings}, **({"numbers": numbers} if numbers else {})}
+
+
+def recorded_values(origin: Mapping[str, Any]) -> Any:
+    """Return the parameter values, with their original types, from the metadata that ``recorded`` made."""
+    written, numbers = origin.get("parameters", {}), origin.get("numbers")
+    return {**written, **numbers} if isinstance(written, dict) and isinstance(numbers, dict) else written
 
 
 def names_in_commands(network: Any) -> set[str]:

@@ -54,12 +54,15 @@ class Checker:
         whole: overrides.Assembly,
         data: dict[str, Any],
         report: Report,
-        values: dict[str, Any],
+        put: parameters.Substitution,
         origin: Mapping[str, Any],
         sha256: str,
     ) -> None:
-        self.whole, self.data, self.report, self.values = whole, data, report, values
+        self.whole, self.data, self.report, self.values = whole, data, report, dict(put.values)
         self.origin, self.sha256 = origin, sha256
+        self._recorded = parameters.recorded(put.values, put.spellings)
+        if "parameters" in origin:
+            self._recorded = {key: origin[key] for key in ("parameters", "numbers") if key in origin}
         define = data.get("define")
         self.context = Context(
             report,
@@ -87,7 +90,7 @@ class Checker:
         known = parameters.names_in_commands(self.data.get("network"))
         workload = self._workload(known)
         limits = self._limits(top)
-        parameters_ = self.origin.get("parameters", self.values)
+        parameters_ = parameters.recorded_values(self._recorded)
         toolkit = read_toolkit(self.data.get(KEY), parameters_, self.context)
         sweep: Mapping[str, tuple[str, ...]] = {}
         if not self.origin:  # a run's resolved scenario has one value per parameter
@@ -219,7 +222,7 @@ class Checker:
         file = str(self.origin.get("file", self.whole.file))
         name = top.name or _title(file)
         steps = tuple(d.step for d in drafts if d.step is not None)
-        values = dict(self.origin.get("parameters", self.values))
+        values = dict(parameters.recorded_values(self._recorded))
         folder, home = str(self.whole.folder.absolute()), str(self.whole.home.absolute())
         sha256 = str(self.origin.get("sha256", self.sha256))
         data = {k: v for k, v in self.data.items() if k not in ("parameters", "sweep")}
@@ -234,7 +237,7 @@ class Checker:
                 "folder": folder,
                 "home": home,
                 "sha256": sha256,
-                "parameters": values,
+                **self._recorded,
                 "lines": {
                     "timeline": [s.line for s in steps],
                     "expect": [e.made.line for e in expected if e.made],

@@ -60,6 +60,7 @@ def finding_text(scenario: Scenario, timeline: Timeline, seed: int, about: str, 
         "home": os.path.relpath(Path(scenario.home).resolve(), folder.resolve()),
         "folder": os.path.relpath(Path(scenario.folder).resolve(), Path(scenario.home).resolve()),
         "parameters": document[RESOLVED].get("parameters", {}),
+        **{key: value for key, value in document[RESOLVED].items() if key == "numbers"},
     }
     keep = f"To keep it as a regression test, copy this file into the folder of {Path(scenario.file).name}."
     return _text(document, seed, [*comment(f"Found by 'seatrial explore': {about}"), *comment(keep)])
