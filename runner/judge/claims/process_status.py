@@ -10,6 +10,7 @@ from faults.model import NodeStatus
 from runner.judge.claims.claim import Claim
 from runner.judge.claims.escapes import REAPPLY_S
 from runner.judge.claims.measurement import Measurement, Phase
+from runner.judge.claims.overlaps import early_restart
 from runner.judge.claims.process_age import first_sample_after, verify_new_processes
 from runner.judge.claims.result import TOLERANCE_S, ClaimResult
 from runner.judge.state.index import JournalIndex
@@ -340,7 +341,8 @@ def _momentary(
         evidence.append(Evidence("processes", f"are {claim}", text, max(seen), None if unknown else True))
     why = unknown[0] if unknown else ""
     if missing:
-        why = (
+        overlap = early_restart(account, missing[0], interval.start) if claim == "restarted" else ""
+        why = overlap or (
             f"the agent did not report that {names(missing)} {'was' if len(missing) == 1 else 'were'} {claim}"
         )
     done = False if any(e.agrees is False for e in evidence) else (None if missing or unknown else True)

@@ -7,6 +7,7 @@ from itertools import pairwise
 
 from faults.conditions.versions import Version
 from runner.judge.claims.claim import Claim
+from runner.judge.claims.overlaps import overtaken_upgrade
 from runner.judge.claims.process_age import first_sample_after, verify_new_processes
 from runner.judge.claims.result import TOLERANCE_S, ClaimResult
 from runner.judge.state.index import JournalIndex
@@ -28,7 +29,8 @@ def version_claim(account: JournalIndex, trial: Occurrence, interval: Interval) 
     wanted = {n: str(v) for n, v in state.get("versions", {}).items() if n in nodes}
     away = [n for n in nodes if _is_down(account, n, start, end)]
     found = {n: _since(account, n, wanted[n], start, end) for n in nodes if n in wanted and n not in away}
-    seen = {n: t for n, t in found.items() if t is not None}
+    overlaps = {n: overtaken_upgrade(account, n, wanted[n], (start, end), t) for n, t in found.items()}
+    seen = {n: t for n, t in found.items() if t is not None and not overlaps[n]}
     against = [e for n, t in seen.items() for e in _wrong_starts(account, trial, n, wanted[n], (t, end))]
     unseen = [n for n in nodes if n not in seen and not (seen and n in away)]
     looked = {n: verify_new_processes(account, n, start, t) for n, t in seen.items() if t > start}
@@ -53,7 +55,7 @@ def version_claim(account: JournalIndex, trial: Occurrence, interval: Interval) 
         max(seen.values(), default=None),
         healed_at,
         tuple(evidence),
-        _unreported_reason(unseen, wanted) or "".join(blind[:1]),
+        next(filter(None, overlaps.values()), "") or _unreported_reason(unseen, wanted) or "".join(blind[:1]),
         why_left,
     )
 

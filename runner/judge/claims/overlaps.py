@@ -1,0 +1,60 @@
+"""Steps that reach a node before it is back from an earlier step, which leaves one of them unverified."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from runner.judge.state.desired_state import AppliedState
+from runner.judge.state.index import JournalIndex
+
+REMEDY = "space the steps further apart, or run fewer trials at once"
+
+_SAME_INSTANT_S = 0.001
+"""Steps this close together are simultaneous. The journal rounds the times of state changes."""
+
+
+def overtaken_upgrade(
+    account: JournalIndex, node: str, version: str, span: tuple[float, float], started: float | None
+) -> str:
+    """Describe the wipe or upgrade that preceded the node's start as ``version``, or return an empty string.
+
+    A later start does not show that the version runs on the data that the upgrade found. ``span`` is the
+    upgrade's interval, and ``started`` is None if no start was reported. Times are on the run clock.
+    """
+    for change, action in _data_changes(account, node, version, span):
+        if started is None or started > change.at:
+            return (
+                f"{node} was due to {action} at {change.asked - account.start:.2f} s, before it had "
+                f"started as {version} on its old data; {REMEDY}"
+            )
+    return ""
+
+
+def _data_changes(
+    account: JournalIndex, node: str, version: str, span: tuple[float, float]
+) -> Iterator[tuple[AppliedState, str]]:
+    """Yield each change that wipes the node or switches it away from ``version``, with a description."""
+    was_wiped, previous = False, None
+    for change in account.line.changes:
+        current = change.state.get("versions", {}).get(node)
+        if span[0] - _SAME_INSTANT_S <= change.asked <= span[1] + _SAME_INSTANT_S:
+            if node in change.wiped() and not was_wiped:
+                yield change, "be wiped"
+            elif previous == version and current not in (None, version):
+                yield change, f"switch to {current}"
+        # Every state during a kill repeats its wipe, but only the first one removes data.
+        was_wiped, previous = bool(change.state.get("status", {}).get(node, {}).get("wipe")), current
+
+
+def early_restart(account: JournalIndex, node: str, due: float) -> str:
+    """Describe the container replacement that kept the node down at ``due``, or return an empty string."""
+    begun = [e for e in account.replacements if e["node"] == node and not e["done"] and e["t"] < due]
+    starts = [e["t"] for e in account.life if e["event"] == "started" and e.get("node") == node]
+    # The first start of a waiting node also counts as a replacement.
+    last_start = max((t for t in starts if t <= due), default=None)
+    if not begun or last_start is None or last_start >= begun[-1]["t"]:
+        return ""
+    cause = "a wipe" if begun[-1]["wipe"] else "an upgrade"
+    return (
+        f"{node} was due to restart at {due - account.start:.2f} s, before it was back from {cause}; {REMEDY}"
+    )
