@@ -116,7 +116,8 @@ def _variables(data: Mapping[str, Any]) -> dict[str, str] | None:
 def of_scenario(scenario: Scenario) -> Identity:
     """Return the identity that a trial would have now, without the programs, which only a run reports."""
     settings, home = _settings(without_secrets(scenario.resolved))
-    return Identity(settings, _relative(list(InputHashes(scenario).files.values()), home))
+    hashes = InputHashes(scenario)
+    return Identity(settings, _relative(list(hashes.files.values()), home), variables=hashes.variables)
 
 
 def with_outputs(identity: Identity, trials: Sequence[Identity]) -> Identity:

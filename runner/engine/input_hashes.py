@@ -1,4 +1,4 @@
-"""Hash the files that a scenario references, and record them in a run's ``inputs.json``."""
+"""Hash the files and shell variables that a scenario uses, and record them in a run's ``inputs.json``."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from dataclasses import asdict, dataclass, replace
 from faults.agent.processes.executables import is_program
 from runner.records.run_directory import DirectoryError, RunDirectory
 from runner.scenario.model import Scenario
-from runner.scenario.referenced_files import Kind, members, references
+from runner.scenario.referenced_files import Kind, members, references, shell_variables
 
 SECRET_BYTES = 32
 """A shorter data file may be a password. Its hash is stretched with scrypt, which makes guessing slow."""
@@ -81,6 +81,11 @@ def _stamp(path: str) -> _Stamp:
         return ()
 
 
+def _variable_digests(names: list[str]) -> dict[str, str]:
+    """Hash the variables that are set. Any of them may be a password, so the hashes are stretched."""
+    return {name: _stretched(json.dumps([name, os.environ[name]])) for name in names if name in os.environ}
+
+
 class InputHashes:
     """The referenced files of one scenario. A file is hashed again only after it was written."""
 
@@ -90,10 +95,14 @@ class InputHashes:
         self.files = self._read()
         self._initial = dict(self.files)
         self._stamps = dict(self._digests.keys())
+        names = shell_variables(scenario)
+        self.variables = _variable_digests(names) if names else None
 
     def record_start(self, directory: RunDirectory) -> None:
         """Write ``inputs.json``. Raises DirectoryError."""
         data = {"schema": 0, "files": [asdict(file) for file in self.files.values()]}
+        if self.variables is not None:
+            data["variables"] = self.variables
         directory.write(directory.inputs, json.dumps(data, indent=2) + "\n")
 
     def after_setup(self) -> None:

@@ -3,12 +3,14 @@
 import pytest
 
 from runner.campaigns.gate.gate_file import shared_network
-from runner.campaigns.trial_identity import differences, of_scenario
+from runner.campaigns.trial_identity import changes_since, differences, of_run, of_scenario
+from runner.engine.input_hashes import InputHashes
 from runner.engine.run import RunOptions, run_scenario
 from runner.networks import drivers
 from runner.networks.base import NetworkError, nothing
 from runner.networks.deploy import records
 from runner.networks.deploy.tools import run_tool
+from runner.records.run_directory import RunDirectory
 from runner.scenario import load
 
 COMMANDS = {"up": ["touch", "$deployment.$tag"], "down": ["rm", "-f", "$deployment.$tag"]}
@@ -71,6 +73,21 @@ def test_an_edited_compose_file_changes_the_identity(read, tmp_path, file):
     before = of_scenario(read(**COMPOSE).scenario)
     (tmp_path / file).write_text("bb")
     assert file in differences(before, of_scenario(read(**COMPOSE).scenario))[0]
+
+
+@pytest.mark.parametrize("name", ["NOTE", "UNSET", "TAG", "SEATRIAL_DEPLOYMENT", "UNUSED"])
+def test_only_shell_variables_that_reach_compose_change_the_identity(read, tmp_path, monkeypatch, name):
+    (tmp_path / "v1.yaml").write_text("services: {n: {command: [$NOTE, $UNSET, $TAG, $SEATRIAL_DEPLOYMENT]}}")
+    scenario = read(**{**COMPOSE, "deploy": {"compose": "v1.yaml", "env": {"TAG": "$tag"}}}).scenario
+    monkeypatch.setenv("NOTE", "first-password")
+    run = RunDirectory.create(tmp_path / "runs", "test")
+    run.write_scenario(scenario)
+    InputHashes(scenario).record_end(run)
+    assert "first-password" not in run.inputs.read_text()
+    assert changes_since(of_run(run.path), scenario) == []
+    monkeypatch.setenv(name, "second")
+    changed = [text.split()[2] for text in changes_since(of_run(run.path), scenario)]
+    assert changed == ([name] if name in ("NOTE", "UNSET") else [])
 
 
 def test_commands_need_allow_exec(read, tmp_path):
