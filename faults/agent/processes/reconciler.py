@@ -416,6 +416,9 @@ class Nodes:
                 gone = partial(self._gone_for, "restart", node, wipes)
                 latest = None if node.forked else _ticks()
                 self._begin(node, TerminateTask(since, gone, number, now() + _ESCALATE_S, latest))
+            elif node.begun and wipes:
+                why = "not wiped, because an earlier step was still stopping the node"
+                self._emit("wiped", node=name, gone=None, why=why)
 
     def _gone_for(self, why: str, node: Node, wipes: bool, task: Task) -> None:
         self.storage.perform(node)

@@ -167,6 +167,18 @@ def test_restart_is_another_process_whatever_the_policy(agent: Agent, tmp_path: 
     assert [m["pid"] for m in agent.members("b")] == [pids["b"]]
 
 
+def test_a_wipe_that_arrives_during_a_slow_stop_is_reported_as_unverified(
+    agent: Agent, tmp_path: Path
+) -> None:
+    script = f"trap '' TERM; : > {tmp_path}/file; exec sleep 1000"
+    running(agent, node("a", "sh", "-c", script, data=str(tmp_path)))
+    assert wait_for((tmp_path / "file").exists)
+    agent.change(1, events=[{"do": "restart", "nodes": ["a"], "signal": "term"}])
+    agent.change(2, events=[{"do": "restart", "nodes": ["a"], "wipe": True}])
+    assert agent.event("wiped", node="a")["gone"] is None
+    assert (tmp_path / "file").exists()
+
+
 def test_a_crash_is_told_and_followed_by_the_policy(agent: Agent) -> None:
     pids = running(agent, node("a", restarts="always"), node("b"))
     for name, pid in pids.items():
