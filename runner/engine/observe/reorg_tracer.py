@@ -19,31 +19,40 @@ class ReorgTracer:
 
     def __init__(self) -> None:
         self._blocks: dict[int, str] = {}
+        self._first_seen: dict[int, float] = {}
+        """Height → the time of the sample that first showed its current block."""
+        self._now = -inf
         self._tip: Point | None = None
         self._left: dict[int, float] = {}
         """Former tips that were not read again yet → when the node was seen to leave them."""
         self._suspects: list[int] = []
         """Known heights below a replaced block that may be replaced too, highest first."""
-        self._postponed: dict[int, float] = {}
-        """Heights replaced above a running search → when that was seen. Their searches follow it."""
+        self._postponed: dict[int, tuple[float, float]] = {}
+        """Heights replaced above a running search → the times that their searches will start with."""
         self._step = 0
         self._searched_from = inf
+        self._old_chain_seen = inf
+        """When the replaced block was first seen. A block first seen later may be on the new chain."""
         self._attempts = (-1, 0)
 
     def saw_tip(self, tip: Point, t: float) -> None:
-        """Record the node's current chain tip."""
+        """Record the node's current chain tip, before the other blocks of the sample at ``t``."""
+        self._now = t
         if tip == self._tip:
             return
         if self._tip is not None and self._tip[0] != tip[0]:
             self._left.setdefault(self._tip[0], t)
             if len(self._left) > BACKLOG:
                 del self._left[list(self._left)[BACKLOG // 2]]
-        fell = self._tip is not None and tip[0] < self._tip[0]
-        if fell or self._blocks.get(tip[0], tip[1]) != tip[1]:
-            self._search_below(tip[0], t)
-        self._tip, self._blocks[tip[0]] = tip, tip[1]
+        old_seen = self._store(*tip)
+        if self._tip is not None and tip[0] < self._tip[0]:
+            old_seen = self._first_seen.get(self._tip[0], t)
+        if old_seen is not None:
+            self._search_below(tip[0], t, old_seen)
+        self._tip = tip
         if len(self._blocks) > BLOCKS_KEPT:
-            del self._blocks[next(iter(self._blocks))]
+            oldest = next(iter(self._blocks))
+            del self._blocks[oldest], self._first_seen[oldest]
 
     def check(self, points: Iterable[Point], sent: float) -> list[Point]:
         """Process the blocks of a response; return those that were being re-read and are unchanged."""
@@ -52,18 +61,19 @@ class ReorgTracer:
             suspect = height in self._suspects and sent >= self._searched_from
             if left := self._left.get(height, inf) <= sent:
                 del self._left[height]
-            if self._blocks.setdefault(height, digest) != digest:
-                self._blocks[height] = digest
+            if (old_seen := self._store(height, digest)) is not None:
                 if suspect:
                     self._suspects, self._step = (
                         [h for h in self._suspects if h < height],
                         GALLOP * (self._step + 1),
                     )
-                elif not self._suspects:
-                    self._search_below(height, sent)
+                elif not self._suspects or height > self._suspects[0]:
+                    self._search_below(height, sent, old_seen)
             elif (suspect or left) and digest != EMPTY:
                 confirmed.append((height, digest))
-                if suspect:
+                if suspect and self._first_seen[height] > self._old_chain_seen:
+                    self._suspects.remove(height)  # the fork may still be below it
+                elif suspect:
                     self._suspects = [h for h in self._suspects if h > height]
         return confirmed
 
@@ -71,7 +81,7 @@ class ReorgTracer:
         """Choose the next height to query. A height that cannot be read is given up."""
         while self._postponed and not self._suspects:
             lowest = min(self._postponed)
-            self._search_below(lowest, self._postponed.pop(lowest))
+            self._search_below(lowest, *self._postponed.pop(lowest))
         if self._suspects:
             height = self._suspects[min(self._step, len(self._suspects) // 2)]
         elif (height := next((h for h in self._left if h <= tip), -1)) < 0:
@@ -82,14 +92,22 @@ class ReorgTracer:
             self._suspects = [h for h in self._suspects if h > height]
         return height
 
-    def _search_below(self, height: int, t: float) -> None:
+    def _store(self, height: int, digest: str) -> float | None:
+        """Store a block. If it replaces another, return when that one was first seen."""
+        if self._blocks.get(height) == digest:
+            return None
+        old_seen = self._first_seen.get(height)
+        self._blocks[height], self._first_seen[height] = digest, self._now
+        return old_seen
+
+    def _search_below(self, height: int, t: float, old_seen: float) -> None:
         if self._suspects and height > self._suspects[0]:
             # The new search would end at a block of the earlier reorg, and leave that reorg's depth open.
-            self._postponed[height] = t
+            self._postponed[height] = t, old_seen
             if len(self._postponed) > BACKLOG:
                 del self._postponed[max(self._postponed)]
             return
         self._suspects = sorted(
             (h for h, x in self._blocks.items() if h < height and x != EMPTY), reverse=True
         )
-        self._step, self._searched_from = 0, t
+        self._step, self._searched_from, self._old_chain_seen = 0, t, old_seen

@@ -1,6 +1,9 @@
 """The search for the common ancestor of a reorg."""
 
+import pytest
+
 from runner.engine.observe.reorg_tracer import ReorgTracer
+from runner.predicates.reorgs import Reorgs
 
 
 def test_a_second_reorg_does_not_end_the_search_for_the_first():
@@ -17,3 +20,58 @@ def test_a_second_reorg_does_not_end_the_search_for_the_first():
         if (height := tracer.next_height(7)) is not None:
             confirmed.update(tracer.check([(height, chain[height])], t))
     assert {(5, "b"), (6, "new")} <= confirmed
+
+
+def traced_depth(samples, chain):
+    """Return the depth bounds after ``samples`` of (tip, blocks read) and the search in ``chain``."""
+    tracer, reorgs, previous = ReorgTracer(), Reorgs({}), None
+    for t, (tip, points) in enumerate(samples):
+        tracer.saw_tip(tip, t)
+        tracer.check(points, t)
+        if tip != previous:
+            reorgs.record(t, ["n1"], [tip], tip)
+        if points:
+            reorgs.record(t, ["n1"], points)
+        previous = tip
+    for t in range(len(samples), len(samples) + 8):
+        tracer.saw_tip(tip, t)
+        if (height := tracer.next_height(tip[0])) is not None:
+            tracer.check([(height, chain[height])], t)
+            reorgs.record(t, ["n1"], [(height, chain[height])])
+    assert tracer.next_height(tip[0]) is None
+    return reorgs.depth("n1", 0, t, 1)[:2]
+
+
+@pytest.mark.parametrize(("block_5", "bounds"), [("b5", (1, 2)), ("new5", (3, 3))])
+@pytest.mark.parametrize(
+    "reorg",
+    [
+        [((7, "new7"), [])],
+        [((6, "b6"), [])],
+        [((8, "b8"), []), ((8, "b8"), [(7, "new7")]), ((8, "b8"), [(8, "b8")])],
+    ],
+    ids=["same height", "shorter chain", "longer chain"],
+)
+def test_a_block_first_read_after_the_replaced_one_does_not_end_the_search(reorg, block_5, bounds):
+    # The node skips height 6, so the block that is read there later may be on the new chain already.
+    before = [
+        ((4, "b4"), []),
+        ((5, "b5"), []),
+        ((5, "b5"), [(4, "b4")]),
+        ((7, "old7"), []),
+        ((7, "old7"), [(5, "b5")]),
+        ((7, "old7"), [(6, "b6")]),
+    ]
+    chain = {4: "b4", 5: block_5, 6: "b6", 7: "new7", 8: "b8"}
+    assert traced_depth(before + reorg, chain) == bounds
+
+
+def test_a_block_found_replaced_above_a_running_search_is_traced_afterwards():
+    tracer = ReorgTracer()
+    for t, tip in enumerate([(4, "a"), (5, "old"), (5, "b"), (6, "c"), (7, "old"), (8, "e")]):
+        tracer.saw_tip(tip, t)
+    tracer.check([(5, "b"), (6, "c")], 5)
+    tracer.check([(7, "d")], 6)
+    assert tracer.next_height(8) == 4
+    tracer.check([(4, "a")], 7)
+    assert tracer.next_height(8) == 6
