@@ -94,17 +94,26 @@ def made_up(count: int) -> Iterator[str]:
     core, apps = client.CoreV1Api(), client.AppsV1Api()
     about = {"generateName": "bench-pods-", "annotations": {ALLOW: "true"}}
     name = core.create_namespace({"metadata": about}).metadata.name
+    selector = {"matchLabels": {"app": "v"}}
+    spread = {
+        "topologyKey": "zone",
+        "maxSkew": 1,
+        "whenUnsatisfiable": "DoNotSchedule",
+        "labelSelector": selector,
+    }
     pod = {
         "terminationGracePeriodSeconds": 0,
         "nodeSelector": MARK,
         "tolerations": [{"operator": "Exists"}],
         "containers": [{"name": "v", "image": "none"}],
+        # The scheduler may otherwise put all pods in one zone, which cannot be partitioned.
+        "topologySpreadConstraints": [spread],
     }
     spec = {
         "serviceName": "v",
         "replicas": count,
         "podManagementPolicy": "Parallel",
-        "selector": {"matchLabels": {"app": "v"}},
+        "selector": selector,
         "template": {"metadata": {"labels": {"app": "v"}}, "spec": pod},
     }
     try:
@@ -139,6 +148,7 @@ def compare(cluster: api.Cluster, namespace: str, count: int) -> None:
         asking = load(
             scenario_of(namespace), survey=lambda network, folder: discover(cluster, network).groups
         )
+        assert asking.scenario, asking.problems
         make(asking.scenario, nodes_of(asking.scenario.network), 1)
 
     surveys, plans, lists = [], [], []
