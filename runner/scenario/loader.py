@@ -183,7 +183,7 @@ def _check(
     report_null_values(data, (), report)
     if there is not None:
         data["network"] = discovery.insert_discovered(data["network"], there)
-    checker = Checker(whole, data, report, put, origin, sha256)
+    checker = Checker(whole, data, report, dict(put.values), origin, sha256, spellings=put.spellings)
     return checker.scenario(allow_exec=allow_exec), report.found
 
 

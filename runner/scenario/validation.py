@@ -54,13 +54,15 @@ class Checker:
         whole: overrides.Assembly,
         data: dict[str, Any],
         report: Report,
-        put: parameters.Substitution,
+        values: dict[str, Any],
         origin: Mapping[str, Any],
         sha256: str,
+        *,
+        spellings: Mapping[str, str] | None = None,
     ) -> None:
-        self.whole, self.data, self.report, self.values = whole, data, report, dict(put.values)
+        self.whole, self.data, self.report, self.values = whole, data, report, values
         self.origin, self.sha256 = origin, sha256
-        self._recorded = parameters.recorded(put.values, put.spellings)
+        self._recorded = parameters.recorded(values, spellings or {})
         if "parameters" in origin:
             self._recorded = {key: origin[key] for key in ("parameters", "numbers") if key in origin}
         define = data.get("define")
