@@ -25,15 +25,23 @@ def kill_and_read(pid):
     return read(pid, ExcludedProcesses())
 
 
-def test_a_stopped_process_is_exiting_as_soon_as_it_is_killed():
-    """It becomes runnable in order to exit, which must not count as a lapse of a pause."""
+def paused_then_killed():
+    """Return a process's state when paused and when killed. The latter is None if it exited too soon."""
     with subprocess.Popen(["sleep", "60"], start_new_session=True) as child, ThreadPoolExecutor(1) as thread:
         child.send_signal(signal.SIGSTOP)
         os.waitpid(child.pid, os.WUNTRACED)
         try:
-            paused = read(child.pid, ExcludedProcesses())
-            killed = thread.submit(kill_and_read, child.pid).result()
+            return read(child.pid, ExcludedProcesses()), thread.submit(kill_and_read, child.pid).result()
         finally:
             child.kill()
+
+
+def test_a_stopped_process_is_exiting_as_soon_as_it_is_killed():
+    """It becomes runnable in order to exit, which must not count as a lapse of a pause."""
+    for _ in range(20):
+        paused, killed = paused_then_killed()
+        if killed:
+            break
     assert (paused.stopped, paused.exiting) == (True, False)
-    assert killed is None or killed.exiting  # None: this thread blocked, and the process has exited
+    assert killed is not None
+    assert killed.exiting
