@@ -38,10 +38,6 @@ def paused_then_killed():
 
 def test_a_stopped_process_is_exiting_as_soon_as_it_is_killed():
     """It becomes runnable in order to exit, which must not count as a lapse of a pause."""
-    for _ in range(20):
-        paused, killed = paused_then_killed()
-        if killed:
-            break
-    assert (paused.stopped, paused.exiting) == (True, False)
-    assert killed is not None
-    assert killed.exiting
+    attempts = [paused_then_killed() for _ in range(50)]  # the process sometimes gets the CPU first
+    assert {(paused.stopped, paused.exiting) for paused, _ in attempts} == {(True, False)}
+    assert {killed.exiting for _, killed in attempts if killed} == {True}
