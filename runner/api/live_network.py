@@ -20,12 +20,14 @@ from runner.records.journal import Reader
 from runner.records.run_directory import RunDirectory
 from runner.records.verdict import ExpectationVerdict
 from runner.scenario import load
+from runner.scenario.windows import CHECK_WITHIN_S
 
 Condition = str | Mapping[str, Any] | Sequence["Condition"]
 """The value of a scenario's ``that``."""
 POLL_INTERVAL_S = 0.5
 POLL_BACKOFF_FACTOR = 4
-"""The least pause between two readings of the journal, as a multiple of the time that one takes."""
+"""The least pause between two readings of the journal, as a multiple of the CPU time that one takes."""
+MAX_BACKOFF_S = 2.0
 EVIDENCE_WITHIN_S = 15.0
 
 
@@ -133,14 +135,16 @@ class Network:
         self,
         that: Condition,
         *,
-        within: str | float = "2s",
+        within: str | float | None = None,
         hold: str | float | None = None,
         missing: str | None = None,
         name: str | None = None,
         brief: bool = False,
     ) -> ExpectationVerdict:
-        """Require a condition to be met ``within`` a time from now, and to last for ``hold``.
+        """Require a condition to be met ``within`` a time, and to last for ``hold``.
 
+        ``within`` counts from the last start or end of a fault, however late the call. Without it, the
+        condition must be met 2 s after the call.
         The whole window is watched for a relapse; with ``brief``, a recovery returns once it has lasted.
         Raises ViolatedError, InconclusiveError or InputError.
         """
@@ -148,10 +152,14 @@ class Network:
         name = name or f"expect-{len(self._expectations) + 1}"
         if name in self._expectations:
             raise InputError(f"an expectation named '{name}' already exists: choose another name")
-        fields = {"name": name, "that": that, "within": duration(within)}
+        fields = {
+            "name": name,
+            "that": that,
+            "within": duration(CHECK_WITHIN_S if within is None else within),
+        }
         fields |= {} if hold is None else {"hold": duration(hold)}
         fields |= {} if missing is None else {"missing": missing}
-        reply = self._request("check", expect=to_json(fields))
+        reply = self._request("check", expect=to_json(fields), from_call=within is None)
         self._expectations[name] = None
         result = self._await_result(reply["scenario"], brief=brief)
         self._expectations[name] = reply["expect"]
@@ -206,11 +214,9 @@ class Network:
         if loaded.scenario is None:
             raise InputError(*(problem.message for problem in loaded.problems))
         while True:
-            began = time.monotonic()
+            began = time.thread_time()
             status = check_status(loaded.scenario, self._journal)
-            if status.is_final or (
-                brief and (status.result.phase, status.result.verdict) == ("after", "held")
-            ):
+            if status.is_final or (brief and status.has_recovered):
                 return status.result
             self._pause(began, 0.0 if brief else status.remaining_s)
 
@@ -218,16 +224,16 @@ class Network:
         """Wait for pending fault measurements. ``expect`` and ``close`` report any that stay missing."""
         deadline = time.monotonic() + EVIDENCE_WITHIN_S
         while True:
-            began = time.monotonic()
+            is_late, began = time.monotonic() > deadline, time.thread_time()
             gaps = evidence_gaps(index_of(self._journal)[0]).keys()
-            if gaps <= self._overdue or began > deadline:
+            if gaps <= self._overdue or is_late:
                 self._overdue = set(gaps)
                 return
             self._pause(began)
 
     def _pause(self, reading_began: float, least_s: float = 0.0) -> None:
         """Wait before the next reading of the journal. Raises RunError if the run ends meanwhile."""
-        backoff_s = POLL_BACKOFF_FACTOR * (time.monotonic() - reading_began)
+        backoff_s = min(POLL_BACKOFF_FACTOR * (time.thread_time() - reading_began), MAX_BACKOFF_S)
         if self._process.wait(max(POLL_INTERVAL_S, backoff_s, least_s)):
             raise self._ended()
 

@@ -30,6 +30,8 @@ class CheckStatus:
     result: ExpectationVerdict
     remaining_s: float
     is_final: bool
+    has_recovered: bool
+    """Whether a recovery held, and was watched for ``hold`` after the call."""
 
 
 def check_status(scenario: Scenario, journal: Iterable[Event]) -> CheckStatus:
@@ -38,13 +40,15 @@ def check_status(scenario: Scenario, journal: Iterable[Event]) -> CheckStatus:
     (result,) = judge(scenario, journal).expectations
     expectation = as_checked(scenario.expect[0], index)
     (frame,) = frames_of(expectation, index, prove(index), scenario.network.units)
-    remaining_s = max(frame.closes, index.checks[expectation.name]) + index.every() + SETTLE_S - index.last_t
+    called = index.checks[expectation.name]
+    remaining_s = max(frame.closes, called) + index.every() + SETTLE_S - index.last_t
     if result.verdict == "held" and (gaps := evidence_gaps(index)):
         result = replace(result, verdict="unknown", reason="; ".join(gaps.values()), remedy=UNVERIFIED)
     patience_s = max(LATE_EVIDENCE_S, EXTRA_HOLDS * float(index.learnt.get("hold_s") or HOLD_S))
-    return CheckStatus(
-        result, remaining_s, remaining_s <= (-patience_s if result.verdict == "unknown" else 0)
-    )
+    is_final = remaining_s <= (-patience_s if result.verdict == "unknown" else 0)
+    is_current = max(index.samples[-1:], default=called) >= called + frame.hold_s
+    has_recovered = is_current and (result.phase, result.verdict) == ("after", "held")
+    return CheckStatus(result, remaining_s, is_final, has_recovered)
 
 
 def evidence_gaps(index: JournalIndex) -> dict[str, str]:

@@ -14,7 +14,7 @@ from runner.judge.state.index import JournalIndex
 from runner.judge.state.occurrences import Occurrence
 from runner.judge.window import Frame
 from runner.scenario.model import Expectation
-from runner.scenario.windows import HOLD_S, window_times, within_and_hold
+from runner.scenario.windows import CHECK_WITHIN_S, HOLD_S, window_times, within_and_hold
 
 NOT_STEADY = (
     "the steady state was never reached",
@@ -79,26 +79,42 @@ def as_checked(expectation: Expectation, account: JournalIndex) -> Expectation:
 def _check_frames(
     expectation: Expectation, account: JournalIndex, proofs: Mapping[str, Proof], units: Mapping[str, float]
 ) -> Iterator[Frame]:
-    """Yield the window that a ``check`` event opened. It lasts ``within`` plus ``hold``."""
+    """Yield the window of a ``check`` event. It is watched for ``within`` plus ``hold`` after the call.
+
+    ``within`` counts from the last start or end of a fault, so that a late call extends no deadline.
+    """
     called = account.checks[expectation.name]
     earlier = {t.name for t in account.trials.values() if t.end is not None and t.end <= called}
+    within, hold = within_and_hold(expectation, units, 2 * float(account.learnt.get("hold_s") or HOLD_S))
 
-    def deadline(trial: str, begun: float, opens: float) -> Frame:
-        frame = _deadline(expectation, account, trial, begun, opens, units)
-        return replace(frame, disturbed=_next_fault(account, earlier, opens), origin=CALL)
+    def deadline(trial: str, begun: float, opens: float, origin: str) -> Frame:
+        watched = _deadline(expectation, account, trial, begun, max(called, opens), units)
+        spans = ((opens, watched.spans[0][1]),)
+        disturbed = _next_fault(account, earlier, opens)
+        return replace(
+            watched, opens=opens, limit=opens + within, spans=spans, disturbed=disturbed, origin=origin
+        )
 
     if not expectation.of:
-        yield deadline("", called, called)
+        yield deadline("", called, called, CALL)
         return
-    within, hold = within_and_hold(expectation, units, 2 * float(account.learnt.get("hold_s") or HOLD_S))
+    from_call = _counts_from_call(account.check_origins.get(expectation.name), within)
+    heals = (ended(account, proofs[name]) for name in earlier if name in proofs)
+    since = called if from_call else max((t for t in heals if t is not None), default=-inf)
     for whole in _frames(replace(expectation, within=None), account, proofs, units):
-        opens = max(called, whole.opens)
         if whole.why_unknown:
             yield whole
         elif expectation.phase == "after":
-            yield deadline(whole.trial, whole.begun, opens)
+            origin = CALL if from_call else f"the end of {whole.trial}"
+            yield deadline(whole.trial, whole.begun, max(since, whole.opens), origin)
         else:
-            yield _clipped(whole, opens + within, opens + within + hold)
+            start = max(since, whole.onsets[0])
+            yield _clipped(whole, start + within, max(called, start) + within + hold)
+
+
+def _counts_from_call(origin: str | None, within_s: float) -> bool:
+    """Return whether a check names no deadline. Older journals show that only by the default value."""
+    return origin == "call" if origin else within_s == CHECK_WITHIN_S
 
 
 def _deadline(

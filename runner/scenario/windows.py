@@ -16,6 +16,8 @@ HOLD_S = 3.0
 """The default ``hold``. A run may extend it based on the measured block interval."""
 BEFORE_WITHIN_S = 60.0
 """The default timeout for reaching the steady state."""
+CHECK_WITHIN_S = 2.0
+"""The time that ``Network.expect`` allows after the call if no ``within`` is given."""
 
 
 @dataclass(frozen=True)

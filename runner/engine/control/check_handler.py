@@ -1,4 +1,4 @@
-"""The ``check`` request: an expectation whose window opens now, rather than at a fault's start or end."""
+"""The ``check`` request: an expectation that a client adds to a run in progress."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from runner.scenario.model import Named, Scenario
 
 
 def start_check(live: TimelineContext, message: Mapping[str, Any], reply: Reply) -> None:
-    """Journal the start of the window, and reply with a scenario that has only this expectation."""
+    """Journal the call, and reply with a scenario that has only this expectation."""
     if live.over or live.clock.zero is None:
         raise RequestRefused(live.why or "the run is not in progress")
     plan = live.scheduler.plan
@@ -25,7 +25,7 @@ def start_check(live: TimelineContext, message: Mapping[str, Any], reply: Reply)
     name = scenario.expect[0].name
     if any(other.name == name for other in live.expected):
         raise RequestRefused(f"the scenario already has an expectation named '{name}': choose another name")
-    live.write("check", name=name)
+    live.write("check", name=name, origin="call" if message.get("from_call") else "fault")
     reply({"scenario": scenario.resolved, "expect": expectation})
 
 

@@ -135,8 +135,10 @@ class JournalIndex(Timeline):
     """The time ranges without heartbeats because the monitor process was not running."""
     problems: list[ProblemEvent] = field(default_factory=list)
     triggers: list[TriggerEvent] = field(default_factory=list)
+    check_origins: dict[str, str | None] = field(default_factory=dict)
+    """Expectation → what its ``within`` counts from; None in journals of earlier versions."""
     checks: dict[str, float] = field(default_factory=dict)
-    """Expectation → the time at which a client opened its window."""
+    """Expectation → the time at which a client added it."""
     heals: list[HealEvent] = field(default_factory=list)
     healed: HealedEvent | None = None
     end: EndEvent | None = None
@@ -214,6 +216,7 @@ class JournalIndex(Timeline):
 
     def _check(self, event: CheckEvent) -> None:
         self.checks[event["name"]] = float(event["t"])
+        self.check_origins[event["name"]] = event.get("origin")
 
     def _anew(self, event: AnewEvent) -> None:
         if self.end is not None:

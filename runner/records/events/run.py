@@ -84,10 +84,11 @@ class AnewEvent(Stamped):
 
 
 class CheckEvent(Stamped):
-    """A client opened the window of the expectation ``name``."""
+    """A client added the expectation ``name``, whose ``within`` counts from ``origin``."""
 
     event: NotRequired[Literal["check"]]
     name: str
+    origin: NotRequired[Literal["fault", "call"]]
 
 
 class StepEvent(Stamped):
