@@ -27,7 +27,7 @@ def resolve_invariant(window: Window, track: Track) -> Resolution:
         text = _dated(window, bad[0]) + (f" (in {len(bad)} of {counted} samples)" if len(bad) > 1 else "")
         if frame.tolerate_s:
             text += f", for longer than the tolerated {frame.tolerate_s:g} s"
-        return Resolution(Answer.VIOLATED, text, None, worst.distance, worst.unit)
+        return Resolution(Answer.VIOLATED, text, None, worst.distance, worst.unit, failed_at=_time(bad[0]))
     if frame.cut_short:
         return window.incomplete()
     if failed:
@@ -99,8 +99,9 @@ def _cumulative(window: Window, track: Track) -> Resolution:
     if last.answer is Answer.VIOLATED and not (frame.cut_short and track.awaits_witness):
         if track.awaits_witness and (unobserved := window.unobserved_end()):
             return unobserved
-        text = _dated(window, SampleResult(track.first_violated or frame.closes, last))
-        return Resolution(Answer.VIOLATED, text, None, last.distance, last.unit, caveats=last.caveats)
+        first = SampleResult(track.first_violated or frame.closes, last)
+        found = Resolution(Answer.VIOLATED, _dated(window, first), None, last.distance, last.unit)
+        return found._replace(caveats=last.caveats, failed_at=_time(first))
     if frame.cut_short:
         return window.incomplete()
     if last.answer is not Answer.HELD:
@@ -114,6 +115,10 @@ def _has_capped_share(track: Track) -> bool:
     """Return whether ``exactly`` or ``at most`` lets a later event change the result in either direction."""
     predicates = (leaf.predicate for leaf in leaves(track.that) if isinstance(leaf, Named))
     return any(isinstance(one, NodePredicate) and parse_share(one.share).is_capped for one in predicates)
+
+
+def _time(mark: SampleResult) -> float | None:
+    return None if mark.finding.overall else mark.t
 
 
 def _dated(window: Window, mark: SampleResult) -> str:

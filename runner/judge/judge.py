@@ -282,6 +282,8 @@ def _verdict(
         found.caveats,
         found.remedy if found.answer is Answer.UNKNOWN else "",
         window_s=(frame.opens - frame.zero, ends - frame.zero) if frame.origin else None,
+        failed_s=found.failed_at - frame.zero if found.causes and found.failed_at is not None else None,
+        causes=found.causes,
     )
 
 
@@ -302,5 +304,5 @@ def _only_with_evidence(
                 f"{found.reason}; not counted as a violation, because fault '{proof.trial.name}' was "
                 f"not verified: {proof.reason}"
             )
-            return found._replace(answer=Answer.UNKNOWN, reason=text, remedy=UNVERIFIED)
+            return found._replace(answer=Answer.UNKNOWN, reason=text, remedy=UNVERIFIED, causes=())
     return found

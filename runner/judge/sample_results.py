@@ -9,6 +9,7 @@ from typing import NamedTuple
 from runner.predicates.evidence import Coverage
 from runner.predicates.predicate import Answer, Finding
 from runner.predicates.visibility import Span, exceeds_resolution
+from runner.records.cause import Cause
 
 EPSILON = 1e-6
 NOT_SAMPLED = "reduce the load on the runner's machine, or allow gaps with 'missing'"
@@ -42,6 +43,9 @@ class Resolution(NamedTuple):
     remedy: str = ""
     coverage: tuple[Coverage, ...] = ()
     caveats: tuple[str, ...] = ()
+    failed_at: float | None = None
+    """The run-clock time of the failure that the reason describes, if it has one."""
+    causes: tuple[Cause, ...] = ()
 
 
 def unknown(reason: str, remedy: str) -> Resolution:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from runner.judge.causes import causes_of
 from runner.judge.deadline import resolve_deadline
 from runner.judge.invariant import resolve_invariant
 from runner.judge.sample_results import Resolution, samples, unknown
@@ -45,6 +46,7 @@ def resolve(window: Window) -> Resolution:
     return found._replace(
         coverage=tuple(dict.fromkeys([*(item for part in members for item in part.coverage), *sampled])),
         caveats=tuple(dict.fromkeys(caveats)),
+        causes=causes_of(window, members) if found.answer is Answer.VIOLATED else (),
     )
 
 

@@ -10,6 +10,8 @@ from dataclasses import dataclass
 from enum import Enum
 from typing import Literal, NamedTuple
 
+from runner.records.cause import Cause
+
 
 class Observed(Enum):
     """The outcome of examining one node."""
@@ -96,6 +98,8 @@ class Evidence:
     """For progress: the latest start of a hold that the observed rises confirm."""
     error: str = ""
     """Set if custom code raised an exception or returned no result."""
+    causes: tuple[Cause, ...] = ()
+    """Typed details of a failure, such as the height of a fork."""
 
 
 class Needs(NamedTuple):

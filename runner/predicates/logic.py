@@ -32,6 +32,7 @@ def conjunction(parts: Sequence[Finding]) -> Finding:
     return next((part for part in worst if part.distance is not None), worst[0])._replace(
         reason="; ".join(dict.fromkeys(part.reason for part in worst if part.reason)),
         nodes=nodes,
+        causes=tuple(cause for part in worst for cause in part.causes),
         overall=all(part.overall for part in worst),
         coverage=tuple(dict.fromkeys(item for part in parts for item in part.coverage)),
         caveats=tuple(dict.fromkeys(text for part in parts for text in part.caveats)),

@@ -17,6 +17,7 @@ from faults.fields import Values
 from faults.plugins import PluginError
 from faults.registry import LazyRegistry, Registry
 from runner.predicates.evidence import Coverage, Evidence, Needs
+from runner.records.cause import Cause
 
 if TYPE_CHECKING:
     from runner.predicates.view import View
@@ -65,6 +66,7 @@ class Finding(NamedTuple):
     """For progress: the latest start of a hold that the observed rises confirm."""
     error: str = ""
     """A failure of custom code. Unlike a coverage gap it is never excused, so its window cannot hold."""
+    causes: tuple[Cause, ...] = ()
 
 
 class Predicate(Values):

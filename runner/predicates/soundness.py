@@ -55,6 +55,7 @@ def decide(evidence: Evidence, view: View, needs: Needs) -> Finding:
         caveats=evidence.caveats + _slow_polls(view, needs.facts),
         confirmed=evidence.confirmed,
         error=evidence.error,
+        causes=evidence.causes,
     )
     return _despite_lost_host(found, view, needs) if view.now.lost else found
 

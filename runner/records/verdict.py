@@ -8,6 +8,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass, field
 from typing import Any, Literal
 
+from runner.records.cause import Cause
 from runner.records.peer_comparison import PeerComparison
 from runner.records.propagation import Propagation
 
@@ -78,6 +79,10 @@ class ExpectationVerdict:
     """How to close the gap behind an unknown result."""
     window_s: Sequence[float] | None = None
     """The start and the end or deadline, in timeline seconds; only written for ``Network.expect``."""
+    failed_s: float | None = None
+    """The time of the violation, in timeline seconds; only written if the violation has one."""
+    causes: tuple[Cause, ...] = ()
+    """The conditions that failed; only written for a violation."""
 
 
 @dataclass(frozen=True)
@@ -216,8 +221,9 @@ class Verdict:
         for load in plain["workload"].values():
             load.update({key: load[older] for key, older in _WORKLOAD_KEYS.items()})
         for expectation in plain["expectations"]:
-            if expectation["window_s"] is None:
-                del expectation["window_s"]
+            for optional in ("window_s", "failed_s", "causes"):
+                if expectation[optional] in (None, []):
+                    del expectation[optional]
         for optional in ("undisturbed", "workload", "remedies", "reported_peers", "propagation", "plugins"):
             if not plain[optional]:
                 del plain[optional]
@@ -258,6 +264,7 @@ def _expectation(data: Mapping[str, Any]) -> ExpectationVerdict:
         CoverageCount(**_known(CoverageCount, item)) for item in known.get("coverage", ())
     )
     known["caveats"] = tuple(known.get("caveats", ()))
+    known["causes"] = tuple(Cause(**_known(Cause, one)) for one in known.get("causes", ()))
     if known.get("bound_distance"):
         known["bound_distance"] = BoundDistance(**_known(BoundDistance, known["bound_distance"]))
     return ExpectationVerdict(**known)

@@ -1,0 +1,46 @@
+"""The typed causes of a violated window."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from runner.judge.expressions import leaves
+from runner.judge.sample_results import Resolution
+from runner.judge.window import Track, Window
+from runner.predicates.predicate import Answer, Finding
+from runner.records.cause import BOUND, Cause
+from runner.scenario.model import Is, Named
+
+
+def causes_of(window: Window, members: list[Resolution]) -> tuple[Cause, ...]:
+    """Return the causes of a violated window, given the result of each of its members.
+
+    If only the members' conjunction is violated, each member that failed at some time is a cause.
+    """
+    pairs = list(zip(window.members, members, strict=True))
+    blamed = [(track, result) for track, result in pairs if result.answer is Answer.VIOLATED] or pairs
+    return tuple(dict.fromkeys(cause for track, result in blamed for cause in _causes(track, result)))
+
+
+def subject(leaf: Is | Named) -> Cause:
+    """Return the cause that only names a condition and its fact."""
+    if isinstance(leaf, Is):
+        return Cause(BOUND, leaf.bound.fact)
+    fact = getattr(leaf.predicate, "fact", "")
+    return Cause(leaf.predicate.name, fact if isinstance(fact, str) else "")
+
+
+def _causes(track: Track, result: Resolution) -> list[Cause]:
+    if (found := _failure(track, result.failed_at)) is None:
+        return []
+    details = found.causes or (Cause(kind="" if found.silent_since is None else "unresponsive"),)
+    subjects = [subject(leaf) for leaf in leaves(track.that)]
+    return [replace(one, condition=of.condition, fact=of.fact) for of in subjects for one in details]
+
+
+def _failure(track: Track, at: float | None) -> Finding | None:
+    """Return the failure at a time, or else the last one."""
+    if track.cumulative:
+        return track.last if track.last and track.last.answer is Answer.VIOLATED else None
+    failures = [mark for mark in track.marks if mark.answer is Answer.VIOLATED]
+    return next((m.finding for m in failures if m.t == at), failures[-1].finding) if failures else None

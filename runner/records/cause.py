@@ -1,0 +1,24 @@
+"""The typed cause of a violation, which reports and searches use instead of its reason's wording."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Literal
+
+BOUND = "bound"
+"""The ``condition`` of a comparison such as ``height > 5``."""
+
+
+@dataclass(frozen=True)
+class Cause:
+    """A condition that failed, and how. A predicate sets only the fields from ``kind`` on."""
+
+    condition: str = ""
+    """The predicate's name, or ``bound``."""
+    fact: str = ""
+    kind: Literal["", "fork", "unresponsive"] = ""
+    height: int | None = None
+    """The height at which a fork's hashes differ."""
+    workload: str = ""
+    key: str = ""
+    """The workload request that the reason describes."""
