@@ -1,0 +1,209 @@
+"""Defects of the chain: a halt, a stuck node, a rollback and a fork."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Mapping
+from hashlib import sha256
+from typing import Any
+
+from faults.bounds import is_point
+from runner.judge.planting import samples, workloads
+from runner.judge.planting.defects import NO_EFFECT, UNOBSERVED, Event, Events, NotPlanted, Planted
+from runner.judge.planting.samples import Entry, RecordedNode
+
+EMPTY = "empty"
+Blocks = list[Any]
+
+
+def _height(value: Any) -> float | None:
+    """Return the height of a point or the value of a number; None for any other value."""
+    if isinstance(value, int | float):
+        return None if isinstance(value, bool) else value
+    return value[0] if isinstance(value, list | tuple) and is_point(value) else None
+
+
+def _progress(node: RecordedNode, counters: Collection[str]) -> dict[str, Any]:
+    """Return a node's current points, height and ``counters``."""
+    return {
+        name: value
+        for name, value in node.facts.items()
+        if (isinstance(value, list | tuple) or name == "height" or name in counters)
+        and _height(value) is not None
+    }
+
+
+def _tips(events: Events, nodes: Collection[str], at: float, counters: Collection[str]) -> dict[str, Any]:
+    """Return each progress fact's highest value at ``at``, or its first value if that is later."""
+    latest: dict[str, dict[str, Any]] = {}
+    first: dict[str, Any] = {}
+    for t, node in samples.replay(events, nodes):
+        if "facts" in node.entry and (t < at or not latest.keys() | first.keys()):
+            for fact, value in _progress(node, counters).items():
+                if t < at:
+                    latest.setdefault(fact, {})[node.name] = value
+                else:
+                    first[fact] = value
+        elif t >= at and (fresh := node.entry.get("facts")):
+            for fact in fresh.keys() - latest.keys() - first.keys():
+                if isinstance(fresh[fact], list | tuple) and is_point(fresh[fact]):
+                    first[fact] = fresh[fact]
+    return first | {fact: max(values.values(), key=_rank) for fact, values in latest.items()}
+
+
+def _rank(value: Any) -> float:
+    return _height(value) or 0.0
+
+
+def _with_blocks(entry: Entry, change: Callable[[str, Blocks, str], Blocks]) -> Entry:
+    """Apply ``change(fact, blocks, key)`` to the new and the confirmed blocks of an entry."""
+    for key in ("points", "confirmed"):
+        if key in entry:
+            blocks = {fact: new for fact, old in entry[key].items() if (new := change(fact, old, key))}
+            entry = {**entry, key: blocks} if blocks else {k: v for k, v in entry.items() if k != key}
+    return entry
+
+
+def _with_audit(
+    events: Events, nodes: Collection[str], at: float, change: Callable[[str, Blocks, str], Blocks]
+) -> list[Event]:
+    """Apply ``change(fact, blocks, "audit")`` to the blocks that the final audit read at these nodes."""
+    result = list(events)
+    for index, event in enumerate(events):
+        if event["event"] == "audit" and event["t"] >= at:
+            audits = dict(event["nodes"])
+            for node in audits.keys() & nodes:
+                old = audits[node]
+                new = change(event["fact"], old["points"], "audit")
+                asked = old.get("asked", 0) - len(old["points"]) + len(new)
+                audits[node] = old if new == old["points"] else {**old, "points": new, "asked": asked}
+            if audits != event["nodes"]:
+                result[index] = {**event, "nodes": audits}
+    return result
+
+
+class Ceiling:
+    """The values beyond which progress facts do not rise."""
+
+    def __init__(self, limits: dict[str, Any]) -> None:
+        self.limits = limits
+        self.changed: set[str] = set()
+        self._ages: dict[str, tuple[float, float]] = {}
+
+    def blocks(self, fact: str, blocks: Blocks, key: str) -> Blocks:
+        """Drop the blocks above the limit. A query for an old block reads the highest one instead."""
+        limit = self.limits.get(fact)
+        if not isinstance(limit, list | tuple):
+            return blocks
+        kept = [block for block in blocks if block[0] <= limit[0]]
+        if key != "points" and len(kept) < len(blocks) and all(block[0] != limit[0] for block in kept):
+            kept.append(limit)
+        return kept
+
+    def apply(self, t: float, node: RecordedNode) -> tuple[Mapping[str, Any], Entry]:
+        """Return the facts that are held at their limit, and the entry without higher blocks."""
+        held = {f: limit for f, limit in self.limits.items() if _rank(node.facts.get(f)) > _rank(limit)}
+        self.changed.update(held)
+        if isinstance(age := node.facts.get("block_age"), int | float):
+            if not held or node.name not in self._ages:
+                self._ages[node.name] = t, age
+            else:
+                since, before = self._ages[node.name]
+                held["block_age"] = round(before + t - since, 3)
+        return held, _with_blocks(node.entry, self.blocks)
+
+
+def stop(
+    events: Events, nodes: Collection[str], at: float, counters: Collection[str]
+) -> Planted | NotPlanted:
+    """Keep the nodes from passing the highest block that any of them has at ``at``."""
+    ceiling = Ceiling(_tips(events, nodes, at, counters))
+    changed = samples.rewrite(events, nodes, lambda t, n: ceiling.apply(t, n) if t >= at else ({}, n.entry))
+    changed = workloads.stall(_with_audit(changed, nodes, at, ceiling.blocks), nodes, at)
+    began = samples.first_change(events, changed)
+    if began is None:
+        return NO_EFFECT if ceiling.limits or workloads.declared(events) else UNOBSERVED
+    return Planted(changed, began, frozenset(ceiling.changed))
+
+
+class Rollback:
+    """Takes each progress fact of one node back to an earlier value, at the fact's next poll."""
+
+    def __init__(self, at: float, counters: Collection[str], *, lasting: bool) -> None:
+        self.ceiling = Ceiling({})
+        self.began: float | None = None
+        self.is_observed = False
+        self._at, self._counters, self._lasting = at, counters, lasting
+        self._reported: dict[str, list[Any]] = {}
+        self._done: set[str] = set()
+
+    def apply(self, t: float, node: RecordedNode) -> tuple[Mapping[str, Any], Entry]:
+        """Return the facts that are rolled back in this sample, and the node's entry."""
+        limits = self.ceiling.limits
+        for fact, value in _progress(node, self._counters).items():
+            self.is_observed = True
+            reported = self._reported.setdefault(fact, [])
+            if t >= self._at and node.was_polled(fact):
+                if fact in self._done and not self._lasting:
+                    limits.pop(fact, None)
+                # The first response after a wipe may be lower anyway, so it is only the reference.
+                elif fact not in self._done and node.answered_before and (lower := _lower(reported, value)):
+                    limits[fact], self.began = lower[0], self.began or t
+                    self._done.add(fact)
+            if not reported or reported[-1] != value:
+                reported.append(value)
+        if not limits:
+            return {}, node.entry
+        held, entry = self.ceiling.apply(t, node)
+        return held, entry if self._lasting else node.entry
+
+
+def _lower(reported: list[Any], current: Any) -> list[Any]:
+    """Return the latest value below both the previous and the current one, or an empty list."""
+    top = min(_rank(reported[-1]), _rank(current)) if reported else 0
+    earlier = [value for value in reported if _rank(value) < top][-1:]
+    return earlier or ([top - 1] if top >= 1 and not isinstance(current, list | tuple) else [])
+
+
+def roll_back(
+    events: Events, node: str, at: float, counters: Collection[str], *, lasting: bool
+) -> Planted | NotPlanted:
+    """Take a node back to an earlier block. It stays there, or catches up by its next poll."""
+    rollback = Rollback(at, counters, lasting=lasting)
+    changed = samples.rewrite(events, [node], rollback.apply)
+    if rollback.began is None:
+        return NO_EFFECT if rollback.is_observed else UNOBSERVED
+    if lasting:
+        changed = workloads.stall(_with_audit(changed, [node], at, rollback.ceiling.blocks), [node], at)
+    return Planted(changed, rollback.began, frozenset(rollback.ceiling.changed))
+
+
+def fork(events: Events, node: str, at: float) -> Planted | NotPlanted:
+    """Give every block that a node reports above its tips at ``at`` a hash of its own."""
+    tips = {fact: tip[0] for fact, tip in _tips(events, [node], at, ()).items() if is_point(tip)}
+    forked: set[str] = set()
+
+    def blocks(fact: str, old: Blocks, _key: str = "") -> Blocks:
+        if fact not in tips:
+            return old
+        new = [[h, _other_hash(node, d)] if h > tips[fact] and d != EMPTY else [h, d] for h, d in old]
+        if all(a[1] == b[1] for a, b in zip(old, new, strict=True)):
+            return old
+        forked.add(fact)
+        return new
+
+    def edit(t: float, state: RecordedNode) -> tuple[Mapping[str, Any], Entry]:
+        if t < at:
+            return {}, state.entry
+        now = {fact: value for fact in tips if is_point(value := state.facts.get(fact))}
+        own = {fact: new for fact, old in now.items() if (new := blocks(fact, [old])[0]) is not old}
+        return own, _with_blocks(state.entry, blocks)
+
+    changed = _with_audit(samples.rewrite(events, [node], edit), [node], at, blocks)
+    began = samples.first_change(events, changed)
+    if began is None:
+        return NO_EFFECT if tips else UNOBSERVED
+    return Planted(changed, began, frozenset(forked))
+
+
+def _other_hash(node: str, digest: Any) -> str:
+    return sha256(f"{node} {digest}".encode()).hexdigest()[: max(8, len(str(digest)))]

@@ -1,0 +1,87 @@
+"""The loss of a node's connections, in the observed graphs and in the nodes' own reports."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from math import inf
+from typing import Any
+
+from faults.fault import NodeInfo
+from runner.judge.planting import samples
+from runner.judge.planting.defects import NO_EFFECT, UNOBSERVED, Event, Events, NotPlanted, Planted
+from runner.judge.planting.samples import Entry, RecordedNode
+from runner.judge.state.peer_directory import PeerDirectory
+from runner.observers.peer_lists import ID_FACT, PREFIX
+
+
+def lose(events: Events, node: str, at: float) -> Planted | NotPlanted:
+    """Remove all connections of a node from ``at`` on. Its chain is left unchanged."""
+    changed = disconnect(events, node, at, inf)
+    began = samples.first_change(events, changed)
+    if began is not None:
+        return Planted(changed, began)
+    has_edges = any(any((e.get("graph") or {}).values()) for e in events if e["event"] == "sample")
+    return NO_EFFECT if has_edges else UNOBSERVED
+
+
+def disconnect(events: Events, node: str, start: float, end: float) -> list[Event]:
+    """Return the events without the node's edges, peer list entries and peer counts in ``[start, end)``."""
+    changed, neighbours = _without_edges(events, node, start, end)
+    directory = _directory(events)
+
+    def edit(t: float, state: RecordedNode) -> tuple[Mapping[str, Any], Entry]:
+        if reported := (state.entry.get("facts") or {}).get(ID_FACT):
+            directory.add_id(state.name, reported)
+        if not start <= t < end:
+            return {}, state.entry
+        facts: dict[str, Any] = {}
+        for name, text in state.facts.items():
+            if name.startswith(PREFIX) and text:
+                peers = [] if state.name == node else text.split()
+                kept = " ".join(p for p in peers if directory.resolve(p, ids_complete=True) != {node})
+                facts |= {name: kept} if kept != text else {}
+        if isinstance(count := state.facts.get("peers"), int | float) and count > 0:
+            if state.name == node:
+                facts["peers"] = 0
+            elif facts or state.name in neighbours.get(t, ()):
+                facts["peers"] = count - 1
+        return facts, state.entry
+
+    return samples.rewrite(changed, samples.node_names(events), edit)
+
+
+def _directory(events: Events) -> PeerDirectory:
+    directory = PeerDirectory(NodeInfo(name, "", 0) for name in samples.node_names(events))
+    for event in events:
+        if event["event"] == "run":
+            for node in event.get("nodes", ()):
+                directory.add_address(node["name"], node.get("address") or "")
+        elif event["event"] == "place":
+            for address in event.get("addresses") or ():
+                directory.add_address(event["node"], address)
+    return directory
+
+
+def _without_edges(
+    events: Events, node: str, start: float, end: float
+) -> tuple[list[Event], dict[float, set[str]]]:
+    """Remove a node's edges. Also return its recorded overlay neighbours by sample time."""
+    result = list(events)
+    neighbours: dict[float, set[str]] = {}
+    recorded: dict[str, Any] = {}
+    peers: set[str] = set()
+    was_cut = False
+    for index, event in enumerate(events):
+        if event["event"] != "sample":
+            continue
+        graph = event.get("graph", {})
+        recorded = {} if graph is None else recorded | {k: v for k, v in graph.items() if v is not None}
+        is_cut = start <= event["t"] < end
+        if recorded and (is_cut != was_cut or (is_cut and graph)):
+            shown = {k: [e for e in edges if not is_cut or node not in e] for k, edges in recorded.items()}
+            peers = {n for edge in recorded.get("overlay", ()) if node in edge for n in edge}
+            if was_cut or any(len(shown[kind]) != len(recorded[kind]) for kind in shown):
+                result[index], was_cut = {**event, "graph": shown}, is_cut
+        if is_cut:
+            neighbours[event["t"]] = peers
+    return result, neighbours

@@ -1,0 +1,130 @@
+"""Defects of a node's process: a crash, and silence."""
+
+from __future__ import annotations
+
+from bisect import bisect_right
+from itertools import accumulate
+from math import inf
+from typing import Any
+
+from runner.judge.planting import connections, samples, workloads
+from runner.judge.planting.defects import NO_EFFECT, UNOBSERVED, Event, Events, NotPlanted, Planted
+
+_NEED_A_PROCESS = frozenset(["exited", "crashed", "paused", "resumed", "log", "ready", "clock"])
+"""The events that a node without a process does not cause."""
+_AFTER_START_S = 0.05
+
+
+def silence(events: Events, node: str, at: float) -> Planted | NotPlanted:
+    """Make a node stop responding to queries and requests. Its process and connections stay."""
+    states = [(t, bool(state.answers and state.facts)) for t, state in samples.replay(events, [node])]
+    began = next((t for t, responds in states if responds and t >= at), None)
+    if began is None:
+        return NO_EFFECT if any(responds for _, responds in states) else UNOBSERVED
+    changed = _unresponsive(events, node, at, inf, "timeout")
+    kept = [e for e in changed if not (e["event"] == "ready" and e["node"] == node and e["t"] >= at)]
+    return Planted(kept, began)
+
+
+def crash(events: Events, node: str, at: float, *, lasting: bool) -> Planted | NotPlanted:
+    """Make a node's program exit at ``at``, or as soon afterwards as it runs.
+
+    A lasting crash keeps the node down until a fault starts it. Otherwise a wrapper restarts the program
+    before the next sample.
+    """
+    began = _next_running(events, node, at)
+    if began is None:
+        return NO_EFFECT
+    exit_: dict[str, Any] = {"t": began, "node": node, "pid": None, "code": 2}
+    if not lasting:
+        event = {**exit_, "event": "crashed", "program": "node", "certain": True}
+        return Planted(_inserted(events, event), began)
+    starts = (e["t"] for e in events if _is_start(e) and e["node"] == node and e["t"] > began)
+    end = next(starts, inf)
+    changed = _unresponsive(connections.disconnect(events, node, began, end), node, began, end, "refused")
+    kept = [
+        event
+        for event in _without_process(changed, node, began, end)
+        if not (event["event"] in _NEED_A_PROCESS and event["node"] == node and began <= event["t"] < end)
+    ]
+    return Planted(_inserted(kept, {**exit_, "event": "exited", "expected": False}), began)
+
+
+def _is_start(event: Event) -> bool:
+    return event["event"] == "started" or (event["event"] == "place" and bool(event.get("pids")))
+
+
+def _next_running(events: Events, node: str, at: float) -> float | None:
+    """Return the first time from ``at`` on at which a node's process runs; None if observation ends first."""
+    changes: list[tuple[float, bool]] = []
+    last = -inf
+    for event in events:
+        kind = event["event"]
+        if kind == "sample":
+            last = event["t"]
+            if state := (event.get("processes") or {}).get(node):
+                changes.append((event["t"], state == "running"))
+        elif event.get("node") == node:
+            if kind == "resumed" or _is_start(event):
+                changes.append((event["t"], True))
+            elif kind in ("exited", "down", "paused"):
+                changes.append((event["t"], False))
+    changes.sort(key=lambda change: change[0])
+    before = [runs for t, runs in changes if t <= at]
+    if before[-1] if before else not changes:
+        return at if at <= last else None
+    return next((t + _AFTER_START_S for t, runs in changes if runs and at < t < last - _AFTER_START_S), None)
+
+
+def _inserted(events: Events, event: Event) -> list[Event]:
+    index = max(1, bisect_right(list(accumulate((e["t"] for e in events), max)), event["t"]))
+    return [*events[:index], event, *events[index:]]
+
+
+def _unresponsive(events: Events, node: str, start: float, end: float, why: str) -> list[Event]:
+    """Replace a node's responses in ``[start, end)`` by the error ``why``."""
+    result = list(events)
+    state, is_silent = samples.RecordedNode(node), False
+    for index, event in enumerate(events):
+        is_inside = start <= event["t"] < end
+        if event["event"] == "audit" and is_inside and node in event["nodes"]:
+            failed = {**event["nodes"][node], "points": [], "why": why}
+            result[index] = {**event, "nodes": {**event["nodes"], node: failed}}
+        if event["event"] != "sample":
+            continue
+        state.update(event)
+        if not (is_inside or is_silent) or state.answers is state.entry.get("answers") is None:
+            continue
+        entries = {name: entry for name, entry in (event.get("nodes") or {}).items() if name != node}
+        if not is_inside:
+            entries[node] = {
+                **state.entry,
+                "answers": state.answers,
+                "why": state.why,
+                "facts": state.facts.copy(),
+            }
+        elif not is_silent or event.get("key"):
+            entries[node] = {"answers": False, "why": why}
+        result[index], is_silent = {**event, "nodes": entries}, is_inside
+    return workloads.refuse(result, node, start, end, why)
+
+
+def _without_process(events: Events, node: str, start: float, end: float) -> list[Event]:
+    """Show a node without processes in ``[start, end)``."""
+    result = list(events)
+    recorded: dict[str, Any] = {}
+    is_gone = False
+    for index, event in enumerate(events):
+        kind, is_inside = event["event"], start <= event["t"] < end
+        if kind == "sample":
+            keys = [key for key in ("processes", "born") if node in (event.get(key) or ())]
+            recorded |= {key: event[key][node] for key in keys}
+            if is_inside != is_gone or (is_inside and keys):
+                shown = {"processes": "none", "born": None} if is_inside else recorded
+                states = {key: {**(event.get(key) or {}), node: shown[key]} for key in recorded}
+                result[index], is_gone = {**event, **states}, is_inside
+        elif is_inside and kind == "processes" and node in event["nodes"]:
+            result[index] = {**event, "nodes": {**event["nodes"], node: "none"}}
+        elif is_inside and kind in ("clock_check", "usage_check") and node in event["nodes"]:
+            result[index] = {**event, "nodes": {n: v for n, v in event["nodes"].items() if n != node}}
+    return result

@@ -1,0 +1,109 @@
+"""Rewriting of samples, which record only changes between keyframes."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterator, Mapping
+from dataclasses import dataclass, field
+from typing import Any
+
+from runner.judge.planting.defects import Event, Events
+
+Entry = Mapping[str, Any]
+
+
+@dataclass
+class RecordedNode:
+    """A node's state according to the original journal, up to the latest sample."""
+
+    name: str
+    facts: dict[str, Any] = field(default_factory=dict)
+    answers: bool | None = None
+    answered_before: bool = False
+    """Whether the node also responded in the previous sample."""
+    why: str = ""
+    entry: Entry = field(default_factory=dict)
+    """The node's entry in the latest sample."""
+    _slow: set[str] = field(default_factory=set)
+
+    def update(self, sample: Event) -> None:
+        """Apply a sample."""
+        self.answered_before = bool(self.answers)
+        entry = self.entry = (sample.get("nodes") or {}).get(self.name) or {}
+        if "facts" in entry:
+            if sample.get("key"):
+                self.facts = {}
+            self.facts.update(entry["facts"])
+        if "answers" in entry:
+            self.answers, self.why = entry["answers"], entry.get("why") or ""
+        for fact, polled in (entry.get("observed") or {}).items():
+            (self._slow.discard if polled is None else self._slow.add)(fact)
+
+    def was_polled(self, fact: str) -> bool:
+        """Check whether the latest sample has a new response for a fact."""
+        return bool(self.answers) and (fact not in self._slow or fact in (self.entry.get("observed") or ()))
+
+
+Edit = Callable[[float, RecordedNode], tuple[Mapping[str, Any], Entry]]
+"""Takes a sample's time and a node. Returns the facts to replace, and the node's entry otherwise."""
+
+
+def replay(events: Events, nodes: Collection[str]) -> Iterator[tuple[float, RecordedNode]]:
+    """Yield the time of each sample with each node's state. The state objects are reused."""
+    states = [RecordedNode(name) for name in nodes]
+    for event in events:
+        if event["event"] == "sample":
+            for state in states:
+                state.update(event)
+                yield event["t"], state
+
+
+def rewrite(events: Events, nodes: Collection[str], edit: Edit) -> list[Event]:
+    """Return the events with ``edit`` applied to these nodes in every sample in which they respond."""
+    states = [(RecordedNode(name), dict[str, Any]()) for name in nodes]
+    result = list(events)
+    for index, event in enumerate(events):
+        if event["event"] != "sample":
+            continue
+        entries = {}
+        for state, replaced in states:
+            state.update(event)
+            wanted, entry = edit(event["t"], state) if state.answers else (dict(replaced), state.entry)
+            if wanted or replaced:
+                entry = _with_facts(entry, state, replaced, wanted, key=bool(event.get("key")))
+                replaced.clear()
+                replaced.update(wanted)
+            if entry is not state.entry and entry != state.entry:
+                entries[state.name] = entry
+        if entries:
+            result[index] = {**event, "nodes": {**(event.get("nodes") or {}), **entries}}
+    return result
+
+
+def _with_facts(
+    entry: Entry, state: RecordedNode, before: Mapping[str, Any], wanted: Mapping[str, Any], *, key: bool
+) -> Entry:
+    """Return an entry that takes a reader from the replacements ``before`` to those in ``wanted``."""
+    if key and "facts" in entry:
+        return {**entry, "facts": {**state.facts, **wanted}}
+    facts = dict(entry.get("facts") or {})
+    facts.update({name: state.facts.get(name) for name in before if name not in wanted})
+    for name, value in wanted.items():
+        if name in before and before[name] == value:
+            facts.pop(name, None)
+        else:
+            facts[name] = value
+    if key and facts:
+        facts = {**state.facts, **wanted}
+    rest = {name: value for name, value in entry.items() if name != "facts"}
+    return {**rest, "facts": facts} if facts else rest
+
+
+def node_names(events: Events) -> list[str]:
+    """Return the names of the run's nodes, without helpers."""
+    header = [event for event in events if event["event"] == "run"][-1]
+    return [node["name"] for node in header.get("nodes", ()) if not node.get("helper")]
+
+
+def first_change(original: Events, changed: Events) -> float | None:
+    """Return the time of the first event that was replaced in an equally long journal."""
+    return next((float(b["t"]) for a, b in zip(original, changed, strict=True) if a is not b), None)

@@ -1,0 +1,185 @@
+"""The effect of defects on workloads: failed requests, missing writes and an incomplete read-back."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterable, Mapping
+from itertools import groupby
+from math import inf
+from typing import Any
+
+from runner.judge.planting.defects import NO_EFFECT, UNOBSERVED, Event, Events, NotPlanted, Planted
+from runner.workload.bitset import parse_ranges
+
+Keys = dict[str, set[int]]
+"""Stream → request numbers."""
+
+
+def declared(events: Events) -> dict[str, Event]:
+    """Return the ``workload`` events by workload name."""
+    return {event["load"]: event for event in events if event["event"] == "workload"}
+
+
+def _numbers(text: str | None) -> list[int]:
+    return [n for first, last in parse_ranges(text or "") for n in range(first, last + 1)]
+
+
+def _text(numbers: Iterable[int]) -> str:
+    runs = ([n for _, n in run] for _, run in groupby(enumerate(sorted(numbers)), lambda p: p[1] - p[0]))
+    return ",".join(str(run[0]) if len(run) == 1 else f"{run[0]}-{run[-1]}" for run in runs)
+
+
+def _filtered(ranges: Mapping[str, str] | None, keep: Callable[[str, int], bool]) -> dict[str, str]:
+    texts = {s: _text(n for n in _numbers(text) if keep(s, n)) for s, text in (ranges or {}).items()}
+    return {stream: text for stream, text in texts.items() if text}
+
+
+def _due(workload: Event, node: str, number: int) -> float:
+    return float(workload["at"] + workload["streams"][node][1] + number * workload["every"])
+
+
+def _fail_requests(
+    events: Events, loads: Mapping[str, Event], nodes: Collection[str], span: tuple[float, float], why: str
+) -> list[Event]:
+    """Fail the requests that the nodes acknowledged in a period, and drop the reads that those caused."""
+    result = list(events)
+    failed: dict[str, Keys] = {name: {} for name in loads}
+    for index, event in enumerate(events):
+        if event["event"] != "load" or event["load"] not in loads or event["t"] < span[0]:
+            continue
+        workload, outcomes = loads[event["load"]], dict(event["nodes"])
+        for node in outcomes.keys() & nodes:
+            old = outcomes[node]
+            acked = dict(zip(_numbers(old.get("acked")), old.get("ms") or (), strict=True))
+            lost = {n for n, ms in acked.items() if span[0] <= _due(workload, node, n) + ms / 1000 < span[1]}
+            if lost:
+                failed[event["load"]].setdefault(str(workload["streams"][node][0]), set()).update(lost)
+                key = "refused" if why == "refused" else "unknown"
+                errors = old.get(key) or {}
+                outcomes[node] = {
+                    **old,
+                    "acked": _text(acked.keys() - lost),
+                    "ms": [ms for n, ms in acked.items() if n not in lost],
+                    key: {**errors, why: _text([*lost, *_numbers(errors.get(why))])},
+                }
+                result[index] = {**event, "nodes": outcomes}
+    for index, event in enumerate(result):
+        if event["event"] == "read" and event["t"] >= span[0] and failed.get(event["load"]):
+            result[index] = _without(event, ("there", "missing", "wrong"), failed[event["load"]])
+    return result
+
+
+def _without(event: Event, fields: Iterable[str], keys: Keys) -> Event:
+    """Return a ``found`` or ``read`` event without these keys."""
+
+    def keep(stream: str, number: int) -> bool:
+        return number not in keys.get(stream, ())
+
+    def filtered(ranges: Mapping[str, str]) -> dict[str, str]:
+        touched = {stream: text for stream, text in ranges.items() if stream in keys}
+        return {s: text for s, text in ranges.items() if s not in keys} | _filtered(touched, keep)
+
+    changes: dict[str, Any] = {field: filtered(event[field]) for field in fields if event.get(field)}
+    if event.get("blocks"):
+        changes["blocks"] = [[a, b, kept] for a, b, ranges in event["blocks"] if (kept := filtered(ranges))]
+    return {**event, **changes} if any(event[field] != new for field, new in changes.items()) else event
+
+
+def refuse(events: Events, node: str, start: float, end: float, why: str) -> list[Event]:
+    """Fail all requests to a node in ``[start, end)``: writes, reads and the read-back."""
+    result = []
+    for event in _fail_requests(events, declared(events), [node], (start, end), why):
+        kind, is_inside = event["event"], start <= event["t"] < end
+        if is_inside and kind == "read" and event["node"] == node:
+            result.append({**event, "there": {}, "missing": {}, "wrong": {}, "why": why})
+        elif is_inside and kind == "sought" and node in event["nodes"]:
+            result.append({**event, "nodes": {**event["nodes"], node: why}})
+        elif not (is_inside and kind == "found" and event["node"] == node):
+            result.append(event)
+    return result
+
+
+def stall(events: Events, nodes: Collection[str], at: float) -> list[Event]:
+    """Keep the nodes from storing writes from ``at`` on.
+
+    A chain still accepts transactions, but includes none. Any other store lets its requests time out.
+    """
+    loads = declared(events)
+    stores = {name: workload for name, workload in loads.items() if not workload.get("walks")}
+    result = _fail_requests(events, stores, nodes, (at, inf), "timeout") if stores else list(events)
+    for name, workload in loads.items():
+        reports = [
+            (index, event)
+            for index, event in enumerate(result)
+            if event["event"] == "found" and event["load"] == name and event["node"] in nodes
+        ]
+        heights = [e["height"] for _, e in reports if e["t"] < at and e.get("height") is not None]
+        later = _stored_after(workload, [event for _, event in reports], at)
+        for index, event in reports:
+            if event["t"] >= at:
+                result[index] = _without(event, ("of", "twice", "wrong", "unconfirmed"), later)
+                if event.get("height") is not None and event["height"] > max(heights, default=0):
+                    result[index] = {**result[index], "height": max(heights, default=0)}
+    return result
+
+
+def _stored_after(workload: Event, reports: Events, at: float) -> Keys:
+    """Return the keys in ``found`` events that were stored from ``at`` on."""
+    early: Keys = {}
+    late: Keys = {}
+    for event in reports:
+        for stream, text in (event.get("of") or {}).items():
+            (early if event["t"] < at else late).setdefault(stream, set()).update(_numbers(text))
+    if workload.get("walks"):
+        return {stream: numbers - early.get(stream, set()) for stream, numbers in late.items()}
+    senders = {str(stream): node for node, (stream, _) in workload["streams"].items()}
+    return {s: {n for n in numbers if _due(workload, senders[s], n) >= at} for s, numbers in late.items()}
+
+
+def lose_write(events: Events, node: str, at: float, load: str | None) -> Planted | NotPlanted:
+    """Remove one write from a node's final read-back: the first that was sent from ``at`` on and is there."""
+    loads = [w for name, w in declared(events).items() if load in (None, name) and node in w["readers"]]
+    if not loads:
+        return UNOBSERVED
+    workload = loads[0]
+    reports = [
+        (index, event)
+        for index, event in enumerate(events)
+        if event["event"] == "found" and event["load"] == workload["load"] and event["node"] == node
+    ]
+    reports = [(index, event) for index, event in reports if event.get("audit")] or reports
+    write = _first_write(events, workload, [event for _, event in reports], at)
+    if write is None:
+        return NO_EFFECT
+    sent, stream, number = write
+    result = list(events)
+    for index, event in reports:
+        result[index] = _without(event, ("of", "twice", "wrong"), {stream: {number}})
+    if not workload.get("walks"):
+        index = reports[-1][0]
+        missing = result[index].get("missing") or {}
+        missing = {**missing, stream: _text([number, *_numbers(missing.get(stream))])}
+        result[index] = {**result[index], "missing": missing}
+    return Planted(result, sent)
+
+
+def _first_write(
+    events: Events, workload: Event, reports: Events, at: float
+) -> tuple[float, str, int] | None:
+    """Return the time, stream and number of the first acknowledged write from ``at`` on that was found."""
+    found: dict[str, list[tuple[int, int]]] = {}
+    for event in reports:
+        for stream, text in (event.get("of") or {}).items():
+            found.setdefault(stream, []).extend(parse_ranges(text))
+    for event in events:
+        if event["event"] == "load" and event["load"] == workload["load"] and event["t"] >= at:
+            writes = [
+                (due, stream, number)
+                for node, outcomes in event["nodes"].items()
+                for stream in [str(workload["streams"][node][0])]
+                for number in _numbers(outcomes.get("acked"))
+                if (due := _due(workload, node, number)) >= at
+                and any(first <= number <= last for first, last in found.get(stream, ()))
+            ]
+            if writes:
+                return min(writes)
+    return None
