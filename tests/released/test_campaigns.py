@@ -14,17 +14,24 @@ from tests.released.test_released import HERE, called
 from tests.runner.campaigns.builders import put
 
 SIGNED, INTERRUPTED = (f"{name}/20261225-023957-release" for name in ("gate", "interrupted"))
+KINDS = ("gate", "interrupted", "sweep", "explore")
+CAMPAIGNS = [*(("655a1e8", kind) for kind in (*KINDS, "watch")), *(("7b6cc70a", kind) for kind in KINDS)]
+
+
+def unpack(release, folder):
+    with tarfile.open(HERE / release / "campaigns.tar.xz") as archive:
+        archive.extractall(folder, filter="data")
+    return folder / "campaigns"
 
 
 @pytest.fixture
 def stored(tmp_path):
-    with tarfile.open(HERE / "655a1e8" / "campaigns.tar.xz") as archive:
-        archive.extractall(tmp_path, filter="data")
-    return tmp_path / "campaigns"
+    return unpack("655a1e8", tmp_path)
 
 
-@pytest.mark.parametrize("kind", ["gate", "interrupted", "sweep", "explore", "watch"])
-def test_a_campaign_opens(stored, kind, capsys):
+@pytest.mark.parametrize(("release", "kind"), CAMPAIGNS)
+def test_a_campaign_opens(release, kind, tmp_path, capsys):
+    stored = unpack(release, tmp_path)
     folder = next((stored / kind).rglob("trials")).parent
     assert called("summary", str(folder), "--json") == 0
     run = json.loads(capsys.readouterr().out)["trials"][0]["run"]
@@ -55,3 +62,12 @@ def test_the_interrupted_gate_resumes_only_on_its_scenario(stored):
     assert resume.changes(gate, stored / INTERRUPTED, found.cache.results) == []
     put(stored / "split.yaml", "within: 7s", "within: 70s")
     assert resume.changes(gate, stored / INTERRUPTED, found.cache.results) == ["expect.1.within (7s → 70s)"]
+
+
+def test_the_signed_gate_of_the_latest_release_verifies_and_is_a_baseline(tmp_path):
+    stored = unpack("7b6cc70a", tmp_path)
+    (folder,) = (stored / "gate").iterdir()
+    assert called("verify", str(folder), "--signers", str(stored / "allowed_signers")) == 0
+    gate = read_gate(stored / "gate.yaml").gate
+    baseline = baselines.read(baselines.locate("last", gate, stored / "gate"))
+    assert decide(gate, state.load(folder).history.results, baseline).answer == "launch"

@@ -14,7 +14,7 @@ from tests.released.corrections import CORRECTIONS, Correction
 from tests.released.widening import Widening
 
 HERE = Path(__file__).parent
-RELEASES = ["87fb3c1", "655a1e8"]
+RELEASES = ["87fb3c1", "655a1e8", "7b6cc70a"]
 """Oldest first: other tests use the runs of the first release."""
 
 
@@ -36,7 +36,7 @@ def stored(tmp_path_factory):
 
 
 def test_there_are_runs():
-    assert len(RUNS) >= 36 + 22
+    assert len(RUNS) >= 36 + 22 + 20
     assert set(RELEASES) == {p.parent.name for p in HERE.glob("*/runs.tar.xz")}
     assert set(CORRECTIONS) <= set(RUNS)
 

@@ -14,7 +14,7 @@ from tests.builders.event_types import TYPES, type_errors
 ROOT = Path(__file__).parents[3]
 
 
-@pytest.mark.parametrize("folder", ["released/87fb3c1", "released/655a1e8", "networks"])
+@pytest.mark.parametrize("folder", ["released/87fb3c1", "released/655a1e8", "released/7b6cc70a", "networks"])
 def test_stored_journals_match_the_types(folder):
     with tarfile.open(ROOT / "tests" / folder / "runs.tar.xz") as archive:
         files = (archive.extractfile(one) for one in archive if one.name.endswith("journal.jsonl"))
