@@ -36,6 +36,15 @@ def journal(archive, name, every):
             kept = {}
 
 
+def final_log_read(remaining):
+    """Yield the events of the next read of the logs, which the engine makes before it ends a run."""
+    for event in remaining:
+        if event["event"] in ("log", "log_read"):
+            yield event
+        if event["event"] == "log_read":
+            return
+
+
 @pytest.mark.parametrize("every", [1, 3])
 @pytest.mark.parametrize("release", sorted({r for r, _ in RUNS}))
 def test_it_is_held_afterwards(release, every, tmp_path):
@@ -46,7 +55,8 @@ def test_it_is_held_afterwards(release, every, tmp_path):
             scenario = load(text, file=name).scenario
             watch, events, zero, steps = LiveJudge(scenario), [], None, {}
             early = EarlyEnd("decided", scenario, watch)
-            for event in journal(archive, name, every):
+            remaining = journal(archive, name, every)
+            for event in remaining:
                 events.append(event)
                 watch.feed(event)
                 if event["event"] == "steady":
@@ -67,7 +77,7 @@ def test_it_is_held_afterwards(release, every, tmp_path):
                 plan = SimpleNamespace(open_steps=(), trials=trials)
                 if early.check(plan, event["t"], event["t"] - zero, events) == "decided":
                     end = {"t": event["t"] + 0.1, "event": "end", "why": "decided", "over": event["t"] + 0.1}
-                    found = judge(scenario, [*events, end])
+                    found = judge(scenario, [*events, *final_log_read(remaining), end])
                     assert {e.verdict for e in found.expectations if e.phase == "after"} <= {"held"}, (
                         name,
                         found,
