@@ -10,7 +10,7 @@ from runner.campaigns import trial_identity, trial_records
 from runner.campaigns.model import GateTrial, Result
 from runner.campaigns.trial_records import TRIALS, Attempt, TrialExit
 from runner.campaigns.trial_results import read_result
-from runner.records.exit_codes import ABORTED
+from runner.records.exit_codes import ABORTED, INCONCLUSIVE
 
 LOST = "the trial was started but left no verdict: it was killed, or is still running"
 
@@ -112,11 +112,14 @@ def read_entry(campaign: Path, attempt: Attempt, never: Sequence[str]) -> Entry:
     problem = ""
     if ending:
         problem = _mismatch(attempt, ending, result)
+        # A trial that exited with a verdict had a journal, which may have shown a crash.
+        is_deleted = ending.exit_code == INCONCLUSIVE and not result.ended and "no_crash" in result.unchecked
         result = replace(
             result,
             outcome="violated" if ending.outcome == "violated" else result.outcome,
             exit_code=ending.exit_code,
             failed_start=result.failed_start or ending.nodes_missing,
+            may_have_crashed=result.may_have_crashed or is_deleted,
             broken=tuple(sorted({*result.broken, *ending.broken})),
         )
     return Entry(attempt, _on_its_network(attempt, result), problem)

@@ -156,7 +156,7 @@ class Result:
     failed_start: bool = field(default=False, compare=False)
     """Whether the network, not Seatrial, is the reason that the steady state was not reached."""
     may_have_crashed: bool = field(default=False, compare=False)
-    """Whether an inconclusive trial recorded an exit of a node that no fault explains."""
+    """Whether an inconclusive trial recorded an exit that no fault explains, or has a damaged journal."""
     identity: Identity = field(default_factory=Identity, compare=False)
 
     @property

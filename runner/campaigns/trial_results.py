@@ -16,33 +16,32 @@ from runner.campaigns.model import GateTrial, Outcome, Recovery, Result
 from runner.input_files import read_bytes, read_json
 from runner.judge.judge import judge
 from runner.records.compression import open_content
+from runner.records.earlier_wording import end_cause
 from runner.records.exit_codes import ABORTED
 from runner.records.journal import JournalError, Reader
 from runner.records.run_directory import RunDirectory
 from runner.records.verdict import Verdict, VerdictError
 
 _MILESTONE = re.compile(rb'"event": ?"(steady|end)"')
-_NODE_FAILURE = re.compile("not ready within|ended before it was ready|ended by itself")
-"""Errors during start-up that the nodes cause."""
-_START_CRASH = re.compile("ended before it was ready|ended by itself|exited with code")
-_EXIT = re.compile(rb'"event": ?"(exited|crashed)"')
 
 
 def read_result(trial: GateTrial, folder: Path, *, never: Sequence[str] = (), message: str = "") -> Result:
     """Read the result in a run folder; ``message`` is the reason to give if it has no verdict."""
     directory = RunDirectory(folder)
-    began, ended, detail = _read_milestones(directory)
+    began, ended, cause = _read_milestones(directory)
     try:
         verdict = _verdict(directory)
     except (OSError, ValueError) as error:
         reasons = (message or f"the trial produced no verdict ({error})",)
         lost = Result(trial, folder.name, "inconclusive", ABORTED, reasons)
-        return replace(lost, unchecked=tuple(never), began=began)
+        crashed = "no_crash" in never and directory.has_journal and _may_have_crashed(directory, cause)
+        return replace(lost, unchecked=tuple(never), began=began, may_have_crashed=crashed)
     broken, unchecked = examine(directory, verdict, never, complete=ended in ("plan", "end"))
     if ended:
-        is_down = ended == "abort" or (ended == "error" and bool(_NODE_FAILURE.search(detail)))
+        is_down = ended == "abort" or cause in ("node_exited", "node_not_ready")
     else:
         is_down = _is_unhealthy(verdict) and verdict.exit_code != ABORTED
+    is_truncated = not ended and verdict.exit_code != ABORTED  # a killed runner writes no end
     return Result(
         trial,
         folder.name,
@@ -65,15 +64,23 @@ def read_result(trial: GateTrial, folder: Path, *, never: Sequence[str] = (), me
         failed_start=is_down and not began and verdict.verdict == "inconclusive",
         may_have_crashed=verdict.verdict == "inconclusive"
         and "no_crash" in unchecked
-        and (bool(ended == "error" and _START_CRASH.search(detail)) or _has_unexpected_exit(directory)),
+        and (is_truncated or _may_have_crashed(directory, cause)),
     )
 
 
-def _has_unexpected_exit(directory: RunDirectory) -> bool:
-    """Return whether the journal has an exit that no fault caused, even an uncertain or early one."""
-    with suppress(OSError, ValueError), open_content(directory.journal) as journal:
-        return any(_EXIT.search(line, 0, 120) and not json.loads(line).get("expected") for line in journal)
-    return False
+def _may_have_crashed(directory: RunDirectory, cause: str) -> bool:
+    """Return whether the journal has an exit that no fault caused, or is too damaged to rule one out.
+
+    Uncertain and early exits count. A last line that a killed runner left incomplete is no damage.
+    """
+    if cause == "node_exited":
+        return True
+    try:
+        with open_content(directory.journal) as journal:
+            events = (json.loads(line) for line in journal if line.strip() and line.endswith(b"\n"))
+            return any(e["event"] in ("exited", "crashed") and not e.get("expected") for e in events)
+    except (OSError, ValueError, KeyError, TypeError, RecursionError):
+        return True
 
 
 def _is_unhealthy(verdict: Verdict) -> bool:
@@ -101,14 +108,14 @@ def _verdict(directory: RunDirectory) -> Verdict:
 
 
 def _read_milestones(directory: RunDirectory) -> tuple[bool, str, str]:
-    """Return whether the run reached its steady state, and the reason and detail of its end."""
+    """Return whether the run reached its steady state, and the reason and cause of its end."""
     began = False
     with suppress(OSError, ValueError, KeyError, TypeError), open_content(directory.journal) as journal:
         for line in journal:
             if found := _MILESTONE.search(line, 0, 120):
                 if found[1] == b"end":
                     end = json.loads(line)
-                    return began, str(end["why"]), str(end.get("detail", ""))
+                    return began, str(end["why"]), end_cause(end)
                 began = True
     return began, "", ""
 

@@ -47,6 +47,7 @@ from runner.networks.drivers import driver_of, lease_of
 from runner.plan import edits
 from runner.plan.model import Plan, PlannedTrial
 from runner.plan.validate.host_requirements import faulted_disks, intercepted_nodes, last_fault_end_s
+from runner.records.events.run import EndCause
 from runner.records.events.writing import Write
 from runner.records.machine import machine
 from runner.records.run_directory import RunDirectory
@@ -142,6 +143,7 @@ class LiveRun:
         self.followed: Plan | None = None
         """The plan of the finished run, while its network is kept."""
         self._why = ("error", "ended early")
+        self._cause: EndCause = ""
         self._over = 0.0
         """When observation of the network ended."""
 
@@ -375,11 +377,11 @@ class LiveRun:
 
     # -- the end
 
-    def end(self, why: str, detail: str) -> None:
+    def end(self, why: str, detail: str, cause: EndCause = "") -> None:
         """Mark the run as ended; the first reason wins."""
         if not self._ended:
             self._ended = True
-            self._why = (why, detail)
+            self._why, self._cause = (why, detail), cause
 
     def fail(self, why: str) -> None:
         """End with an error, so that a node's failed set-up or replacement is not blamed on the network."""
@@ -457,7 +459,8 @@ class LiveRun:
     def finish(self, left: list[str], *, kept: bool) -> None:
         """Journal how the run ended."""
         self.write("healed", left=left)
-        self.write("end", why=self._why[0], detail=self._why[1], kept=kept, over=round(self._over, 6))
+        why, detail = self._why
+        self.write("end", why=why, detail=detail, cause=self._cause, kept=kept, over=round(self._over, 6))
 
     def keep_network(self) -> None:
         """Keep the network up until a signal, ``seatrial down`` or the agent's exit."""

@@ -136,7 +136,7 @@ def run_scenario(
         except (PreflightError, Missing) as error:
             return _refused(error, live.tear_down(), directory)
         except (NetworkError, LinkError) as error:
-            live.end("error", str(error))
+            live.end("error", str(error), error.cause if isinstance(error, NetworkError) else "")
         except BaseException as error:
             live.end("error", f"internal error: {error!r}")
             live.heal()

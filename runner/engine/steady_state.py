@@ -11,6 +11,7 @@ from runner.engine.wait_notices import WaitNotices
 from runner.engine.workloads import WorkloadController
 from runner.judge.live import LiveJudge
 from runner.networks.base import Driver, group_of
+from runner.records.events.run import EndCause
 from runner.records.events.writing import Write
 
 
@@ -32,7 +33,7 @@ class SteadyStateContext(Protocol):
     def begin_timeline(self, now: float, learnt: Any) -> None:
         """Record the steady state as the timeline's origin, and journal the planned steps."""
 
-    def end(self, why: str, detail: str) -> None:
+    def end(self, why: str, detail: str, cause: EndCause = "") -> None:
         """Mark the run as ended; the first reason wins."""
 
 
@@ -82,4 +83,4 @@ def fail_on_exited_nodes(live: SteadyStateContext) -> None:
         for node in (n for n in gone if not members.get(n, True)):
             log = live.driver.log_of(node)
             see = "" if log is None else f"; see {log}"
-            live.end("error", f"{node} ended by itself before the steady state{see}")
+            live.end("error", f"{node} ended by itself before the steady state{see}", "node_exited")

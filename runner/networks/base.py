@@ -46,10 +46,11 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, ClassVar, Protocol
+from typing import TYPE_CHECKING, ClassVar, Protocol, Self
 
 from faults.fault import NodeInfo
 from runner.networks.description import Group, Network
+from runner.records.events.run import EndCause
 
 if TYPE_CHECKING:
     from runner.networks.agents.fleet import Fleet
@@ -70,6 +71,14 @@ class NetworkError(Exception):
 
     The message names the node, the cause and where to investigate.
     """
+
+    cause: EndCause = ""
+    """How a node failed, if the error is a node's own failure to start."""
+
+    def caused_by(self, cause: EndCause) -> Self:
+        """Set the cause, and return the error."""
+        self.cause = cause
+        return self
 
 
 class Missing(NetworkError):

@@ -39,7 +39,7 @@ def wait_ready(driver: Driver, group: Group, meanwhile: Meanwhile = nothing, fol
                 f"{', '.join(waiting[:5])}{' …' if len(waiting) > 5 else ''} not ready within "
                 f"{ready.within}: "
                 f"{cause or describe_failure(ready)}{_log_hint(driver, waiting[0])}"
-            )
+            ).caused_by("node_not_ready")
         if waiting:
             _raise_if_exited(driver, waiting, absent_since)
             time.sleep(POLL_S)
@@ -131,7 +131,8 @@ def _raise_if_exited(driver: Driver, names: list[str], absent_since: dict[str, f
         elif time.monotonic() - absent_since.setdefault(name, time.monotonic()) > ABSENT_S:
             last = _logs(driver, [name], "", {}).get(name, {}).get("last")
             said = f": {last}" if last else ""
-            raise NetworkError(f"{name} ended before it was ready{said}{_log_hint(driver, name)}")
+            text = f"{name} ended before it was ready{said}{_log_hint(driver, name)}"
+            raise NetworkError(text).caused_by("node_exited")
 
 
 def _log_hint(driver: Driver, name: str) -> str:

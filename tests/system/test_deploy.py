@@ -150,6 +150,7 @@ def test_a_crashed_node_is_reported_and_can_be_kept(docker, trial, tmp_path):
     result = running.end(WITHIN_S)
     assert result.code == 4, result
     assert "one-1 ended before it was ready" in running.events("end")[0]["detail"]
+    assert running.events("end")[0]["cause"] == "node_exited"
     assert "raise 'within'" not in result.out
     assert "bad genesis" in running.events("end")[0]["detail"]
     assert leftovers(docker, tmp_path)

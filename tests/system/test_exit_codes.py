@@ -37,17 +37,17 @@ def test_bad_input_is_2_and_nothing_was_started(scenario, tmp_path, what):
 
 
 @pytest.mark.parametrize(
-    ("network", "said"),
+    ("network", "cause", "said"),
     [
-        (program("/nowhere/to-be-found"), ["s1", "/nowhere/to-be-found"]),
-        (program("sh, -c, 'echo cannot find my keys; exit 3'", ", ready: {port: 99, within: 5s}"), ["s1", "my keys", ".log"]),
-        (program("true"), ["s1 exited unexpectedly", "ended by itself before the steady state", ".log"]),
-        (program("sleep, 60", ", ready: {port: 99, within: 1s}"), ["s1", "1s", "99", ".log"]),
-        (program("sleep, 60", ", ready: {log: ready, within: 1s}"), ["s1", "ready", ".log"]),
+        (program("/nowhere/to-be-found"), "", ["s1", "/nowhere/to-be-found"]),
+        (program("sh, -c, 'echo cannot find my keys; exit 3'", ", ready: {port: 99, within: 5s}"), "node_exited", ["s1", "my keys", ".log"]),
+        (program("true"), "node_exited", ["s1 exited unexpectedly", "ended by itself before the steady state", ".log"]),
+        (program("sleep, 60", ", ready: {port: 99, within: 1s}"), "node_not_ready", ["s1", "1s", "99", ".log"]),
+        (program("sleep, 60", ", ready: {log: ready, within: 1s}"), "node_not_ready", ["s1", "ready", ".log"]),
     ],
     ids=["no program", "ends at once", "dead unasked", "never listens", "never logs"],
 )  # fmt: skip
-def test_a_network_that_cannot_be_started_is_4(trial, scenario, network, said):
+def test_a_network_that_cannot_be_started_is_4(trial, scenario, network, cause, said):
     live = trial(scenario(KILL + "expect: [{before: faults, that: up}]\n", network=network))
     ended = live.end(30)
     assert ended.code == 4, str(ended)
@@ -55,6 +55,7 @@ def test_a_network_that_cannot_be_started_is_4(trial, scenario, network, said):
     text = ended.out + ended.err
     for word in said:
         assert word in text
+    assert live.events("end")[0]["cause"] == cause
     assert live.events("healed")[0]["left"] == []
     assert (live.directory / "verdict.json").exists()
 

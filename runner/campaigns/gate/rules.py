@@ -92,9 +92,10 @@ def never(name: str, tallies: Sequence[Tally], results: Sequence[Result]) -> Rul
         )
     if name == "no_crash":  # the allowance for inconclusive trials must not excuse a possible crash
         rule.gaps += [
-            f"a node exited unexpectedly in {r.trial}: {'; '.join(r.reasons[:1])}"
+            f"a node exited unexpectedly in {r.trial}, or its journal is incomplete: "
+            f"{'; '.join(r.reasons[:1])}"
             for r in results
-            if r.may_have_crashed and not r.counts
+            if r.may_have_crashed and not r.counts and r.trial.series not in blind
         ]
     rule.gaps += [_incomplete(t) for t in tallies if not t.is_complete]
     if counted:

@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from faults.fault import NodeInfo
-from runner.networks.base import Meanwhile, Report, nothing
+from runner.networks.base import Meanwhile, NetworkError, Report, nothing
 from runner.networks.deploy.config import BACKENDS
 from runner.networks.deploy.tools import ToolResult, run_tool
 from runner.networks.deploy.variables import expand, with_name
@@ -105,8 +105,13 @@ class Backend(abc.ABC):
         """Remove the resources with this deployment's ``LABEL`` and wait until they are gone. Idempotent."""
 
     def failure_cause(self) -> str:
-        """Describe a node that has crashed since ``create``, as "NODE ended before it was ready …", or ""."""
+        """Describe a node that has crashed since ``create``, or return an empty string."""
         return ""
+
+    def crash(self) -> NetworkError | None:
+        """Return the error for a node that has crashed since ``create``, if any."""
+        text = self.failure_cause()
+        return NetworkError(text).caused_by("node_exited") if text else None
 
     def driver(self, network: Network, default: Callable[..., FoundDriver]) -> FoundDriver:
         """Construct the driver that attaches to the nodes. ``network`` includes ``settings``."""

@@ -74,15 +74,15 @@ class ComposeBackend(Backend):
             self._up(self._model, "--detach", *(self._model["services"].keys() - late), meanwhile=meanwhile)
         except NetworkError as error:
             hint = " (a fixed subnet allows only one trial at a time)" if "overlaps" in str(error) else ""
-            raise NetworkError(self.failure_cause() or f"{error}{hint}") from None
+            raise self.crash() or NetworkError(f"{error}{hint}") from None
         for one in self._containers():
             if one.labels[SERVICE] in late and one.state != "created":
                 raise NetworkError(
                     f"service '{one.labels[SERVICE]}' cannot wait: another service depends on it"
                 )
             self._digests[one.image] = one.image_id
-        if cause := self.failure_cause():
-            raise NetworkError(cause)
+        if crash := self.crash():
+            raise crash
 
     def failure_cause(self) -> str:
         """Describe the first container that has crashed, with its last line of output."""

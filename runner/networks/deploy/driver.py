@@ -58,7 +58,7 @@ class DeployedDriver:
             backend.create(folder.resolve(), report, meanwhile)
             digests = backend.version_digests()
         except (NetworkError, OSError) as error:
-            raise NetworkError(f"the deployment failed: {error}") from None
+            raise _failure(error) from None
         self._took_s = time.monotonic() - began
         self._attached.later_programs = [
             replace(fingerprints.of_image(group.name, image, digests.get(image, "")), version=version)
@@ -73,7 +73,7 @@ class DeployedDriver:
         try:
             self._attached.open(folder, run=run, lease_s=lease_s, on_event=self._handle_event)
         except NetworkError as error:  # a missing node is not bad input here, and its logs are needed
-            raise NetworkError(f"the deployment failed: {self._backend.failure_cause() or error}") from None
+            raise _failure(self._backend.crash() or error) from None
         finally:
             self.nodes, self.link = self._attached.nodes, self._attached.link
         self._setup = DeployedSetup(self._backend, lambda: self.nodes, run=folder.resolve(), link=self.link)
@@ -173,3 +173,8 @@ class DeployedDriver:
         except Exception as error:  # the executor would discard it
             cause = error if isinstance(error, NetworkError | LinkError | OSError) else repr(error)
             self._on_event({"event": "driver_error", "text": f"{node} could not be replaced: {cause}"})
+
+
+def _failure(error: NetworkError | OSError) -> NetworkError:
+    cause = error.cause if isinstance(error, NetworkError) else ""
+    return NetworkError(f"the deployment failed: {error}").caused_by(cause)

@@ -176,12 +176,17 @@ class HealedEvent(Stamped):
     left: Sequence[str]
 
 
+EndCause = Literal["", "node_exited", "node_not_ready"]
+"""The failure of a node that ended a run during start-up; empty for any other end."""
+
+
 class EndEvent(Stamped):
     """The run ended."""
 
     event: NotRequired[Literal["end"]]
     why: str
     detail: str
+    cause: NotRequired[EndCause]
     kept: bool
     over: float
 

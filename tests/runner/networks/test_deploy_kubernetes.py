@@ -1,13 +1,15 @@
 """Rendering, confinement and diagnosis of Kubernetes deployments; tests/cluster covers a real cluster."""
 
 import shutil
+from types import SimpleNamespace
 
 import pytest
 import yaml
 
 from runner.networks import drivers
-from runner.networks.base import Missing
+from runner.networks.base import Missing, NetworkError, nothing
 from runner.networks.deploy.kubernetes import objects, storage
+from runner.networks.deploy.kubernetes.rollout import Rollout
 from runner.networks.kubernetes.pod_status import obstacle
 from runner.scenario import load
 from runner.scenario.referenced_files import references
@@ -168,3 +170,33 @@ def test_only_lasting_obstacles_end_a_deployment(reason, restarts, text, final):
     }
     found = obstacle({"status": {"initContainerStatuses": [container]}})
     assert (text in found.text, found.final) == (True, final)
+
+
+@pytest.mark.parametrize(
+    ("status", "cause"),
+    [
+        ({"state": {"terminated": {"exitCode": 3}}, "restartCount": 3}, "node_exited"),
+        ({"state": {"terminated": {"exitCode": 3}}, "restartCount": 1}, "node_exited"),
+        ({"state": {"waiting": {"reason": "ImagePullBackOff"}}}, ""),
+    ],
+    ids=["crash loop", "crash and timeout", "image pull"],
+)
+def test_a_failed_rollout_has_a_typed_cause(status, cause):
+    def wait(pending, meanwhile):
+        raise NetworkError(pending())
+
+    pod = {
+        "metadata": {
+            "name": "a-0",
+            "namespace": "n",
+            "uid": "u",
+            "creationTimestamp": "2026-01-01T00:00:00Z",
+        },
+        "spec": {"containers": [{"name": "c", "image": "i"}]},
+        "status": {"containerStatuses": [{"name": "c", "image": "i", **status}]},
+    }
+    cluster = SimpleNamespace(log=lambda *_, lines: [], find=lambda *_: pod)
+    namespace = SimpleNamespace(name="n", cluster=cluster, pods=lambda: [pod], wait=wait)
+    with pytest.raises(NetworkError) as raised:
+        Rollout(namespace, [], print, nothing).wait_for_completion("Pod", "a-0")
+    assert raised.value.cause == cause

@@ -85,8 +85,10 @@ class Rollout:
         return pods.read(pod).images["pull"][1]
 
     def _wait(self, pending: Callable[[list[Json]], str]) -> None:
+        items: list[Json] = []
+
         def poll() -> str:
-            items = self._namespace.pods()
+            items[:] = self._namespace.pods()
             causes = list(filter(None, map(self._tend, items)))
             if not (waiting := pending(items)):
                 return ""
@@ -95,7 +97,12 @@ class Rollout:
                 self._report(f"waiting for {causes[0]}")
             return causes[0] if causes else "; last warning: ".join([waiting, *self._warnings()[-1:]])
 
-        self._namespace.wait(poll, self._meanwhile)
+        try:
+            self._namespace.wait(poll, self._meanwhile)
+        except NetworkError as error:
+            if any(found.crashed for found in filter(None, map(obstacle, items))):
+                error.caused_by("node_exited")
+            raise
 
     def _warnings(self) -> list[str]:
         """Return warning events: only they explain a rejected pod, a missing volume or a failing probe."""

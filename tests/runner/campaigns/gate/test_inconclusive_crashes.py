@@ -7,24 +7,65 @@ import pytest
 from runner.campaigns.gate.rules import never
 from runner.campaigns.model import GateTrial
 from runner.campaigns.trial_results import read_result
+from tests.builders.simulated_engine import simulated_run
 
 END = {"event": "end", "why": "plan"}
 FAILED = {"event": "end", "why": "error"}
 JOURNALS = {
     "restarted": ([{"event": "crashed", "node": "a", "certain": False, "in_deployment": True}, END], 1),
-    "compose": ([{**FAILED, "detail": "a ended before it was ready (exit code 1)"}], 1),
-    "kubernetes": ([{**FAILED, "detail": "crash loop: container 'a' exited with code 3 (Error)"}], 1),
+    "released, compose": ([{**FAILED, "detail": "a ended before it was ready (exit code 1)"}], 1),
+    "released, pod": ([{**FAILED, "detail": "crash loop: container 'a' exited with code 3 (Error)"}], 1),
+    "released, image pull": ([{**FAILED, "detail": "image pull failed for a"}], 0),
+    "quoted output": ([{**FAILED, "detail": "set-up: the job ended by itself", "cause": ""}], 0),
     "killed": ([{"event": "exited", "node": "a", "expected": True}, END], 0),
-    "image pull": ([{**FAILED, "detail": "image pull failed for a"}], 0),
 }
+
+
+def store(folder, events):
+    verdict = {"seatrial": "", "schema": 0, "run": "r", "scenario": {"name": "s"}, "seed": 1}
+    verdict |= {"verdict": "inconclusive", "exit_code": 3, "reasons": ["cause"], "expectations": []}
+    (folder / "verdict.json").write_text(json.dumps(verdict))
+    (folder / "journal.jsonl").write_text("".join(json.dumps({"t": 1, **event}) + "\n" for event in events))
+
+
+def gaps_of(folder):
+    result = read_result(GateTrial("s", 1), folder, never=["no_crash", "no_conflict"])
+    assert never("no_conflict", [], [result]).gaps == []
+    return len(never("no_crash", [], [result]).gaps)
 
 
 @pytest.mark.parametrize(("events", "gaps"), JOURNALS.values(), ids=JOURNALS)
 def test_an_unexpected_exit_in_an_inconclusive_trial_is_a_gap(tmp_path, events, gaps):
-    verdict = {"seatrial": "", "schema": 0, "run": "r", "scenario": {"name": "s"}, "seed": 1}
-    verdict |= {"verdict": "inconclusive", "exit_code": 3, "reasons": ["cause"], "expectations": []}
-    (tmp_path / "verdict.json").write_text(json.dumps(verdict))
-    (tmp_path / "journal.jsonl").write_text("".join(json.dumps({"t": 1, **event}) + "\n" for event in events))
-    result = read_result(GateTrial("s", 1), tmp_path, never=["no_crash", "no_conflict"])
-    assert len(never("no_crash", [], [result]).gaps) == gaps
-    assert never("no_conflict", [], [result]).gaps == []
+    store(tmp_path, events)
+    assert gaps_of(tmp_path) == gaps
+    (tmp_path / "verdict.json").unlink()
+    assert gaps_of(tmp_path) == gaps
+
+
+DAMAGES = {
+    "deleted": lambda file: file.unlink(),
+    "emptied": lambda file: file.write_text(""),
+    "garbled": lambda file: file.write_text("\0\0\0\n" + file.read_text()),
+    "corrupt archive": lambda file: file.rename(f"{file}.xz"),
+}
+
+
+@pytest.mark.parametrize("damage", DAMAGES.values(), ids=DAMAGES)
+def test_an_unreadable_journal_is_a_gap(tmp_path, damage):
+    store(tmp_path, [END])
+    damage(tmp_path / "journal.jsonl")
+    assert gaps_of(tmp_path) == 1
+
+
+def test_a_killed_runner_without_a_crash_is_excused(tmp_path):
+    (tmp_path / "journal.jsonl").write_text('{"t": 0, "event": "run"}\n{"t": 1, "ev')
+    assert gaps_of(tmp_path) == 0
+
+
+def test_a_node_that_exits_before_the_steady_state_is_a_gap(monkeypatch, tmp_path):
+    with simulated_run(monkeypatch, tmp_path, expect=[{"before": "faults", "that": "height < 0"}]) as run:
+        monkeypatch.setattr(run.hosts, "_members", lambda nodes: {n: [] for n in nodes})
+        run.clock.at(1.0, lambda: run.hosts.tell("exited", node="n2", code=1))
+        run.end()
+    store(tmp_path, [{**run.events("end")[0], "detail": "reworded"}])
+    assert gaps_of(tmp_path) == 1
