@@ -14,6 +14,7 @@ from faults.agent.monitor.connections.udp_flows import UdpFlows
 from faults.agent.monitor.connections.unidentified import unidentified_connections
 from faults.agent.monitor.dispatch import Request, dispatch_request
 from faults.agent.monitor.event_loop import MonitorLoop, Task
+from faults.agent.monitor.host_stalls import HostStallDetector
 from faults.agent.monitor.logs.crash_line import crash_line
 from faults.agent.monitor.logs.tail import Tail
 from faults.agent.monitor.logs.text_search import search_log
@@ -68,6 +69,7 @@ class Monitor:
             lambda: self._link.is_backlogged,
             self._udp,
         )
+        self._stalls = HostStallDetector(loop, self._nodes, emit)
         self._tail = Tail(loop, emit)
         self._loads = LoadRelay(loop, self._link, self._nodes.describe)
         self._known: dict[str, Callable[[Request], None]] = {
@@ -206,6 +208,8 @@ class Monitor:
         if fields.get("every") is None:
             self._observer.observe(None)
         else:
+            if fields.get("processes"):
+                self._stalls.start()
             self._observer.observe(
                 SamplingConfig(
                     every=request.seconds("every", 1.0),

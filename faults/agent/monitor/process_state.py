@@ -100,6 +100,22 @@ def summarize_processes(nodes: Iterable[WatchedNode], home: int) -> dict[str, Pr
     return {name: found[i] for name, i in inodes.items() if i in found and name not in grouped} | grouped
 
 
+def known_processes(nodes: Iterable[WatchedNode]) -> dict[str, list[int]]:
+    """Return the PIDs of each node that has any, without scanning /proc. Younger processes may be missing."""
+    by_namespace: dict[int, list[int]] = {}
+    for pid, kept in _kept.items():
+        by_namespace.setdefault(kept.inode, []).append(int(pid))
+    found = {}
+    for node in nodes:
+        if node.group:
+            pids = [pid for pid in pids_in(node.group) if pid != node.sandbox]
+        else:
+            pids = list(_listed.get(node.name, ()) if node.shared else by_namespace.get(node.identity[1], ()))
+        if pids:
+            found[node.name] = sorted(pids)
+    return found
+
+
 def _of_listed(node: WatchedNode) -> ProcessSummary:
     summary, before, alive = _NOBODY, _listed.get(node.name, {}), {}
     for pid in {*before, *node.pids}:

@@ -24,6 +24,7 @@ from runner.records.events.evidence import (
     ClockCheckEvent,
     ClockEvent,
     DnsCheckEvent,
+    HostStallEvent,
     LapsedEvent,
     LinksCheckEvent,
     NatCheckEvent,
@@ -75,7 +76,7 @@ HANDLED = {
     *("sweep", "sample", "processes", "streams", "nat_check", "clock", "clock_check", "links_check"),
     *("usage_check", "dns_check", "reset", "reset_check", "activity", "probe", "workload"),
     *("load", "found", "read", "sought", "load_control", "place", "replace", "wiped", "storage"),
-    *("lapsed", "link", "blind", "problem", "trigger", "lease", "heal"),
+    *("lapsed", "link", "blind", "host_stall", "problem", "trigger", "lease", "heal"),
     *("check", "healed", "end"),
 }
 MAX_NODES_SCANNED_PER_SAMPLE = 16
@@ -133,6 +134,7 @@ class JournalIndex(Timeline):
     lapses: list[LapsedEvent] = field(default_factory=list)
     blind: list[tuple[float, float]] = field(default_factory=list)
     """The time ranges without heartbeats because the monitor process was not running."""
+    stalls: list[HostStallEvent] = field(default_factory=list)
     problems: list[ProblemEvent] = field(default_factory=list)
     triggers: list[TriggerEvent] = field(default_factory=list)
     check_origins: dict[str, str | None] = field(default_factory=dict)
@@ -365,6 +367,10 @@ class JournalIndex(Timeline):
 
     def _blind(self, event: BlindEvent) -> None:
         self.blind.append((float(event["from"]), float(event["to"])))
+
+    def _host_stall(self, event: HostStallEvent) -> None:
+        if float(event["to"]) > float(event["from"]) and float(event["lost_s"]) > 0:
+            self.stalls.append(event)
 
     def _link(self, event: LinkEvent) -> None:
         self.outages.record(event)

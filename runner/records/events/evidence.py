@@ -33,6 +33,15 @@ class BlindEvent(FromHost, Since):
     to: float
 
 
+class HostStallEvent(FromHost, Since):
+    """The host did not let the nodes run for ``lost_s`` seconds of an interval."""
+
+    event: NotRequired[Literal["host_stall"]]
+    to: float
+    lost_s: float
+    cause: Literal["suspended", "cpu", "throttled", "steal", "io", "memory"]
+
+
 class SweepEvent(Stamped):
     """A reachability scan of all pairs."""
 

@@ -48,6 +48,7 @@ JournalEvent = (
     | evidence.BeatEvent
     | evidence.PortBeatEvent
     | evidence.BlindEvent
+    | evidence.HostStallEvent
     | evidence.SweepEvent
     | evidence.StreamsEvent
     | evidence.NatCheckEvent

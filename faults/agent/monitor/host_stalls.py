@@ -1,0 +1,147 @@
+"""Detects host stalls: times in which the host did not let the nodes run.
+
+A freeze shows as lateness of this process's own timer. Starvation shows in the kernel's counters, which are
+read once a second for a few nodes, so that the cost does not depend on the size of the network.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable, Mapping, Sequence
+from functools import partial
+from time import monotonic, process_time
+from typing import Any, NamedTuple
+
+from faults.agent.conditions.limits.cgroup_hierarchies import read
+from faults.agent.monitor.event_loop import MonitorLoop
+from faults.agent.monitor.kernel_delays import HostDelays, KernelDelays, NodeDelays, run_queue_delay_s
+from faults.agent.monitor.node_registry import WatchedNodes
+from faults.agent.monitor.process_state import known_processes
+
+TICK_S = 0.1
+PERIOD_S = 1.0
+FREEZE_S = 0.25
+"""The least lateness that is reported."""
+STARVED = 0.5
+"""The least fraction of a period that must be lost to be reported."""
+BLOCKED = 0.9
+"""The same for I/O and memory pressure, of which a node's own writes can cause much."""
+SAMPLED_NODES = 7
+MAX_PROCESSES = 8
+"""The most processes of one node that are read."""
+RESAMPLE_S = 5.0
+"""How often the sampled nodes of a large network are chosen again."""
+
+
+class Reading(NamedTuple):
+    """The counters at one monotonic time."""
+
+    at: float
+    host: HostDelays
+    nodes: Mapping[str, NodeDelays]
+    own_wait_s: float = 0.0
+    """The monitor process's run-queue delay."""
+
+
+def lost_time(
+    before: Reading, after: Reading, *, late_s: float, node_count: int, capacity: float
+) -> tuple[float, str] | None:
+    """Return the seconds that the nodes lost between two readings and the cause; None without a stall.
+
+    ``late_s`` is the monitor process's own lateness, and ``capacity`` the number of usable cores.
+    """
+    elapsed_s = after.at - before.at
+    host = HostDelays(*(b - a for a, b in zip(before.host, after.host)))
+    pairs = [(before.nodes[name], now) for name, now in after.nodes.items() if name in before.nodes]
+    waits = [_increase(a.waited_s, b.waited_s) for a, b in pairs if b.limited_s <= a.limited_s]
+    waits = [wait_s for wait_s in waits if wait_s]  # a paused node does not wait
+    waited_s = sorted(waits)[len(waits) // 2] if waits else 0.0
+    # Delays that the nodes cause themselves, by using the CPUs, are not the host's.
+    used_s = sum(_increase(a.cpu_s, b.cpu_s) for a, b in pairs) * node_count / max(1, len(pairs))
+    withheld_s = elapsed_s - used_s / capacity
+    delays = {"cpu": waited_s, "throttled": host.throttled, "steal": host.steal}
+    if host.throttled >= waited_s / 4:  # throttled tasks wait on the run queue
+        delays |= {"cpu": 0.0, "throttled": max(host.throttled, waited_s)}
+    delays |= {name: s for name, s in (("io", host.io), ("memory", host.memory)) if s >= BLOCKED * elapsed_s}
+    cause = max(delays, key=delays.__getitem__)
+    lost_s = min(max(delays[cause], late_s), withheld_s)
+    if lost_s < max(FREEZE_S, STARVED * elapsed_s):
+        return None
+    if delays[cause] < late_s / 4:
+        cause = "cpu" if after.own_wait_s - before.own_wait_s >= late_s / 2 else "suspended"
+    return lost_s, cause
+
+
+def _increase(before: Mapping[Any, float], after: Mapping[Any, float]) -> float:
+    return sum(max(0.0, value - before[key]) for key, value in after.items() if key in before)
+
+
+def _with_descendants(pids: Sequence[int]) -> list[int]:
+    """Add the children of the processes, because a node's oldest process may only be a wrapper."""
+    family = list(pids[:MAX_PROCESSES])
+    for pid in family:
+        children = [int(child) for child in read(f"/proc/{pid}/task/{pid}/children").split()]
+        family += [child for child in children if child not in family][: MAX_PROCESSES - len(family)]
+    return family
+
+
+class HostStallDetector:
+    """Emits a ``host_stall`` event for each freeze, and for each period that was mostly lost."""
+
+    def __init__(
+        self, loop: MonitorLoop, nodes: WatchedNodes, emit: Callable[[dict[str, Any]], None]
+    ) -> None:
+        self._loop, self._nodes, self._emit = loop, nodes, emit
+        self._kernel = KernelDelays()
+        self._capacity = self._kernel.capacity()
+        self._sampled: Mapping[str, Sequence[int]] = {}
+        self._node_count = 0
+        self._resample_at = 0.0
+        self._reading: Reading | None = None
+        self._ticked = self._cpu_s = 0.0
+
+    def start(self) -> None:
+        """Begin to watch the host, unless that is already being done."""
+        if self._reading is None:
+            self._reading = self._read()
+            self._schedule()
+
+    def _schedule(self) -> None:
+        self._ticked, self._cpu_s = monotonic(), process_time()
+        self._loop.at(self._ticked + TICK_S, self._tick)
+
+    def _tick(self) -> None:
+        assert self._reading is not None
+        now = monotonic()
+        late_s = now - self._ticked - TICK_S - (process_time() - self._cpu_s)  # own work is no stall
+        frozen = self._ticked if late_s >= FREEZE_S else None
+        self._schedule()
+        if frozen is not None or now - self._reading.at >= PERIOD_S:
+            before, self._reading = self._reading, self._read()
+            self._report(before, self._reading, frozen, late_s)
+            if now >= self._resample_at:
+                self._resample(now)
+
+    def _report(self, before: Reading, after: Reading, frozen: float | None, late_s: float) -> None:
+        """Report the period if it was mostly lost; otherwise the freeze at its end, if there was one."""
+        measure = partial(lost_time, after=after, node_count=self._node_count, capacity=self._capacity)
+        start, lost = before.at, measure(before, late_s=0.0)
+        if frozen is not None and (lost is None or lost[0] < late_s):
+            start, lost = frozen, measure(before._replace(at=frozen), late_s=late_s)
+        if lost is not None:
+            period = {"at": after.at, "from": start, "to": after.at}
+            self._emit({"event": "host_stall", **period, "lost_s": round(lost[0], 3), "cause": lost[1]})
+
+    def _resample(self, now: float) -> None:
+        running = known_processes(self._nodes)
+        names = list(running)[:: max(1, -(-len(running) // SAMPLED_NODES))]
+        sampled = {name: _with_descendants(running[name]) for name in names}
+        self._node_count = len(running)
+        self._resample_at = now + (RESAMPLE_S if len(self._nodes) > 10 * SAMPLED_NODES else 0.0)
+        if sampled != self._sampled:
+            self._sampled = sampled
+            self._reading = self._read()
+
+    def _read(self) -> Reading:
+        nodes = {name: self._kernel.node(pids) for name, pids in self._sampled.items()}
+        return Reading(monotonic(), self._kernel.host(), nodes, run_queue_delay_s(str(os.getpid())))
