@@ -57,7 +57,7 @@ class KernelDelays:
         self._cpus = len(os.sched_getaffinity(0))
 
     def capacity(self) -> float:
-        """Return the cores that the nodes can use. A quota below one core counts as a shortage, not a size."""
+        """Return the cores that the nodes can use. A quota below one core counts as a shortage."""
         return max(1.0, min([float(self._cpus), *filter(None, map(_quota, self._own))]))
 
     def host(self) -> HostDelays:

@@ -1,0 +1,397 @@
+"""Violations need evidence too: a liveness failure that host stalls can explain is unknown.
+
+A violated window is resolved again, with its deadline extended by the lost time and without the failures that
+a stall explains. The violation stands only if that result is violated too. No result becomes held.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left, bisect_right
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import replace
+from itertools import pairwise
+from math import inf
+from typing import NamedTuple
+
+from runner.judge.expressions import awaits_witness, is_cumulative, leaves
+from runner.judge.sample_results import EPSILON, Resolution, SampleResult, runs, unknown
+from runner.judge.state.index import JournalIndex
+from runner.judge.window import Track, Window
+from runner.judge.window_result import resolve
+from runner.predicates.block_interval import INTERVALS
+from runner.predicates.fact_history import FactHistory
+from runner.predicates.predicate import Answer, Finding, Predicate
+from runner.predicates.progress import MIN_STALL_S, IntervalPredicate, Progress, Stalled
+from runner.predicates.propagates import Propagates
+from runner.predicates.unchanged import Unchanged
+from runner.predicates.up import Up
+from runner.predicates.visibility import RESOLUTION_S, Span, exceeds_resolution
+from runner.scenario.model import Named, Not, That
+
+REMEDY = "repeat the run on a host with more free resources, or run fewer trials at once"
+SEVERE = 0.8
+"""A stall that loses this fraction of its time can fire the nodes' timeouts. A milder one only delays them."""
+MAX_AFTERMATH_S = 8.0
+ONSET_S = 1.0
+"""A sample that began this long before a stall can contain its effects."""
+WITNESS_SHARE = 0.25
+"""The fraction of a window that stalls must disrupt to explain a missing log line."""
+_CAUSES = {
+    "suspended": "the host was suspended",
+    "cpu": "the host was short of CPU",
+    "throttled": "the host's cgroup was throttled",
+    "steal": "the hypervisor withheld the host's CPU",
+    "io": "the host was waiting for I/O",
+    "memory": "the host was short of memory",
+    "unobserved": "Seatrial was not observing",
+    "unreported": "the host may have stalled",
+}
+
+
+def aftermath_s(lost_s: float) -> float:
+    """Return how long a correct network may need to recover from a stall, for example by an election."""
+    return min(MAX_AFTERMATH_S, 1.5 + 2 * lost_s)
+
+
+class Stall(NamedTuple):
+    """An interval on the run's clock, of which the nodes lost ``lost_s`` seconds."""
+
+    start: float
+    end: float
+    lost_s: float
+    cause: str
+
+    def lost_in(self, start: float, end: float) -> float:
+        """Return the time that was lost within an interval."""
+        return self.lost_s * max(0.0, min(end, self.end) - max(start, self.start)) / (self.end - self.start)
+
+
+class HostStalls:
+    """The stalls of all hosts of a run, without overlaps."""
+
+    def __init__(self, index: JournalIndex, unreported_s: float = 0.0) -> None:
+        """Collect the stalls. Assume one in the last ``unreported_s`` seconds of a run in progress."""
+        pending = Stall(index.last_t - unreported_s, index.last_t, unreported_s, "unreported")
+        self._all = list(_disjoint([*_recorded(index), *([pending] if unreported_s else [])]))
+        self._starts = [stall.start for stall in self._all]
+        self._ends = [stall.end for stall in self._all]
+        self._disruptions = _disruptions(self._all)
+
+    def __bool__(self) -> bool:
+        return bool(self._all)
+
+    def between(self, start: float, end: float) -> list[Stall]:
+        """Return the stalls that overlap an interval."""
+        return self._all[bisect_right(self._ends, start) : bisect_left(self._starts, end)]
+
+    def lost_s(self, start: float, end: float) -> float:
+        """Return the time that the nodes lost within an interval."""
+        return sum(stall.lost_in(start, end) for stall in self.between(start, end))
+
+    def disruptions(self, memory_s: float = 0.0) -> list[Span]:
+        """Return the severe stalls with their aftermath, as seen by a check that looks back ``memory_s``."""
+        return _merged([(start, end + memory_s) for start, end in self._disruptions])
+
+    def free_s(self, start: float, end: float, disruptions: Sequence[Span]) -> float:
+        """Return the time of an interval that is neither lost nor part of ``disruptions``."""
+        edges = [start, *(min(max(t, start), end) for span in disruptions for t in span), end]
+        free = zip(edges[::2], edges[1::2], strict=True)
+        return sum(b - a - self.lost_s(a, b) for a, b in free if b > a)
+
+    def deadline(self, start: float, limit: float) -> float:
+        """Return when the nodes have had the time from ``start`` to ``limit``, and are not disrupted."""
+        extended = limit
+        while (later := limit + self.lost_s(start, extended)) > extended + 0.01:
+            extended = later
+        return next((end for begin, end in self._disruptions if begin <= extended <= end), extended)
+
+    def describe(self, start: float, end: float, zero: float) -> str:
+        """Describe the stalls that can affect an interval, by the cause that lost the most time."""
+        stalls = self.between(start - MAX_AFTERMATH_S, end + ONSET_S) or self.between(-inf, end) or self._all
+        cause = max(_CAUSES, key=lambda name: sum(one.lost_s for one in stalls if one.cause == name))
+        period = f"between {stalls[0].start - zero:.1f} s and {stalls[-1].end - zero:.1f} s"
+        return f"{_CAUSES[cause]} for {sum(one.lost_s for one in stalls):.1f} s {period}"
+
+
+def _recorded(index: JournalIndex) -> Iterator[Stall]:
+    """Yield the recorded stalls, and the times in which the monitor or the sampling stood still."""
+    limits = [i for trial in index.trials.values() if trial.kind == "starve" for i in trial.intervals]
+    for event in index.stalls:
+        start, end = float(event["from"]), float(event["to"])
+        # Pressure is measured for the whole host, so it includes that of a node with an injected limit.
+        injected = any(i.start <= end and start <= (inf if i.end is None else i.end) for i in limits)
+        if not (injected and event.get("cause") in ("io", "memory")):
+            yield Stall(start, end, min(float(event["lost_s"]), end - start), event.get("cause", "suspended"))
+    every = index.every()
+    holes = [(a + every, b) for a, b in pairwise(index.samples) if exceeds_resolution(b - a, every)]
+    yield from (Stall(a, b, b - a, "unobserved") for a, b in _merged([*index.blind, *holes]) if b > a)
+
+
+def _disjoint(stalls: Sequence[Stall]) -> Iterator[Stall]:
+    """Cut stalls into consecutive pieces. Where stalls overlap, the one that loses more time counts."""
+    waiting = sorted(stalls, reverse=True)
+    active: list[Stall] = []
+    for start, end in pairwise(sorted({t for stall in stalls for t in (stall.start, stall.end)})):
+        while waiting and waiting[-1].start <= start:
+            active.append(waiting.pop())
+        if active := [stall for stall in active if stall.end >= end]:
+            lost_s = max(stall.lost_in(start, end) for stall in active)
+            yield Stall(start, end, lost_s, min(active, key=lambda one: one.cause == "unobserved").cause)
+
+
+def _disruptions(stalls: Sequence[Stall]) -> list[Span]:
+    """Return each series of adjacent severe stalls, extended by its aftermath."""
+    series: list[Stall] = []
+    for stall in (one for one in stalls if one.lost_s >= SEVERE * (one.end - one.start)):
+        if series and stall.start - series[-1].end < 0.2:
+            series[-1] = series[-1]._replace(end=stall.end, lost_s=series[-1].lost_s + stall.lost_s)
+        else:
+            series.append(stall)
+    return _merged([(s.start - min(ONSET_S, s.lost_s), s.end + aftermath_s(s.lost_s)) for s in series])
+
+
+def _merged(spans: Sequence[Span]) -> list[Span]:
+    merged: list[Span] = []
+    for start, end in sorted(spans):
+        if merged and start <= merged[-1][1]:
+            merged[-1] = merged[-1][0], max(end, merged[-1][1])
+        else:
+            merged.append((start, end))
+    return merged
+
+
+def extended_window(window: Window, stalls: HostStalls) -> Window | None:
+    """Return an ``after`` window's counterpart whose deadline counts only running time, if that differs."""
+    frame = window.frame
+    if window.phase != "after" or not frame.spans:
+        return None
+    limit = stalls.deadline(frame.opens, frame.limit)
+    if limit <= frame.limit:
+        return None
+    shift_s = limit - frame.limit
+    end = max(window.end, min(window.end + shift_s, frame.run_end, frame.disturbed))
+    cut_short = frame.cut_short or ("the observation ended" if end < limit + frame.sample_s else "")
+    spans = (*frame.spans[:-1], (frame.spans[-1][0], end))
+    extended = replace(frame, limit=limit, closes=frame.closes + shift_s, spans=spans, cut_short=cut_short)
+    return Window(window.expectation, extended)
+
+
+class StallReview:
+    """Decides whether the results of a run's windows stand despite its host stalls."""
+
+    def __init__(self, stalls: HostStalls, index: JournalIndex, memory: FactHistory, units: Mapping[str, float]) -> None:
+        self._stalls, self._index, self._memory, self._units = stalls, index, memory, units
+
+    def review(self, found: Resolution, window: Window, extended: Window | None) -> Resolution:
+        """Return a window's result, or unknown if stalls explain it. ``extended`` has had its samples."""
+        if not self._stalls or found.answer is Answer.UNKNOWN or window.phase == "before":
+            return found
+        if found.answer is Answer.HELD:
+            if not any(self._is_idle_by_stall(window, track) for track in window.members):
+                return found
+            return self._unknown(f"{found.reason}; but that proves nothing, because", window)
+        if extended is not None and not window.hold.complete:
+            if _resolve_without(window, self._liveness_failures).answer is Answer.VIOLATED:
+                return found
+            again = _resolve_without(extended, self._explained_failures)
+        else:
+            again = _resolve_without(window, self._explained_failures)
+        if again.answer is Answer.VIOLATED:
+            return found if window.phase == "after" else again
+        text = f"{found.reason}; not counted as a violation, because"
+        return self._unknown(text, window, found.failed_at)._replace(coverage=found.coverage)
+
+    def _unknown(self, text: str, window: Window, since: float | None = None) -> Resolution:
+        frame = window.frame
+        start = since if since is not None and window.phase == "always" else _onset(window)
+        return unknown(f"{text} {self._stalls.describe(start, window.end, frame.zero)}", REMEDY)
+
+    # -- failures
+
+    def _liveness_failures(self, window: Window, track: Track) -> list[SampleResult]:
+        """Return the failures of a condition that a stall could cause at all."""
+        if _is_safety(track.that):
+            return []
+        return [mark for mark in _failures(window, track) if not self._is_counterexample(window, track, mark)]
+
+    def _is_counterexample(self, window: Window, track: Track, mark: SampleResult) -> bool:
+        """Return whether a liveness condition failed because of a crash or a finality conflict."""
+        if any(cause.kind == "fork" for cause in mark.finding.causes):
+            return any(getattr(one, "fact", "") == "finalized" for one in _predicates(track.that))
+        if not isinstance(_predicate(track.that), Up):
+            return False
+        starts = [(event["node"], event["t"]) for event in self._index.life if event["event"] == "started"]
+        return any(
+            crash.node in window.nodes
+            and crash.t <= mark.t
+            and not any(node == crash.node and crash.t < t <= mark.t for node, t in starts)
+            for crash in self._index.processes.crashes
+        )
+
+    def _explained_failures(self, window: Window, track: Track) -> list[SampleResult]:
+        """Return the failures of a condition that the run's stalls explain."""
+        failures, predicate = self._liveness_failures(window, track), _predicate(track.that)
+        if not failures:
+            return []
+        if isinstance(predicate, Unchanged):
+            return failures if self._explains_changes(window, predicate.fact) else []
+        if track.cumulative:
+            return failures if self._explains_shortfall(window, predicate, failures[-1].finding) else []
+        if _expects_idleness(track.that) and window.phase != "after":
+            return failures if self._explains_rises(window, failures) else []
+        disruptions = _merged([*self._stalls.disruptions(self._memory_s(track)), *self._late_openings(window)])
+        times, explained = {mark.t for mark in failures}, []
+        known = [mark for mark in track.marks if mark.answer is not Answer.UNKNOWN]
+        for episode in runs(known, lambda mark: mark.t in times):
+            if self._explains_episode(window, predicate, episode, disruptions):
+                explained += episode
+        return explained
+
+    def _explains_episode(
+        self, window: Window, predicate: Predicate | None, episode: Sequence[SampleResult], spans: list[Span]
+    ) -> bool:
+        """Return whether an unbroken failure is within the tolerance once the stalls are taken out."""
+        frame = window.frame
+        start, end = (mark.finding.polled or mark.t for mark in (episode[0], episode[-1]))
+        end = max(start, end) + 0.01
+        free_s = self._stalls.free_s(start, end, spans)
+        excused_s = end - start - free_s
+        allowed_s = min(RESOLUTION_S, excused_s) if window.phase == "after" else frame.tolerate_s
+        if excused_s > EPSILON and free_s <= allowed_s + EPSILON:
+            return True
+        if not isinstance(predicate, Progress) or window.phase == "after":
+            return False
+        # An earlier stall lengthens a block gap, which exceeds the stall time only later.
+        since = start - (2 if window.phase == "during" else 1) * INTERVALS * self._interval_s(predicate)
+        delay_s = sum(b - a for a, b in self._stalls.disruptions() if since < a and b < start)
+        return delay_s > 0 and end - start <= frame.tolerate_s + delay_s
+
+    def _late_openings(self, window: Window) -> list[Span]:
+        """Return the parts of a ``during`` window in which ``within`` has not passed in running time."""
+        pairs = zip(window.frame.onsets, window.frame.spans, strict=False)
+        late = [(opens, self._stalls.deadline(onset, opens)) for onset, (opens, _) in pairs]
+        return [(opens - EPSILON, end) for opens, end in late if end > opens]
+
+    def _explains_rises(self, window: Window, failures: Sequence[SampleResult]) -> bool:
+        """Return whether a fact that should stand still rose only by work that a stall had delayed."""
+        late, last = self._late_openings(window), failures[0]
+        for before, mark in pairwise(failures):
+            if mark.finding.distance is None or mark.finding.distance > (before.finding.distance or 0.0):
+                last = mark
+        return any(start <= failures[0].t and last.t <= end for start, end in late)
+
+    def _explains_changes(self, window: Window, fact: str) -> bool:
+        """Return whether a fact, such as a Raft term, changed only in stalls and their aftermath."""
+        lag_s = self._memory.visibility.poll_interval_s(fact)
+        spans = _merged([*self._stalls.disruptions(lag_s), *self._late_openings(window)])
+        changes = [
+            t
+            for node in window.nodes
+            for (_, old), (t, new) in pairwise(self._memory.values(fact, node, window.frame.opens))
+            if old != new and t <= window.end
+        ]
+        return bool(changes) and all(any(start <= t <= end for start, end in spans) for t in changes)
+
+    def _explains_shortfall(self, window: Window, predicate: Predicate | None, found: Finding) -> bool:
+        """Return whether the disrupted part of a window explains a total that was not reached in it."""
+        start, end = _onset(window), window.end
+        spans = self._stalls.disruptions()
+        free = self._stalls.free_s(start, end, spans) / max(end - start, EPSILON)
+        if isinstance(predicate, Progress) and predicate.gain:
+            gained = predicate.gain - (found.distance or 0.0)
+            return free < 0.5 or (free < 1 - EPSILON and (gained + min(1, gained)) / free > predicate.gain)
+        if found.unit == "%":
+            return 100 * (1 - free) >= (found.distance or 0.0) > 0
+        return 1 - free >= WITNESS_SHARE
+
+    def _memory_s(self, track: Track) -> float:
+        """Return how long a condition's result reflects what happened earlier."""
+        memory_s = 0.0
+        for one in _predicates(track.that):
+            if isinstance(one, Progress) and one.rate:
+                memory_s = max(memory_s, INTERVALS * max(MIN_STALL_S, INTERVALS * self._interval_s(one)))
+            elif isinstance(one, IntervalPredicate):
+                memory_s = max(memory_s, self._interval_s(one))
+            elif isinstance(one, Propagates):
+                memory_s = max(memory_s, one.latency.seconds(self._units) + one.interval.seconds(self._units))
+            elif one.uses_workload:
+                memory_s = max(memory_s, RESOLUTION_S)
+        return memory_s
+
+    def _interval_s(self, predicate: IntervalPredicate) -> float:
+        if predicate.interval:
+            return predicate.interval.seconds(self._units)
+        learned = self._memory.interval(predicate.fact)
+        return learned.rise_s if learned else 0.0
+
+    # -- passes
+
+    def _is_idle_by_stall(self, window: Window, track: Track) -> bool:
+        """Return whether a required standstill was never seen for long enough on a running host."""
+        timed = [one for one in _predicates(track.that) if isinstance(one, IntervalPredicate)]
+        if not timed or not _expects_idleness(track.that):
+            return False
+        frame, spans = window.frame, self._stalls.disruptions()
+        needed_s = max(MIN_STALL_S, INTERVALS * self._interval_s(timed[0]))
+        start = frame.opens - needed_s if window.phase == "after" else _onset(window)
+        disrupted_s = sum(max(0.0, min(b, window.end) - max(a, start)) for a, b in spans)
+        return disrupted_s > 0 and window.end - start - disrupted_s < needed_s - frame.sample_s
+
+
+def _resolve_without(window: Window, select: Callable[[Window, Track], list[SampleResult]]) -> Resolution:
+    """Resolve a window as if the selected failures of each member had been coverage gaps."""
+    tracks = window.tracks()
+    saved = [(track.marks, track.last) for track in tracks]
+    gap = Finding(Answer.UNKNOWN, "the host stalled", remedy=REMEDY)
+    standing: set[float] = set()
+    try:
+        for track in window.members:
+            times = {mark.t for mark in select(window, track)}
+            standing |= {mark.t for mark in track.marks if mark.answer is Answer.VIOLATED} - times
+            track.marks = [SampleResult(mark.t, gap) if mark.t in times else mark for mark in track.marks]
+            if track.cumulative and times:
+                track.last = gap
+        for joint in tracks[: -len(window.members)]:
+            joint.marks = [
+                SampleResult(mark.t, gap) if mark.answer is Answer.VIOLATED and mark.t not in standing else mark
+                for mark in joint.marks
+            ]
+        return resolve(window)
+    finally:
+        for track, (marks, last) in zip(tracks, saved, strict=True):
+            track.marks, track.last = marks, last
+
+
+def _onset(window: Window) -> float:
+    """Return when the window's fault took effect, or else when the window opened."""
+    return min((window.frame.opens, *window.frame.onsets))
+
+
+def _failures(window: Window, track: Track) -> list[SampleResult]:
+    marks = [SampleResult(window.end, track.last)] if track.cumulative and track.last else track.marks
+    return [mark for mark in marks if mark.answer is Answer.VIOLATED]
+
+
+def _predicate(that: That) -> Predicate | None:
+    return that.predicate if isinstance(that, Named) else None
+
+
+def _predicates(that: That) -> list[Predicate]:
+    return [leaf.predicate for leaf in leaves(that) if isinstance(leaf, Named)]
+
+
+def _is_safety(that: That) -> bool:
+    """Return whether a condition forbids an event that no delay can cause on a correct network."""
+    predicate = _predicate(that)
+    if isinstance(predicate, Unchanged) or (predicate is not None and predicate.name == "included"):
+        return False
+    if is_cumulative(that):
+        return not awaits_witness(that)
+    return predicate is not None and predicate.needs().when_idle == "neither"
+
+
+def _expects_idleness(that: That) -> bool:
+    """Return whether nodes meet a condition by doing nothing."""
+    if isinstance(that, Not):
+        return isinstance(_predicate(that.inner), Progress)
+    return isinstance(_predicate(that), Stalled)
