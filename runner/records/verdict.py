@@ -8,6 +8,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass, field
 from typing import Any, Literal
 
+from runner.records.blind_spots import AnalysisStatus, BlindSpot, CaughtDefect, Incident
 from runner.records.cause import Cause
 from runner.records.peer_comparison import PeerComparison
 from runner.records.propagation import Propagation
@@ -18,6 +19,8 @@ Outcome = Literal["held", "violated", "inconclusive"]
 ExpectationResult = Literal["held", "violated", "unknown"]
 _WORKLOAD_KEYS = {"failure_reasons": "whys", "duplicated": "doubled", "anomalies": "astray"}
 """Documented key of a workload's results → its older name. Both are written."""
+
+_RECORDS = {"incidents": Incident, "blind_spots": BlindSpot, "would_have_caught": CaughtDefect}
 
 
 class VerdictError(ValueError):
@@ -214,6 +217,13 @@ class Verdict:
     """The figures for each pattern of ``propagates``; only written if the scenario has one."""
     plugins: tuple[Mapping[str, str], ...] = ()
     """The plug-ins that the run used (kind, name, source, sha256); only written if there are any."""
+    incidents: tuple[Incident, ...] = ()
+    """The crashes and the finality conflict that happened; only written if there are any."""
+    blind_spot_analysis: AnalysisStatus = ""
+    """Whether defects were planted into a held run; only written for such a run."""
+    blind_spots: tuple[BlindSpot, ...] = ()
+    """Only written if the analysis is complete, like ``would_have_caught``."""
+    would_have_caught: tuple[CaughtDefect, ...] = ()
 
     def to_json(self) -> dict[str, Any]:
         """Return the verdict as plain data, with keys in the documented order."""
@@ -227,6 +237,11 @@ class Verdict:
         for optional in ("undisturbed", "workload", "remedies", "reported_peers", "propagation", "plugins"):
             if not plain[optional]:
                 del plain[optional]
+        for optional in ("incidents", "blind_spot_analysis"):
+            if not plain[optional]:
+                del plain[optional]
+        if self.blind_spot_analysis != "complete":
+            del plain["blind_spots"], plain["would_have_caught"]
         order = ("seatrial", "schema", "run", "scenario", "seed", "verdict", "exit_code", "reasons")
         return {**{k: plain[k] for k in order}, **{k: v for k, v in plain.items() if k not in order}}
 
@@ -248,6 +263,8 @@ class Verdict:
             known["expectations"] = tuple(map(_expectation, known.get("expectations", ())))
             known["faults"] = tuple(map(_fault, known.get("faults", ())))
             known["workload"] = {name: _load(v) for name, v in known.get("workload", {}).items()}
+            for key, kind in _RECORDS.items():
+                known[key] = tuple(_record(kind, one) for one in known.get(key, ()))
             return cls(**known)
         except (TypeError, AttributeError, KeyError) as e:
             raise VerdictError(f"the verdict is damaged: {e}") from None
@@ -255,6 +272,10 @@ class Verdict:
 
 def _known(cls: type, data: Mapping[str, Any]) -> dict[str, Any]:
     return {k: v for k, v in data.items() if k in cls.__dataclass_fields__}  # type: ignore[attr-defined]
+
+
+def _record(kind: type, data: Mapping[str, Any]) -> Any:
+    return kind(**{k: tuple(v) if isinstance(v, list) else v for k, v in _known(kind, data).items()})
 
 
 def _expectation(data: Mapping[str, Any]) -> ExpectationVerdict:

@@ -1,0 +1,162 @@
+"""Adds the blind spots of a held run to its verdict."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass, replace
+from itertools import islice
+from math import inf
+
+from runner.judge.blind_spots import remedies
+from runner.judge.blind_spots.periods import Onset, lasting_nodes, node_classes, onsets_of, periods_of
+from runner.judge.blind_spots.replays import MOMENTARY, OverBudgetError, Replays
+from runner.judge.blind_spots.search import Outcome, Search
+from runner.judge.judge import gc_disabled, index_of
+from runner.judge.planting.defects import Event, Events, Planted
+from runner.records.blind_spots import ALWAYS, DEFECTS, BlindSpot, CaughtDefect, Defect
+from runner.records.verdict import Verdict
+from runner.scenario.model import Scenario
+
+BUDGET = 150_000
+"""The work that the analysis may do unless it is requested: replays times the size of the journal."""
+REPLAYS_PER_CLASS = 12
+"""The replays that a class of nodes needs if every defect is caught."""
+MIN_REPLAYS = 2 * REPLAYS_PER_CLASS
+REQUESTS_PER_UNIT = 20
+
+
+def with_blind_spots(
+    verdict: Verdict, scenario: Scenario, journal: Iterable[Event], *, requested: bool = False
+) -> Verdict:
+    """Return a held verdict with its blind spots, and any other verdict unchanged.
+
+    ``journal`` is read from its start. A large run is skipped unless ``requested``. The limit counts work,
+    not time, so the same journal always gives the same result.
+    """
+    if verdict.verdict != "held":
+        return verdict
+    try:
+        with gc_disabled():
+            events, size = _read(journal, inf if requested else BUDGET / MIN_REPLAYS)
+            analysis = Analysis(scenario, events, inf if requested else BUDGET / size)
+            found = [entry for defect in DEFECTS for entry in analysis.examine(defect)]
+    except OverBudgetError:
+        return replace(verdict, blind_spot_analysis="skipped")
+    except Exception:  # A verdict is worth more than its analysis, whatever went wrong in it.
+        return replace(verdict, blind_spot_analysis="failed")
+    return replace(
+        verdict,
+        blind_spot_analysis="complete",
+        blind_spots=tuple(entry for entry in found if isinstance(entry, BlindSpot)),
+        would_have_caught=tuple(entry for entry in found if isinstance(entry, CaughtDefect)),
+    )
+
+
+def _read(journal: Iterable[Event], limit: float) -> tuple[Events, float]:
+    """Return the events up to the end of the run, and their size. Raise OverBudgetError above ``limit``."""
+    events, size, nodes = [], 0.0, 0
+    for event in journal:
+        events.append(event)
+        size += 1
+        if event["event"] == "run":
+            nodes = len(event.get("nodes", ()))
+        elif event["event"] == "sample":
+            size += nodes
+        elif event["event"] == "load":
+            size += sum(len(one.get("ms", ())) for one in event["nodes"].values()) / REQUESTS_PER_UNIT
+        if max(size, nodes * MIN_REPLAYS) > limit:
+            raise OverBudgetError
+        if event["event"] == "end":
+            break
+    return events, size
+
+
+@dataclass(frozen=True)
+class Attempt:
+    """The outcome of one defect and onset for a class of nodes."""
+
+    nodes: tuple[str, ...]
+    load: str | None
+    onset: Onset
+    outcome: Outcome
+
+
+class Analysis:
+    """The search for the blind spots of one run. Its methods raise OverBudgetError."""
+
+    def __init__(self, scenario: Scenario, events: Events, budget: float) -> None:
+        self._index, _ = index_of(events)
+        self._periods = periods_of(self._index)
+        self._classes = node_classes(scenario, self._index)
+        if REPLAYS_PER_CLASS * len(self._classes) > budget:
+            raise OverBudgetError
+        self._lasting = lasting_nodes(self._index)
+        self._replays = Replays(scenario, events, budget)
+        self._points = {
+            fact
+            for event in events
+            if event["event"] == "sample"
+            for entry in (event.get("nodes") or {}).values()
+            for fact, value in (entry.get("facts") or {}).items()
+            if isinstance(value, list | tuple)
+        }
+
+    def examine(self, defect: Defect) -> list[BlindSpot | CaughtDefect]:
+        """Return one entry for each period, or one for the whole run if all periods are alike."""
+        attempts = [attempt for attempt in self._attempts(defect) if attempt.outcome.result != "impossible"]
+        failed = [attempt for attempt in attempts if attempt.outcome.result != "caught"]
+        if attempts and not failed:
+            return [CaughtDefect(defect, ALWAYS)]
+        missed = [attempt for attempt in failed if attempt.outcome.result == "missed"]
+        if missed:
+            spot = BlindSpot(defect, ALWAYS, self._remedy(defect, max(missed, key=lambda t: t.onset.at)))
+        else:
+            remedy = remedies.for_unobserved(
+                defect, self._index, has_chain=not attempts and bool(self._points)
+            )
+            spot = BlindSpot(defect, ALWAYS, remedy, "unobserved")
+        by_period = {
+            name: self._blind_nodes([attempt for attempt in attempts if attempt.onset.period.name == name])
+            for name in dict.fromkeys(
+                attempt.onset.period.name for attempt in sorted(attempts, key=_period_start)
+            )
+        }
+        if len(alike := set(by_period.values())) <= 1:
+            return [replace(spot, nodes=next(iter(alike), None) or ())]
+        return [
+            CaughtDefect(defect, name) if nodes is None else replace(spot, period=name, nodes=nodes)
+            for name, nodes in by_period.items()
+        ]
+
+    def _blind_nodes(self, attempts: list[Attempt]) -> tuple[str, ...] | None:
+        """Return the nodes at which a defect is not always caught: None for none, and empty for all."""
+        blind = {node for attempt in attempts if attempt.outcome.result != "caught" for node in attempt.nodes}
+        if not blind:
+            return None
+        if blind == {node for attempt in attempts for node in attempt.nodes}:
+            return ()
+        return tuple(node.name for node in self._index.nodes if node.name in blind)
+
+    def _attempts(self, defect: Defect) -> Iterator[Attempt]:
+        is_momentary = defect in MOMENTARY
+        onsets = onsets_of(self._index, self._periods, lasting=not is_momentary)
+        classes = [nodes for nodes in self._classes if is_momentary or nodes[0] in self._lasting]
+        loads = [name for name, load in self._index.loads.items() if load.readers and defect == "lost_write"]
+        for load in loads or [None]:
+            search = Search(self._replays, defect, "finalized" in self._points, load)
+            for nodes in islice(classes, 1 if defect == "halt" else None):
+                possible = [o for o in onsets if not is_momentary or self._runs(nodes[0], o)]
+                for onset, outcome in search.run(nodes[0], possible).items():
+                    yield Attempt(nodes, load, onset, outcome)
+
+    def _runs(self, node: str, onset: Onset) -> bool:
+        return self._index.line.status(onset.at, node) == "running"
+
+    def _remedy(self, defect: Defect, latest: Attempt) -> str:
+        result = self._replays.plant(defect, latest.nodes[0], latest.onset.at, latest.load)
+        planted = result if isinstance(result, Planted) else None
+        return remedies.for_missed(defect, latest.onset, planted, self._replays, self._index)
+
+
+def _period_start(attempt: Attempt) -> float:
+    return attempt.onset.period.start

@@ -1,0 +1,111 @@
+"""The times and nodes at which defects are planted. Times are on the run clock."""
+
+from __future__ import annotations
+
+from collections.abc import Hashable, Iterator
+from dataclasses import dataclass
+
+from faults.fields import Targets
+from runner.judge.expressions import leaves
+from runner.judge.state.index import JournalIndex
+from runner.predicates.targets import Roster
+from runner.records.blind_spots import ALWAYS
+from runner.scenario.model import Named, Scenario
+from runner.scenario.windows import HOLD_S
+
+EDGE_S = 0.5
+"""The distance of a crash or rollback from the edges of its period."""
+HOLDS_TO_SHOW = 3
+"""The hold periods that a lasting defect is given to show before its period ends."""
+
+
+@dataclass(frozen=True)
+class Period:
+    """The time during one occurrence of a step, or from its end to the next step's start."""
+
+    name: str
+    start: float
+    end: float
+    open_step: str = ""
+    """The step, if the period lasts to the end of the run because the step does."""
+
+
+@dataclass(frozen=True)
+class Onset:
+    """A time at which a defect is planted."""
+
+    at: float
+    period: Period
+
+
+def periods_of(index: JournalIndex) -> list[Period]:
+    """Return a run's periods in the order of their starts. A run without faults has one."""
+    begun, last = index.begun or 0.0, min(index.closed, max(index.samples, default=0.0))
+    occurrences = [] if index.header.get("undisturbed") else list(index.trials.values())
+    found = []
+    for one in occurrences:
+        end = last if one.end is None else min(one.end, last)
+        if end > one.start:
+            found.append(Period(f"during {one.step}", one.start, end, one.step if end == last else ""))
+        if end < last:
+            later = [other.start for other in occurrences if other is not one and other.start > end]
+            found.append(Period(f"after {one.step}", end, min([last, *later])))
+    return sorted(found, key=lambda period: period.start) or [Period(ALWAYS, begun, last)]
+
+
+def onsets_of(index: JournalIndex, periods: list[Period], *, lasting: bool) -> list[Onset]:
+    """Return the earliest and the latest onset in each period, in order of time."""
+    to_show = HOLDS_TO_SHOW * float(index.learnt.get("hold_s") or HOLD_S)
+    found = []
+    for period in periods:
+        edge = min(EDGE_S, (period.end - period.start) / 2)
+        first, last = period.start + edge, period.end - edge
+        if lasting:
+            first, last = period.start, period.end - to_show
+        found += [Onset(first, period), *([Onset(last, period)] if last > first else [])]
+    return sorted(found, key=lambda onset: onset.at)
+
+
+def node_classes(scenario: Scenario, index: JournalIndex) -> list[tuple[str, ...]]:
+    """Group the nodes that no step, expectation or workload distinguishes. One node stands for its class."""
+    hits: dict[str, tuple[str, ...]] = {}
+    faulted: dict[str, set[str]] = {}
+    for one in index.trials.values():
+        faulted.setdefault(one.step, set()).update(one.targets)
+        for name in (one.step, one.name):
+            hits |= {name: one.targets} | {f"{name}.{side}": nodes for side, nodes in one.sides.items()}
+    roster = Roster(index.nodes, hits)
+    selections = [*faulted.values(), *_selections(scenario, roster), set(lasting_nodes(index))]
+    for load in index.loads.values():
+        selections += [set(load.readers), set(load.streams)]
+    classes: dict[Hashable, list[str]] = {}
+    for node in roster.members:
+        classes.setdefault(tuple(node in chosen for chosen in selections), []).append(node)
+    return [tuple(nodes) for nodes in classes.values()]
+
+
+def _selections(scenario: Scenario, roster: Roster) -> Iterator[set[str]]:
+    """Yield the node sets that the expectations select. A ``where`` may select any single node."""
+    for expectation in scenario.expect:
+        for leaf in leaves(expectation.that) if expectation.phase != "before" else ():
+            targets = leaf.predicate if isinstance(leaf, Named) else leaf
+            if isinstance(targets, Targets) and targets.where is not None:
+                yield from ({node} for node in roster.members)
+            elif isinstance(targets, Targets):
+                yield set(roster.select(targets))
+
+
+def lasting_nodes(index: JournalIndex) -> list[str]:
+    """Return the nodes that have been started and should be running at the end of the run."""
+    last = min(index.healing, max(index.samples, default=0.0))
+    started = {event["node"] for event in index.life if event["event"] == "started"}
+    return [
+        node.name
+        for node in index.nodes
+        if index.line.status(last, node.name) == "running"
+        and (
+            node.name in started
+            or any(look.state != "none" for look in index.process_samples(node.name))
+            or not index.looks
+        )
+    ]

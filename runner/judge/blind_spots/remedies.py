@@ -1,0 +1,110 @@
+"""The change to a scenario that closes a blind spot."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from dataclasses import replace
+from math import ceil, inf
+from typing import NamedTuple
+
+from runner.judge.blind_spots.periods import Onset
+from runner.judge.blind_spots.replays import Replays
+from runner.judge.planting.defects import Planted
+from runner.judge.state.index import JournalIndex
+from runner.predicates.predicate import catalogue
+from runner.records.blind_spots import Defect
+from runner.scenario.model import All, Expectation, Named
+
+MIN_WITHIN_S = 30
+_HEIGHT = "map 'height' in 'observe'"
+_TO_OBSERVE: dict[Defect, str] = {
+    "silence": "query the nodes with 'observe', and expect 'up'",
+    "halt": f"{_HEIGHT}, and expect 'progress'",
+    "stuck_node": f"{_HEIGHT}, and expect 'progress'",
+    "fork": "map 'head' to [HEIGHT, HASH] in 'observe', and expect 'agree: head'",
+    "rollback": f"{_HEIGHT}, and expect 'never_back'",
+    "lost_connections": "map the nodes' peers under 'graphs' in 'observe', and expect 'connected'",
+    "lost_write": "add a 'workload' with 'find', and 'always: nothing_lost'",
+}
+
+
+class Check(NamedTuple):
+    """A predicate, and the fact that it checks if it needs one."""
+
+    predicate: str
+    fact: str = ""
+
+    def __str__(self) -> str:
+        return f"{{{self.predicate}: {self.fact}}}" if self.fact else self.predicate
+
+    def parsed(self) -> Named:
+        """Return the predicate as part of an expectation."""
+        fields = {"fact": self.fact} if self.fact else {}
+        return Named(catalogue()[self.predicate].model_validate(fields), str(self))
+
+
+def for_unobserved(defect: Defect, index: JournalIndex, *, has_chain: bool) -> str:
+    """Return the remedy for a defect that would not show in the journal."""
+    if defect == "lost_write" and any(load.readers for load in index.loads.values()):
+        return "read writes back at every node with 'find.at', and expect 'always: nothing_lost'"
+    if defect in ("fork", "rollback") and has_chain:
+        return "let the chain grow during the run"
+    return _TO_OBSERVE.get(defect, "let the nodes run for longer")
+
+
+def for_missed(
+    defect: Defect, latest: Onset, planted: Planted | None, replays: Replays, index: JournalIndex
+) -> str:
+    """Return the remedy for a defect that is missed at onsets up to ``latest``, where it was ``planted``."""
+    facts = planted.facts if planted else frozenset()
+    if invariant := _invariant(defect, facts):
+        return f"add 'always: {invariant}'"
+    check = _condition(defect, facts, has_only_workload=bool(planted and index.loads))
+    if step := latest.period.open_step:
+        return f"add '{{during: {step}, that: {check}}}'"
+    ends = [one.end for one in index.trials.values() if one.end is not None and not one.permanent]
+    if not ends or index.header.get("undisturbed"):
+        return f"add 'always: {check}'"
+    if planted and (last := _last_recovery(replays.expectations, index)):
+        extended = [replace(last, that=All((last.that, check.parsed())))]
+        if replays.failing(planted.events, extended) and not replays.failing(replays.events, extended):
+            return f"add '{check}' to '{last.name}'"
+    within_s = max(MIN_WITHIN_S, ceil(index.closed - max(ends)))
+    return f"add '{{after: faults, within: {within_s}s, that: {check}}}'"
+
+
+def _invariant(defect: Defect, facts: Collection[str]) -> Check | None:
+    """Return the check that excludes a defect throughout a run, if healthy networks always meet one."""
+    if defect == "rollback":
+        return Check("never_back", _first_of(facts, "finalized", "height"))
+    if defect == "fork" and "finalized" in facts:
+        return Check("no_conflict", "finalized")
+    return {"crash": Check("no_crash"), "lost_write": Check("nothing_lost")}.get(defect)
+
+
+def _condition(defect: Defect, facts: Collection[str], *, has_only_workload: bool) -> Check:
+    """Return the check that a network with a lasting defect does not meet."""
+    if defect == "fork":
+        return Check("agree", _first_of(facts, "head"))
+    if defect in ("halt", "stuck_node"):
+        return (
+            Check("serves")
+            if has_only_workload and not facts
+            else Check("progress", _first_of(facts, "height"))
+        )
+    return Check("up" if defect == "silence" else "connected")
+
+
+def _first_of(facts: Collection[str], *preferred: str) -> str:
+    return next((fact for fact in preferred if fact in facts), min(facts, default=preferred[-1]))
+
+
+def _last_recovery(expectations: Collection[Expectation], index: JournalIndex) -> Expectation | None:
+    """Return the ``after`` expectation with the latest deadline."""
+
+    def deadline(expectation: Expectation) -> float:
+        own = (one.end for one in index.trials.values() if expectation.of in ("faults", one.step, one.name))
+        within_s = expectation.within.seconds(index.header.get("units") or {}) if expectation.within else 0
+        return max((end for end in own if end is not None), default=-inf) + within_s
+
+    return max((e for e in expectations if e.phase == "after"), key=deadline, default=None)

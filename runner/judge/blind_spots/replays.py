@@ -1,0 +1,56 @@
+"""Judging of journals with planted defects, within a budget of work."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+
+from runner.judge.expressions import leaves
+from runner.judge.judge import judge
+from runner.judge.planting.defects import Events, NotPlanted, Planted
+from runner.judge.planting.plant import plant
+from runner.predicates.progress import Progress
+from runner.records.blind_spots import Defect
+from runner.scenario.model import Expectation, Named, Scenario
+
+MOMENTARY: frozenset[Defect] = frozenset(["crash", "rollback"])
+"""Defects that are planted with an immediate recovery, which is the form that is easiest to miss."""
+CLOCK_FACTS = frozenset(["layer", "slot", "epoch", "round"])
+"""Counters that follow the clock, and keep rising when a chain halts."""
+
+
+class OverBudgetError(Exception):
+    """The analysis needs more replays of the journal than it may use."""
+
+
+class Replays:
+    """Plants defects into one run's journal, and judges the results."""
+
+    def __init__(self, scenario: Scenario, events: Events, budget: float) -> None:
+        """``budget`` is the number of times that a journal may be judged."""
+        self.events = events
+        self.expectations = tuple(e for e in scenario.expect if e.phase != "before")
+        self._scenario, self._budget = scenario, budget
+        predicates = (
+            leaf.predicate for e in scenario.expect for leaf in leaves(e.that) if isinstance(leaf, Named)
+        )
+        self._counters = {p.fact for p in predicates if isinstance(p, Progress)} - CLOCK_FACTS
+
+    def plant(
+        self, defect: Defect, node: str, at: float, load: str | None, into: Events | None = None
+    ) -> Planted | NotPlanted:
+        """Plant a defect into the run's journal, or ``into`` one that has defects already."""
+        events, lasting = into or self.events, defect not in MOMENTARY
+        return plant(events, defect, node, at, lasting=lasting, counters=self._counters, load=load)
+
+    def failing(self, events: Events, expectations: Sequence[Expectation]) -> dict[str, Expectation]:
+        """Return the expectations that do not hold, by the name of each window. Raises OverBudgetError."""
+        if not expectations:
+            return {}
+        self._budget -= 1
+        if self._budget < 0:
+            raise OverBudgetError
+        verdict = judge(replace(self._scenario, expect=tuple(expectations)), events)
+        by_name = {f"{e.name} ({result.of})": e for result in verdict.expectations for e in expectations}
+        by_name |= {e.name: e for e in expectations}
+        return {e.name: by_name[e.name] for e in verdict.expectations if e.verdict != "held"}

@@ -1,0 +1,99 @@
+"""Finds the onsets at which one defect at one node is caught, with few replays.
+
+A window is an interval. If one window catches a defect with two onsets, it catches those in between.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+from typing import Literal
+
+from runner.judge.blind_spots.periods import Onset
+from runner.judge.blind_spots.replays import MOMENTARY, Replays
+from runner.judge.planting.defects import Events, NotPlanted
+from runner.records.blind_spots import Defect
+from runner.scenario.model import Expectation
+
+STATES: frozenset[Defect] = frozenset(["silence", "halt", "stuck_node", "lost_connections"])
+"""If planting one of these changes nothing, the run has that defect already, and held with it."""
+
+
+@dataclass(frozen=True)
+class Outcome:
+    """The result of planting at one onset. ``impossible``: the defect cannot occur from then on."""
+
+    result: Literal["caught", "missed", "unobserved", "impossible"]
+    windows: frozenset[str] = frozenset()
+    """The windows that are known to catch the defect."""
+    facts: frozenset[str] = frozenset()
+
+
+@dataclass
+class Search:
+    """The search for one defect. The expectation that caught it last is tried first, which is cheaper."""
+
+    replays: Replays
+    defect: Defect
+    has_finality: bool
+    load: str | None = None
+    _likely: list[Expectation] = field(default_factory=list)
+
+    def run(self, node: str, onsets: Sequence[Onset]) -> dict[Onset, Outcome]:
+        """Return the outcome of each onset. ``onsets`` are in order of time."""
+        found: dict[Onset, Outcome] = {}
+        rest = list(onsets)
+        for end in (-1, 0):
+            while rest:
+                found[rest[end]] = outcome = found.get(rest[end]) or self._try(node, rest[end])
+                if outcome.result == "unobserved":
+                    return dict.fromkeys(onsets, outcome)
+                if outcome.result != "impossible":
+                    break
+                rest.pop(end)
+        self._fill(node, rest, found)
+        return found
+
+    def _fill(self, node: str, onsets: Sequence[Onset], found: dict[Onset, Outcome]) -> None:
+        """Add the outcomes between the first and the last onset, which are known."""
+        if len(onsets) < 3:
+            return
+        first, last, between = found[onsets[0]], found[onsets[-1]], onsets[1:-1]
+        if first.windows & last.windows or (
+            first.result == last.result == "missed" and self._misses(node, between)
+        ):
+            found.update(dict.fromkeys(between, last))
+            return
+        middle = len(onsets) // 2
+        found[onsets[middle]] = self._try(node, onsets[middle])
+        self._fill(node, onsets[: middle + 1], found)
+        self._fill(node, onsets[middle:], found)
+
+    def _misses(self, node: str, onsets: Sequence[Onset]) -> bool:
+        """Check that the defect is missed at all onsets, given that it is missed at an earlier one."""
+        if self.defect not in MOMENTARY:
+            return True  # The earlier defect lasted through all of these onsets.
+        events = self.replays.events
+        for onset in onsets:
+            planted = self.replays.plant(self.defect, node, onset.at, self.load, events)
+            events = events if isinstance(planted, NotPlanted) else planted.events
+        return not self._catching(events)
+
+    def _try(self, node: str, onset: Onset) -> Outcome:
+        planted = self.replays.plant(self.defect, node, onset.at, self.load)
+        if isinstance(planted, NotPlanted):
+            if planted.cause == "unobserved":
+                return Outcome("unobserved")
+            return Outcome("missed" if self.defect in STATES else "impossible")
+        if self.defect == "rollback" and self.has_finality and "finalized" not in planted.facts:
+            return Outcome("impossible")  # Only unfinalized blocks were undone, which is a reorg.
+        windows = self._catching(planted.events)
+        return Outcome("caught" if windows else "missed", windows, planted.facts)
+
+    def _catching(self, events: Events) -> frozenset[str]:
+        """Return some of the windows that do not hold in a journal; none only if all hold."""
+        others = [e for e in self.replays.expectations if e not in self._likely]
+        failing = self.replays.failing(events, self._likely) or self.replays.failing(events, others)
+        if failing:
+            self._likely = [max(failing.values(), key=lambda e: e.phase == "always")]
+        return frozenset(failing)

@@ -1,0 +1,47 @@
+"""The crashes and finality conflicts of a run, whether or not an expectation checks for them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from runner.judge.state.history import History
+from runner.judge.state.index import JournalIndex
+from runner.predicates.process_index import Crash
+from runner.predicates.share import names
+from runner.records.blind_spots import Incident
+
+FINAL = "finalized"
+
+
+def incidents(index: JournalIndex, history: History) -> tuple[Incident, ...]:
+    """Return the first finality conflict, then each node's first crash."""
+    return (*_conflict(index, history), *_crashes(index))
+
+
+def _crashes(index: JournalIndex) -> Iterator[Incident]:
+    by_node: dict[str, list[Crash]] = {}
+    for crash in sorted(index.processes.crashes, key=lambda crash: crash.t):
+        if crash.t <= index.observed_until:
+            by_node.setdefault(crash.node, []).append(crash)
+    for node, (first, *later) in by_node.items():
+        at_s = first.t - index.start
+        when = f"at {at_s:.1f} s" if at_s >= 0 and index.zero is not None else "before the steady state"
+        count = f" {len(later) + 1} times, first" if later else ""
+        yield Incident("crash", at_s, (node,), f"{node} crashed{count} {when} ({first.how}){first.quote}")
+
+
+def _conflict(index: JournalIndex, history: History) -> Iterator[Incident]:
+    """Yield the lowest height at which members of the network finalized different blocks."""
+    ledger = history.memory.ledgers.get(FINAL)
+    for height in sorted(ledger.forked) if ledger else ():
+        reports = [
+            {node: by[node] for node in history.roster.members if node in by}
+            for by in ledger.said[height].values()
+        ]
+        sides = sorted(filter(None, reports), key=len, reverse=True)
+        if len(sides) > 1:
+            at_s = sorted(min(side.values()) for side in sides)[1] - index.start
+            groups = " against ".join(names(list(side), 3) for side in sides[:3])
+            text = f"conflicting blocks were finalized at height {height} at {at_s:.1f} s: {groups}"
+            yield Incident("conflict", at_s, tuple(dict.fromkeys(n for side in sides for n in side)), text)
+            return

@@ -1,0 +1,92 @@
+"""Formats the blind spots and incidents of a run, from the content of ``verdict.json``."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Any
+
+from runner.predicates.share import names
+from runner.records.blind_spots import ALWAYS
+from runner.reports.formatting import clean, count
+
+Entry = Mapping[str, Any]
+
+MAX_INCIDENTS = 3
+MAX_STEPS = 3
+NOUNS = {
+    "crash": "a node crash",
+    "silence": "a silent node",
+    "halt": "a halt",
+    "stuck_node": "a stuck node",
+    "fork": "a fork",
+    "rollback": "a rollback",
+    "lost_connections": "lost connections",
+    "lost_write": "a lost write",
+}
+_NOT_ANALYSED = {
+    "skipped": "not analysed, because the run is large; use 'seatrial judge RUN --blind-spots'",
+    "failed": "not analysed, because of an internal error; please report it with the journal",
+}
+
+
+def incident_lines(verdict: Entry) -> list[str]:
+    """Describe the first crashes and conflicts of a run, and count the others."""
+    texts = [clean(incident["text"]) for incident in verdict.get("incidents", ())]
+    more = len(texts) - MAX_INCIDENTS
+    return texts[:MAX_INCIDENTS] + (
+        [f"{count(more, 'more node')} crashed (verdict.json)"] if more > 0 else []
+    )
+
+
+def sections(verdict: Entry) -> list[tuple[str, str]]:
+    """Return the label and text of each statement about what a held run would have caught."""
+    if why := _NOT_ANALYSED.get(verdict.get("blind_spot_analysis", "")):
+        return [("blind spots", why)]
+    caught = [phrase for phrase, _ in _phrases(verdict.get("would_have_caught", ()))]
+    found = [
+        ("would have caught", ("; " if any("," in phrase for phrase in caught) else ", ").join(caught)),
+        ("not checked", "; ".join(not_checked(verdict.get("blind_spots", ())))),
+    ]
+    return [(label, text) for label, text in found if text]
+
+
+def not_checked(spots: Iterable[Entry]) -> list[str]:
+    """Describe blind spots with their remedies. Defects with the same remedy share an item."""
+    by_remedy: dict[str, list[str]] = {}
+    for phrase, remedy in _phrases(spots):
+        by_remedy.setdefault(remedy, []).append(phrase)
+    return [clean(f"{', '.join(phrases)} ({remedy})") for remedy, phrases in by_remedy.items()]
+
+
+def _phrases(entries: Iterable[Entry]) -> list[tuple[str, str]]:
+    """Return a phrase such as ``a halt after crash`` and the remedy for each defect, whole runs first."""
+    by_defect: dict[str, list[Entry]] = {}
+    for entry in sorted(entries, key=lambda entry: entry["period"] != ALWAYS):
+        by_defect.setdefault(entry["defect"], []).append(entry)
+    found = []
+    for defect, own in by_defect.items():
+        nodes = (
+            [*dict.fromkeys(n for e in own for n in e["nodes"])] if all(e.get("nodes") for e in own) else []
+        )
+        where = f"at {names(nodes, 3)}" if nodes else ""
+        parts = NOUNS.get(defect, defect), where, _when([entry["period"] for entry in own])
+        found.append((clean(" ".join(filter(None, parts))), own[0].get("remedy", "")))
+    return found
+
+
+def _when(periods: Sequence[str]) -> str:
+    """Format periods: ``during or after split or skew, after crash``."""
+    phases: dict[str, set[str]] = {}
+    for phase, _, step in (period.partition(" ") for period in periods):
+        phases.setdefault(step, set()).add(phase)
+    if "" in phases:
+        return ""
+    steps: dict[str, list[str]] = {}
+    for step, own in phases.items():
+        steps.setdefault(" or ".join(sorted(own, reverse=True)), []).append(step)
+    return ", ".join(f"{phase} {_alternatives(own)}" for phase, own in steps.items())
+
+
+def _alternatives(steps: Sequence[str]) -> str:
+    more = len(steps) - MAX_STEPS
+    return " or ".join([*steps[:MAX_STEPS], *([count(more, "more step")] if more > 0 else [])])
