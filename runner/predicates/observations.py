@@ -32,9 +32,9 @@ def no_response(node: NodeView) -> NodeEvidence:
     detail = f" ({node.why})" if node.why not in ("", "not observed") else ""
     if node.answers is None:
         return Observed.GAP, f"was not observed{detail}"
-    if node.why.startswith("status "):
+    if node.response == "error":
         return Observed.SILENT, f"responds with {node.why}"
-    if node.why.startswith(("its response", "its answer")):
+    if node.response == "invalid":
         return Observed.SILENT, f"responds, but {node.why}"
     return Observed.SILENT, f"does not respond{detail}"
 

@@ -32,6 +32,8 @@ class NodeView(NamedTuple):
     why: str = ""
     unready: str | None = None
     """The reason why the readiness check has not passed since the start; None if passed or absent."""
+    response: str = "none"
+    """What the node sent instead of a usable response: ``none``, an ``error`` status or ``invalid`` data."""
 
 
 @dataclass(frozen=True)

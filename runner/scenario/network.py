@@ -26,7 +26,7 @@ from runner.scenario.links import read_links
 from runner.scenario.model import Group, Links, Network, Observe
 from runner.scenario.observe import DEVNET, facts_of, read_observe
 from runner.scenario.parse_context import Context
-from runner.scenario.problems import Loc, misspelt, nearest_or_all, spelling_hint
+from runner.scenario.problems import Loc, closest_name, misspelt, nearest_or_all, spelling_hint
 from runner.scenario.pydantic_errors import validate_model
 from runner.scenario.setup_steps import read_setup
 from runner.scenario.topology import read_topology
@@ -147,7 +147,7 @@ def _driver(raw: Mapping[str, Any], loc: Loc, context: Context) -> str | None:
             context.plugins.problem(DRIVERS, str(driver))
             or f"'{driver}' is not a known driver ({', '.join(known)}){spelling_hint(str(driver), known)}",
         )
-        return "local" if spelling_hint(str(driver), known) == "; did you mean 'local'?" else None
+        return "local" if closest_name(str(driver), known) == "local" else None
     context.plugins.add(DRIVERS.plugin(str(driver)))
     return str(driver)
 

@@ -80,12 +80,18 @@ class Report:
 
 def spelling_hint(word: str, known: Iterable[str]) -> str:
     """Return ``; did you mean 'x'?`` if a known name is similar, otherwise an empty string."""
+    hit = closest_name(word, known)
+    return f"; did you mean '{hit}'?" if hit else ""
+
+
+def closest_name(word: str, known: Iterable[str]) -> str:
+    """Return the known name that is most similar to ``word``, or an empty string if none is."""
     names = list(known)
     if len(names) > MAX_CANDIDATES:
         names = [name for name in names if name[:1] == word[:1].lower()][:MAX_CANDIDATES]
     for spelt in dict.fromkeys((str(word), str(word).lower())):
         if hit := difflib.get_close_matches(spelt, names, 1, 0.6):
-            return f"; did you mean '{hit[0]}'?"
+            return hit[0]
     return ""
 
 

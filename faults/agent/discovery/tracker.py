@@ -12,6 +12,7 @@ import signal
 import time
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
+from typing import NamedTuple
 
 from faults.agent.clock_skew import Clocks
 from faults.agent.discovery.attachment import AttachedNodes
@@ -32,6 +33,13 @@ _LEAST_OFTEN_S = 0.5
 _AHEAD_S = 0.03
 _SLOW_S = 5.0
 """Restart delay assumed for a supervisor that took longer than the fault lasted."""
+
+
+class _Change(NamedTuple):
+    """A change of a node's location. ``moved``: its namespace or addresses changed, so link faults follow."""
+
+    why: str
+    moved: bool
 
 
 class NodeTracker:
@@ -139,8 +147,8 @@ class NodeTracker:
     def poll(self) -> None:
         """Poll every discovered node once."""
         nodes = [n for n in self._nodes.all.values() if n.place.found]
-        changes = {n.name: why for n in nodes if (why := self._check_location(n))}
-        if self._ground.update_sharing() or any("process" not in why for why in changes.values()):
+        changes = {n.name: change for n in nodes if (change := self._check_location(n))}
+        if self._ground.update_sharing() or any(change.moved for change in changes.values()):
             self._timeline.follow_locations()
             self.moved()
         found = self._nodes.members(nodes)
@@ -158,8 +166,8 @@ class NodeTracker:
 
     # --- namespaces and addresses
 
-    def _check_location(self, node: Node) -> str | None:
-        """Refresh the node's location and return a description of the change, or None."""
+    def _check_location(self, node: Node) -> _Change | None:
+        """Refresh the node's location and return the change, or None."""
         place = _location(node)
         before = place.main
         if node.starting:
@@ -177,13 +185,14 @@ class NodeTracker:
         self._complained.pop(node.name, None)
         readdressed = place.refresh_addresses()
         if moved:
-            return "it has left its network namespace" if place.away else "it is in another network namespace"
+            why = "it has left its network namespace" if place.away else "it is in another network namespace"
+            return _Change(why, moved=True)
         if readdressed:
-            return "its addresses have changed"
+            return _Change("its addresses have changed", moved=True)
         if place.main and (
             not before or (before.pid, before.started) != (place.main.pid, place.main.started)
         ):
-            return "its process was replaced by another process"
+            return _Change("its process was replaced by another process", moved=False)
         return None
 
     def _release_namespace(self, node: Node) -> bool:
@@ -205,7 +214,8 @@ class NodeTracker:
 
     # --- processes
 
-    def _check_processes(self, node: Node, members: list[Member], why: str | None) -> None:
+    def _check_processes(self, node: Node, members: list[Member], change: _Change | None) -> None:
+        why, moved = change or (None, False)
         fresh = [m for m in members if self._nodes.is_new(node, m)]
         strangers = [m for m in fresh if m.parent not in (*node.known, self._us)]
         kill_obsolete(node, (m.pid for m in fresh))
@@ -215,7 +225,6 @@ class NodeTracker:
         self._update_main(node, _location(node).main if why else _first(members))
         if not why and not strangers:
             return
-        moved = why is not None and "process" not in why
         if node.forked and node.pid is not None and not strangers and not moved:
             return  # the agent just started this process, with its faults already applied
         held = self._timeline.concerns(node.name, moved=moved) and bool(members)

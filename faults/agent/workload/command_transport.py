@@ -12,7 +12,7 @@ from faults.agent.monitor.node_registry import WatchedNodes
 from faults.agent.monitor.queries.commands import Commands
 from faults.agent.monitor.queries.model import NodeCommand, QueryResult, read_command
 from faults.agent.workload.keys import Key
-from faults.agent.workload.outcomes import REFUSED, UNKNOWN, UNSENT, Outcome
+from faults.agent.workload.outcomes import REFUSED, UNKNOWN, UNSENT, ClientFailure, Outcome
 from faults.agent.workload.request_template import RandomWords, substitute
 
 _MOST = 64
@@ -61,7 +61,9 @@ class CommandTransport:
     def look(self, now: float) -> None:
         """Fail queued requests whose deadline has passed."""
         while self._waiting and self._waiting[0][2] <= now:
-            self._done(self._waiting.popleft()[0], now, (UNSENT, "too many programs at a time"))
+            self._done(
+                self._waiting.popleft()[0], now, (UNSENT, ClientFailure("too many programs at a time"))
+            )
 
     def reset(self, why: str) -> None:
         """Do nothing: running commands finish in the old network namespace."""
@@ -75,4 +77,6 @@ class CommandTransport:
 def _failure(got: QueryResult) -> Outcome:
     if got.code == 1:
         return REFUSED, got.why
-    return UNSENT if got.why == "unreachable" or "cannot be run" in got.why else UNKNOWN, got.why
+    if got.start_failed:
+        return UNSENT, ClientFailure(got.why)
+    return UNSENT if got.why == "unreachable" else UNKNOWN, got.why

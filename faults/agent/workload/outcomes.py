@@ -32,6 +32,8 @@ _NOT_FOUND = re.compile(
     r"(?i): not.?found$|\bno such (key|.{0,24}transaction)"
     r"|\b(key|tx|transaction)( \S+)? (not found|does not exist)"
 )
+_TIMED_OUT = re.compile("time|deadline")
+_SERVER_ERRORS = range(500, 504)
 _VAGUE = re.compile(r"(?i)error[^:]*: (\W|internal|server|unknown|error|failed|none|true)*")
 _VARIABLE = re.compile(r"[\w+/=]*\d[\w+/=]*")
 _OPS: Mapping[str, Callable[[Any, Any], bool]] = {
@@ -48,6 +50,23 @@ Outcome = tuple[str, str]
 DONE: Outcome = (ACKED, "")
 Fill = Callable[[str], str]
 """Substitutes one request's ``$key``, ``$word`` and ``$number`` in a text."""
+
+
+class ClientFailure(str):
+    """The reason for a request that failed in the workload's own program, not at the node."""
+
+    cause = "client_failed"
+
+
+class ErrorResponse(str):
+    """The reason for an unknown outcome that is the node's error, not its time-out."""
+
+    cause = "error_response"
+
+
+def error_reason(text: str) -> str:
+    """Mark a node's error message as an error response, unless it reports a time-out."""
+    return text if _TIMED_OUT.search(text) else ErrorResponse(text)
 
 
 def signature(why: str) -> str:
@@ -143,7 +162,10 @@ class ResponseClassifier:
             return failure
         if not succeeded:
             is_definite = status in (_MISSING if self._finding else _REFUSALS)
-            return REFUSED if is_definite else UNKNOWN, f"status {status}"
+            why = f"status {status}"
+            return REFUSED if is_definite else UNKNOWN, ErrorResponse(
+                why
+            ) if status in _SERVER_ERRORS else why
         for place in self._errors:
             if error := _number(_at(answer, place)):
                 why = f"{_dotted(place)} is {excerpt(json.dumps(error), _LONGEST)}"
@@ -178,7 +200,8 @@ class ResponseClassifier:
         if self._finding and isinstance(fields.get("data"), str):
             why += f": {fields['data']}"
         is_definite = bool(_NOT_FOUND.search(why)) if self._finding else code in _NOT_SERVED
-        return REFUSED if is_definite else UNKNOWN, excerpt(why, _LONGEST)
+        why = excerpt(why, _LONGEST)
+        return (REFUSED, why) if is_definite else (UNKNOWN, error_reason(why))
 
 
 def _dotted(place: Sequence[str | int]) -> str:

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import contextlib
 import os
+import re
 import select
 import subprocess
 from collections import deque
@@ -26,9 +27,20 @@ from faults.agent.monitor.queries.commands import ERRORS, describe_exit, spawn
 from faults.agent.monitor.queries.model import NodeCommand, read_command
 from faults.agent.reply import Refused
 from faults.agent.workload.keys import Key
-from faults.agent.workload.outcomes import DONE, REFUSED, TWICE, UNKNOWN, UNSENT, Outcome
+from faults.agent.workload.outcomes import (
+    DONE,
+    REFUSED,
+    TWICE,
+    UNKNOWN,
+    UNSENT,
+    ClientFailure,
+    Outcome,
+    error_reason,
+)
 from faults.agent.workload.request_template import RandomWords
 
+_NODE_ERROR = re.compile(rb"\s*(status 50[0-3]|error)")
+"""How a program's explanation of an unknown outcome begins if the node responded with an error."""
 _AGAIN_S = 1.0
 """Minimum interval between starts of a program."""
 _MOST_OWED = 100_000
@@ -66,7 +78,7 @@ class ProgramTransport:
         """Outstanding requests by key, in the order sent; None marks a request that timed out."""
         self._untils: deque[tuple[float, bytes]] = deque()
         self._waiting: deque[tuple[Key, bytes, bytes, float]] = deque()
-        self._why = "the program was not ready"
+        self._why = ClientFailure("the program was not ready")
         self._timer: MonitorTimer | None = loop.at(0.0, self._start)
 
     def _start(self) -> None:
@@ -79,7 +91,7 @@ class ProgramTransport:
             for fd in (self._in, out, errors):
                 os.close(fd)
             said = getattr(error, "strerror", None) or error
-            self._why = f"{self._command.words[0]} cannot be run: {said}"
+            self._why = ClientFailure(f"{self._command.words[0]} cannot be run: {said}")
             self._schedule_restart()
             return
         finally:
@@ -169,9 +181,10 @@ class ProgramTransport:
         else:
             kind = self._no.get(word)
             text = (why if kind else b"it said: " + said).decode(errors="replace").strip()
-            self._done(
-                asked, now, (kind or UNKNOWN, excerpt(text, _LONGEST) or word.decode(errors="replace"))
-            )
+            text = excerpt(text, _LONGEST) or word.decode(errors="replace")
+            if kind == UNKNOWN and _NODE_ERROR.match(why):
+                text = error_reason(text)
+            self._done(asked, now, (kind or UNKNOWN, text))
 
     def _ended(self, _: int) -> None:
         """Handle the program's exit: mark outstanding requests as unknown and restart it."""
@@ -183,7 +196,7 @@ class ProgramTransport:
         code = self._child.wait()
         errors = bytes(list(self._pipes.values())[1])
         self._release()
-        self._why = f"the program has ended: {describe_exit(code, errors)}"
+        self._why = ClientFailure(f"the program has ended: {describe_exit(code, errors)}")
         now = monotonic()
         owed, self._owed = self._owed, {}
         self._untils.clear()

@@ -7,7 +7,15 @@ from typing import Any
 
 from faults.agent.workload import number_ranges
 from faults.agent.workload.keys import Key, stream_prefix
-from faults.agent.workload.outcomes import ACKED, DONE, REFUSED, UNKNOWN, Outcome
+from faults.agent.workload.outcomes import (
+    ACKED,
+    DONE,
+    REFUSED,
+    UNKNOWN,
+    ClientFailure,
+    ErrorResponse,
+    Outcome,
+)
 from faults.agent.workload.transports import Transport
 
 _AT_ONCE = 100
@@ -42,6 +50,7 @@ class Stream:
         """The first request number that belongs to another host."""
         self._acked: list[tuple[int, float]] = []
         self._others: dict[str, dict[str, list[int]]] = {}
+        self._causes: dict[str, list[int]] = {}
         self.way: Transport
 
     @property
@@ -69,6 +78,8 @@ class Stream:
             self._acked.append((asked[1], at))
             return
         kind, why = said
+        if isinstance(why, (ClientFailure, ErrorResponse)):
+            self._causes.setdefault(why.cause, []).append(asked[1])
         reasons = self._others.setdefault(UNKNOWN if kind == UNKNOWN else REFUSED, {})
         if why not in reasons and len(reasons) >= _REASONS:
             why = why.partition(":")[0]
@@ -79,7 +90,8 @@ class Stream:
         if self.sent == self._told and not self._acked and not self._others:
             return None
         acked, others = sorted(self._acked), self._others
-        self._acked, self._others, self._told = [], {}, self.sent
+        causes = {cause: number_ranges.format_ranges(sorted(of)) for cause, of in self._causes.items()}
+        self._acked, self._others, self._causes, self._told = [], {}, {}, self.sent
         first, every = self.first, self._every
         return {
             "sent": self.sent,
@@ -89,4 +101,5 @@ class Stream:
                 kind: {why: number_ranges.format_ranges(sorted(numbers)) for why, numbers in reasons.items()}
                 for kind, reasons in others.items()
             },
+            **({"causes": causes} if others else {}),
         }

@@ -10,7 +10,7 @@ import math
 import re
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
-from typing import Any
+from typing import Any, Literal
 
 from faults.agent.monitor.queries.runner_calls import INVALID_CALL, RELAY_LATE
 from runner.engine.observe.empty_slots import Lookup
@@ -63,6 +63,8 @@ class QueryState:
     """When the request behind ``facts`` was sent, on the run's clock."""
     dated: bool = False
     """Whether the journal must state ``sent``."""
+    response: Literal["none", "error", "invalid"] = "none"
+    """What the node sent instead of a usable response."""
     _absent: bool = False
     """Whether a block that the latest response lacks does not exist, according to the node."""
     _logged: dict[str, float] = field(default_factory=dict)
@@ -94,6 +96,7 @@ class QueryState:
             self._take_body(sample, outcome, wall_of)
         else:
             self._set_status(False, str(outcome))
+            self.response = "error" if outcome.startswith("status") else "none"
         if self._absent and not self.facts:
             self.facts = before[2]  # an empty slot leaves the latest block in place
         is_news = self.dated or bool(self.fresh) or self.asked is not None
@@ -141,6 +144,7 @@ class QueryState:
             reading = self._reading()
         except InvalidResponse as why:
             self._set_status(False, str(why) if outcome is True else str(outcome))
+            self.response = "invalid" if outcome is True else "error"
             return
         self.responded = True
         # A repeated body has the same timestamp, so its clock offset must be recomputed.

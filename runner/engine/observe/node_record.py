@@ -80,6 +80,8 @@ class NodeRecord:
             entry["answers"] = answers
             if why:
                 entry["why"] = why
+            if answers is False and self._polled and self._polled[0].response != "none":
+                entry["response"] = self._polled[0].response
             if errors is not None:
                 entry["fact_errors"] = errors
         self._status, self._fact_errors = status, errors

@@ -14,6 +14,7 @@ from runner.predicates.fact_history import FactHistory
 from runner.predicates.sample_changes import Change
 from runner.predicates.snapshot import NodeView
 from runner.predicates.visibility import STARTUP_GRACE_S
+from runner.records.earlier_wording import node_answers, node_response
 from runner.records.events.nodes import DownEvent, ExitedEvent, ReadyEvent, ReplaceEvent, StartedEvent
 from runner.records.events.observations import NodeEntry, SampleEvent
 from runner.records.events.run import RunEvent
@@ -23,9 +24,6 @@ BEFORE_S = 0.5
 AFTERWARDS_S = 0.25
 STALE_S = 3.0
 """A response is stale if its clock lags the modeled clock by more than this."""
-
-OWN_LIMITS = ("too large", "status 429")
-"""Failures that Seatrial causes, which old journals record as the node's silence."""
 
 NUMBERS = (int, float)
 NOTHING: Mapping[str, Any] = MappingProxyType({})
@@ -45,6 +43,7 @@ class ParsedEntry(NamedTuple):
     answers: Any
     """Whether the node responds; ``...`` if the entry does not specify it."""
     why: str | None
+    response: str
     clock_error: float | None
     requested: Mapping[str, float | None]
     """The request time of each fact that is polled less often than the samples."""
@@ -79,8 +78,9 @@ class ParsedEntry(NamedTuple):
             changed or NOTHING,
             points or NOTHING,
             bool(changed or points),
-            None if why in OWN_LIMITS else entry.get("answers", ...),
+            entry.get("answers", ...) if why is None else node_answers(entry, ...),
             why,
+            node_response(entry) if why else "none",
             shown if isinstance(shown, NUMBERS) else None,
             requested,
             (shown + STALE_S if isinstance(shown, NUMBERS) else inf) if routine else -inf,
@@ -222,7 +222,7 @@ class NodeTracker:
                     # Nearly every entry only updates values; this is '_take' without its calls.
                     changes.append((name, said.changed, said.points))
                     view = tuple.__new__(
-                        NodeView, (name, view.status, True, said.facts, view.why, view.unready)
+                        NodeView, (name, view.status, True, said.facts, view.why, view.unready, "none")
                     )
                 else:
                     view = self._take(t, view, said, clocks, changes)
@@ -276,7 +276,8 @@ class NodeTracker:
                     answers, why = None, f"its response is {age:.0f} s old, or its clock is that far behind"
         if answers is not old.answers:
             self._date_response(t, name, answers)
-        return NodeView(name, old.status, answers, said.facts, why, old.unready)
+        response = old.response if said.why is None else said.response
+        return NodeView(name, old.status, answers, said.facts, why, old.unready, response)
 
     def _has_lost_its_disk(self, node: str, t: float) -> bool:
         """Return whether a response at ``t`` is the first one after a wipe, not a late one from before it."""

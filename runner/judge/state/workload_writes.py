@@ -2,15 +2,15 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Collection, Iterable, Sequence
 from math import inf
 
 from runner.judge.state.desired_state import ModelTimeline
 from runner.judge.state.excused_downtime import excused_intervals
 from runner.judge.state.occurrences import Occurrence
+from runner.records.earlier_wording import request_causes
 from runner.records.events.run import RunEvent
-from runner.records.events.workloads import LoadEvent, WorkloadEvent
+from runner.records.events.workloads import LoadEvent, Outcomes, WorkloadEvent
 from runner.workload.bitset import parse_ranges
 from runner.workload.history import (
     CLIENT_FAILED,
@@ -31,10 +31,6 @@ BUSY = 0.5
 """The CPU pressure above which the load generator's host may distort the median latency."""
 SLACK_S = 2.0
 """Tolerance for host clock offsets, which are measured only periodically."""
-_CLIENT_FAILURE = re.compile(r"the program (has ended|was not ready)|too many programs|(\S+ )?cannot be run")
-"""The agent's reasons for requests that failed in the workload's own client."""
-_ERROR_RESPONSE = re.compile(r"status 50[0-3]|error(?!.*(time|deadline))")
-"""The agent's reasons for error responses that are not the node's own time-outs."""
 _codes = Codes()
 
 
@@ -86,17 +82,26 @@ def record_outcomes(loads: WorkloadHistories, event: LoadEvent) -> None:
         stream.sent = max(stream.sent, int(told["sent"]))
         stream.told.extend(bytes(max(stream.sent - len(stream.told), 0)))
         _acknowledge(load, stream, told.get("acked") or "", told.get("ms") or ())
-        for outcome, whys in ((REFUSED, told.get("refused")), (UNKNOWN, told.get("unknown"))):
-            for why, which in (whys or {}).items():
-                code = outcome
-                if load.audits and _CLIENT_FAILURE.match(why):
-                    code, load.client_failure = CLIENT_FAILED, why
-                elif outcome == UNKNOWN and _ERROR_RESPONSE.match(why):
-                    code = ERROR
-                for first, last in parse_ranges(which):
-                    check_due(stream, last, t)
-                    stream.whys[why] += last - first + 1
-                    _settle(stream, first, bytes([code]) * (last - first + 1))
+        if told.get("refused") or told.get("unknown"):
+            _record_failures(load, stream, told)
+
+
+def _record_failures(load: WorkloadHistory, stream: Stream, outcomes: Outcomes) -> None:
+    causes = request_causes(outcomes)
+    in_client = list(parse_ranges(causes.get("client_failed", ""))) if load.audits else []
+    client_starts = {first for first, _ in in_client}
+    for code, whys in ((REFUSED, outcomes.get("refused")), (UNKNOWN, outcomes.get("unknown"))):
+        for why, which in (whys or {}).items():
+            for first, last in parse_ranges(which):
+                check_due(stream, last, stream.heard)
+                stream.whys[why] += last - first + 1
+                _settle(stream, first, bytes([code]) * (last - first + 1))
+                if first in client_starts:
+                    load.client_failure = why
+    for code, ranges in ((ERROR, parse_ranges(causes.get("error_response", ""))), (CLIENT_FAILED, in_client)):
+        for first, last in ranges:
+            check_due(stream, last, stream.heard)
+            _settle(stream, first, bytes([code]) * (last - first + 1))
 
 
 def _acknowledge(load: WorkloadHistory, stream: Stream, which: str, ms: Sequence[float]) -> None:

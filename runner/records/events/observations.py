@@ -11,6 +11,7 @@ class NodeEntry(TypedDict):
 
     answers: NotRequired[bool | None]
     why: NotRequired[str]
+    response: NotRequired[Literal["error", "invalid"]]
     fact_errors: NotRequired[Mapping[str, str]]
     facts: NotRequired[Mapping[str, Any]]
     observed: NotRequired[Mapping[str, float | None]]

@@ -36,6 +36,7 @@ class Outcomes(TypedDict):
     ms: NotRequired[Sequence[float]]
     refused: NotRequired[Ranges]
     unknown: NotRequired[Ranges]
+    causes: NotRequired[Ranges]
 
 
 class LoadEvent(Stamped):

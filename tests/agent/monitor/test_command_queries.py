@@ -46,9 +46,9 @@ def test_a_program_runs_inside_the_nodes_network(eye):
         ("echo $SECRET; echo careful >&2", {"status": 200, "body": "s3\n"}),
         (
             "echo no >&2; echo 'wrong password' >&2; exit 3",
-            {"status": 0, "why": "exit code 3: wrong password"},
+            {"status": 0, "why": "exit code 3: wrong password", "code": 3},
         ),
-        ("exit 1", {"status": 0, "why": "exit code 1"}),
+        ("exit 1", {"status": 0, "why": "exit code 1", "code": 1}),
         ("sh -c 'kill -9 $$'; exit 0", {"status": 200, "body": ""}),
         ("yes", {"status": 0, "why": "too large"}),
         ("yes >&2", {"status": 0, "why": "timeout"}),

@@ -127,6 +127,7 @@ class WorkloadEvents:
         self.acked: dict[str, dict[int, float]] = defaultdict(dict)
         self.refused: dict[str, dict[int, str]] = defaultdict(dict)
         self.unknown: dict[str, dict[int, str]] = defaultdict(dict)
+        self.causes: dict[str, dict[int, str]] = defaultdict(dict)
         self.found: dict[str, dict[str, list[int]]] = defaultdict(lambda: defaultdict(list))
         self.twice: dict[str, dict[str, list[int]]] = defaultdict(lambda: defaultdict(list))
         self.height: dict[str, int] = {}
@@ -149,7 +150,7 @@ class WorkloadEvents:
         for number, ms in zip(numbers(news["acked"]), news["ms"], strict=True):
             assert number not in self.acked[node]
             self.acked[node][number] = ms
-        for what in ("refused", "unknown"):
+        for what in ("refused", "unknown", "causes"):
             for why, text in news.get(what, {}).items():
                 getattr(self, what)[node] |= dict.fromkeys(numbers(text), why)
 

@@ -56,6 +56,7 @@ def test_a_program_for_each_request(lab, eye, script, kind, why):
     if why is not None:
         assert set(got.values()) <= {why, "timeout"}
         assert why in got.values()
+    assert set(told.causes["n0"].values()) == ({"client_failed"} if script is None else set())
 
 
 def test_programs_are_told_of_the_request_and_run_inside_the_node(lab, eye, tmp_path):
@@ -105,6 +106,7 @@ def test_a_program_that_dies_is_started_again(lab, eye):
     told = end(eye)
     why = "the program has ended: exit code 1: dead"
     assert {n: w for n, w in told.unknown["n0"].items() if n <= 30} == dict.fromkeys(range(25, 31), why)
+    assert {told.causes["n0"][n] for n in range(25, 31)} == {"client_failed"}
     assert max(told.acked["n0"]) > 40
 
 

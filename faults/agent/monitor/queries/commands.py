@@ -68,7 +68,8 @@ class Commands:
     def _start_failed(self, error: Exception) -> None:
         self._starting = False
         while self._waiting:
-            self._waiting.popleft().settle(QueryResult(monotonic(), why=f"cannot be run: {error}"))
+            result = QueryResult(monotonic(), why=f"cannot be run: {error}", start_failed=True)
+            self._waiting.popleft().settle(result)
 
     def close(self) -> None:
         """Kill all commands."""
@@ -112,7 +113,7 @@ class Run(Exchange):
                 os.close(ours)
             away = isinstance(error, Refused)
             why = "unreachable" if away else f"{program} cannot be run: {getattr(error, 'strerror', error)}"
-            self.settle(QueryResult(monotonic(), why=why))
+            self.settle(QueryResult(monotonic(), why=why, start_failed=not away))
             return
         finally:
             for _, theirs in ends:

@@ -79,13 +79,15 @@ class QueryResult:
     body: bytes = b""
     why: str = ""
     code: int | None = None
+    start_failed: bool = False
+    """Whether a command's program could not be started."""
 
     def describe(self) -> dict[str, Any]:
         """Return the outcome in the protocol's reply format."""
         why = {"why": self.why} if self.why else {}
         if self.status:
             return {"status": self.status, "body": self.body.decode("utf-8", "replace"), "at": self.at} | why
-        return {"status": 0, "at": self.at} | why
+        return {"status": 0, "at": self.at} | why | ({"code": self.code} if self.code else {})
 
 
 class Exchange:
