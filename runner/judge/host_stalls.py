@@ -30,7 +30,7 @@ from runner.scenario.model import Named, Not, That
 
 REMEDY = "repeat the run on a host with more free resources, or run fewer trials at once"
 SEVERE = 0.8
-"""A stall that loses this fraction of its time can fire the nodes' timeouts. A milder one only delays them."""
+"""A stall that loses this fraction of its time can fire the nodes' timeouts. A milder one is a delay."""
 MAX_AFTERMATH_S = 8.0
 ONSET_S = 1.0
 """A sample that began this long before a stall can contain its effects."""
@@ -179,7 +179,9 @@ def extended_window(window: Window, stalls: HostStalls) -> Window | None:
 class StallReview:
     """Decides whether the results of a run's windows stand despite its host stalls."""
 
-    def __init__(self, stalls: HostStalls, index: JournalIndex, memory: FactHistory, units: Mapping[str, float]) -> None:
+    def __init__(
+        self, stalls: HostStalls, index: JournalIndex, memory: FactHistory, units: Mapping[str, float]
+    ) -> None:
         self._stalls, self._index, self._memory, self._units = stalls, index, memory, units
 
     def review(self, found: Resolution, window: Window, extended: Window | None) -> Resolution:
@@ -239,7 +241,9 @@ class StallReview:
             return failures if self._explains_shortfall(window, predicate, failures[-1].finding) else []
         if _expects_idleness(track.that) and window.phase != "after":
             return failures if self._explains_rises(window, failures) else []
-        disruptions = _merged([*self._stalls.disruptions(self._memory_s(track)), *self._late_openings(window)])
+        disruptions = _merged(
+            [*self._stalls.disruptions(self._memory_s(track)), *self._late_openings(window)]
+        )
         times, explained = {mark.t for mark in failures}, []
         known = [mark for mark in track.marks if mark.answer is not Answer.UNKNOWN]
         for episode in runs(known, lambda mark: mark.t in times):
@@ -353,7 +357,9 @@ def _resolve_without(window: Window, select: Callable[[Window, Track], list[Samp
                 track.last = gap
         for joint in tracks[: -len(window.members)]:
             joint.marks = [
-                SampleResult(mark.t, gap) if mark.answer is Answer.VIOLATED and mark.t not in standing else mark
+                SampleResult(mark.t, gap)
+                if mark.answer is Answer.VIOLATED and mark.t not in standing
+                else mark
                 for mark in joint.marks
             ]
         return resolve(window)

@@ -12,6 +12,7 @@ from runner.judge import recovery
 from runner.judge.expressions import facts_needing_interval, required_facts
 from runner.judge.fault_verification import Proof, prove
 from runner.judge.hints import wall_clock_hint
+from runner.judge.host_stalls import HostStalls, StallReview, extended_window
 from runner.judge.outcome import UNVERIFIED, conclude, remedies
 from runner.judge.peer_comparison import PeerComparisons
 from runner.judge.propagation import propagation_stats
@@ -39,10 +40,12 @@ class Case:
     window: Window
     name: str
     stages: dict[str, Window] = field(default_factory=dict)
+    extended: Window | None = None
+    """The window with its deadline extended by host stalls, if there were any."""
 
     def windows(self) -> list[Window]:
         """Return all windows that need samples."""
-        return [self.window, *self.stages.values()]
+        return [self.window, *self.stages.values(), *([self.extended] if self.extended else [])]
 
 
 @contextmanager
@@ -61,10 +64,11 @@ def gc_disabled() -> Iterator[None]:
 
 
 @gc_disabled()
-def judge(scenario: Scenario, events: Iterable[Event]) -> Verdict:
+def judge(scenario: Scenario, events: Iterable[Event], *, unreported_s: float = 0.0) -> Verdict:
     """Return the verdict on the run in ``events`` against the expectations of ``scenario``.
 
-    The events are read more than once, so an iterator is buffered in memory.
+    The events are read more than once, so an iterator is buffered in memory. For a run in progress,
+    ``unreported_s`` is the time at the journal's end in which a host stall may not have been reported yet.
 
     Raise JournalError if an event lacks a required field or the journal does not begin with ``run``.
     """
@@ -75,10 +79,12 @@ def judge(scenario: Scenario, events: Iterable[Event]) -> Verdict:
     if account.header.get("undisturbed"):  # No fault was injected, so 'during' does not apply.
         scenario = replace(scenario, expect=tuple(e for e in scenario.expect if e.phase != "during"))
     history = History(account, required_facts(scenario))
+    stalls = HostStalls(account, unreported_s)
     for _ in range(2):
         cases = [
             case for expectation in scenario.expect for case in _cases(expectation, account, proofs, units)
         ]
+        cases = [replace(case, extended=extended_window(case.window, stalls)) for case in cases]
         waited_for = list(conditions(scenario, account))
         # Events that arrived since the first reading belong to a run in progress, not to this verdict.
         peers = PeerComparisons(history)
@@ -88,7 +94,8 @@ def judge(scenario: Scenario, events: Iterable[Event]) -> Verdict:
             break
         history = History(account, required_facts(scenario))
         history.memory.hindsight = late
-    expectations = tuple(_verdict(case, account, proofs, units) for case in cases)
+    review = StallReview(stalls, account, history.memory, units)
+    expectations = tuple(_verdict(case, account, proofs, units, review) for case in cases)
     done = [p for p in proofs.values() if not account.header.get("undisturbed")]
     faults = tuple(p.verdict(account.start) for p in done)
     untold = [c.why_unknown for c in waited_for]
@@ -246,10 +253,14 @@ def _replay(
 
 
 def _verdict(
-    case: Case, account: JournalIndex, proofs: Mapping[str, Proof], units: Mapping[str, float]
+    case: Case,
+    account: JournalIndex,
+    proofs: Mapping[str, Proof],
+    units: Mapping[str, float],
+    stalls: StallReview,
 ) -> ExpectationVerdict:
     window, expectation, frame = case.window, case.window.expectation, case.window.frame
-    found = resolve(window)
+    found = stalls.review(resolve(window), window, case.extended)
     if found.answer is Answer.VIOLATED:
         found = _only_with_evidence(found, window, account, proofs)
     nodes = recovery.node_verdicts(window, found)

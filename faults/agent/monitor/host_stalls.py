@@ -53,11 +53,12 @@ def lost_time(
     elapsed_s = after.at - before.at
     host = HostDelays(*(b - a for a, b in zip(before.host, after.host)))
     pairs = [(before.nodes[name], now) for name, now in after.nodes.items() if name in before.nodes]
-    waits = [_increase(a.waited_s, b.waited_s) for a, b in pairs if b.limited_s <= a.limited_s]
+    unlimited = [(a.waited_s, b.waited_s) for a, b in pairs if b.limited_s <= a.limited_s]
+    waits = [max(_increases(a, b), default=0.0) for a, b in unlimited]  # threads wait at the same time
     waits = [wait_s for wait_s in waits if wait_s]  # a paused node does not wait
     waited_s = sorted(waits)[len(waits) // 2] if waits else 0.0
     # Delays that the nodes cause themselves, by using the CPUs, are not the host's.
-    used_s = sum(_increase(a.cpu_s, b.cpu_s) for a, b in pairs) * node_count / max(1, len(pairs))
+    used_s = sum(sum(_increases(a.cpu_s, b.cpu_s)) for a, b in pairs) * node_count / max(1, len(pairs))
     withheld_s = elapsed_s - used_s / capacity
     delays = {"cpu": waited_s, "throttled": host.throttled, "steal": host.steal}
     if host.throttled >= waited_s / 4:  # throttled tasks wait on the run queue
@@ -72,8 +73,8 @@ def lost_time(
     return lost_s, cause
 
 
-def _increase(before: Mapping[Any, float], after: Mapping[Any, float]) -> float:
-    return sum(max(0.0, value - before[key]) for key, value in after.items() if key in before)
+def _increases(before: Mapping[Any, float], after: Mapping[Any, float]) -> list[float]:
+    return [max(0.0, value - before[key]) for key, value in after.items() if key in before]
 
 
 def _with_descendants(pids: Sequence[int]) -> list[int]:

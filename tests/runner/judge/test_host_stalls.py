@@ -1,0 +1,179 @@
+"""Liveness failures that host stalls explain are unknown; all other violations stand."""
+
+import pytest
+
+from runner.judge.host_stalls import REMEDY
+from runner.judge.judge import judge
+from tests.builders.journals import Journal, World, chain, expect, names, scenario
+
+PROGRESS = {"progress": {"fact": "height", "interval": "1s"}}
+STALLED = {"stalled": {"fact": "height", "interval": "1s"}}
+SIDES = [["n1", "n2"], ["n3"]]
+NEVER = 1000.0
+
+
+def journal(facts=lambda t, node: chain(t), until=60.0, **world):
+    return Journal(World(names(3), facts, **world), until)
+
+
+def starve(run, start, end, share=0.95, cause="throttled"):
+    for t in range(start, end):
+        run.add("host_stall", t + 1.0, **{"from": float(t)}, to=t + 1.0, lost_s=share, cause=cause)
+    return run
+
+
+def halt(start, end):
+    return lambda t, node: chain(min(t, start) if t < end else t - (end - start))
+
+
+def flag(start, end):
+    return lambda t, node: {**chain(t), "synced": not start <= t < end}
+
+
+def result(run, expectation, **options):
+    return judge(scenario(expectation, steps=("split",)), run.events(), **options).expectations[0]
+
+
+@pytest.mark.parametrize(
+    ("failure", "stall", "verdict"),
+    [
+        ((20, 26), (20, 26), "unknown"),
+        ((20, 29), (20, 26), "unknown"),
+        ((20, NEVER), (20, 26), "violated"),
+        ((20, 45), (20, 22), "violated"),
+        ((10, 26), (20, 26), "violated"),
+        ((20, NEVER), (55, 60), "violated"),
+        ((40, 46), (10, 16), "violated"),
+    ],
+)
+def test_a_halt_is_violated_unless_it_lies_in_a_stall_and_its_aftermath(failure, stall, verdict):
+    assert result(journal(halt(*failure)), expect("always", PROGRESS)).verdict == "violated"
+    found = result(starve(journal(halt(*failure)), *stall), expect("always", PROGRESS))
+    assert (found.verdict, found.remedy) == (verdict, REMEDY if verdict == "unknown" else "")
+    assert bool(found.causes) is (verdict == "violated")
+
+
+def test_ordinary_contention_explains_no_failure_of_an_invariant():
+    run = starve(journal(halt(20, 26)), 5, 60, share=0.6, cause="cpu")
+    assert result(run, expect("always", PROGRESS)).verdict == "violated"
+
+
+def test_a_healthy_network_holds_on_a_starved_host():
+    run = starve(journal().split(10, 20, SIDES), 5, 60)
+    assert result(run, expect("always", PROGRESS)).verdict == "held"
+    assert result(run, expect("after", PROGRESS, of="split", within="5s")).verdict == "held"
+
+
+def test_an_old_journal_shows_a_stall_as_missing_samples_or_a_blind_monitor():
+    unsampled = journal(halt(20, 26), missed=lambda t: 20 < t < 25)
+    blind = journal(halt(20, 26)).add("blind", 24.0, **{"from": 21.0}, to=24.0)
+    assert [result(run, expect("always", PROGRESS)).verdict for run in (unsampled, blind)] == ["unknown"] * 2
+
+
+def test_a_stall_explains_a_block_gap_that_becomes_too_long_only_later():
+    slow = {"progress": {"fact": "height", "interval": "10s"}}
+
+    def facts(t, node):
+        return chain(min(t, 20) / 10 if t < 53 else t / 10)
+
+    assert result(journal(facts, 80), expect("always", slow)).verdict == "violated"
+    assert result(starve(journal(facts, 80), 22, 27), expect("always", slow)).verdict == "unknown"
+
+
+@pytest.mark.parametrize(
+    ("end", "verdict"), [(33, "unknown"), (36, "unknown"), (45, "violated"), (NEVER, "violated")]
+)
+def test_a_deadline_counts_only_running_time(end, verdict):
+    recovery = expect("after", "synced", of="split", within="12s", hold="1s")
+    run = journal(flag(10, end)).split(10, 20, SIDES)
+    assert result(run, recovery).verdict == "violated"
+    assert result(starve(run, 20, 25), recovery).verdict == verdict
+
+
+def test_a_deadline_whose_extension_was_not_observed_is_unknown():
+    run = starve(journal(flag(10, NEVER), until=34).split(10, 20, SIDES), 20, 25)
+    assert result(run, expect("after", "synced", of="split", within="12s", hold="1s")).verdict == "unknown"
+
+
+def test_a_lasting_relapse_stands_despite_a_short_stall():
+    run = starve(journal(flag(25, NEVER)).split(10, 20, SIDES), 39, 40)
+    assert result(run, expect("after", "synced", of="split", within="20s", hold="2s")).verdict == "violated"
+
+
+def test_lost_time_postpones_the_opening_of_a_during_window():
+    stepped_down = expect("during", "synced", of="split", within="6s")
+    run = journal(flag(10, 18)).split(10, 30, SIDES)
+    assert result(run, stepped_down).verdict == "violated"
+    assert result(starve(run, 10, 16, share=0.6, cause="cpu"), stepped_down).verdict == "unknown"
+
+
+@pytest.mark.parametrize("phase", [{"phase": "always"}, {"phase": "after", "of": "split", "within": "15s"}])
+def test_a_safety_counterexample_stands_in_a_list_with_an_explained_failure(phase):
+    def facts(t, node):
+        return {**chain(t, "x" if node == "n3" else "b", since=22), "synced": not 20 <= t < 26}
+
+    options = {key: value for key, value in phase.items() if key != "phase"}
+    run = starve(journal(facts).split(10, 20, SIDES), 5, 60)
+    found = result(run, expect(phase["phase"], "synced", {"no_conflict": "finalized"}, **options))
+    assert found.verdict == "violated"
+    assert "no_conflict" in {cause.condition for cause in found.causes}
+
+
+def test_a_list_of_explained_failures_is_unknown():
+    def facts(t, node):
+        return {**halt(20, 26)(t, node), "synced": not 22 <= t < 28}
+
+    found = result(starve(journal(facts), 20, 26), expect("always", "synced", PROGRESS, "no_crash"))
+    assert found.verdict == "unknown"
+
+
+@pytest.mark.parametrize("forbidden", ["no_crash", "up"])
+def test_a_crash_stands_but_silence_does_not(forbidden):
+    run = starve(journal(lambda t, node: "refused" if node == "n1" and t > 20 else chain(t)), 5, 60)
+    assert result(run, expect("always", forbidden)).verdict != "violated"
+    run.add("exited", 20.0, node="n1", pid=7, code=1, expected=False)
+    assert result(run, expect("always", forbidden)).verdict == "violated"
+
+
+def test_a_rollback_stands():
+    run = starve(journal(lambda t, node: chain(t - 10 if t > 22 else t)), 20, 26)
+    assert result(run, expect("always", {"never_back": "height"})).verdict == "violated"
+
+
+@pytest.mark.parametrize(
+    ("elections", "verdict"), [((27,), "unknown"), ((27, 50), "violated"), ((10,), "violated")]
+)
+def test_a_term_may_change_only_in_the_aftermath_of_a_stall(elections, verdict):
+    run = starve(journal(lambda t, node: {**chain(t), "term": sum(t >= at for at in elections)}), 20, 26)
+    assert result(run, expect("always", {"unchanged": "term"})).verdict == verdict
+
+
+@pytest.mark.parametrize(("failure", "verdict"), [((12, 20), "unknown"), ((10, NEVER), "violated")])
+def test_a_missed_gain_is_explained_only_in_proportion_to_the_stall(failure, verdict):
+    run = starve(journal(halt(*failure)).split(10, 50, SIDES), 12, 20)
+    gain = expect("during", {"progress": {"fact": "height", "gain": 36}}, of="split")
+    assert result(run, gain).verdict == verdict
+
+
+@pytest.mark.parametrize(("stall", "verdict"), [((10, 20), "unknown"), ((17, 20), "held")])
+def test_a_standstill_must_be_seen_on_a_running_host(stall, verdict):
+    run = starve(journal(halt(10, 20)).split(10, 20, SIDES), *stall)
+    assert result(run, expect("during", STALLED, of="split")).verdict == verdict
+
+
+def test_a_rise_during_a_required_standstill_stands():
+    run = starve(journal(halt(10, 25)).split(10, 30, SIDES), 22, 30)
+    assert result(run, expect("during", STALLED, of="split", within="3s")).verdict == "violated"
+
+
+def test_pressure_from_an_injected_limit_excuses_nothing():
+    run = starve(journal(halt(20, 26)), 20, 26, cause="io")
+    assert result(run, expect("always", PROGRESS)).verdict == "unknown"
+    run.step("slow", "starve", 20, 26, targets=["n1"], claims=("limits",))
+    assert result(run, expect("always", PROGRESS)).verdict == "violated"
+
+
+def test_a_failure_in_a_live_run_is_certain_only_once_a_stall_would_have_been_reported():
+    fresh, older = (journal(flag(start, NEVER), until=30) for start in (29, 20))
+    verdicts = [result(run, expect("always", "synced"), unreported_s=2.0).verdict for run in (fresh, older)]
+    assert verdicts == ["unknown", "violated"]
