@@ -24,6 +24,8 @@ JOURNALLED_EVENTS = (
 )
 LONGEST_WAIT_S = 360.0
 """Covers the Kubernetes ``CrashLoopBackOff`` delay of up to five minutes."""
+MAX_BACKLOG_S = 3.0
+"""An abandoned run stops processing samples once they are this old."""
 TIMESTAMP_FIELDS = ("at", "from", "to", "since", "lost", "back")
 
 
@@ -37,6 +39,10 @@ class EventConsumers(EventLoop, Protocol):
     readiness: Readiness
     scheduler: Scheduler
     witness: ReachabilityMonitor
+
+    @property
+    def is_abandoned(self) -> bool:
+        """Whether the run ends because of a signal, a timeout or an error."""
 
     def after_sample(self) -> None:
         """Evaluate triggers and abort conditions against the latest observations."""
@@ -62,6 +68,8 @@ class AgentEvents:
         self._awaited: dict[str, float] = {}
         """Node → the time since which its supervisor or a host command has been due to restart it."""
         self._late_s = 0.0
+        self.drops_samples = False
+        """Whether a backlog was discarded. Later samples are deltas against it, so they are discarded too."""
         self.gone = ""
         """Why an agent is permanently lost."""
         self.lost: set[str] = set()
@@ -198,6 +206,9 @@ class AgentEvents:
 
     def _sample(self, event: Mapping[str, Any]) -> None:
         live, witness = self._live, self._live.witness
+        self.drops_samples |= live.is_abandoned and live.clock.now() - self._time(event["at"]) > MAX_BACKLOG_S
+        if self.drops_samples:
+            return
         earlier = event["at"] < witness.changed_at  # the heartbeat state is newer than this sample
         reach = (
             None

@@ -20,6 +20,8 @@ EVERY_S = 1.0
 MAX_INTERVAL_S = 8.0
 AFTER_S = 2.0
 """Time allowed after the last fault for verifying its heal."""
+UNREPORTED_S = 1.0
+"""A host stall is reported this much later, so a liveness failure that is more recent is not certain."""
 
 
 class EarlyEnd:
@@ -50,7 +52,7 @@ class EarlyEnd:
         if not lost and not (is_held and is_over):
             return ""
         # Confirm with the full judge: unlike the live watch, it shifts windows for late restarts.
-        found = judge(self._scenario, events)
+        found = judge(self._scenario, events, unreported_s=UNREPORTED_S if lost else 0.0)
         if any(e.verdict == "violated" for e in found.expectations):
             return "violated"
         held = all(e.verdict == "held" for e in found.expectations if e.phase == "after")

@@ -63,9 +63,10 @@ def _heal_and_watch(live: HealContext) -> list[str]:
     while not live.scheduler.has_begun(key):
         if not _can_continue(live):
             return []
-        if live.clock.now() > until:
+        is_late = live.clock.now() > until
+        live.process_events()  # the report may be waiting behind a backlog
+        if is_late and not live.scheduler.has_begun(key):
             return [f"the agent did not report a healthy network within {HEAL_WITHIN_S:g} s"]
-        live.process_events()
         live.lease.renew_if_due()
     healed = live.clock.now()
     while _can_continue(live) and _keep_observing(live, live.clock.now() - healed):
@@ -78,7 +79,7 @@ def _heal_and_watch(live: HealContext) -> list[str]:
 
 def _keep_observing(live: HealContext, since_s: float) -> bool:
     """Return whether to keep observing, ``since_s`` seconds after the heal."""
-    unseen = (
-        live.clock.zero is not None and live.agent_events.sampled < live.agent_events.risen + SEEN_AFTER_S
-    )
+    events = live.agent_events
+    is_sampling = live.clock.zero is not None and not events.drops_samples
+    unseen = is_sampling and events.sampled < events.risen + SEEN_AFTER_S
     return since_s < MIN_OBSERVATION_S or ((live.witness.busy or unseen) and since_s < MEASURED_WITHIN_S)

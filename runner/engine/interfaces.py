@@ -31,7 +31,7 @@ class EventLoop(Protocol):
         """Whether an agent is permanently lost."""
 
     def process_events(self, wait_s: float = ...) -> None:
-        """Process all queued events, waiting up to ``wait_s`` for the first."""
+        """Process all events that are queued now, waiting up to ``wait_s`` for the first."""
 
     def if_reachable(self, work: Callable[[], None]) -> None:
         """Run ``work`` if an agent is reachable."""

@@ -8,6 +8,7 @@ from __future__ import annotations
 import queue
 from collections.abc import Callable, Mapping
 from dataclasses import replace
+from math import inf
 from pathlib import Path
 from types import TracebackType
 from typing import Any, Literal
@@ -36,6 +37,7 @@ from runner.engine.observe.reachability import ReachabilityMonitor
 from runner.engine.preflight import PreflightError, check_hosts
 from runner.engine.readiness import Readiness
 from runner.engine.scheduler import INTERACTIVE_LEAD_S, Scheduler
+from runner.engine.stall_extension import StallExtension
 from runner.engine.steady_state import SteadyStateWait
 from runner.engine.stop_signals import Stop
 from runner.engine.triggers import Triggers
@@ -57,6 +59,8 @@ TICK_S = 0.05
 MAX_START_WAIT_S = 60.0
 """The longest extension of a run for nodes that are still starting."""
 NO_SAMPLES_TIMEOUT_S = 60.0
+SLICE_S = 0.25
+"""How long the event loop works on a backlog before it runs its timers."""
 
 
 class _Interrupted(Exception):
@@ -132,6 +136,8 @@ class LiveRun:
             lambda seconds: self.driver.link.request("renew", lease=seconds),
         )
         self._early_end = EarlyEnd(early, self._scenario, self.watch)
+        self._extension = StallExtension(self.watch)
+        self._timeout_s = inf
         self._opened = self._ended = self.is_down = False
         self.stalled = False
         """Whether a step gave up waiting after all faults had healed. The final reads can show why."""
@@ -164,6 +170,7 @@ class LiveRun:
         record = {"t": round(now, 6), "wall": self.clock.wall(now), "event": event, **fields}
         self.record.write(record)
         self.watch.feed(record)
+        self._extension.feed(record)
         self.observation.follow(record)
         if self._listener is not None:
             self._listener(record)
@@ -251,11 +258,11 @@ class LiveRun:
 
     def follow_timeline(self, timeout_s: float | None) -> None:
         """Wait for the steady state, run the plan until its last window closes, and record why it ended."""
-        limit = timeout_s or self._limit("time")
+        limit = self._timeout_s = timeout_s or self._limit("time") or inf
         blind = self._limit("blind") or NO_SAMPLES_TIMEOUT_S
         self.agent_events.seen = self.clock.now()
         while not self._ended:
-            self.process_events()
+            self._process_events(TICK_S, at_least=1)
             self.activities.poll_probes()
             now = self.clock.now()
             if self.stop.asked:
@@ -265,12 +272,13 @@ class LiveRun:
             elif lost := self.record.directory_problem():
                 self.write("problem", text=lost)
                 self.end("error", lost)
-            elif limit is not None and now > limit:
+            elif now > limit:
                 self.end("timeout", f"the run took longer than {limit:g} s")
             elif now - self.agent_events.seen > blind:
                 self.end("abort", f"no samples arrived from the agents for {blind:g} s")
             else:
                 self.if_reachable(self._tick)
+        self._timeout_s = inf
         if self.ended_by in ("plan", "decided") or self.stalled:
             run_audit(self)
 
@@ -320,6 +328,11 @@ class LiveRun:
             self._closes = self.scheduler.plan, closes_at(self.scheduler.plan, self._scenario.expect)
         closes, late_s = self._closes[1], self.agent_events.restart_delay_s(self.clock.now())
         overdue_s = -1.0 if closes is None else self.clock.timeline() - closes - late_s
+        if overdue_s >= 0:
+            self.process_events(0)  # whether the run must continue depends on the backlog
+            if self.is_abandoned:
+                return
+            overdue_s -= self._extension.seconds(self.clock.now())
         is_over = overdue_s >= 0 and not (overdue_s < MAX_START_WAIT_S and self.watch.awaits_start)
         if is_over and not self.run_control.led and not self.watch.awaits_progress:
             self.process_events()
@@ -360,10 +373,15 @@ class LiveRun:
     # -- events
 
     def process_events(self, wait_s: float = TICK_S) -> None:
-        """Process all queued events, waiting up to ``wait_s`` for the first.
+        """Process all events that are queued now, waiting up to ``wait_s`` for the first."""
+        self._process_events(wait_s, at_least=self._events.qsize())
+
+    def _process_events(self, wait_s: float, *, at_least: int) -> None:
+        """Process ``at_least`` events, and further ones for one time slice, because a backlog may never end.
 
         The lease is renewed between events, so a backlog cannot make it expire.
         """
+        until = self.clock.now() + wait_s + SLICE_S
         while (event := self.clock.next_event(self._events, wait_s)) is not None:
             if event["event"] == "control":
                 ControlRequests(self).handle(event["message"], event["reply"])
@@ -371,7 +389,9 @@ class LiveRun:
                 self.agent_events.dispatch(event)
             if self.lease.is_active:
                 self.if_reachable(self.lease.renew_if_due)
-            wait_s = 0.0
+            wait_s, at_least = 0.0, at_least - 1
+            if at_least <= 0 and self.clock.now() > until:
+                break
         self._log_archive.poll_if_due()
         self.run_control.retry_replies()
 
@@ -411,6 +431,15 @@ class LiveRun:
     def over(self) -> bool:
         """Whether the run has ended; its network may still be there."""
         return self._ended
+
+    @property
+    def is_abandoned(self) -> bool:
+        """Whether the run ends because of a signal, a timeout or an error, so that no backlog is awaited."""
+        if self.followed is not None:
+            return False
+        has_failed = self._ended and self.ended_by in ("interrupt", "timeout", "error")
+        is_unsteady = self._ended and self.clock.zero is None
+        return has_failed or is_unsteady or bool(self.stop.asked) or self.clock.now() > self._timeout_s
 
     @property
     def is_ending(self) -> bool:
@@ -465,4 +494,9 @@ class LiveRun:
     def keep_network(self) -> None:
         """Keep the network up until a signal, ``seatrial down`` or the agent's exit."""
         self.followed = self.scheduler.plan
+        if self.agent_events.drops_samples:  # samples are deltas, so begin again with a full one
+            self.agent_events.drops_samples = False
+            self.if_reachable(
+                lambda: self.observation.begin(self.driver, swept=self.witness.scans_every_sample)
+            )
         keep_running(self, self.scheduler, self.readiness, self.witness)

@@ -41,6 +41,15 @@ class Clock(RunClock):
         """Have something happen once the run is so old."""
         heapq.heappush(self._agenda, (t, next(self._number), do))
 
+    def pass_time(self, seconds: float) -> None:
+        """Run the agenda for a time in which the runner is busy, so that events queue up."""
+        until = self.t + seconds
+        while self._agenda and self._agenda[0][0] <= until:
+            at, _, do = heapq.heappop(self._agenda)
+            self.t = max(self.t, at)
+            do()
+        self.t = until
+
     def next_event(self, events: Events, within_s: float) -> Mapping[str, Any] | None:
         until = self.t + within_s
         while events.empty() and self._agenda and self._agenda[0][0] <= until:

@@ -1,0 +1,39 @@
+"""Extends a run after host stalls, so that the judge can distinguish a lasting failure from their effects."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from runner.judge.host_stalls import aftermath_s
+from runner.judge.live import LiveJudge
+from runner.predicates.predicate import Answer
+from runner.predicates.visibility import RESOLUTION_S
+
+MAX_EXTENSION_S = 30.0
+
+
+class StallExtension:
+    """Sums the time that the nodes lost since the steady state."""
+
+    def __init__(self, watch: LiveJudge) -> None:
+        self._watch = watch
+        self._lost_s = 0.0
+        self._seconds: float | None = None
+
+    def feed(self, event: Mapping[str, Any]) -> None:
+        """Process one journaled event."""
+        if event["event"] == "host_stall" and self._watch.history.zero is not None:
+            self._lost_s += event["lost_s"]
+
+    def seconds(self, now: float) -> float:
+        """Return how long to continue beyond the planned end: 0 unless an expectation is failing by then."""
+        if self._seconds is None and self._lost_s:
+            is_failing = any(
+                status.state != "held" if status.phase == "after" else status.answer is Answer.VIOLATED
+                for status in self._watch.pending(now)
+                if status.phase in ("after", "always")
+            )
+            wanted_s = self._lost_s + aftermath_s(self._lost_s) + RESOLUTION_S
+            self._seconds = min(MAX_EXTENSION_S, wanted_s) if is_failing else 0.0
+        return self._seconds or 0.0
