@@ -16,8 +16,9 @@ class Request(Fault, Targets, kind="request", momentary=True):
     Set one of ``http``, ``rpc`` and ``command``. The requests run in parallel and do not delay other steps;
     use ``at: end of STEP`` to wait for the responses. They can use node variables such as ``$data``.
 
-    A request fails on a status other than 2xx, an error in a JSON body, a non-zero exit code or a timeout.
-    A failure makes the run inconclusive, unless ``may_fail`` is set. Seatrial does not undo a request.
+    A request fails on a status other than 2xx, an error or the result ``false`` in a JSON body, a non-zero
+    exit code or a timeout. A failure makes the run inconclusive, unless ``may_fail`` is set. Seatrial does
+    not undo a request.
     """
 
     beside: ClassVar[bool] = True

@@ -94,13 +94,39 @@ def _error(request: Request, response: Mapping[str, Any]) -> str:
         return str(response.get("why") or (f"status {status}" if status else "no response"))
     if request.command is not None:
         return ""
-    if request.rpc is None:
-        outcome, _ = ResponseClassifier({}).judge(status, response.get("body", "").encode())
-        return "" if outcome == ACKED else "error in the response"
+    body = response.get("body", "")
     try:
-        reply = json.loads(response["body"])
+        reply = json.loads(body)
     except (ValueError, RecursionError):
         reply = None
+    if request.rpc is not None and not (
+        isinstance(reply, dict) and "result" in reply and not reply.get("error")
+    ):
+        return "JSON-RPC error"
+    result = reply.get("result", reply) if isinstance(reply, dict) else reply
+    if result is False:
+        return "" if _switches_off(request) else "the request was declined"
+    if _is_error(body, rpc=request.rpc is not None) or _is_error(json.dumps(result)) or _is_rejected(result):
+        return "error in the response"
+    return ""
+
+
+def _is_error(body: str, *, rpc: bool = False) -> bool:
+    """Check whether a workload would count a response with this body as an error."""
+    return ResponseClassifier({"rpc": rpc}).judge(200, body.encode())[0] != ACKED
+
+
+def _is_rejected(result: Any) -> bool:
+    """Check for an ABCI result (CometBFT, Cosmos SDK) with an error code."""
     return (
-        "" if isinstance(reply, dict) and "result" in reply and not reply.get("error") else "JSON-RPC error"
+        isinstance(result, dict)
+        and result.get("code") not in (None, 0, "0")
+        and not result.keys().isdisjoint(("log", "raw_log", "codespace"))
     )
+
+
+def _switches_off(request: Request) -> bool:
+    """Check whether the only parameter is false. Such calls (``setnetworkactive``) return the new state."""
+    params = request.params or (request.post.get("params") if isinstance(request.post, dict) else None)
+    values = list(params.values()) if isinstance(params, dict) else params
+    return isinstance(values, list) and len(values) == 1 and values[0] is False
