@@ -89,6 +89,8 @@ class Caller:
                 response = ServerReflectionResponse.FromString(next(call, b""))
                 return list(response.file_descriptor_response.file_descriptor_proto)
             except grpc.RpcError as error:
+                if error.code() == grpc.StatusCode.NOT_FOUND:  # other servers put this into the response
+                    return []
                 if error.code() != grpc.StatusCode.UNIMPLEMENTED:
                     raise
             finally:

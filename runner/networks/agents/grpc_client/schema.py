@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import suppress
 from pathlib import Path
 from typing import Any, cast
 
 from google.protobuf import json_format
-from google.protobuf.descriptor_pb2 import FileDescriptorProto, FileDescriptorSet
+from google.protobuf.descriptor_pb2 import DescriptorProto, FileDescriptorProto, FileDescriptorSet
 from google.protobuf.descriptor_pool import DescriptorPool
 from google.protobuf.message import DecodeError
 from google.protobuf.message_factory import GetMessageClass
@@ -64,10 +65,38 @@ class Schema:
                 self.load(file_by_filename=name)
             # Go servers often lack imports that only define options, such as gogo.proto.
             self._build(self._files.setdefault(name, FileDescriptorProto(name=name)))
+        with suppress(TypeError):
+            self.pool.AddSerializedFile(file.SerializeToString())
+            return
+        self._repair(file)
         try:
             self.pool.AddSerializedFile(file.SerializeToString())
         except TypeError as error:
             raise InvalidQuery(f"{file.name} is unusable ({error}); set 'descriptors'") from None
+
+    def _repair(self, file: FileDescriptorProto) -> None:
+        """Import the types that a file uses without an import, and drop fields whose type is unavailable."""
+        messages = dict(_messages(f".{file.package}" if file.package else "", file.message_type))
+        own = {*messages, *(f"{name}.{e.name}" for name, m in messages.items() for e in m.enum_type)}
+        own |= {f".{file.package}.{e.name}".replace("..", ".") for e in file.enum_type}
+        for message in messages.values():
+            for field in [f for f in message.field if f.type_name[:1] == "." and f.type_name not in own]:
+                if source := self._file_of(field.type_name[1:]):
+                    file.dependency.extend({source} - {*file.dependency})
+                elif message.options.map_entry or field.HasField("oneof_index"):
+                    field.type = field.TYPE_BYTES  # neither may lose its last field
+                    field.ClearField("type_name")
+                else:
+                    message.field.remove(field)
+
+    def _file_of(self, symbol: str) -> str:
+        """Return the name of the file that defines a type, or an empty string."""
+        with suppress(KeyError):
+            return str(self.pool.FindFileContainingSymbol(symbol).name)
+        with suppress(KeyError, InvalidQuery):
+            self.load(file_containing_symbol=symbol)
+            return str(self.pool.FindFileContainingSymbol(symbol).name)
+        return ""
 
     def FindMessageTypeByName(self, name: str) -> Any:
         """Resolve the type of an ``Any`` field for ``json_format``. Raises KeyError."""
@@ -76,6 +105,32 @@ class Schema:
         except KeyError:
             self.load(file_containing_symbol=name)
             return self.pool.FindMessageTypeByName(name)
+
+
+def _messages(scope: str, messages: Iterable[DescriptorProto]) -> Iterator[tuple[str, DescriptorProto]]:
+    """Yield messages and their nested messages, with their full names."""
+    for message in messages:
+        yield f"{scope}.{message.name}", message
+        yield from _messages(f"{scope}.{message.name}", message.nested_type)
+
+
+class _ResponseTypes:
+    """Resolves ``Any`` fields in responses. A value of an unknown type is reduced to its ``@type``."""
+
+    def __init__(self, schema: Schema) -> None:
+        self._schema = schema
+        self._unknown: set[str] = set()
+        pool = DescriptorPool()
+        pool.Add(FileDescriptorProto(name="opaque.proto", message_type=[DescriptorProto(name="Opaque")]))
+        self._opaque = pool.FindMessageTypeByName("Opaque")
+
+    def FindMessageTypeByName(self, name: str) -> Any:
+        """Return the type's descriptor, or that of a message without fields."""
+        if name not in self._unknown:
+            with suppress(KeyError, InvalidQuery):
+                return self._schema.FindMessageTypeByName(name)
+            self._unknown.add(name)
+        return self._opaque
 
 
 class Method:
@@ -98,6 +153,7 @@ class Method:
             raise InvalidQuery(f"'{name}' is client-streaming: use a unary or server-streaming method")
         self.is_stream: bool = methods[method].server_streaming
         self._types = cast(DescriptorPool, schema)
+        self._response_types = cast(DescriptorPool, _ResponseTypes(schema))
         self._request = GetMessageClass(methods[method].input_type)
         self._response = GetMessageClass(methods[method].output_type)
 
@@ -116,7 +172,7 @@ class Method:
                 self._response.FromString(data),
                 always_print_fields_with_no_presence=True,
                 preserving_proto_field_name=True,
-                descriptor_pool=self._types,
+                descriptor_pool=self._response_types,
             )
         except (DecodeError, json_format.Error, TypeError, ValueError) as error:
             raise InvalidQuery(f"the response does not match its descriptor: {error}") from None
