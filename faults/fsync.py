@@ -14,9 +14,10 @@ from faults.storage_fields import FilesField, OrdinalField
 
 
 class Fsync(Fault, Targets, kind="fsync"):
-    """Delays, stalls or fails the targets' ``fsync`` and ``fdatasync`` calls.
+    """Delays, stalls or fails the targets' ``fsync`` and other sync calls, such as ``syncfs`` and ``msync``.
 
-    The fault is unverified if a target makes no matching call during the step. It requires ``driver: local``.
+    The fault is unverified if a target makes no matching call during the step, or if it writes to a matching
+    file with ``O_SYNC`` or ``O_DSYNC`` instead. It requires ``driver: local``.
     """
 
     files: FilesField = "*"

@@ -1,4 +1,4 @@
-"""Interception of ``fsync`` and ``rename`` with seccomp user notifications; see seccomp_unotify(2)."""
+"""Interception of sync calls and ``rename`` with seccomp user notifications; see seccomp_unotify(2)."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from typing import NamedTuple
 
 _RECEIVE, _SEND = 0xC0502100, 0xC0182101
 _SET_FILTER, _NEW_LISTENER, _WAIT_KILLABLE, _CONTINUE = 1, 8, 32, 1
-_LOAD, _JUMP_IF_EQUAL, _RETURN = 0x20, 0x15, 0x06
+_LOAD, _JUMP_IF_EQUAL, _JUMP_IF_SET, _RETURN = 0x20, 0x15, 0x45, 0x06
 _ALLOW, _NOTIFY = 0x7FFF0000, 0x7FC00000
 _NOTIFICATION = struct.Struct("=QIIiIQ6Q")
 _AT_FDCWD, _PATH_MAX = -100, 4096
@@ -26,10 +26,29 @@ class _Abi(NamedTuple):
 
 _ABIS = {
     "x86_64": _Abi(
-        0xC000003E, 317, {74: "fsync", 75: "fsync", 82: "rename", 264: "renameat", 316: "renameat"}
+        0xC000003E,
+        317,
+        {74: "fsync", 75: "fsync", 82: "rename", 264: "renameat", 316: "renameat", 2: "open", 257: "openat"}
+        | {162: "sync", 306: "syncfs", 26: "msync", 277: "sync_file_range", 328: "pwritev2"},
     ),
-    "aarch64": _Abi(0xC00000B7, 277, {82: "fsync", 83: "fsync", 38: "renameat", 276: "renameat"}),
+    "aarch64": _Abi(
+        0xC00000B7,
+        277,
+        {82: "fsync", 83: "fsync", 38: "renameat", 276: "renameat", 56: "openat"}
+        | {81: "sync", 267: "syncfs", 227: "msync", 84: "sync_file_range", 287: "pwritev2"},
+    ),
 }
+O_DSYNC = 0o10000
+"""Also a part of ``O_SYNC``."""
+_REQUIRED_FLAGS = {
+    "open": (1, O_DSYNC),
+    "openat": (2, O_DSYNC),
+    "msync": (2, 4),  # MS_SYNC
+    "sync_file_range": (3, 4),  # SYNC_FILE_RANGE_WAIT_AFTER
+    "pwritev2": (5, 6),  # RWF_DSYNC, RWF_SYNC
+}
+"""Call → (argument, mask). These calls are intercepted only with a flag that waits for the disk."""
+SYNC_CALLS = frozenset({"fsync", "sync", "syncfs", "msync", "sync_file_range", "pwritev2"})
 _MACHINE = os.uname().machine
 
 
@@ -53,16 +72,27 @@ class Call(NamedTuple):
         return True
 
     def paths(self) -> list[str]:
-        """Return the synced file, or a rename's target and source. Invalid arguments yield nothing."""
+        """Return the call's file, or a rename's target and source. Invalid arguments yield nothing."""
         first, second, third, fourth = self.arguments[:4]
         try:
-            if self.name == "fsync":
+            if self.name == "sync":
+                return []
+            if self.name == "msync":
+                return self._mapped_files(first, first + second)
+            if self.name in SYNC_CALLS:
                 return [self._descriptor(first)]
+            if self.name in ("open", "openat"):
+                return [self._path(_AT_FDCWD, first) if self.name == "open" else self._path(first, second)]
             if self.name == "rename":
                 return [self._path(_AT_FDCWD, second), self._path(_AT_FDCWD, first)]
             return [self._path(third, fourth), self._path(first, second)]
         except (OSError, OverflowError):
             return []
+
+    def _mapped_files(self, start: int, end: int) -> list[str]:
+        with open(f"/proc/{self.thread}/maps", "rb") as file:
+            mappings = re.findall(rb"(?m)^(\w+)-(\w+) [^/\n]*(/.*)$", file.read())
+        return [os.fsdecode(path) for a, b, path in mappings if int(a, 16) < end and start < int(b, 16)]
 
     def _descriptor(self, argument: int) -> str:
         number = ctypes.c_int(argument).value
@@ -85,18 +115,23 @@ def unsupported_reason() -> str:
     return "" if os.path.exists("/proc/sys/kernel/seccomp") else "the kernel has no seccomp filters"
 
 
+def _program(abi: _Abi) -> list[tuple[int, int, int, int]]:
+    """Build the BPF instructions of the filter."""
+    allow, notify = (_RETURN, 0, 0, _ALLOW), (_RETURN, 0, 0, _NOTIFY)
+    program = [(_LOAD, 0, 0, 4), (_JUMP_IF_EQUAL, 1, 0, abi.audit), allow, (_LOAD, 0, 0, 0)]
+    for number, name in abi.calls.items():
+        decide = [notify]
+        if name in _REQUIRED_FLAGS:
+            argument, mask = _REQUIRED_FLAGS[name]
+            decide = [(_LOAD, 0, 0, 16 + 8 * argument), (_JUMP_IF_SET, 0, 1, mask), notify, allow]
+        program += [(_JUMP_IF_EQUAL, 0, len(decide), number), *decide]
+    return [*program, allow]
+
+
 def install() -> int:
     """Filter this process and its future descendants; return the listener. Raises OSError."""
     abi = _ABIS[_MACHINE]
-    count = len(abi.calls)
-    program = [
-        (_LOAD, 0, 0, 4),  # the architecture
-        (_JUMP_IF_EQUAL, 0, count + 1, abi.audit),
-        (_LOAD, 0, 0, 0),  # the system call number
-        *((_JUMP_IF_EQUAL, count - i, 0, number) for i, number in enumerate(abi.calls)),
-        (_RETURN, 0, 0, _ALLOW),
-        (_RETURN, 0, 0, _NOTIFY),
-    ]
+    program = _program(abi)
     code = ctypes.create_string_buffer(b"".join(struct.pack("HBBI", *one) for one in program))
     header = struct.pack("HP", len(program), ctypes.addressof(code))
     libc = ctypes.CDLL(None, use_errno=True)

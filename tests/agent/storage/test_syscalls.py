@@ -80,6 +80,61 @@ def test_healing_releases_a_held_call(agent, tmp_path, rule):
     assert line(log, 2) == "done"
 
 
+WRITER = """
+import ctypes, mmap, os, sys, time
+os.chdir(sys.argv[1])
+wal = os.open("a.wal", os.O_RDWR | os.O_CREAT)
+os.write(wal, b"0")
+synchronous = os.open("b.wal", os.O_WRONLY | os.O_CREAT | os.O_DSYNC)
+print("ready", flush=True)
+while not os.path.exists(sys.argv[1] + ".go"):
+    time.sleep(0.02)
+WRITE
+print("done", flush=True)
+time.sleep(1000)
+"""
+
+
+def write_under(agent, folder, write, **rule):
+    log = start(agent, folder, WRITER.replace("WRITE", write), intercept=True, disk=None)
+    agent.change(1, {"syscalls": {"a": [{"files": "*.wal", **rule}]}})
+    (folder / "data.go").touch()
+    return log
+
+
+@pytest.mark.parametrize(
+    "write",
+    [
+        "ctypes.CDLL(None).syncfs(wal)",
+        "os.sync()",
+        "mmap.mmap(wal, 1).flush()",
+        "os.pwritev(wal, [b'1'], 0, os.RWF_DSYNC)",
+        "ctypes.CDLL(None).sync_file_range(wal, ctypes.c_long(0), ctypes.c_long(0), 7)",
+    ],
+)
+def test_a_stall_blocks_every_kind_of_sync_call(agent, tmp_path, write):
+    log = write_under(agent, tmp_path, write, do="stall")
+    assert agent.event("storage", what="fsync")["verified"]
+    assert "done" not in log.read_text()
+
+
+@pytest.mark.parametrize(
+    ("write", "bypassed"),
+    [
+        ("os.write(synchronous, b'1'); os.fsync(wal)", ["b.wal"]),
+        ("os.write(os.open('c.wal', os.O_WRONLY | os.O_CREAT | os.O_SYNC), b'1')", ["c.wal"]),
+        ("os.write(os.open('other', os.O_WRONLY | os.O_CREAT | os.O_SYNC), b'1')", []),
+        ("os.write(synchronous, b'1'); os.fsync(synchronous)", []),
+        ("os.write(wal, b'1'); os.fsync(wal)", []),
+    ],
+)
+def test_synchronous_writes_that_bypass_a_fault_are_reported(agent, tmp_path, write, bypassed):
+    assert line(write_under(agent, tmp_path, write, do="delay", delay_s=0.01), 2) == "done"
+    agent.change(2)
+    agent.event("storage", what="fsync_end")
+    assert [e["file"] for e in agent.events if e["event"] == "storage" and not e["verified"]] == bypassed
+
+
 def test_delayed_calls_complete(agent, tmp_path):
     assert line(run_under(agent, tmp_path, do="delay", delay_s=0.01), 2) == "done"
 

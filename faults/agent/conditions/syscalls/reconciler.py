@@ -10,8 +10,9 @@ from typing import Any, ClassVar, NamedTuple
 
 from faults.agent.conditions.kind import Done, Host
 from faults.agent.event_loop import now
-from faults.agent.kernel.seccomp import Call, unsupported_reason
+from faults.agent.kernel.seccomp import SYNC_CALLS, Call, unsupported_reason
 from faults.agent.node_state import Node
+from faults.agent.storage.bypass import BypassWatch
 from faults.agent.storage.log_watch import LogWatch
 from faults.agent.storage.operations import POWER_LOSS, check_operations
 from faults.agent.storage.patterns import matching_name
@@ -42,6 +43,7 @@ class SyscallReconciler:
         self._held: dict[Call, tuple[str, _Rule]] = {}
         self._crashed: set[int] = set()
         """Listeners whose processes are being killed. None of their calls may complete."""
+        self._bypasses: dict[tuple[str, _Rule], BypassWatch] = {}
         self._logs = LogWatch(host.loop, self._on_lines)
         host.nodes.interceptor.on_call = self._on_call
         host.nodes.interceptor.on_close = self._on_close
@@ -84,6 +86,7 @@ class SyscallReconciler:
             name: {r: before.get(name, {}).get(r, 0) for r in sorted(rules, key=lambda r: r.do in _EFFECTS)}
             for name, rules in prepared.items()
         }
+        self._watch_bypasses()
         for call, (name, rule) in list(self._held.items()):
             if rule not in self._counts.get(name, ()):
                 self._release(call)
@@ -97,6 +100,19 @@ class SyscallReconciler:
                     why = f"{counts[rule]} log lines contained {rule.text!r}"
                 self._emit("storage", node=name, what=what, verified=True, why=why)
         done(self._follow_logs())
+
+    def _watch_bypasses(self) -> None:
+        """Start watching for writes that bypass new fsync faults, and report those of ended faults."""
+        active = {(name, r) for name, rules in self._counts.items() for r in rules if r.do in _EFFECTS}
+        for name, rule in self._bypasses.keys() - active:
+            for file in self._bypasses.pop((name, rule)).files()[:1]:
+                why = f"writes to {file} bypassed the fault: the file is opened with O_SYNC or O_DSYNC"
+                self._emit("storage", node=name, what="fsync", verified=None, why=why, file=file)
+        new = active - self._bypasses.keys()
+        members = self._nodes.members(self._nodes[name] for name, _ in new) if new else {}
+        for name, rule in new:
+            data, pids = os.path.realpath(str(self._nodes[name].spec.data)), [m.pid for m in members[name]]
+            self._bypasses[name, rule] = BypassWatch(data, rule.files, pids)
 
     def _follow_logs(self) -> list[str]:
         names = [name for name, rules in self._counts.items() if any(r.call == "log" for r in rules)]
@@ -120,6 +136,8 @@ class SyscallReconciler:
             return
         node, counts = self._nodes[name], self._counts.get(name, {})
         for rule in counts:
+            if (watch := self._bypasses.get((name, rule))) and call.name.startswith("open"):
+                watch.add(call.paths())
             file = _matching_file(node, rule, call)
             if file is None or (rule.do in _CRASHES and node.unwanted):
                 continue
@@ -133,6 +151,7 @@ class SyscallReconciler:
                 self._crash(node, rule, f"before {rule.call} call {rule.nth}, on {file}", file=file)
                 return
             if rule.do in _EFFECTS and counts[rule] >= rule.nth:
+                self._bypasses[name, rule].affected.add(file)
                 self._impair(name, rule, call, file)
                 return
         call.reply()
@@ -157,7 +176,7 @@ class SyscallReconciler:
         if rule.do == "delay":
             self._loop.after(rule.delay_s, partial(self._release, call))
         if self._counts[name][rule] == rule.nth:
-            why = f"{rule.call} of {file} {_EFFECTS[rule.do]}"
+            why = f"{call.name} of {file} {_EFFECTS[rule.do]}"
             self._emit("storage", node=name, what="fsync", verified=True, why=why, file=file)
 
     def _release(self, call: Call) -> None:
@@ -191,7 +210,23 @@ class SyscallReconciler:
 
 
 def _matching_file(node: Node, rule: _Rule, call: Call) -> str | None:
-    if not call.name.startswith(rule.call) or not node.spec.data:
+    # A crash point counts one system call. An fsync fault stands for the disk, so it affects all sync calls.
+    applies = call.name in SYNC_CALLS if rule.do in _EFFECTS else call.name.startswith(rule.call)
+    if not applies or not node.spec.data:
         return None
     data = os.path.realpath(node.spec.data)
+    if call.name == "sync":
+        return None if rule.do == "fail" else "."  # sync(2) cannot fail
+    if call.name == "syncfs":
+        return "." if any(_same_file_system(path, data) for path in call.paths()) else None
     return next(filter(None, (matching_name(path, data, rule.files) for path in call.paths())), None)
+
+
+def _same_file_system(path: str, data: str) -> bool:
+    try:
+        return (
+            os.stat(os.path.dirname(path) if path.endswith(" (deleted)") else path).st_dev
+            == os.stat(data).st_dev
+        )
+    except OSError:
+        return False
