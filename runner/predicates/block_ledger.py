@@ -9,10 +9,10 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 from itertools import combinations, islice
-from sys import intern
 from typing import Any
 
 from runner.predicates.fork_detection import ReportedChain
+from runner.predicates.hashes import canonical
 from runner.predicates.reorgs import Depth
 from runner.predicates.snapshot import EMPTY, Point
 
@@ -40,6 +40,8 @@ class Ledger:
     tip: dict[str, Point] = field(default_factory=dict)
     disputed: set[Point] = field(default_factory=set)
     """Blocks whose reporters disagreed on an ancestor, so some of them must have switched forks."""
+    unchained: set[int] = field(default_factory=set)
+    """Heights at which lists of recent blocks differed, although they had a later block in common."""
     top: int = -1
     """The greatest height for which any node reported a hash."""
     before: dict[str, tuple[float, int]] = field(default_factory=dict)
@@ -60,6 +62,11 @@ class Ledger:
     The ids are computed on demand and invalidated when a chain changes.
     """
     _known_sides: dict[tuple[int, int, str], int] = field(default_factory=dict)
+
+    @property
+    def has_grown(self) -> bool:
+        """Whether any node's tip has moved, or there are only blocks read by height."""
+        return self.top > 0 and (bool(self.before or self._again) or len(set(self.tip.values())) != 1)
 
     def flush(self) -> None:
         """Apply pending block reports to the per-node views ``latest`` and ``chain``."""
@@ -323,6 +330,13 @@ class Ledger:
         lower = sorted((h for h in own if h < below and own[h] != EMPTY), reverse=True)
         return next((h for h in lower if any(self.latest[n].get(h) == own[h] for n in others)), -1)
 
+    def last_common_height(self, a: str, b: str) -> int | None:
+        """Return the greatest height with a hash on both nodes' current chains, unless empty on both."""
+        self.flush()
+        mine, other = self.chain.get(a, {}), self.chain.get(b, {})
+        common = sorted(mine.keys() & other.keys(), reverse=True)
+        return next((h for h in common if not mine[h] == other[h] == EMPTY), None)
+
     def may_be_reorg(self, a: str, b: str, height: int, since: float) -> bool:
         """Check whether a reorg of both nodes after the sample at ``since`` explains a conflict.
 
@@ -371,5 +385,5 @@ class Ledger:
 
 
 def point_of(value: Sequence[Any]) -> Point:
-    """Parse a journaled (height, hash) pair. The hash is interned because most nodes report the same ones."""
-    return int(value[0]), intern(str(value[1]))
+    """Parse a journaled (height, hash) pair."""
+    return int(value[0]), canonical(str(value[1]))

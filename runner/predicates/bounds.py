@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from faults.fields import Bound, Duration, Targets
-from runner.predicates import graph_algorithms
+from runner.predicates import graph_algorithms, relations
 from runner.predicates.evidence import Coverage, Evidence, Gap, Needs, Observed
 from runner.predicates.graph import (
     GRAPH_UNOBSERVED,
@@ -101,6 +101,7 @@ def _whole(view: View, bound: Bound, chosen: tuple[str, ...], graph: str) -> Evi
         summary=detail,
         counterexample=detail if seen is Observed.MISMATCH else "",
         coverage=(Coverage("nodes", len(chosen), len(chosen)),),
+        pending=relations.NO_COMPARISON if len(chosen) == 1 else None,
         distance=float(missing),
         unit=bound.fact,
     )

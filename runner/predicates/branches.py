@@ -6,7 +6,7 @@ exclude a fork. Only a block that both sides report does, up to its height.
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 from math import inf
 from typing import NamedTuple
 
@@ -18,6 +18,10 @@ LINK_SAMPLES = 10
 """Samples within which nodes on one chain normally report a common block."""
 LINK_POLLS = 3
 """Further polls that this takes if the fact has a longer ``every``."""
+RIVAL_BLOCKS = 3
+"""Heights that other nodes must report within a run of unshared blocks. Fewer may be a node catching up."""
+MAX_RUN = 64
+"""Reported heights within which two parallel runs are looked for."""
 
 
 class Branch(NamedTuple):
@@ -82,3 +86,54 @@ def possible_fork_depths(ledger: Ledger, among: Collection[str], reported_by: fl
         return {}
     lowest, longest = min(bases.values()), max(ledger.tip[node][0] - base for node, base in bases.items())
     return {node: Depth(0, max(0, min(longest, tip[0] - lowest))) for node, tip in ledger.tip.items()}
+
+
+class _Run(NamedTuple):
+    """Blocks that common heights link with each other. ``nodes`` is a bit set of their reporters."""
+
+    nodes: int
+    blocks: int
+    first: int
+    last: int
+
+
+def parallel_runs(ledger: Ledger, among: Collection[str], longest: int) -> dict[str, tuple[int, int]]:
+    """Find nodes that reported more than ``longest`` blocks in a row while others reported other heights.
+
+    Return the first such range of heights by node. A later common block does not close the gap, because one
+    side may have abandoned its blocks in between.
+    """
+    bits = {node: 1 << i for i, node in enumerate(sorted(ledger.latest.keys() & among))}
+    everyone, heights = (1 << len(bits)) - 1, []
+    for height in sorted(ledger.said):
+        reporters = next((by for digest, by in ledger.said[height].items() if digest != EMPTY), {})
+        if reporters.keys() >= bits.keys():
+            heights.append((height, everyone))
+        elif nodes := sum(bits.get(node, 0) for node in reporters):
+            heights.append((height, nodes))
+    found: dict[str, tuple[int, int]] = {}
+    known = 0
+    for start, (_, nodes) in enumerate(heights):
+        for run in () if nodes == everyone else _parallel(heights[start : start + MAX_RUN], longest):
+            if new := run.nodes & ~known:
+                found |= {node: (run.first, run.last) for node, bit in bits.items() if bit & new}
+                known |= new
+    return found
+
+
+def _parallel(heights: Sequence[tuple[int, int]], longest: int) -> tuple[_Run, ...]:
+    """Return two long runs that overlap, if the heights begin with such."""
+    runs: list[_Run] = []
+    for height, nodes in heights:
+        linked, runs = [r for r in runs if r.nodes & nodes], [r for r in runs if not r.nodes & nodes]
+        run = _Run(nodes, 1, height, height)
+        for one in linked:
+            run = _Run(run.nodes | one.nodes, run.blocks + one.blocks, min(run.first, one.first), height)
+        if not runs and run.blocks > longest:
+            break
+        for other in runs:
+            few, many = sorted((run.blocks, other.blocks))
+            if many > longest and few >= RIVAL_BLOCKS and run.first < other.last and run.blocks == few:
+                return run, other
+        runs.append(run)
+    return ()

@@ -2,32 +2,31 @@
 
 from __future__ import annotations
 
+from bisect import bisect_left, bisect_right
 from collections import Counter
-from collections.abc import Iterable, Mapping
-from itertools import groupby, zip_longest
+from collections.abc import Mapping
 from typing import TYPE_CHECKING, Annotated, Any, ClassVar
 
 from pydantic import Field
 
-from faults import fact_sets
 from faults.bounds import is_point
-from runner.predicates import observations, time_alignment
+from runner.predicates import observations, relations, time_alignment
 from runner.predicates.block_ledger import Ledger
-from runner.predicates.branches import unlinked_branches
+from runner.predicates.branches import parallel_runs, unlinked_branches
+from runner.predicates.chain_comparison import ChainComparison, Disagreement
 from runner.predicates.evidence import Coverage, Evidence, Gap, NodeEvidence, Observed
-from runner.predicates.fork_detection import Branch, branches
+from runner.predicates.hashes import canonical, contrast, describe_values, short
 from runner.predicates.node_predicate import FactField, NodePredicate
-from runner.predicates.share import grouped, names
+from runner.predicates.share import names, parse_share
 from runner.predicates.snapshot import Point
+from runner.records.cause import Cause
 
 if TYPE_CHECKING:
+    from runner.predicates.fact_history import Decrease
     from runner.predicates.view import View
 
-SHOWN_CHARS = 8
 NO_HASH = "reports {0} without a hash"
 BY_HEIGHT = "add a query by $height to 'observe', so that nodes are compared at common heights"
-SLOT_SAMPLES = 12
-"""Samples for which an empty slot shows a present fork: verifying the next one takes several queries."""
 MAX_UNSHARED_HEIGHTS = 5
 """The maximum number of consecutive heights that a node alone may report without causing a gap."""
 
@@ -43,6 +42,14 @@ def no_points(fact: str) -> Evidence:
     )
 
 
+def no_growth(fact: str, ledger: Ledger) -> Gap:
+    """Return the gap for a chain without any block that could have been in conflict, or lost."""
+    return Gap(
+        f"{fact} stayed at height {ledger.top} for the whole run",
+        f"wait for {fact} to rise in 'before: faults', or lengthen the run",
+    )
+
+
 def audit_caveats(view: View, fact: str) -> tuple[str, ...]:
     """Return the caveat for a claim about the whole run whose hashes were not read again at the end."""
     if view.phase != "always" or fact in view.memory.audited or fact not in view.memory.ledgers:
@@ -51,54 +58,12 @@ def audit_caveats(view: View, fact: str) -> tuple[str, ...]:
     return (f"no final audit of {fact}: {why}",)
 
 
-def short(value: Any, others: Iterable[Any] = ()) -> str:
-    """Abbreviate a set to its size, and a hash to its start and the parts where ``others`` first differ."""
-    if (items := fact_sets.members(value)) is not None:
-        return f"a set of {len(items)}"
-    text, shown = str(value), set(range(SHOWN_CHARS))
-    for other in map(str, others):
-        if other != text and other[:SHOWN_CHARS] == text[:SHOWN_CHARS]:
-            first = next(i for i, (a, b) in enumerate(zip_longest(text, other)) if a != b)
-            shown.update(range(first - SHOWN_CHARS // 2, first + SHOWN_CHARS // 2))
-    parts = groupby(range(len(text)), key=shown.__contains__)
-    return "".join("".join(text[i] for i in part) if is_shown else "…" for is_shown, part in parts)
-
-
-def _contrast(value: str, common: str, *others: str) -> str:
-    """Abbreviate a value; for a set, add how it differs from the most common set."""
-    difference, text = fact_sets.difference(value, common), short(value, (common, *others))
-    return f"{text} {difference}" if difference else text
-
-
-def describe_values(values: Mapping[str, str]) -> str:
-    """Format values as ``n1, n2 have 3fa2…; n5 has 91bc…``, the most frequent first."""
-    groups: dict[str, list[str]] = {}
-    for node, value in values.items():
-        groups.setdefault(value, []).append(node)
-    ranked = sorted(groups.items(), key=lambda g: -len(g[1]))
-    parts = [
-        f"{names(m, 5)} {'has' if len(m) == 1 else 'have'} {_contrast(v, *dict(ranked[:3]))}"
-        for v, m in ranked[:3]
-    ]
-    if len(ranked) > 3:
-        parts.append(f"{len(ranked) - 3} more values")
-    return "; ".join(parts)
-
-
-def _slot_conflict(view: View, ledger: Ledger, one: Branch, other: Branch) -> int | None:
-    """Find a recent height at which only one of two branches has a block, and add it to both."""
-    height = ledger.slot_conflict(one.nodes[0], other.nodes[0], view.now.t - SLOT_SAMPLES * view.sample_s)
-    if height is not None:
-        for branch in (one, other):
-            branch.chain[height] = ledger.latest[branch.nodes[0]][height]
-    return height
-
-
 class Agree(NodePredicate, name="agree", short="fact"):
     """Checks agreement: the targets report the same value of ``fact``.
 
     Blocks (``[height, hash]``) agree if no target is more than ``lag`` heights behind the highest, and no two
-    targets have different hashes at the same height.
+    targets have different hashes at the same height. A node on another chain does not count as the highest.
+    A single target is compared with the other running nodes.
     """
 
     fact: FactField
@@ -112,26 +77,31 @@ class Agree(NodePredicate, name="agree", short="fact"):
         """Compare the targets' current values. Points are compared by height."""
         nodes: dict[str, NodeEvidence] = {}
         values: dict[str, Any] = {}
-        lacking = observations.unobserved(view, self.needs().facts)
-        for node in self.judged(view):
+        lacking, judged = observations.unobserved(view, self.needs().facts), self.judged(view)
+        for node in relations.compared(view, self, judged):
             value, why = (None, lacking[node]) if node in lacking else self._value(view, node)
             if why is None:
                 values[node] = value
             nodes[node] = why or (Observed.MATCH, "agrees")
         if values and all(is_point(v) for v in values.values()):
-            tips = {n: (int(v[0]), str(v[1])) for n, v in values.items()}
-            text, distance, unit = self._points(view, tips, nodes)
+            found = self._points(view, {n: (int(v[0]), canonical(str(v[1]))) for n, v in values.items()})
         else:
-            text, distance, unit = self._plain(view, values, nodes)
-        return Evidence(
+            found = self._plain(view, values, len(nodes))
+        nodes |= found.nodes
+        if self.share == "all":
+            text = f"is on one side of a split in {self.fact} without a majority"
+            nodes |= relations.without_majority(nodes, found.rivals, text)
+        evidence = Evidence(
             summary="all agree",
-            mismatch=text,
+            mismatch=found.reason,
             nodes=nodes,
             share=self.share,
             remedy=BY_HEIGHT if len(values) == len(nodes) else "",
-            distance=distance,
-            unit=unit,
+            distance=found.distance,
+            unit=found.unit,
+            causes=() if found.fork is None else (Cause(kind="fork", height=found.fork),),
         )
+        return relations.about_targets(evidence, judged)
 
     def _value(self, view: View, node: str) -> tuple[Any, NodeEvidence | None]:
         value = view.fact(node, self.fact)
@@ -144,79 +114,61 @@ class Agree(NodePredicate, name="agree", short="fact"):
             return None, view.lacks(node, self.per)
         return (int(count), str(value)), None
 
-    def _points(
-        self, view: View, tips: dict[str, Point], nodes: dict[str, NodeEvidence]
-    ) -> tuple[str, float, str]:
-        """Mark lagging, forked and incomparable nodes in ``nodes``. Return (reason, distance, unit)."""
+    def _points(self, view: View, tips: dict[str, Point]) -> Disagreement:
+        memory = view.memory
+        is_own = self.per is None or self.fact in memory.ledgers  # a point has its own height
+        ledger = (
+            memory.ledgers.get(self.fact, Ledger()) if is_own else memory.paired(self.fact, str(self.per))
+        )
         lag = 1 if self.lag is None else self.lag
-        top = max(height for height, _ in tips.values())
-        tops = time_alignment.earlier_tops(view, self.per or self.fact, tips)
-        behind = {
-            n: by for n, (height, _) in tips.items() if (by := int(min(top, tops.get(n, top))) - height) > lag
-        }
-        for node, by in behind.items():
-            nodes[node] = (Observed.MISMATCH, f"is at height {tips[node][0]}, {by} behind the highest")
-        known = view.memory
-        is_own = self.per is None or self.fact in known.ledgers  # a point has its own height
-        ledger = known.ledgers.get(self.fact, Ledger()) if is_own else known.paired(self.fact, str(self.per))
-        if len(set(tips.values())) == 1:
-            return "", 0.0, "nodes"  # the common case: all tips are equal
-        since = known.looked[0]
-        near = {n: ledger.reported_chain(n, tip, lag, since) for n, tip in tips.items() if n not in behind}
-        main, *others = branches(near)
-        lowest = min(told.tip[0] for told in near.values()) - lag
-        text = ""
-        for branch in others:
-            height = main.fork(branch)
-            if height is None or height < lowest:
-                height = _slot_conflict(view, ledger, main, branch)
-            if height is None:
-                why = f"cannot be compared: it reported no {self.fact} at a height that the others reported"
-                nodes.update(dict.fromkeys(branch.nodes, (Observed.GAP, why)))
-                continue
-            if ledger.may_be_reorg(main.nodes[0], branch.nodes[0], height, since):
-                why = f"cannot be compared yet: a reorg may have replaced the block at height {height}"
-                nodes.update(dict.fromkeys(branch.nodes, (Observed.GAP, why)))
-                continue
-            why = f"has {short(branch.chain[height], [main.chain.get(height)])} at height {height}"
-            nodes.update(dict.fromkeys(branch.nodes, (Observed.MISMATCH, why)))
-            if not text:
-                said = {n: b.chain[height] for b in (main, *others) if height in b.chain for n in b.nodes}
-                text = f"{self.fact} differs at height {height}: {describe_values(said)}"
-        if behind:
-            worst = grouped({n: nodes[n][1] for n in behind})
-            return (f"{text}; {worst}" if text else worst), float(max(behind.values()) - lag), "heights"
-        return text, float(sum(a is Observed.MISMATCH for n, (a, _) in nodes.items() if n in tips)), "nodes"
+        comparison = ChainComparison(view, self.fact, self.per or self.fact, ledger, lag)
+        return comparison.of(tips, needs_all=self.share == "all")
 
-    def _plain(
-        self, view: View, values: Mapping[str, Any], nodes: dict[str, NodeEvidence]
-    ) -> tuple[str, float, str]:
+    def _plain(self, view: View, values: Mapping[str, Any], total: int) -> Disagreement:
         if not values:
-            return "", 0.0, "nodes"
+            return Disagreement()
         numbers = [v for v in values.values() if isinstance(v, int | float) and not isinstance(v, bool)]
         if self.lag and len(numbers) == len(values):
-            top, tops = max(numbers), time_alignment.earlier_tops(view, self.fact, values)
-            behind = {node: min(top, tops.get(node, top)) - value for node, value in values.items()}
-            for node, by in behind.items():
-                if by > self.lag:
-                    nodes[node] = (Observed.MISMATCH, f"has {values[node]:g}, {by:g} behind the highest")
-            return "", max(0.0, max(behind.values()) - self.lag), "heights"
-        shown = {n: str(v) for n, v in values.items()}
+            return self._numbers(view, values, self.lag, total)
+        found = Disagreement()
+        shown = {n: canonical(v) if isinstance(v, str) else str(v) for n, v in values.items()}
         if len(set(shown.values())) > 1:
-            nodes |= time_alignment.superseded(view, self.fact, values)
-            shown = {n: text for n, text in shown.items() if nodes[n][0] is Observed.MATCH}
+            found.nodes = time_alignment.superseded(view, self.fact, values)
+            shown = {n: text for n, text in shown.items() if n not in found.nodes}
         common = Counter(shown.values()).most_common(1)[0][0]
-        differs = [n for n, v in shown.items() if v != common]
-        for node in differs:
-            nodes[node] = (Observed.MISMATCH, f"has {_contrast(shown[node], common)}")
-        text = f"{self.fact} differs: {describe_values(shown)}" if differs else ""
-        return text, float(len(differs)), "nodes"
+        found.rivals = {
+            n: (Observed.MISMATCH, f"has {contrast(v, common)}") for n, v in shown.items() if v != common
+        }
+        found.nodes |= found.rivals
+        found.reason = f"{self.fact} differs: {describe_values(shown)}" if found.rivals else ""
+        found.distance = float(len(found.rivals))
+        return found
+
+    def _numbers(self, view: View, values: Mapping[str, float], lag: int, total: int) -> Disagreement:
+        """Compare numbers with the highest, or with the highest of a group that meets ``share`` by itself."""
+        share, ranked = parse_share(self.share), sorted(values.values())
+        groups = (
+            v
+            for v in reversed(ranked)
+            if bisect_right(ranked, v) - bisect_left(ranked, v - lag) >= share.least(total)
+        )
+        top = ranked[-1] if share.is_capped else next(groups, ranked[-1])
+        tops = time_alignment.earlier_tops(view, self.fact, values)
+        behind = {node: min(top, tops.get(node, top)) - value for node, value in values.items()}
+        found = Disagreement(distance=max(0.0, max(behind.values()) - lag), unit="heights")
+        for node, value in values.items():
+            if behind[node] > lag:
+                found.nodes[node] = Observed.MISMATCH, f"has {value:g}, {behind[node]:g} behind the highest"
+            elif value > top:
+                found.nodes[node] = Observed.MISMATCH, f"has {value:g}, {value - top:g} ahead of the others"
+        return found
 
 
 class NoConflict(NodePredicate, name="no_conflict", short="fact"):
     """Checks safety: no two targets reported different hashes for the same height at any time in the run.
 
-    ``share`` has no effect; exclude nodes with ``but``.
+    ``share`` has no effect; exclude nodes with ``but``. A single target is compared with the other nodes. The
+    result is unknown if the chain never grew.
     """
 
     cumulative: ClassVar[bool] = True
@@ -233,14 +185,14 @@ class NoConflict(NodePredicate, name="no_conflict", short="fact"):
         ledger, targets = view.memory.ledgers.get(self.fact), set(view.targets(self))
         if ledger is None:
             return no_points(self.fact)
-        conflicts = {}
+        conflicts, among = {}, targets.union(relations.counterparts(view, self))
         for height in ledger.forked:
-            said = {d: [n for n in by if n in targets] for d, by in ledger.said[height].items()}
+            said = {d: [n for n in by if n in among] for d, by in ledger.said[height].items()}
             said = {d: nodes for d, nodes in said.items() if nodes}
-            if len(said) > 1:
+            if len(said) > 1 and not all(map(targets.isdisjoint, said.values())):
                 conflicts[height] = said
         if not conflicts:
-            return self._compared(view, ledger, targets)
+            return self._compared(view, ledger, among)
         height = min(conflicts)
         ranked = sorted(conflicts[height].items(), key=lambda g: -len(g[1]))
         parts = [
@@ -254,12 +206,19 @@ class NoConflict(NodePredicate, name="no_conflict", short="fact"):
             for n in members
         }
         reason = f"conflict in {self.fact} at height {height}: {'; '.join(parts)}{more}"
-        return Evidence(counterexample=reason, nodes=nodes, distance=float(len(conflicts)), unit="heights")
+        return Evidence(
+            counterexample=reason,
+            nodes=nodes,
+            distance=float(len(conflicts)),
+            unit="heights",
+            causes=(Cause(kind="fork", height=height),),
+        )
 
     def _compared(self, view: View, ledger: Ledger, targets: set[str]) -> Evidence:
         """Collect the coverage: the targets whose hashes were compared with those of another target."""
         shared, apart = ledger.shared_heights(targets)
         branches = unlinked_branches(ledger, targets)
+        parallel = parallel_runs(ledger, targets, MAX_UNSHARED_HEIGHTS)
         tops = sorted(max(shared.get(n, 0), *apart.get(n, ()), 0) for n in targets & ledger.latest.keys())
         alone = f"cannot be compared: it reported no {self.fact} at a height that the others reported"
         nodes: dict[str, NodeEvidence] = {}
@@ -283,6 +242,9 @@ class NoConflict(NodePredicate, name="no_conflict", short="fact"):
             ) > MAX_UNSHARED_HEIGHTS:
                 text = f"shares none of its last {branch.blocks} {self.fact} heights with the highest chain"
                 nodes[node], remedy = (Observed.GAP, text), BY_HEIGHT
+            elif node in parallel:
+                text = "shares none of its {} heights from {} to {} with other nodes that passed them"
+                nodes[node], remedy = (Observed.GAP, text.format(self.fact, *parallel[node])), BY_HEIGHT
             else:
                 nodes[node] = Observed.MATCH, "has no conflicting hash"
         heights = sum(any(len(by) > 1 for by in hashes.values()) for hashes in ledger.said.values())
@@ -290,11 +252,21 @@ class NoConflict(NodePredicate, name="no_conflict", short="fact"):
             summary=f"one hash at each of {len(ledger.said)} heights",
             nodes=nodes,
             coverage=(Coverage(f"{self.fact} heights compared between nodes", heights, minimum=0),),
+            gaps=() if ledger.has_grown else (no_growth(self.fact, ledger),),
             caveats=audit_caveats(view, self.fact),
             remedy=remedy,
             distance=0.0,
             unit="heights",
         )
+
+
+def _counts(view: View, fall: Decrease) -> bool:
+    """Return whether a decrease belongs to the window.
+
+    An ``after`` window opens when all targets of the fault are back, which is after their first responses.
+    """
+    restarts = view.memory.restarts.get(fall.node, ()) if view.phase == "after" else ()
+    return fall.t >= view.since or any(view.begun <= at <= fall.t for at in restarts)
 
 
 class NeverBack(NodePredicate, name="never_back", short="fact"):
@@ -319,13 +291,14 @@ class NeverBack(NodePredicate, name="never_back", short="fact"):
             node: (Observed.MATCH, "never went back") if node in reporting else view.lacks(node, self.fact)
             for node in view.ran(self)
         }
-        falls = [f for f in view.memory.falls.get(self.fact, ()) if f.t >= view.since and f.node in nodes]
+        falls = [f for f in view.memory.falls.get(self.fact, ()) if f.node in nodes and _counts(view, f)]
         for fall in reversed(falls):
             nodes[fall.node] = (Observed.MISMATCH, f"{self.fact} {fall.text} at {view.at(fall.t)}")
         return Evidence(
             summary=f"{self.fact} never went back",
             nodes=nodes,
             share=self.share,
+            gaps=(no_growth(self.fact, ledger),) if ledger and ledger.top == 0 else (),
             caveats=audit_caveats(view, self.fact),
             distance=float(len(falls)),
             unit="times",

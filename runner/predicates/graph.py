@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, ClassVar
 
 from faults.fields import SetField, Targets
 from runner.observers.peer_lists import OBSERVED_GRAPHS
-from runner.predicates import graph_algorithms
+from runner.predicates import graph_algorithms, relations
 from runner.predicates.evidence import Evidence, Gap, Needs, NodeEvidence, Observed
 from runner.predicates.node_predicate import NodePredicate
 from runner.predicates.reported import current_graph, graph_needs, within_coverage
@@ -142,17 +142,22 @@ class GraphPredicate(NodePredicate):
 
 
 class Connected(GraphPredicate, name="connected"):
-    """Checks connectivity: the targets are in one connected component. Paths may lead through other nodes."""
+    """Checks connectivity: the targets are in one connected component. Paths may lead through other nodes.
+
+    A single target must be connected to most of the running nodes.
+    """
 
     stable = Observed.MATCH
 
     def examine_graph(self, view: View) -> Evidence:
         """Check which targets are in the component that contains the most targets."""
-        targets, parts = self.judged(view), components(view, self.graph)
-        targets = _settled(view, targets) if self.graph == "reach" else targets
+        judged, parts = self.judged(view), components(view, self.graph)
+        targets = relations.compared(view, self, judged)
+        if self.graph == "reach":
+            judged, targets = _settled(view, judged), _settled(view, targets)
         if parts is None:
             return GRAPH_UNOBSERVED
-        if not targets:
+        if not judged:
             return Evidence(nodes={})
         order, wanted = view.roster.names, set(targets)
         meant = sorted((p & wanted for p in parts if p & wanted), key=len, reverse=True)
@@ -165,7 +170,9 @@ class Connected(GraphPredicate, name="connected"):
             else (Observed.MISMATCH, f"has no connection to the other {len(main)}")
             for n in targets
         }
-        return Evidence(
+        if self.share == "all":
+            nodes |= relations.without_majority(nodes, outside, f"is in a component of only {len(main)}")
+        found = Evidence(
             summary="connected" if outside else "all are connected",
             mismatch=f"{names(outside)} {link} not connect to the other {len(main)}: {sizes(meant)}"
             if outside
@@ -175,6 +182,7 @@ class Connected(GraphPredicate, name="connected"):
             distance=float(max(0, parse_share(self.share).least(len(targets)) - len(main))),
             unit="nodes",
         )
+        return relations.about_targets(found, judged)
 
 
 class Isolated(GraphPredicate, name="isolated"):
@@ -219,7 +227,8 @@ class MatchesModel(GraphPredicate, name="matches_model"):
         """Check that each target's links match the model."""
         targets = _settled(view, self.judged(view))
         model = graph_algorithms.as_reach(view.now.model.get("cuts"), view.roster.names)
-        wrong = self._by_reach(view, targets, model) if self.graph == "reach" else self._by_edges(view, model)
+        pairs = _settled(view, relations.compared(view, self, targets))
+        wrong = self._by_reach(view, pairs, model) if self.graph == "reach" else self._by_edges(view, model)
         if wrong is None:
             return GRAPH_UNOBSERVED
         nodes: dict[str, NodeEvidence] = dict.fromkeys(

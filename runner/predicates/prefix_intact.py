@@ -6,8 +6,9 @@ from itertools import islice, takewhile
 from typing import TYPE_CHECKING
 
 from runner.predicates.block_ledger import Ledger
-from runner.predicates.chain_safety import NO_HASH, no_points, short
+from runner.predicates.chain_safety import NO_HASH, no_points
 from runner.predicates.evidence import Coverage, Evidence, Needs, NodeEvidence, Observed
+from runner.predicates.hashes import short
 from runner.predicates.node_predicate import FactField, NodePredicate
 from runner.predicates.share import parse_share
 from runner.predicates.snapshot import EMPTY

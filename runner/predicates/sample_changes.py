@@ -11,6 +11,7 @@ from typing import Any
 
 from faults.bounds import is_point
 from runner.predicates.block_ledger import point_of
+from runner.predicates.hashes import canonical
 from runner.predicates.snapshot import Point
 
 Change = tuple[str, Mapping[str, Any], Mapping[str, Sequence[Sequence[Any]]]]
@@ -89,7 +90,7 @@ class SampleChanges:
             elif is_point(value):
                 self._add(nodes, name, value, points.get(name) or ())
             elif isinstance(value, str | bool):
-                self._texts.setdefault(name, []).append((nodes, str(value)))
+                self._texts.setdefault(name, []).append((nodes, canonical(str(value))))
         for name, told in points.items():
             if told and (about is None or name in about) and not is_point(facts.get(name)):
                 self._add(nodes, name, None, told)

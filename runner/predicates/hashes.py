@@ -1,0 +1,60 @@
+"""Spelling and abbreviation of hashes and other compared values."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Mapping
+from functools import lru_cache
+from itertools import groupby, zip_longest
+from sys import intern
+from typing import Any
+
+from faults import fact_sets
+from runner.predicates.share import names
+
+SHOWN_CHARS = 8
+_HEXADECIMAL = re.compile(r"0[xX]([0-9a-fA-F]+)|([0-9a-fA-F]{8,})")
+
+
+@lru_cache(maxsize=4096)
+def canonical(digest: str) -> str:
+    """Return a hash in the form that is compared: if hexadecimal, in lower case and without ``0x``.
+
+    The result is interned because most nodes report the same hashes.
+    """
+    match = _HEXADECIMAL.fullmatch(digest)
+    return intern((match[1] or match[2]).lower() if match else digest)
+
+
+def short(value: Any, others: Iterable[Any] = ()) -> str:
+    """Abbreviate a set to its size, and a hash to its start and the parts where ``others`` first differ."""
+    if (items := fact_sets.members(value)) is not None:
+        return f"a set of {len(items)}"
+    text, shown = str(value), set(range(SHOWN_CHARS))
+    for other in map(str, others):
+        if other != text and other[:SHOWN_CHARS] == text[:SHOWN_CHARS]:
+            first = next(i for i, (a, b) in enumerate(zip_longest(text, other)) if a != b)
+            shown.update(range(first - SHOWN_CHARS // 2, first + SHOWN_CHARS // 2))
+    parts = groupby(range(len(text)), key=shown.__contains__)
+    return "".join("".join(text[i] for i in part) if is_shown else "…" for is_shown, part in parts)
+
+
+def contrast(value: str, common: str, *others: str) -> str:
+    """Abbreviate a value; for a set, add how it differs from the most common set."""
+    difference, text = fact_sets.difference(value, common), short(value, (common, *others))
+    return f"{text} {difference}" if difference else text
+
+
+def describe_values(values: Mapping[str, str]) -> str:
+    """Format values as ``n1, n2 have 3fa2…; n5 has 91bc…``, the most frequent first."""
+    groups: dict[str, list[str]] = {}
+    for node, value in values.items():
+        groups.setdefault(value, []).append(node)
+    ranked = sorted(groups.items(), key=lambda g: -len(g[1]))
+    parts = [
+        f"{names(m, 5)} {'has' if len(m) == 1 else 'have'} {contrast(v, *dict(ranked[:3]))}"
+        for v, m in ranked[:3]
+    ]
+    if len(ranked) > 3:
+        parts.append(f"{len(ranked) - 3} more values")
+    return "; ".join(parts)

@@ -1,0 +1,145 @@
+"""Predicates that relate nodes: single targets, splits without a majority, outliers and coverage."""
+
+import pytest
+
+from runner.predicates.predicate import Answer
+from runner.scenario.model import Is
+from tests.builders.journals import Journal, World, chain, found, names
+
+HELD, VIOLATED, UNKNOWN = Answer.HELD, Answer.VIOLATED, Answer.UNKNOWN
+
+
+def result(facts, check, count=5, edges=None, until=30):
+    finding = found(Journal(World(names(count), facts, edges), until), check)
+    assert "could not be judged" not in finding.reason
+    return finding
+
+
+def failing(finding):
+    return [node for node, (answer, _) in finding.nodes.items() if answer is VIOLATED]
+
+
+def forked(*nodes, ahead=0):
+    return lambda t, n: chain(t + ahead, "x", 8) if n in nodes else chain(t)
+
+
+def without(node):
+    return lambda t: [(a, b) for a in names(5) for b in names(5) if a < b and node not in (a, b)]
+
+
+@pytest.mark.parametrize("deviant", ["n3", "n4"])
+@pytest.mark.parametrize(
+    "check",
+    [
+        {"agree": {"fact": "head", "of": "n3"}},
+        {"agree": {"fact": "leader", "of": "n3"}},
+        {"connected": {"of": "n3"}},
+    ],
+)
+def test_a_single_target_is_compared_with_the_other_running_nodes(check, deviant):
+    finding = result(
+        lambda t, n: forked(deviant)(t, n) | {"leader": n == deviant}, check, edges=without(deviant)
+    )
+    assert finding.answer is (VIOLATED if deviant == "n3" else HELD)
+    assert list(finding.nodes) == ["n3"]
+
+
+def test_the_components_of_a_single_target_show_nothing():
+    assert result(forked(), Is(bound="components == 1", of="n3"), edges=without("n3")).answer is UNKNOWN
+
+
+@pytest.mark.parametrize(("fields", "expected"), [({}, VIOLATED), ({"but": "n4"}, HELD)])
+def test_a_single_target_conflicts_with_any_node_that_is_not_excluded(fields, expected):
+    check = {"no_conflict": {"fact": "finalized", "of": "n3", **fields}}
+    assert result(forked("n4"), check).answer is expected
+
+
+def test_a_single_target_does_not_agree_with_silent_nodes():
+    check = {"agree": {"fact": "head", "of": "n3"}}
+    assert result(lambda t, n: chain(t) if n == "n3" else "timeout", check).answer is UNKNOWN
+
+
+@pytest.mark.parametrize("check", ["connected", {"agree": "head"}, "components == 1"])
+def test_one_running_node_is_no_comparison(check):
+    assert result(forked(), check, count=1).answer is UNKNOWN
+
+
+@pytest.mark.parametrize("ahead", [0, 5])
+def test_neither_half_of_a_fork_agrees(ahead):
+    finding = result(forked("n2", "n3", ahead=ahead), {"agree": "head"}, count=4)
+    assert failing(finding) == names(4)
+    assert [cause.kind for cause in finding.causes] == ["fork"]
+
+
+def test_neither_half_of_a_split_graph_is_connected():
+    assert failing(result(forked(), "connected", 4, lambda t: [("n1", "n2"), ("n3", "n4")])) == names(4)
+
+
+def test_a_lagging_half_alone_is_blamed():
+    finding = result(lambda t, n: chain(min(t, 9) if n < "n3" else t), {"agree": "head"}, count=4)
+    assert failing(finding) == ["n1", "n2"]
+
+
+def test_a_node_on_another_chain_does_not_set_the_highest_tip():
+    assert result(forked("n3", ahead=10), {"agree": {"fact": "head", "share": "most"}}).answer is HELD
+    assert failing(result(forked("n3", ahead=10), {"agree": "head"})) == ["n3"]
+
+
+def test_a_majority_that_lags_on_the_same_chain_does_not_agree():
+    check = {"agree": {"fact": "head", "share": "most"}}
+    assert result(lambda t, n: chain(t if n == "n3" else min(t, 9)), check).answer is VIOLATED
+
+
+@pytest.mark.parametrize("lag", [0, 2])
+def test_a_lag_does_not_let_an_outlier_outvote_equal_numbers(lag):
+    check = {"agree": {"fact": "height", "share": "most", "lag": lag}}
+    assert result(forked("n3", ahead=10), check).answer is HELD
+
+
+@pytest.mark.parametrize("check", [{"agree": "head"}, {"agree": "root"}, {"no_conflict": "head"}])
+@pytest.mark.parametrize(
+    ("spelling", "expected"), [("0x{:016X}", HELD), ("{:016x}", HELD), ("0x1{:015x}", VIOLATED)]
+)
+def test_hexadecimal_hashes_ignore_case_and_prefix(check, spelling, expected):
+    def facts(t, node):
+        digest = (spelling if node == "n1" else "0x{:016x}").format(0xAB00 + int(t))
+        return {"head": [int(t), digest], "root": digest}
+
+    assert result(facts, check).answer is expected
+
+
+def test_other_encodings_keep_their_case():
+    assert (
+        result(lambda t, n: {"root": "QmXyZabcd" if n == "n1" else "Qmxyzabcd"}, {"agree": "root"}).answer
+        is VIOLATED
+    )
+
+
+@pytest.mark.parametrize(("name", "height"), [("no_conflict", 0), ("no_conflict", 64), ("never_back", 0)])
+def test_a_chain_that_finalized_nothing_proves_no_safety(name, height):
+    assert result(lambda t, n: {"finalized": [height, "g"]}, {name: "finalized"}).answer is UNKNOWN
+
+
+@pytest.mark.parametrize("side", [("n3",), ("n3", "n4")])
+@pytest.mark.parametrize(("seconds", "expected"), [(1.5, HELD), (5, UNKNOWN)])
+def test_a_later_common_block_does_not_cover_uncompared_heights(side, seconds, expected):
+    def facts(t, node):
+        height = int(20 * t) + 3 * (node in side and 10 <= t < 10 + seconds)
+        return {"finalized": [height, f"b{height}"]}
+
+    assert result(facts, {"no_conflict": "finalized"}).answer is expected
+
+
+def test_heights_that_a_lagging_node_skipped_need_no_comparison():
+    finding = result(
+        lambda t, n: chain(8 if n == "n2" and 8 < t < 20 else t), {"no_conflict": "finalized"}, 2
+    )
+    assert finding.answer is HELD
+
+
+def test_a_rollback_at_a_restart_counts_although_the_window_opens_later():
+    def facts(t, node):
+        return chain(t) if node != "n1" or t < 10 else "refused" if t < 12.5 else chain(t - 8)
+
+    journal = Journal(World(names(3), facts), 20).kill(10, 12, ["n1"])
+    assert found(journal, {"never_back": "finalized"}, phase="after", since=14, begun=10).answer is VIOLATED
