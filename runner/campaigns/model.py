@@ -10,6 +10,7 @@ from fractions import Fraction
 from typing import Literal
 
 from runner.campaigns.trial_identity import Identity
+from runner.records.blind_spots import BlindSpot, Incident
 
 Outcome = Literal["held", "violated", "inconclusive"]
 
@@ -52,6 +53,8 @@ class Rules:
     never: tuple[str, ...] = ()
     inconclusive: Fraction | int = 0
     slower: float | None = None
+    covers: tuple[str, ...] = ()
+    """The defects that every held trial must be able to catch."""
 
     @property
     def depends_only_on_counts(self) -> bool:
@@ -158,6 +161,11 @@ class Result:
     may_have_crashed: bool = field(default=False, compare=False)
     """Whether an inconclusive trial recorded an exit that no fault explains, or has a damaged journal."""
     identity: Identity = field(default_factory=Identity, compare=False)
+    blind_spots: tuple[BlindSpot, ...] | None = field(default=None, compare=False)
+    """None if the trial was not analysed."""
+    covered: tuple[str, ...] = field(default=(), compare=False)
+    """The defects that the trial would have caught at any node and time."""
+    incidents: tuple[Incident, ...] = field(default=(), compare=False)
 
     @property
     def counts(self) -> bool:

@@ -15,6 +15,7 @@ from runner.campaigns.gate.never_rule import examine, stored_scenario
 from runner.campaigns.model import GateTrial, Outcome, Recovery, Result
 from runner.input_files import read_bytes, read_json
 from runner.judge.judge import judge
+from runner.records.blind_spots import covered
 from runner.records.compression import open_content
 from runner.records.earlier_wording import end_cause
 from runner.records.exit_codes import ABORTED
@@ -61,6 +62,9 @@ def read_result(trial: GateTrial, folder: Path, *, never: Sequence[str] = (), me
         unchecked=unchecked,
         ended=ended,
         began=began,
+        blind_spots=verdict.blind_spots if verdict.blind_spot_analysis == "complete" else None,
+        covered=covered(verdict.would_have_caught),
+        incidents=verdict.incidents,
         failed_start=is_down and not began and verdict.verdict == "inconclusive",
         may_have_crashed=verdict.verdict == "inconclusive"
         and "no_crash" in unchecked

@@ -39,9 +39,13 @@ def judge(
     json: JsonFlag = False,
     quiet: Quiet = False,
     no_color: NoColor = False,
+    blind_spots: Annotated[
+        bool, typer.Option("--blind-spots", help="Find a held run's blind spots even if the run is large.")
+    ] = False,
 ) -> None:
     """Recompute a run's verdict from its journal."""
     from runner.engine.replay import recorded_discovery
+    from runner.judge.blind_spots.analysis import with_blind_spots
     from runner.judge.judge import judge as judged
     from runner.records.journal import JournalError, Reader
     from runner.reports import run_summary
@@ -52,7 +56,7 @@ def judge(
     if scenario:
         [chosen] = inputs.load([scenario], survey=recorded_discovery(chosen), allow_exec=allow_exec or None)
     try:
-        verdict = judged(chosen, journal).to_json()
+        verdict = with_blind_spots(judged(chosen, journal), chosen, journal, requested=blind_spots).to_json()
     except JournalError as error:
         text = str(error)
         console.fail(text if text.startswith(f"{journal.path}:") else f"{journal.path}: {text}")

@@ -21,6 +21,7 @@ from runner.engine.input_hashes import InputHashes
 from runner.engine.live_run import LiveRun
 from runner.engine.preflight import PreflightError
 from runner.engine.stop_signals import Stop
+from runner.judge.blind_spots.analysis import with_blind_spots
 from runner.judge.judge import judge
 from runner.networks.agents.link import LinkError
 from runner.networks.base import Missing, NetworkError
@@ -152,7 +153,10 @@ def run_scenario(
         inputs.record_end(directory)
         live.finish(left + failed, kept=kept)
         verdict = judge(live.judged, live.record)
-        _write(live, scenario, directory, verdict)
+        _write(live, scenario, directory, verdict)  # Being killed during the analysis must not lose it.
+        if verdict.verdict == "held":
+            verdict = with_blind_spots(verdict, live.judged, live.record)
+            _write(live, live.judged, directory, verdict)
         if kept:
             live.write("kept", verdict=verdict.verdict, reasons=list(verdict.reasons))
             live.keep_network()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Literal, get_args
 
@@ -47,3 +48,8 @@ class Incident:
     at_s: float
     nodes: tuple[str, ...]
     text: str
+
+
+def covered(caught: Iterable[CaughtDefect]) -> tuple[str, ...]:
+    """Return the defects that would have been caught in every period."""
+    return tuple(one.defect for one in caught if one.period == ALWAYS)

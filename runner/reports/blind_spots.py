@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
-from typing import Any
+from typing import Any, NamedTuple
 
 from runner.predicates.share import names
 from runner.records.blind_spots import ALWAYS
@@ -29,6 +29,14 @@ _NOT_ANALYSED = {
 }
 
 
+class Section(NamedTuple):
+    """A labelled list, and the text between its items on one line."""
+
+    label: str
+    items: list[str]
+    separator: str
+
+
 def incident_lines(verdict: Entry) -> list[str]:
     """Describe the first crashes and conflicts of a run, and count the others."""
     texts = [clean(incident["text"]) for incident in verdict.get("incidents", ())]
@@ -38,16 +46,16 @@ def incident_lines(verdict: Entry) -> list[str]:
     )
 
 
-def sections(verdict: Entry) -> list[tuple[str, str]]:
-    """Return the label and text of each statement about what a held run would have caught."""
+def sections(verdict: Entry) -> list[Section]:
+    """Return the statements about what a held run would have caught, and what it did not check."""
     if why := _NOT_ANALYSED.get(verdict.get("blind_spot_analysis", "")):
-        return [("blind spots", why)]
+        return [Section("blind spots", [why], ", ")]
     caught = [phrase for phrase, _ in _phrases(verdict.get("would_have_caught", ()))]
     found = [
-        ("would have caught", ("; " if any("," in phrase for phrase in caught) else ", ").join(caught)),
-        ("not checked", "; ".join(not_checked(verdict.get("blind_spots", ())))),
+        Section("would have caught", caught, "; " if any("," in phrase for phrase in caught) else ", "),
+        Section("not checked", not_checked(verdict.get("blind_spots", ())), "; "),
     ]
-    return [(label, text) for label, text in found if text]
+    return [section for section in found if section.items]
 
 
 def not_checked(spots: Iterable[Entry]) -> list[str]:
@@ -55,13 +63,15 @@ def not_checked(spots: Iterable[Entry]) -> list[str]:
     by_remedy: dict[str, list[str]] = {}
     for phrase, remedy in _phrases(spots):
         by_remedy.setdefault(remedy, []).append(phrase)
+    for phrases in by_remedy.values():  # A qualifier at the end would seem to apply to all defects.
+        phrases.sort(key=lambda phrase: phrase in NOUNS.values())
     return [clean(f"{', '.join(phrases)} ({remedy})") for remedy, phrases in by_remedy.items()]
 
 
 def _phrases(entries: Iterable[Entry]) -> list[tuple[str, str]]:
     """Return a phrase such as ``a halt after crash`` and the remedy for each defect, whole runs first."""
     by_defect: dict[str, list[Entry]] = {}
-    for entry in sorted(entries, key=lambda entry: entry["period"] != ALWAYS):
+    for entry in sorted(entries, key=lambda e: (e.get("cause") == "unobserved", e["period"] != ALWAYS)):
         by_defect.setdefault(entry["defect"], []).append(entry)
     found = []
     for defect, own in by_defect.items():

@@ -5,11 +5,15 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from runner.predicates.share import names
+from runner.reports.blind_spots import MAX_INCIDENTS, not_checked
 from runner.reports.formatting import Paint, clean, count, format_duration, truncate, wrap
 
 TONES = {"launch": "green", "do not launch": "red", "cannot tell": "yellow"}
 HEADING = ("scenario", "held", "pass rate", "recovered after", "baseline")
 RULE_HEADING = ("rule", "status", "evidence")
+MAX_BLIND_SPOTS = 6
+"""The number of blind spots in the terminal."""
 _STATUS_TONES = {"passed": "green", "failed": "red"}
 
 
@@ -23,6 +27,8 @@ def render_text(
     for reason in headline(gate):
         broken = wrap(reason, width - 4)
         lines += [f"  {'- ' if i == 0 else '  '}{paint(part, 'bold')}" for i, part in enumerate(broken)]
+    for text in blind_spots(gate, most=MAX_BLIND_SPOTS):
+        lines += [f"  {'  ' if i else ''}{part}" for i, part in enumerate(wrap(text, width - 4))]
     found = rules(gate, most=6)
     size = max((len(name) for name, _, _ in found), default=0)
     lines += [""] if found else []
@@ -40,7 +46,7 @@ def render_text(
 def markdown(gate: Mapping[str, Any]) -> str:
     """Format the decision, rules and series as Markdown for a CI job summary."""
     lines = [f"## {escape_markdown(gate['gate'])}: {gate['answer']}", ""]
-    lines += [f"- {escape_markdown(reason)}" for reason in gate["reasons"]]
+    lines += [f"- {escape_markdown(reason)}" for reason in (*gate["reasons"], *blind_spots(gate))]
     lines += ["", f"| {' | '.join(RULE_HEADING)} |", "|---" * len(RULE_HEADING) + "|"]
     lines += [f"| {' | '.join(map(escape_markdown, rule))} |" for rule in rules(gate)]
     lines += ["", f"| {' | '.join(HEADING)} |", "|---" * len(HEADING) + "|"]
@@ -49,6 +55,27 @@ def markdown(gate: Mapping[str, Any]) -> str:
     return (
         "\n".join([*lines, *([""] if said else []), *(f"{escape_markdown(text)}  " for text in said)]) + "\n"
     )
+
+
+def blind_spots(gate: Mapping[str, Any], *, most: int | None = None) -> list[str]:
+    """Describe the incidents that no verdict counted, and at ``most`` so many blind spots."""
+    incidents = [clean(f"warning: {one['trial']}: {one['text']}") for one in gate.get("incidents", ())]
+    spots = gate.get("blind_spots", ())
+    scenarios: dict[str, list[str]] = {}
+    for name in dict.fromkeys(spot["scenario"] for spot in spots):
+        for text in not_checked(spot for spot in spots if spot["scenario"] == name):
+            scenarios.setdefault(text, []).append(clean(name))
+    found = [f"not checked in {names(own, 3)}: {text}" for text, own in scenarios.items()]
+    unknown = gate.get("not_analysed")
+    return [
+        *_first(incidents, MAX_INCIDENTS, "more incident"),
+        *_first(found, most or len(found), "more blind spot"),
+        *([clean(f"blind spots were not analysed in {names(unknown, 3)}")] if unknown else []),
+    ]
+
+
+def _first(texts: list[str], most: int, noun: str) -> list[str]:
+    return texts[:most] + ([f"… and {count(len(texts) - most, noun)} in gate.json"] if texts[most:] else [])
 
 
 def rules(gate: Mapping[str, Any], *, most: int | None = None) -> list[tuple[str, str, str]]:

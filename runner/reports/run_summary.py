@@ -12,6 +12,7 @@ from typing import Any
 
 from runner.predicates.evidence import Coverage
 from runner.predicates.share import names
+from runner.reports.blind_spots import incident_lines, sections
 from runner.reports.formatting import (
     Paint,
     clean,
@@ -44,8 +45,8 @@ def summary(
     """Format a run's verdict, reasons, expectations, faults, recovery and output paths.
 
     The text fits in ``height`` lines, less one for the prompt, if the fixed parts (about 12 lines) fit.
-    Omitted rows are counted. Rows that did not hold come first and are omitted last. Reasons and the coverage
-    of a held expectation are printed in full, even if that takes more lines.
+    Omitted rows are counted. Rows that did not hold come first and are omitted last. Reasons, blind spots and
+    the coverage of a held expectation are printed in full, even if that takes more lines.
     """
     paint = paint or Paint()
     head, told = _header(verdict, width, paint)
@@ -56,7 +57,7 @@ def summary(
     fault_room = min(room - required, max(room // 2, room - 4 - len(verdict["expectations"])))
     faults = _faults(verdict.get("faults", ()), width, fault_room, paint)
     expectations = _expectations(verdict["expectations"], told, width, room - len(faults), paint)
-    return "\n".join([*head, *expectations, *faults, *foot]) + "\n"
+    return "\n".join([*head, *_blind_spots(verdict, width), *expectations, *faults, *foot]) + "\n"
 
 
 def _header(verdict: Verdict, width: int, paint: Paint) -> tuple[list[str], list[str]]:
@@ -75,7 +76,20 @@ def _header(verdict: Verdict, width: int, paint: Paint) -> tuple[list[str], list
         lines.append(f"  … and {count(len(reasons) - 3, 'more reason')} in verdict.json")
     for remedy in verdict.get("remedies", ())[:MAX_REMEDIES]:
         lines += [f"  {part}" for part in wrap(f"to fix: {remedy}", width - 2)]
+    for text in incident_lines(verdict):
+        lines += [paint(f"  {part}", "yellow") for part in _hanging(f"warning: {text}", width - 2)]
     return lines, reasons[:3]
+
+
+def _blind_spots(verdict: Verdict, width: int) -> list[str]:
+    texts = (f"{label}: {separator.join(items)}" for label, items, separator in sections(verdict))
+    return [f"  {part}" for text in texts for part in _hanging(text, width - 2)]
+
+
+def _hanging(text: str, width: int) -> list[str]:
+    """Wrap a text, indenting all lines but the first."""
+    first, *rest = wrap(text, width - 2)
+    return [first, *(f"  {part}" for part in rest)]
 
 
 def _expectations(
@@ -290,6 +304,7 @@ def one_line(verdict: Verdict, directory: str, paint: Paint) -> str:
     slowest = slowest_recovery(verdict)
     recovered = "" if slowest is None else f", recovered after {format_duration(slowest)}"
     why = "" if word == "HELD" or not verdict.get("reasons") else f": {clean(verdict['reasons'][0])}"
+    why += "".join(f"; {text}" for text in incident_lines(verdict)[:2])
     return f"{name}: {paint.verdict(word)}{why} (seed {verdict.get('seed')}{recovered}; {clean(directory)})"
 
 
@@ -316,6 +331,8 @@ def runs_table(
         if code and (why := _first_reason(verdict, message)):
             where = f"{clean(verdict['run'])}: " if verdict and verdict.get("run") else ""
             lines += [f"      {part}" for part in wrap(f"{where}{why}", 74)]
+        for text in incident_lines(verdict or {}):
+            lines += [f"      {part}" for part in wrap(f"warning: {text}", 74)]
     lines += ["", "  " + counts([v[1] for v in verdicts])]
     return "\n".join(lines) + "\n"
 

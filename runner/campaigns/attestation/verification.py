@@ -17,7 +17,9 @@ from runner.campaigns.gate import folder as gates
 from runner.campaigns.gate import state
 from runner.campaigns.gate.never_rule import stored_scenario
 from runner.campaigns.model import Result
+from runner.judge.blind_spots.analysis import with_blind_spots
 from runner.judge.judge import judge
+from runner.records.blind_spots import covered
 from runner.records.journal import JournalError, Reader
 from runner.records.verdict import Verdict, VerdictError
 
@@ -73,7 +75,7 @@ def verify_results(
         elif why:
             notes.append(f"{verdict} is from an earlier version of Seatrial; {why}")
     if found.files.get(gates.FILE) and all(found.files.values()):
-        yield from _verify_gate(found)
+        yield from _verify_gate(found, allow_exec=allow_exec)
 
 
 def _collapse_to_runs(names: Collection[str], others: Mapping[str, str]) -> list[str]:
@@ -132,7 +134,7 @@ def _format_result(answer: Any) -> str:
     return f"(injection {words[first]}, healing {words[second]})"
 
 
-def _verify_gate(found: FolderContent) -> Iterator[Finding]:
+def _verify_gate(found: FolderContent, *, allow_exec: bool) -> Iterator[Finding]:
     """Compare ``gate.json`` with the state that the definition and the trial folders give."""
     try:
         stored, derived = gates.read(found.path), state.load(found.path)
@@ -156,10 +158,31 @@ def _verify_gate(found: FolderContent) -> Iterator[Finding]:
         )
     if stored.gate.rules != derived.gate.rules:
         yield Finding(gates.FILE, "untrue", f"its rules differ from those in {state.DEFINITION}")
+    for result in derived.history.results:
+        yield from _verify_coverage(found.path, result, derived.gate.rules.covers, allow_exec=allow_exec)
     decision = derived.decision
     if decision.answer != stored.answer:
         text = f"the decision recomputed from the trials is '{decision.answer}', not '{stored.answer}'"
         yield Finding(gates.FILE, "untrue", f"{text}: {decision.reasons[0]}")
+
+
+def _verify_coverage(
+    gate: Path, result: Result, required: Collection[str], *, allow_exec: bool
+) -> Iterator[Finding]:
+    """Repeat the blind-spot analysis of a trial that the gate's ``covers`` rule relied on."""
+    claimed = [defect for defect in required if defect in result.covered]
+    if not claimed or result.trial.undisturbed:
+        return
+    run = f"{gates.TRIALS}/{result.run}"
+    try:
+        scenario = stored_scenario(read_bounded(gate / run / "scenario.yaml") or b"", allow_exec=allow_exec)
+        journal = Reader(gate / run / "journal.jsonl")
+        now = with_blind_spots(judge(scenario, journal), scenario, journal)
+    except (ManifestError, JournalError, ValueError, TypeError, RecursionError):
+        return  # The comparison of the trial's verdict has reported this.
+    if missed := [defect for defect in claimed if defect not in covered(now.would_have_caught)]:
+        text = f"recomputed from the journal, the trial does not cover: {', '.join(missed)}"
+        yield Finding(f"{run}/verdict.json", "untrue", text)
 
 
 def _comparable_fields(result: Result) -> tuple[Any, ...]:

@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Literal
 
-from runner.campaigns.gate import rules
+from runner.campaigns.gate import coverage, rules
 from runner.campaigns.gate.rules import Rule
 from runner.campaigns.gate.tally import Tally, tally
 from runner.campaigns.model import Baseline, Gate, Result
@@ -52,6 +52,7 @@ def decide(
     found = (
         rules.inconclusive(gate, results),
         *(rules.never(name, tallies, [*results, *interrupted]) for name in gate.rules.never),
+        *(coverage.covers(defect, tallies, results) for defect in gate.rules.covers),
         *([rules.undisturbed(gate, tallies)] if gate.undisturbed else []),
         rules.held(gate, tallies, results),
         *([] if gate.rules.slower is None else [rules.slower(gate.rules.slower, tallies, baseline)]),

@@ -14,6 +14,7 @@ from typing import Any
 
 from runner.campaigns import trial_records
 from runner.campaigns import trial_results as records
+from runner.campaigns.gate import coverage
 from runner.campaigns.gate.decision import Decision
 from runner.campaigns.gate.tally import Tally
 from runner.campaigns.model import Gate, Result, Rules, Series
@@ -133,6 +134,7 @@ def to_json(
         "ended_by": ended_by,
         "invalid": decision.invalid,
         "rules": [{"rule": r.name, "status": r.status, "evidence": r.evidence} for r in decision.rules],
+        **coverage.to_json(results),
         "series": [_tally(t) for t in decision.tallies],
         "trials": [records.to_json(r) for r in results],
         "interrupted": [records.to_json(r) for r in decision.interrupted],
@@ -153,6 +155,7 @@ def _rules(rules: Rules) -> dict[str, Any]:
         "never": list(rules.never),
         "inconclusive": few if isinstance(few, int) else str(few),
         "slower": rules.slower,
+        **({"covers": list(rules.covers)} if rules.covers else {}),
     }
 
 
@@ -163,6 +166,7 @@ def _rules_of(data: Mapping[str, Any]) -> Rules:
         tuple(map(str, data["never"])),
         few if isinstance(few, int) else Fraction(few),
         None if data["slower"] is None else float(data["slower"]),
+        tuple(map(str, data.get("covers", ()))),
     )
 
 

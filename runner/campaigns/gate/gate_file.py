@@ -29,6 +29,7 @@ from runner.campaigns.model import Gate, Reset, Rules, Series
 from runner.limits import MAX_JOBS, MAX_TRIALS
 from runner.networks.deploy.variables import is_isolated
 from runner.networks.drivers import driver_keys
+from runner.records.blind_spots import DEFECTS
 from runner.scenario import yaml_parser
 from runner.scenario.loader import Discovery, load, report_null_values
 from runner.scenario.model import Network, Scenario
@@ -97,6 +98,7 @@ class RuleFields(Values):
     ``held``: minimum fraction of each scenario's trials that must hold. ``never``: predicates that no trial
     may violate, regardless of ``held``. ``inconclusive``: maximum number or percentage of inconclusive trials
     in the gate; each is retried. ``slower``: maximum increase in median recovery time over the baseline.
+    ``covers``: defects, such as ``crash`` or ``halt``, that must not be a blind spot of any held trial.
     """
 
     held: Annotated[
@@ -105,6 +107,7 @@ class RuleFields(Values):
         WithJsonSchema({"type": "string", "examples": ["19 of 20", "95%"]}),
     ] = Fraction(1)
     never: NamesField = ()
+    covers: NamesField = ()
     inconclusive: Annotated[
         Fraction | int,
         BeforeValidator(_parse_inconclusive),
@@ -228,13 +231,16 @@ def read_gate(
     series = reader.series()
     told = tuple(dict.fromkeys(report.told))
     _check_never(fields.rules.never, reader.scenarios, report)
+    for index, name in enumerate(fields.rules.covers):
+        if name not in DEFECTS:
+            report.add(("pass", "covers", index), f"unknown defect '{name}'{nearest_or_all(name, DEFECTS)}")
     if report.found:
         return LoadedGate(None, sort_problems(report.found, str(path)), told=told)
     limits, rules = fields.limits, fields.rules
     gate = Gate(
         name=fields.gate,
         series=tuple(series),
-        rules=Rules(rules.held, rules.never, rules.inconclusive, rules.slower),
+        rules=Rules(rules.held, rules.never, rules.inconclusive, rules.slower, rules.covers),
         about=fields.about,
         undisturbed=fields.undisturbed,
         brief=fields.brief,

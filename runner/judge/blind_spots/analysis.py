@@ -19,10 +19,11 @@ from runner.scenario.model import Scenario
 
 BUDGET = 150_000
 """The work that the analysis may do unless it is requested: replays times the size of the journal."""
-REPLAYS_PER_CLASS = 12
-"""The replays that a class of nodes needs if every defect is caught."""
-MIN_REPLAYS = 2 * REPLAYS_PER_CLASS
+REPLAYS_PER_CLASS = len(DEFECTS)
+MIN_REPLAYS = 4 * REPLAYS_PER_CLASS
+"""The replays of a typical run. A journal that is too large for them is skipped without any."""
 REQUESTS_PER_UNIT = 20
+"""The size of a journal counts events, node samples, and groups of this many requests."""
 
 
 def with_blind_spots(
@@ -64,6 +65,8 @@ def _read(journal: Iterable[Event], limit: float) -> tuple[Events, float]:
             size += nodes
         elif event["event"] == "load":
             size += sum(len(one.get("ms", ())) for one in event["nodes"].values()) / REQUESTS_PER_UNIT
+        elif event["event"] in ("found", "read"):
+            size += len(event.get("of") or event.get("there") or ()) / 2
         if max(size, nodes * MIN_REPLAYS) > limit:
             raise OverBudgetError
         if event["event"] == "end":
@@ -122,7 +125,7 @@ class Analysis:
             )
         }
         if len(alike := set(by_period.values())) <= 1:
-            return [replace(spot, nodes=next(iter(alike), None) or ())]
+            return [replace(spot, nodes=(alike.pop() if alike else None) or ())]
         return [
             CaughtDefect(defect, name) if nodes is None else replace(spot, period=name, nodes=nodes)
             for name, nodes in by_period.items()
@@ -142,7 +145,7 @@ class Analysis:
         onsets = onsets_of(self._index, self._periods, lasting=not is_momentary)
         classes = [nodes for nodes in self._classes if is_momentary or nodes[0] in self._lasting]
         loads = [name for name, load in self._index.loads.items() if load.readers and defect == "lost_write"]
-        for load in loads or [None]:
+        for load in loads or (None,):
             search = Search(self._replays, defect, "finalized" in self._points, load)
             for nodes in islice(classes, 1 if defect == "halt" else None):
                 possible = [o for o in onsets if not is_momentary or self._runs(nodes[0], o)]

@@ -18,6 +18,11 @@ EDGE_S = 0.5
 HOLDS_TO_SHOW = 3
 """The hold periods that a lasting defect is given to show before its period ends."""
 
+LEAVE_RUNNING = frozenset(
+    ["partition", "isolate", "eclipse", "cut", "reset", "link", "clock", "dns", "starve"]
+)
+"""Faults that exempt no node from a check. The targets of all of them are treated alike."""
+
 
 @dataclass(frozen=True)
 class Period:
@@ -71,7 +76,7 @@ def node_classes(scenario: Scenario, index: JournalIndex) -> list[tuple[str, ...
     hits: dict[str, tuple[str, ...]] = {}
     faulted: dict[str, set[str]] = {}
     for one in index.trials.values():
-        faulted.setdefault(one.step, set()).update(one.targets)
+        faulted.setdefault("" if one.kind in LEAVE_RUNNING else one.step, set()).update(one.targets)
         for name in (one.step, one.name):
             hits |= {name: one.targets} | {f"{name}.{side}": nodes for side, nodes in one.sides.items()}
     roster = Roster(index.nodes, hits)
@@ -99,13 +104,6 @@ def lasting_nodes(index: JournalIndex) -> list[str]:
     """Return the nodes that have been started and should be running at the end of the run."""
     last = min(index.healing, max(index.samples, default=0.0))
     started = {event["node"] for event in index.life if event["event"] == "started"}
-    return [
-        node.name
-        for node in index.nodes
-        if index.line.status(last, node.name) == "running"
-        and (
-            node.name in started
-            or any(look.state != "none" for look in index.process_samples(node.name))
-            or not index.looks
-        )
-    ]
+    started |= {node for node, looks in index.looks.items() if any(look.state != "none" for look in looks)}
+    names = [node.name for node in index.nodes if node.name in started or not index.looks]
+    return [node for node in names if index.line.status(last, node) == "running"]

@@ -1,6 +1,7 @@
 """Finds the onsets at which one defect at one node is caught, with few replays.
 
 A window is an interval. If one window catches a defect with two onsets, it catches those in between.
+How far back a window reaches is tested at one node, and reused for the other nodes that it checks.
 """
 
 from __future__ import annotations
@@ -26,7 +27,6 @@ class Outcome:
     result: Literal["caught", "missed", "unobserved", "impossible"]
     windows: frozenset[str] = frozenset()
     """The windows that are known to catch the defect."""
-    facts: frozenset[str] = frozenset()
 
 
 @dataclass
@@ -38,6 +38,8 @@ class Search:
     has_finality: bool
     load: str | None = None
     _likely: list[Expectation] = field(default_factory=list)
+    _reach: dict[Onset, frozenset[str]] = field(default_factory=dict)
+    """The windows that caught the defect with an earliest onset, at any node."""
 
     def run(self, node: str, onsets: Sequence[Onset]) -> dict[Onset, Outcome]:
         """Return the outcome of each onset. ``onsets`` are in order of time."""
@@ -45,12 +47,17 @@ class Search:
         rest = list(onsets)
         for end in (-1, 0):
             while rest:
-                found[rest[end]] = outcome = found.get(rest[end]) or self._try(node, rest[end])
+                onset, latest = rest[end], found.get(rest[-1])
+                if latest and latest.windows & self._reach.get(onset, frozenset()):
+                    found[onset] = latest
+                found[onset] = outcome = found.get(onset) or self._try(node, onset)
                 if outcome.result == "unobserved":
                     return dict.fromkeys(onsets, outcome)
                 if outcome.result != "impossible":
                     break
                 rest.pop(end)
+        if rest:
+            self._reach[rest[0]] = found[rest[0]].windows | self._reach.get(rest[0], frozenset())
         self._fill(node, rest, found)
         return found
 
@@ -88,7 +95,7 @@ class Search:
         if self.defect == "rollback" and self.has_finality and "finalized" not in planted.facts:
             return Outcome("impossible")  # Only unfinalized blocks were undone, which is a reorg.
         windows = self._catching(planted.events)
-        return Outcome("caught" if windows else "missed", windows, planted.facts)
+        return Outcome("caught" if windows else "missed", windows)
 
     def _catching(self, events: Events) -> frozenset[str]:
         """Return some of the windows that do not hold in a journal; none only if all hold."""

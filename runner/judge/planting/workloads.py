@@ -86,7 +86,7 @@ def _without(event: Event, fields: Iterable[str], keys: Keys) -> Event:
 
 def refuse(events: Events, node: str, start: float, end: float, why: str) -> list[Event]:
     """Fail all requests to a node in ``[start, end)``: writes, reads and the read-back."""
-    result = []
+    result: list[Event] = []
     for event in _fail_requests(events, declared(events), [node], (start, end), why):
         kind, is_inside = event["event"], start <= event["t"] < end
         if is_inside and kind == "read" and event["node"] == node:

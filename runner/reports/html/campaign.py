@@ -34,7 +34,7 @@ def render_gate_report(gate: Mapping[str, Any]) -> str:
         name=gate["gate"],
         answer=gate["answer"],
         tone=_TONES[gate["answer"]],
-        reasons=gate["reasons"],
+        reasons=[*gate["reasons"], *gates.blind_spots(gate)],
         rules=gates.rules(gate),
         heading=gates.HEADING,
         groups=[gates.row(series) for series in gate["series"]],

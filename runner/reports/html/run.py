@@ -10,6 +10,7 @@ from typing import Any
 from runner.judge.judge import index_of
 from runner.judge.state.index import JournalIndex
 from runner.judge.state.occurrences import Event
+from runner.reports import blind_spots
 from runner.reports.formatting import count, format_duration, format_names, format_timestamp
 from runner.reports.html.dot_plot import MAX_NAMES, dot_plots
 from runner.reports.html.log_reading import NodeLogs
@@ -62,6 +63,8 @@ def render_run_report(
         name=str((verdict.get("scenario") or {}).get("name", "")),
         verdict=verdict,
         **_reasons(verdict, violations),
+        incidents=blind_spots.incident_lines(verdict),
+        blind_spots=blind_spots.sections(verdict),
         about=_metadata(scenario, journal, verdict, times),
         violations=violations,
         logs=merged,

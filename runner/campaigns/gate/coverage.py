@@ -1,0 +1,61 @@
+"""The blind spots of a gate's trials, and the ``covers`` rule that forbids some of them. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from dataclasses import asdict
+from typing import Any
+
+from runner.campaigns.gate.rules import Rule
+from runner.campaigns.gate.tally import Tally, short_list
+from runner.campaigns.model import Result
+from runner.records.blind_spots import ALWAYS
+from runner.reports.blind_spots import not_checked
+from runner.reports.formatting import count
+
+
+def _held(results: Iterable[Result]) -> list[Result]:
+    """Return the held trials that had faults. Only those have blind spots that matter."""
+    return [r for r in results if r.held and not r.trial.undisturbed]
+
+
+def covers(defect: str, tallies: Sequence[Tally], results: Sequence[Result]) -> Rule:
+    """Check that every held trial of every series would have caught a defect, at any node and time."""
+    rule, held = Rule(f"covers {defect}"), _held(results)
+    spots = [spot for spot in blind_spots(held) if spot["defect"] == defect]
+    for name in dict.fromkeys(spot["scenario"] for spot in spots):
+        own = [spot for spot in spots if spot["scenario"] == name]
+        rule.failures += [f"{name} would miss {text}" for text in not_checked(own)]
+    if unknown := [str(r.trial) for r in held if defect not in r.covered]:
+        rule.gaps.append(f"the blind spots of {short_list(unknown)} were not analysed")
+    with_held = {r.trial.series for r in held}
+    rule.gaps += [f"{t.series.name}: no trial held" for t in tallies if t.series.name not in with_held]
+    if held:
+        rule.support.append(f"would have been caught in {count(len(held), 'held trial')}")
+    return rule
+
+
+def blind_spots(results: Iterable[Result]) -> list[dict[str, Any]]:
+    """Return each scenario's blind spots as plain data, merged over its held trials."""
+    merged: dict[tuple[str, str, str], dict[str, Any]] = {}
+    for result in _held(results):
+        for spot in result.blind_spots or ():
+            new = {"scenario": result.trial.series, **asdict(spot), "nodes": list(spot.nodes)}
+            old = merged.setdefault((result.trial.series, spot.defect, spot.period), new)
+            old["nodes"] = sorted({*old["nodes"], *spot.nodes}) if old["nodes"] and spot.nodes else []
+    whole = {key[:2] for key, spot in merged.items() if spot["period"] == ALWAYS and not spot["nodes"]}
+    return [spot for key, spot in merged.items() if spot["period"] == ALWAYS or key[:2] not in whole]
+
+
+def to_json(results: Sequence[Result]) -> dict[str, Any]:
+    """Return the keys of ``gate.json`` on blind spots, and on incidents that no verdict counted."""
+    return {
+        "blind_spots": blind_spots(results),
+        "not_analysed": [*dict.fromkeys(r.trial.series for r in _held(results) if r.blind_spots is None)],
+        "incidents": [
+            {"trial": str(r.trial), **asdict(incident), "nodes": list(incident.nodes)}
+            for r in results
+            if r.outcome != "violated"
+            for incident in r.incidents
+        ],
+    }
