@@ -20,6 +20,7 @@ UNEXPECTED = "the agent ended unexpectedly; see logs/agent.log in the run direct
 JOURNALLED_EVENTS = (
     *("started", "exited", "crashed", "down", "paused", "resumed", "place", "reset", "wiped", "storage"),
     *("clock", "clocks", "lapsed", "blind", "lease", "problem", "port_beat", "programs", "replace"),
+    "dns_dropped",
     "host_stall",
 )
 LONGEST_WAIT_S = 360.0

@@ -11,6 +11,7 @@ from faults.fault import NodeInfo
 from runner.engine.clock import RunClock
 from runner.judge.state.desired_state import AppliedState
 from runner.judge.state.occurrences import Occurrence as Hit
+from runner.plan.membership import waiting_nodes
 from runner.plan.model import Plan, PlannedTrial
 from runner.records.events.run import Node, RunEvent, StepEvent
 
@@ -19,6 +20,7 @@ def header(plan: Plan, nodes: Iterable[NodeInfo], run: str) -> RunEvent:
     """Return the fields of ``run``, the first event; ``run`` is the run directory's name."""
     scenario = plan.scenario
     checked = {name for g in scenario.network.groups if g.ready is not None for name in g.members}
+    waiting = waiting_nodes(scenario)
     fields: RunEvent = {
         "schema": 0,
         "seatrial": runner.__version__,
@@ -26,7 +28,8 @@ def header(plan: Plan, nodes: Iterable[NodeInfo], run: str) -> RunEvent:
         "scenario": {"name": scenario.name, "sha256": scenario.sha256},
         "seed": plan.seed,
         "audits": True,
-        "nodes": [_node(n, ready=n.name in checked) for n in nodes],
+        "records_effects": True,
+        "nodes": [_node(n, ready=n.name in checked, waits=n.name in waiting) for n in nodes],
         "quorum": scenario.network.quorum,
         "units": dict(scenario.network.units),
         "versions": {"seatrial": runner.__version__},
@@ -81,8 +84,8 @@ def lease_expired_message(lease_s: float) -> str:
     )
 
 
-def _node(node: NodeInfo, *, ready: bool) -> Node:
-    """Return a node's journal entry; ``ready`` is whether it has a readiness check."""
+def _node(node: NodeInfo, *, ready: bool, waits: bool) -> Node:
+    """Return a node's journal entry, with whether it has a readiness check and waits for a step."""
     fields: Node = {
         "name": node.name,
         "group": node.group,
@@ -95,6 +98,8 @@ def _node(node: NodeInfo, *, ready: bool) -> Node:
     }
     if node.helper:
         fields["helper"] = True
+    if waits:
+        fields["waits"] = True
     return {**fields, "ready": True} if ready else fields
 
 

@@ -118,6 +118,7 @@ class Triggers:
         if step.when is None or redrawn:
             if self._awaits_graph(step, now):
                 return plan, ""
+            self._record_postponement(step, opens, now + LEAD_S)
             return self._activate(plan, step, max(now + LEAD_S, opens))
         if now < opens:
             return plan, ""
@@ -136,6 +137,14 @@ class Triggers:
             )
         self._announce(f"start '{step.name}'", finding.reason, now)
         return plan, ""
+
+    def _record_postponement(self, step: Step, due_s: float, start_s: float) -> None:
+        """Journal that a step starts later than it was due. The judge decides whether that is too late."""
+        is_protocol_time = step.at is not None and step.at.anchor in ("next", "nth")
+        may_wait = step.fault.graphs_needed() and not is_protocol_time  # for up to GRAPH_WAIT_S
+        if start_s > due_s + REDRAW_S and step.at is not None and not may_wait:
+            zero = self._clock.zero or 0.0
+            self._write("postponed", step=step.name, due=zero + due_s, start=zero + start_s)
 
     def _announce(self, action: str, reason: str, now: float) -> None:
         """Report from time to time why a step's condition is not met."""

@@ -156,10 +156,15 @@ class WorkloadController:
 
     def _warm_up(self, sending: RunningWorkload) -> WarmUp:
         load = sending.load
-        controls = {"read": sending.read_at} if load.read else {}
+        waiting = {
+            node for group in self._live.driver.network.groups if group.waits for node in group.members
+        }
+        controls = {"read": set(sending.read_at) - waiting} if load.read else {}
         if load.find:
-            controls["find"] = () if load.find.by_height else sending.readers
-        first = [node for node in sending.senders if sending.phase(node) < FIRST_REQUESTS_S]
+            controls["find"] = set() if load.find.by_height else set(sending.readers) - waiting
+        first = [
+            node for node in sending.senders if node not in waiting and sending.phase(node) < FIRST_REQUESTS_S
+        ]
         return WarmUp(sending.at, first, controls, load.within.seconds(self._live.driver.network.units))
 
     def select_nodes(self, targets: Targets) -> tuple[str, ...]:

@@ -21,6 +21,8 @@ MEASUREMENTS = frozenset(
             "links_check",
             "usage_check",
             "dns_check",
+            "dns_dropped",
+            "traffic",
             "reset_check",
             "log_read",
             "watched",

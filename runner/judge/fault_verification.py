@@ -2,7 +2,7 @@
 
 A fault names its claims (``cut``, ``shaped``, ``down``, ``clock``, …), and ``runner.judge.claims`` verifies
 each. The result is True if all claims are confirmed, False if any is disproved, and None if measurements are
-missing.
+missing. A fault whose claims are confirmed must also have had an effect (``fault_effects``).
 """
 
 from __future__ import annotations
@@ -14,6 +14,7 @@ from runner.judge.claims.claim import claims, instantaneous_claims
 from runner.judge.claims.disk_wipes import unverified_wipe, wipe_evidence
 from runner.judge.claims.escapes import escape_evidence, escaped
 from runner.judge.claims.result import TOLERANCE_S, ClaimResult
+from runner.judge.fault_effects import missing_effects
 from runner.judge.state.index import JournalIndex
 from runner.judge.state.occurrences import Interval, Occurrence
 from runner.predicates.share import names
@@ -106,6 +107,8 @@ def _prove(account: JournalIndex, trial: Occurrence) -> Proof:
         effective, why = None, unseen
     if effective and (unseen := unverified_wipe(trial, disks)):
         effective, why = None, unseen
+    if effective and (missing := missing_effects(account, trial, actual)):
+        effective, why, evidence = None, missing[0].seen, evidence + missing
     if healed and in_reach is not trial:
         healed, left = None, _unreachable_reason(account, trial, float("inf"))
     return Proof(trial, shown, effective, healed, why or left, ended_by, evidence)
@@ -119,7 +122,7 @@ def _until_lost(account: JournalIndex, trial: Occurrence, actual: list[Interval]
     )
     seen = [replace(i, end=lost if i.end is None else min(i.end, lost)) for i in actual if i.start < lost]
     shown = tuple(replace(_verify_interval(account, trial, i), healed=None) for i in seen)
-    effective = _overall(trial, shown, ())[0] if shown else None
+    effective = _overall(trial, shown, ())[0] if shown and not missing_effects(account, trial, seen) else None
     return Proof(
         trial,
         shown if effective else (),

@@ -35,7 +35,8 @@ def _statistics(load: WorkloadHistory, account: JournalIndex) -> WorkloadVerdict
         for why, many in stream.whys.items():
             whys[why] = whys.get(why, 0) + many
     outage = _outage(load, streams, account.start)
-    alone = [(_outage(load, [s], account.start), s.node) for s in streams]
+    joins = account.line.joins()
+    alone = [(_outage(load, [s], account.start, joins.get(s.node)), s.node) for s in streams]
     known = [(o, node) for o, node in alone if o is not None]
     worst, node = max(known, key=lambda one: one[0].to_s - one[0].from_s, default=(None, ""))
     if worst is None or (outage and worst.to_s - worst.from_s <= outage.to_s - outage.from_s + SLOT_S):
@@ -68,13 +69,20 @@ def confirmed_losses(load: WorkloadHistory) -> tuple[MissingWrites, bool]:
     return gone, all(controls.rejects_unsent.values()) and load.sought is not None and not gone.unread
 
 
-def _outage(load: WorkloadHistory, streams: Sequence[Stream], zero: float) -> ClientOutage | None:
-    """Return the longest outage in which none of the streams got an acknowledgement, if any."""
+def _outage(
+    load: WorkloadHistory, streams: Sequence[Stream], zero: float, joined: float | None = None
+) -> ClientOutage | None:
+    """Return the longest outage in which none of the streams got an acknowledgement, if any.
+
+    ``joined`` is the time at which a step started the streams' node.
+    """
     slots = int((load.stopped - load.at) / SLOT_S) + 1
     served = 0
     for stream in streams:
         served |= int.from_bytes(stream.served[:slots], "little")
     warm_up = max(0, ceil((zero - load.at) / SLOT_S)) if load.audits else 0
+    if joined is not None:
+        warm_up = max(warm_up, ceil((min(joined, load.stopped) - load.at) / SLOT_S))
     silent = re.compile(rb"\0+").finditer(served.to_bytes(slots, "little"), warm_up)
     start, end = max((found.span() for found in silent), key=lambda span: span[1] - span[0], default=(0, 0))
     if (end - start) * SLOT_S < max(SHORTEST_S, GAPS * load.every / len(streams)):

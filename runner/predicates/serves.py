@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Iterable
 from dataclasses import replace
 from math import inf
 from typing import Annotated, Any, Self
@@ -23,7 +24,7 @@ from runner.predicates.evidence import Coverage, Evidence, Gap
 from runner.predicates.share import PercentField, names
 from runner.predicates.targets import refuse_pick
 from runner.predicates.view import View
-from runner.predicates.workload import MIN_REQUESTS, WorkloadPredicate, in_percent, recent_s
+from runner.predicates.workload import MIN_REQUESTS, RECENT_S, WorkloadPredicate, in_percent, recent_s
 from runner.predicates.workload_coverage import CHECK_AGENT, CHECK_SEND, sending_remedy
 from runner.workload.history import Baseline, Tally, WorkloadHistory, tally
 
@@ -134,6 +135,8 @@ class Serves(WorkloadPredicate, Targets, name="serves", short="load"):
             return Baseline()
         begun, disturbed = view.memory.loads.calm
         end = min(disturbed, load.stopped if load.whole else view.now.t)
+        # A node that is started later has no baseline of its own.
+        to = _running_at(view, to, end) or _running_at(view, load.streams, end) or to
         key = (*to, end)
         if key not in load.calm:
             if load.ready is not None and begun <= view.zero:
@@ -214,6 +217,12 @@ def _measure_baseline(load: WorkloadHistory, to: list[str], start: float, end: f
         return Baseline(quiet)
     every = tally((load.streams[n], start, end) for n in to)
     return Baseline(every, busy=every.due > quiet.due, late_s=load.late_s(to, start, end))
+
+
+def _running_at(view: View, nodes: Iterable[str], t: float) -> list[str]:
+    """Return the nodes that were not down just before ``t``."""
+    down, before = view.memory.down, t - RECENT_S
+    return [n for n in nodes if not any(a <= before and (b is None or b >= t) for a, b in down.get(n, ()))]
 
 
 def _resumed_at(view: View, node: str) -> float:

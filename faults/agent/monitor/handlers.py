@@ -9,6 +9,7 @@ from time import monotonic
 from typing import Any
 
 from faults.agent.monitor.agent_stream import AgentStream
+from faults.agent.monitor.connections.node_traffic import NodeTraffic
 from faults.agent.monitor.connections.socket_table import Sockets, Table, at_ports, crossing, ports_between
 from faults.agent.monitor.connections.udp_flows import UdpFlows
 from faults.agent.monitor.connections.unidentified import unidentified_connections
@@ -55,6 +56,7 @@ class Monitor:
         self._survey = RouteSurvey(self._nodes)
         self._sockets = Sockets(self._nodes)
         self._udp = UdpFlows(self._nodes)
+        self._traffic = NodeTraffic(self._nodes, self._sockets)
         self._measurer = Measurer(loop, self._nodes)
         self._calls = RunnerCalls(loop, emit)
         self._forwarder = Forwarder(loop, self._nodes, emit)
@@ -79,6 +81,7 @@ class Monitor:
             "survey": self._do_survey,
             "sockets": self._do_sockets,
             "streams": self._do_streams,
+            "traffic": self._do_traffic,
             "fetch": self._do_fetch,
             "observe": self._do_observe,
             "heights": self._do_heights,
@@ -106,7 +109,7 @@ class Monitor:
         self._loads.close()
         self._observer.observe(None)
         parts = (self._beats, self._measurer, self._tail, self._asker, self._sweeper, self._sockets)
-        for part in (*parts, self._survey, self._forwarder, self._udp, self._nodes):
+        for part in (*parts, self._survey, self._forwarder, self._udp, self._traffic, self._nodes):
             part.close()
 
     def _handle_line(self, line: bytes) -> None:
@@ -187,6 +190,15 @@ class Monitor:
             return {"at": table.at, "took_s": [monotonic() - table.at], **seen, **beyond}
 
         self._loop.task(look(), request.ok, request.failed)
+
+    def _do_traffic(self, request: Request) -> None:
+        key, of = str(request.fields["key"]), request.fields.get("of")
+        if of is None:
+            self._traffic.release(key)
+            request.ok({})
+        else:
+            check = self._traffic.check(key, of, each=bool(request.fields.get("each")))
+            self._loop.task(check, request.ok, request.failed)
 
     def _with_socket_table(
         self, request: Request, names: list[str] | None, result: Callable[[Table], dict[str, Any]]

@@ -13,6 +13,7 @@ from runner.engine.background_requests import BackgroundRequests
 from runner.engine.clock import RunClock
 from runner.judge.claims.claim import claims
 from runner.judge.claims.measurement import BEFORE_END_S, SETTLE_S, Job, Phase, Probe
+from runner.judge.claims.node_traffic import TrafficMeasurement
 from runner.networks.agents.fleet import Fleet
 from runner.networks.agents.link import LinkError
 from runner.plan.changes import change_times
@@ -40,7 +41,7 @@ class Measurements:
         self._foreseen: set[str] = set()
         self._ending = False
         kinds = dict.fromkeys(c.measure for c in claims().values() if c.measure)
-        self._kinds = [kind(self) for kind in kinds]
+        self._kinds = [kind(self) for kind in (*kinds, TrafficMeasurement)]
         self._compared = {
             kind: {name for name, c in claims().items() if type(kind) is c.measure}
             for kind in self._kinds

@@ -5,6 +5,7 @@ from __future__ import annotations
 from bisect import bisect_right
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
+from math import inf
 from typing import Any
 
 from runner.predicates.graph_algorithms import Reach, as_reach, block_of
@@ -45,6 +46,8 @@ class ModelTimeline:
 
     def __init__(self, changes: Iterable[AppliedState] = ()) -> None:
         self.changes: list[AppliedState] = []
+        self.waiting: frozenset[str] = frozenset()
+        """The nodes that do not run until a step starts them."""
         self._ats: list[float] = []
         self._reach: dict[int, tuple[Mapping[str, int], Reach]] = {}
         self._crash_points: dict[str, list[float]] = {}
@@ -62,6 +65,14 @@ class ModelTimeline:
     def add_crash_point(self, t: float, node: str) -> None:
         """Record that a node reached its crash point at ``t``."""
         self._crash_points.setdefault(node, []).append(t)
+
+    def joins(self) -> dict[str, float]:
+        """Return the time at which each waiting node was first started; infinite if it never was."""
+        found = dict.fromkeys(self.waiting, inf)
+        for change in reversed(self.changes if found else ()):
+            started = (n for order in change.events if order.get("do") == "start" for n in order["nodes"])
+            found |= dict.fromkeys(self.waiting.intersection(started), change.at)
+        return found
 
     def suspended(self, start: float, end: float) -> set[str]:
         """Return the nodes that a crash point keeps paused at some time in ``[start, end]``."""

@@ -1,4 +1,4 @@
-"""The intervals in which a node need not serve a workload: it is stopped, or has no quorum."""
+"""The intervals in which a node need not serve a workload: it is not running, or has no quorum."""
 
 from __future__ import annotations
 
@@ -14,14 +14,16 @@ from runner.records.events.run import RunEvent
 def excused_intervals(line: ModelTimeline, header: RunEvent) -> dict[str, list[Span]]:
     """Return the sorted intervals in which each node need not serve, including the grace period."""
     stakes = {node["name"]: float(node.get("stake", 1.0)) for node in header.get("nodes", ())}
-    needed = float(header.get("quorum") or 2 / 3) * sum(stakes.values()) * (1 + 1e-9)
-    found: dict[str, list[Span]] = {}
+    quorum, joins = float(header.get("quorum") or 2 / 3), line.joins()
+    found: dict[str, list[Span]] = {node: [(-inf, t + STARTUP_GRACE_S)] for node, t in joins.items()}
     for index, change in enumerate(line.changes):
         end = line.changes[index + 1].done if index + 1 < len(line.changes) else inf
         for node in change.restarted(line.changes[index - 1].state if index else {}):
             found.setdefault(node, []).append((change.at, change.done + STARTUP_GRACE_S))
         if _stopped(change) or change.state.get("cuts"):
-            for node in stakes.keys() - _with_quorum(change, stakes, needed):
+            members = {node: stake for node, stake in stakes.items() if joins.get(node, -inf) <= change.at}
+            needed = quorum * sum(members.values()) * (1 + 1e-9)
+            for node in members.keys() - _with_quorum(change, members, needed):
                 found.setdefault(node, []).append((change.at, end + STARTUP_GRACE_S))
     return found
 

@@ -24,16 +24,19 @@ from runner.records.events.evidence import (
     ClockCheckEvent,
     ClockEvent,
     DnsCheckEvent,
+    DnsDroppedEvent,
     HostStallEvent,
     LapsedEvent,
     LinksCheckEvent,
     NatCheckEvent,
     PortBeatEvent,
+    PostponedEvent,
     ProcessesEvent,
     ResetCheckEvent,
     ResetEvent,
     StreamsEvent,
     SweepEvent,
+    TrafficEvent,
     UsageCheckEvent,
 )
 from runner.records.events.nodes import (
@@ -72,6 +75,7 @@ from runner.records.events.workloads import (
 from runner.workload.history import WorkloadHistories
 
 HANDLED = {
+    *("traffic", "dns_dropped", "postponed"),
     *("run", "steady", "anew", "step", "model", "beat", "port_beat"),
     *("sweep", "sample", "processes", "streams", "nat_check", "clock", "clock_check", "links_check"),
     *("usage_check", "dns_check", "reset", "reset_check", "activity", "probe", "workload"),
@@ -117,6 +121,8 @@ class JournalIndex(Timeline):
     links: list[LinksCheckEvent] = field(default_factory=list)
     usages: list[UsageCheckEvent] = field(default_factory=list)
     lookups: list[DnsCheckEvent] = field(default_factory=list)
+    effects: list[TrafficEvent | DnsDroppedEvent | PostponedEvent] = field(default_factory=list)
+    """The evidence that faults ran at their planned times and touched the nodes."""
     resets: list[ResetEvent | ResetCheckEvent] = field(default_factory=list)
     """The agents' connection resets, and the checks for surviving connections."""
     replies: dict[str, Replies] = field(default_factory=dict)
@@ -212,6 +218,7 @@ class JournalIndex(Timeline):
 
     def _run(self, event: RunEvent) -> None:
         self.header = event
+        self.line.waiting = frozenset(n["name"] for n in event.get("nodes", ()) if n.get("waits"))
         self.nodes = tuple(map(node_of, event.get("nodes", ())))
         for node in self.nodes:
             self._looked.setdefault(node.host, [])
@@ -323,6 +330,11 @@ class JournalIndex(Timeline):
 
     def _dns_check(self, event: DnsCheckEvent) -> None:
         self.lookups.append(event)
+
+    def _traffic(self, event: TrafficEvent | DnsDroppedEvent | PostponedEvent) -> None:
+        self.effects.append(event)
+
+    _dns_dropped = _postponed = _traffic
 
     def _reset(self, event: ResetEvent | ResetCheckEvent) -> None:
         self.resets.append(event)

@@ -123,7 +123,8 @@ def record_read_back_end(loads: WorkloadHistories, event: SoughtEvent, line: Mod
     load, t = loads[event["load"]], float(event["t"])
     load.until, load.sought = t, dict(event["nodes"])
     load.within = float(event.get("within") or 0.0)
-    load.away = frozenset(node for node in load.readers if line.status(t, node) != "running")
+    unstarted = {node for node, joined in line.joins().items() if joined > t}
+    load.away = frozenset(n for n in load.readers if n in unstarted or line.status(t, n) != "running")
     load.wiped = {node: at for node, at in wiped(line, load.at, t).items() if node in load.readers}
     controls = load.controls["find"]
     controls.failure = controls.failure or next((w for w in load.sought.values() if isinstance(w, str)), "")

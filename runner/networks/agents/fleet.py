@@ -39,7 +39,7 @@ SYNCHRONIZED_REQUESTS = ("observe", "sweep", "watch")
 """Requests that need a common start time or marker on all hosts."""
 BEST_EFFORT_REQUESTS = (
     *("renew", "reconcile", "observe", "heights", "watch", "silence", "tail", "logs"),
-    *("members", "watched", "processes", "streams", "clock", "bye"),
+    *("members", "watched", "processes", "streams", "traffic", "clock", "bye"),
     *("unload", "hand_over", "acknowledged", "seek", "drop"),
 )
 """Requests that tolerate unreachable hosts. Any other request fails if one of its hosts does."""

@@ -126,6 +126,31 @@ class DnsCheckEvent(Stamped):
     asked: float
 
 
+class DnsDroppedEvent(FromHost, Since):
+    """A DNS failure that was applied at ``from`` has dropped a response to the node's own query."""
+
+    event: NotRequired[Literal["dns_dropped"]]
+    node: str
+
+
+class TrafficEvent(Stamped):
+    """Nodes sent their own traffic on the links that a fault needs to have an effect."""
+
+    event: NotRequired[Literal["traffic"]]
+    trial: str
+    senders: Sequence[str]
+    problem: NotRequired[str]
+
+
+class PostponedEvent(Stamped):
+    """A step that was due at ``due`` could only be scheduled for ``start``."""
+
+    event: NotRequired[Literal["postponed"]]
+    step: str
+    due: float
+    start: float
+
+
 class ResetEvent(FromHost):
     """An agent reset connections."""
 

@@ -19,6 +19,7 @@ class Node(TypedDict):
     address: str
     ready: NotRequired[bool]
     helper: NotRequired[bool]
+    waits: NotRequired[bool]
 
 
 class Program(TypedDict):
@@ -49,6 +50,7 @@ class RunEvent(Stamped):
     audits: NotRequired[bool]
     log_patterns: NotRequired[Sequence[str]]
     watches_processes: NotRequired[bool]
+    records_effects: NotRequired[bool]
     led: NotRequired[bool]
     undisturbed: NotRequired[bool]
 

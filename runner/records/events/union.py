@@ -58,6 +58,9 @@ JournalEvent = (
     | evidence.LinksCheckEvent
     | evidence.UsageCheckEvent
     | evidence.DnsCheckEvent
+    | evidence.DnsDroppedEvent
+    | evidence.TrafficEvent
+    | evidence.PostponedEvent
     | evidence.ResetEvent
     | evidence.ResetCheckEvent
     | evidence.LapsedEvent

@@ -11,7 +11,12 @@ for a resolver on the node's loopback. Each namespace has one table::
             meta l4proto 17 th sport 53 goto names
             meta l4proto 6 th sport 53 goto names
         }
-        chain names { … @ih … drop }                # one rule per name and offset
+        chain names { … @ih … goto failed }         # one rule per name and offset
+        chain failed {
+            ip saddr 127.x.y.53 drop                # the server of Seatrial's own probes
+            update @dropped { meta nfproto }        # the node's own lookup has failed
+            drop
+        }
     }
 
 A response repeats the question section. The queried name starts at a fixed offset, but subdomains must fail
@@ -28,6 +33,7 @@ from typing import Any, ClassVar
 
 from faults.agent.conditions.kind import Done
 from faults.agent.conditions.limits.cgroups import Owner
+from faults.agent.event_loop import now as current_time
 from faults.agent.kernel import nft
 from faults.agent.kernel.leased_table import FAMILY, LeasedTable, alive_set, remove_from, unless_alive
 from faults.agent.kernel.syscalls import CLONE_NEWNET, unshare
@@ -36,7 +42,8 @@ from faults.agent.processes.reconciler import Nodes
 from faults.agent.undo import UndoLog
 
 TABLE = "seatrial_dns"
-_CHAIN, _NAMES = "input", "names"
+_CHAIN, _NAMES, _FAILED = "input", "names", "failed"
+_DROPPED, _DROPPED_MS = ("dropped", 2), 3_600_000
 _PRIORITY = -10
 _TCP, _UDP, _PORT = 6, 17, b"\0\x35"
 _HEAD = 12
@@ -73,6 +80,8 @@ class DnsDropTable(LeasedTable):
         super().__init__(TABLE, note, node.place, node.name, rules=f"of {TABLE}", kept=TABLE)
         self._undo = undo
         self._number = 0
+        self.unreported_since: float | None = None
+        """When the rules were installed, until a dropped response has been reported."""
 
     def install(self, hosts: Iterable[str], left_s: float) -> None:
         """Create or replace the table for these host names, with ``left_s`` seconds of lease."""
@@ -80,6 +89,11 @@ class DnsDropTable(LeasedTable):
             raise OSError(f"{self.where} already has an nftables table {TABLE} ({whose})")
         self._number = self._number or self._undo.record_undo("names", inode=self.inode, agent=Owner.name)
         self.make(_ruleset(hosts), left_s)
+        self.unreported_since = current_time()
+
+    def has_dropped(self) -> bool:
+        """Check whether the current rules have dropped a response to the node's own query."""
+        return bool(self.nft.contents(TABLE, _DROPPED[0], family=FAMILY))
 
     def remove(self) -> None:
         """Delete the table if it exists and belongs to this agent, and release the namespace."""
@@ -135,6 +149,7 @@ class DnsReconciler:
         """Reconcile a node's table with the desired state and return any problems."""
         node, hosts = self._nodes[name], self._wanted.get(name)
         silence = self._silences.get(name)
+        self._report_drops(name)
         try:
             if silence and (not hosts or silence.inode != node.place.inode):
                 del self._silences[name]
@@ -146,6 +161,14 @@ class DnsReconciler:
         except OSError as problem:
             return [f"{name}: the DNS failure cannot be injected: {problem.strerror or problem}"]
         return []
+
+    def _report_drops(self, name: str) -> None:
+        """Emit ``dns_dropped`` once for each set of rules that has affected the node."""
+        table = self._silences.get(name)
+        with contextlib.suppress(OSError):  # a missing table is reported as drift
+            if table and table.unreported_since is not None and table.has_dropped():
+                self._emit("dns_dropped", node=name, **{"from": table.unreported_since})
+                table.unreported_since = None
 
     def follow(self, node: Node) -> None:
         """Reinstall the table if the node has a new network namespace."""
@@ -162,6 +185,7 @@ class DnsReconciler:
         self._now = now
         found: dict[str | None, str] = {}
         for name, silence in self._silences.items():
+            self._report_drops(name)
             try:
                 why = silence.check(bool(self._alive_until))
             except OSError as problem:
@@ -233,6 +257,7 @@ def _ruleset(hosts: Iterable[str]) -> list[bytes]:
     register = nft.REG32_00
     rules = [
         alive_set(TABLE),
+        *_failed_chain(),
         nft.plain_chain(TABLE, _NAMES, family=FAMILY),
         nft.chain(TABLE, _CHAIN, nft.HOOK_INPUT, _PRIORITY, family=FAMILY),
         _rule(_CHAIN, *unless_alive()),
@@ -248,6 +273,25 @@ def _ruleset(hosts: Iterable[str]) -> list[bytes]:
     return rules
 
 
+def _failed_chain() -> list[bytes]:
+    """Build the chain that drops a response, and records it unless it is for one of Seatrial's probes."""
+    register, drop = nft.REG32_00, nft.verdict(nft.DROP)
+    from_probe_server = (
+        *(nft.load_protocol(register), nft.same(register, bytes([nft.NFPROTO_IPV4]))),
+        *(nft.load_network(12, 1, register), nft.same(register, b"\x7f")),
+        *(nft.load_network(13, 1, register), nft.differs(register, b"\0")),  # not systemd-resolved
+        *(nft.load_network(15, 1, register), nft.same(register, b"\x35")),
+    )
+    flags = nft.SET_TIMEOUT | nft.SET_DYNAMIC
+    return [
+        nft.new_set(TABLE, *_DROPPED, (nft.TYPE_NFPROTO, 1), flags=flags, family=FAMILY),
+        nft.plain_chain(TABLE, _FAILED, family=FAMILY),
+        _rule(_FAILED, *from_probe_server, drop),
+        _rule(_FAILED, nft.load_protocol(register), nft.count_in_set(*_DROPPED, register, _DROPPED_MS)),
+        _rule(_FAILED, drop),
+    ]
+
+
 def _match(offset: int, value: bytes, mask: bytes) -> list[bytes]:
     """Build expressions that drop a packet whose masked payload has ``value`` at ``offset``."""
     found = []
@@ -256,7 +300,7 @@ def _match(offset: int, value: bytes, mask: bytes) -> list[bytes]:
         register = nft.REG32_00
         found += [nft.load_payload(offset + at, len(piece), register), nft.masked(register, bits)]
         found.append(nft.same(register, piece))
-    return [*found, nft.verdict(nft.DROP)]
+    return [*found, nft.go_to(_FAILED)]
 
 
 def _rule(chain: str, *expressions: bytes) -> bytes:

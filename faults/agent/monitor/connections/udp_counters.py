@@ -11,6 +11,7 @@ import os
 import re
 import socket
 import struct
+from collections.abc import Sequence
 
 from faults.agent.kernel import nft
 
@@ -59,11 +60,16 @@ def bound_ports() -> dict[int, int]:
 
 
 class UdpCounters:
-    """The counters of the namespace in which the object is created. Its methods raise OSError."""
+    """The counters of the namespace in which the object is created. Its methods raise OSError.
 
-    def __init__(self, suffix: str = "", hook: int = nft.HOOK_INPUT) -> None:
+    ``selectors`` are alternative lists of nftables expressions. They select other packets than all UDP.
+    """
+
+    def __init__(
+        self, suffix: str = "", hook: int = nft.HOOK_INPUT, selectors: Sequence[Sequence[bytes]] = ()
+    ) -> None:
         self._name = f"udp_flows_seatrial_{os.getpid()}{suffix}"
-        self._hook = hook
+        self._hook, self._selectors = hook, selectors
         self._versions: set[int] = set()
         self._nft = nft.Nft()
 
@@ -93,9 +99,11 @@ class UdpCounters:
         first = nft.REG32_00
         # The kernel has a fast path for loads of up to four bytes.
         addresses = (nft.load_network(offset + at, length, first + at // 4) for at in (0, length))
-        count = (
+        udp = (
             nft.load_network(9, 1, first) if version == 4 else nft.load_meta(nft.META_L4PROTO, first),
             nft.same(first, bytes([socket.IPPROTO_UDP])),
+        )
+        count = (
             *addresses,
             nft.load_transport(0, 4, first + length // 2),
             nft.count_in_set("flows", 1, first, _EXPIRY_MS),
@@ -105,5 +113,5 @@ class UdpCounters:
             nft.table(self._name, family=family, owned=True),
             nft.new_set(self._name, "flows", 1, key, flags=flags, family=family),
             nft.chain(self._name, "count", self._hook, _PRIORITY, family=family),
-            nft.rule(self._name, "count", *count, family=family),
+            *(nft.rule(self._name, "count", *one, *count, family=family) for one in self._selectors or [udp]),
         ]

@@ -19,7 +19,7 @@ from faults.agent.monitor.node_registry import WatchedNode, WatchedNodes
 TCP, UDP = int(socket.IPPROTO_TCP), int(socket.IPPROTO_UDP)
 _NAMES = {TCP: "tcp", UDP: "udp"}
 _HEAD = {TCP: 20, UDP: 8}
-_MARK = b"SeaT"
+PROBE_PREFIX = b"SeaT"
 """The payload prefix of probe packets."""
 SYN, _ACK = 0x02, 0x10
 _IP_PKTINFO, _SO_RCVBUFFORCE = 8, 33
@@ -53,7 +53,7 @@ class Path(NamedTuple):
     to_port: int
     flags: int = _ACK
 
-    def send(self, sock: socket.socket, data: bytes, prefix: bytes = _MARK) -> None:
+    def send(self, sock: socket.socket, data: bytes, prefix: bytes = PROBE_PREFIX) -> None:
         """Send a probe through a raw socket. Raises OSError."""
         source = socket.inet_pton(sock.family, self.here)
         if sock.family == socket.AF_INET:
@@ -62,7 +62,7 @@ class Path(NamedTuple):
             info = (socket.IPPROTO_IPV6, socket.IPV6_PKTINFO, source + bytes(4))
         sock.sendmsg([self.encapsulate(data, prefix)], [info], 0, (self.there, 0))
 
-    def encapsulate(self, data: bytes, prefix: bytes = _MARK) -> bytes:
+    def encapsulate(self, data: bytes, prefix: bytes = PROBE_PREFIX) -> bytes:
         """Prepend the transport header and the probe prefix to ``data``."""
         data = prefix + data
         if self.protocol == TCP:
@@ -85,7 +85,7 @@ class Path(NamedTuple):
         return struct.pack(">H", ~total & 0xFFFF)
 
 
-def probe_payload(protocol: int, family: int, packet: bytes, prefix: bytes = _MARK) -> bytes:
+def probe_payload(protocol: int, family: int, packet: bytes, prefix: bytes = PROBE_PREFIX) -> bytes:
     """Return the payload of a probe packet, or empty bytes for any other packet."""
     start = 4 * (packet[0] & 15) if family == socket.AF_INET and packet else 0
     carried = packet[start + _HEAD[protocol] :]
@@ -93,7 +93,7 @@ def probe_payload(protocol: int, family: int, packet: bytes, prefix: bytes = _MA
 
 
 def open_raw_socket(
-    nodes: WatchedNodes, node: WatchedNode, protocol: int, prefix: bytes = _MARK
+    nodes: WatchedNodes, node: WatchedNode, protocol: int, prefix: bytes = PROBE_PREFIX
 ) -> socket.socket:
     """Open a raw socket that sends and receives probes in the node's network namespace.
 

@@ -1,0 +1,94 @@
+"""Measurement of the nodes' own traffic, where a fault has no effect without it: blocked ports and twins."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass, field
+from functools import partial
+from typing import Any
+
+from faults.conditions.ports import PortCut
+from faults.twins import Twins
+from runner.judge.claims.measurement import Measurement, Phase, Schedule
+from runner.plan.model import PlannedTrial
+
+POLL_S = 0.5
+
+
+@dataclass
+class _Search:
+    """The search for the traffic of one fault occurrence."""
+
+    trial: str
+    links: Mapping[str, Any]
+    """The links, in the format of the agent's ``cuts`` or ``port_cuts``."""
+    required: frozenset[str]
+    """The nodes that must all send; if empty, any node is enough."""
+    senders: set[str] = field(default_factory=set)
+    is_pending: bool = False
+    is_over: bool = False
+    is_done: bool = False
+    has_error: bool = False
+
+
+class TrafficMeasurement(Measurement):
+    """Polls the hosts from the start of a fault until the traffic is found or the fault has ended."""
+
+    def __init__(self, schedule: Schedule) -> None:
+        super().__init__(schedule)
+        self._searches: dict[str, _Search] = {}
+
+    def forget(self, trials: Collection[str]) -> None:
+        """Stop searching for the traffic of these fault occurrences."""
+        for trial in self._searches.keys() & set(trials):
+            self._finish(self._searches.pop(trial))
+
+    def begun(self, phase: Phase) -> None:
+        """Start, update or end the search of each occurrence."""
+        active = {trial.name: trial for trial in phase.present if not phase.healed}
+        for name, trial in active.items():
+            links, required = _links(phase, trial)
+            if links:
+                self._searches.setdefault(name, _Search(name, links, required)).links = links
+        for name, search in self._searches.items():
+            end_s = active[name].end_s if name in active else phase.change.at_s
+            search.is_over = end_s is not None and end_s <= phase.change.at_s
+            self._poll(search)
+
+    def _poll(self, search: _Search) -> None:
+        if search.is_pending or search.is_done:
+            return
+        search.is_pending = True
+        then = partial(self._received, search, search.is_over)
+        fields = {"key": search.trial, "of": search.links, "each": bool(search.required)}
+        self._run.ask("traffic", then, otherwise=partial(then, {}), eye=True, **fields)
+
+    def _received(self, search: _Search, was_last: bool, reply: Mapping[str, Any]) -> None:
+        search.is_pending = False
+        new, errors = set(reply.get("senders", ())) - search.senders, reply.get("errors")
+        search.senders |= new
+        if new:
+            self._run.write("traffic", trial=search.trial, senders=sorted(new))
+        elif errors and not search.has_error:
+            search.has_error = True
+            self._run.write("traffic", trial=search.trial, senders=[], problem=errors[0])
+        if was_last or search.is_done or (search.senders and search.required <= search.senders):
+            self._finish(search)
+        elif search.is_over:
+            self._poll(search)
+        else:
+            self._run.look(self._run.timeline() + POLL_S, partial(self._poll, search))
+
+    def _finish(self, search: _Search) -> None:
+        search.is_done = True
+        self._run.ask("traffic", lambda _: None, eye=True, key=search.trial, of=None)
+
+
+def _links(phase: Phase, trial: PlannedTrial) -> tuple[Mapping[str, Any] | None, frozenset[str]]:
+    """Return the links that must carry traffic in this phase, if any, and the nodes that must all send."""
+    if isinstance(trial.fault, Twins):
+        twins = [name for name in trial.chosen.targets if name not in trial.fault.of]
+        peers = [name for name in trial.chosen.sides["b"] if name not in twins]
+        return {"blocks": [twins, peers], "cut": [[0, 1]]}, frozenset(twins)
+    has_ports = "port_cut" in trial.fault.claims()
+    return phase.state_of(trial).get(PortCut.key) if has_ports else None, frozenset()

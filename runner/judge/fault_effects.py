@@ -1,0 +1,141 @@
+"""The rule "faults need an effect": a fault must have run at its planned time and touched the nodes.
+
+The claims verify a fault's mechanism, mostly with Seatrial's own probes. This module then looks for evidence
+that the fault met the nodes' own activity. Faults that act on processes, clocks or whole links need none.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from math import inf
+
+from faults.quantities import format_bytes
+from runner.judge.claims.result import TOLERANCE_S
+from runner.judge.state.index import JournalIndex
+from runner.judge.state.occurrences import Interval, Occurrence
+from runner.predicates.share import names
+from runner.records.verdict import Evidence
+
+TIMING, EFFECT = "start of the fault", "effect on the nodes"
+"""The subjects of this module's evidence."""
+POSTPONED_S = 1.0
+"""The time by which a step may be scheduled late, in addition to one sampling interval."""
+LATE_FRACTION, LATE_MIN_S, LATE_MAX_S = 0.25, 2.0, 10.0
+"""A scheduled fault may be applied late by this fraction of its duration, within these bounds."""
+NEAR_LIMIT = 0.9
+"""The fraction of a memory limit from which a node counts as constrained by it."""
+
+EffectCheck = Callable[[JournalIndex, Occurrence], str]
+"""Returns why an occurrence is not known to have touched the nodes, or an empty string."""
+
+
+def missing_effects(
+    index: JournalIndex, trial: Occurrence, intervals: Sequence[Interval]
+) -> tuple[Evidence, ...]:
+    """Return the reasons why a fault whose mechanism is verified does not count.
+
+    Journals of earlier versions lack the measurements, so their faults count.
+    """
+    if not index.header.get("records_effects"):
+        return ()
+    late = [
+        Evidence(TIMING, "at the planned time", why, t, None) for t, why in _delays(index, trial, intervals)
+    ]
+    checks = [_BY_CLAIM[claim] for claim in sorted(trial.claims & _BY_CLAIM.keys())]
+    reasons = [check(index, trial) for check in (*checks, *([_twins] if trial.kind == "twins" else ()))]
+    untouched = [Evidence(EFFECT, "the nodes are affected", why, trial.start, None) for why in reasons if why]
+    return (*late[:1], *untouched)
+
+
+def _delays(
+    index: JournalIndex, trial: Occurrence, intervals: Sequence[Interval]
+) -> Iterator[tuple[float, str]]:
+    """Yield the time and description of each start that was too late."""
+    for event in index.effects:
+        if event["event"] == "postponed" and event["step"] == trial.step:
+            late_s = trial.start - event["due"]
+            is_own = event["start"] - TOLERANCE_S <= trial.start <= event["start"] + POSTPONED_S
+            if is_own and late_s > POSTPONED_S + index.every():
+                cause = ", which was before the steady state" if event["due"] < index.start else ""
+                yield (
+                    trial.start,
+                    f"it began {late_s:.1f} s after its planned time{cause}; choose a later 'at'",
+                )
+    for interval in intervals:
+        length_s = (index.closed if interval.end is None else interval.end) - interval.start
+        began = _applied_at(index, trial, interval)
+        if began - interval.start > min(max(LATE_FRACTION * length_s, LATE_MIN_S), LATE_MAX_S):
+            yield began, f"it was applied {began - interval.start:.1f} s late; check the load of the hosts"
+
+
+def _applied_at(index: JournalIndex, trial: Occurrence, interval: Interval) -> float:
+    if trial.kind == "request" and trial.name in index.activities:
+        return index.activities[trial.name].get("from") or interval.start
+    change = None if trial.kind == "activity" else index.line.near(interval.start)
+    return change.at if change else interval.start
+
+
+def _senders(index: JournalIndex, trial: Occurrence) -> tuple[set[str], str]:
+    """Return the nodes whose own traffic was seen, and why the measurement was incomplete, if it was."""
+    senders, problem = set[str](), ""
+    for event in index.effects:
+        if (
+            event["event"] == "traffic"
+            and event["trial"] == trial.name
+            and event["t"] >= trial.start - TOLERANCE_S
+        ):
+            senders.update(event["senders"])
+            problem = event.get("problem") or problem
+    return senders, problem
+
+
+def _ports(index: JournalIndex, trial: Occurrence) -> str:
+    senders, problem = _senders(index, trial)
+    if senders:
+        return ""
+    return problem or "no node used the blocked ports across the cut; check 'ports', or lengthen the fault"
+
+
+def _twins(index: JournalIndex, trial: Occurrence) -> str:
+    twins = [name for name in trial.targets if name in trial.sides.get("b", ())]
+    for crash in index.processes.crashes:
+        if crash.node in twins and trial.start <= crash.t <= min(index.closed, trial.end or inf):
+            return f"the twin {crash.node} exited at {crash.t - index.start:.1f} s ({crash.how}){crash.quote}"
+    senders, problem = _senders(index, trial)
+    if alone := [name for name in twins if name not in senders]:
+        return problem or f"the twin {names(alone)} had no connection to its side; check the spare's peers"
+    return ""
+
+
+def _dns(index: JournalIndex, trial: Occurrence) -> str:
+    start, end = trial.start - TOLERANCE_S, trial.end or inf
+    drops = (event for event in index.effects if event["event"] == "dns_dropped")
+    if any(e["node"] in trial.targets and e["from"] < end and start < e["t"] for e in drops):
+        return ""
+    return (
+        f"no DNS response to {names(trial.targets)} was dropped, so the names were cached or not queried; "
+        "check 'fail', or restart the nodes during the fault"
+    )
+
+
+def _memory(index: JournalIndex, trial: Occurrence) -> str:
+    """Require that a target reached its memory limit, unless the fault also limits another resource."""
+    peak = 0
+    for interval in trial.intervals:
+        end = index.closed if interval.end is None else interval.end
+        limits = index.line.state((interval.start + end) / 2).get("limits", {})
+        for node in (n for n in trial.targets if interval.units is None or n in interval.units):
+            if limits.get(node, {}).keys() != {"memory"}:
+                return ""
+            samples = (event["nodes"].get(node) for event in index.usages)
+            for sample in (s for s in samples if s and interval.start <= s["at"] <= end):
+                used = max(sample.get("memory") or 0, sample.get("memory_peak") or 0)
+                if sample.get("memory_failures") or used >= NEAR_LIMIT * limits[node]["memory"]:
+                    return ""
+                peak = max(peak, used)
+            if any(c.node == node and interval.start <= c.t <= end for c in index.processes.crashes):
+                return ""  # an OOM kill can precede the first sample
+    return f"no target reached the memory limit; peak usage was {format_bytes(peak)}, so lower 'memory'"
+
+
+_BY_CLAIM: Mapping[str, EffectCheck] = {"port_cut": _ports, "dns": _dns, "starved": _memory}
