@@ -321,8 +321,19 @@ class Ledger:
                 if rivals := [n for n in by if self.chain[n].get(height) == digest]:
                     top = min(self.tip[node][0], max(self.tip[n][0] for n in rivals))
                     ancestor = self._common_height(node, rivals[:WITNESSES], height)
+                    if EMPTY in own.values():
+                        rival = max(rivals, key=self.tip.__getitem__)
+                        sides = [self._blocks_above(n, ancestor, height) for n in (node, rival)]
+                        return Depth(min(side.least for side in sides), min(side.most for side in sides))
                     return Depth(max(0, top - height + 1), max(0, top - ancestor))
         return Depth()
+
+    def _blocks_above(self, node: str, ancestor: int, fork: int) -> Depth:
+        """Return the bounds on the length of a branch with empty slots, which differs from ``fork`` on."""
+        tip = self.tip[node][0]
+        known = {h: digest == EMPTY for h, digest in self.chain[node].items() if ancestor < h <= tip}
+        least = sum(h >= fork and not is_empty for h, is_empty in known.items())
+        return Depth(least, max(least, tip - ancestor - sum(known.values())))
 
     def _common_height(self, node: str, others: Sequence[str], below: int) -> int:
         """Return the greatest height under ``below`` at which the node and another had the same block."""

@@ -1,7 +1,8 @@
 """How deep each node's reorgs were, from the head blocks that it reported and that were read again. Pure.
 
 A hash is assumed to commit to the block's ancestors. Hashes are known at some heights only, so a depth is an
-interval. Reorgs that follow each other within two samples may count as one.
+interval. It counts blocks, not empty slots. Reorgs that follow each other within two samples may count
+as one.
 """
 
 from __future__ import annotations
@@ -38,6 +39,18 @@ class _Block(NamedTuple):
     digest: str
     first_seen: float
     last_seen: float
+    is_buried: bool = False
+    """Whether the block was seen below the tip, so that a later block was built on it."""
+
+
+class _Rewind(NamedTuple):
+    """A restart below the former tip. The node may replay its chain, or replace it."""
+
+    t: float
+    tip: int
+    replayed: int
+    """The greatest height that is known to be unchanged, as of ``checked``."""
+    checked: float
 
 
 @dataclass
@@ -51,6 +64,8 @@ class _Reorg:
     """The old chain ended at this height or below."""
     intact: int = -1
     """The greatest height that was certainly kept."""
+    is_buried: bool = True
+    """Whether the block at ``lowest`` had a descendant."""
 
 
 class _NodeReorgs:
@@ -62,25 +77,50 @@ class _NodeReorgs:
         """When the node first left a tip, since a block was last read again."""
         self.jumps: list[tuple[float, int]] = []
         """The time and former height of each advance after which no earlier block was read again."""
+        self.rewind: _Rewind | None = None
         self._blocks: dict[int, _Block] = {}
+        self._filled: dict[int, float] = {}
+        self._empty: dict[int, float] = {}
+        """Height → when it was first seen with a block, and without one."""
         self._top, self._tip_seen = -1, -inf
 
     def take(self, t: float, points: Sequence[Point], tip: Point | None, restarts: Sequence[float]) -> None:
-        if tip and tip[0] < self.tip and not any(self._tip_seen < at <= t + 1 for at in restarts):
-            # After a restart, a node may replay the same chain from a lower height.
+        if tip and tip[0] < self.tip and any(self._tip_seen < at <= t + 1 for at in restarts):
+            self.rewind = _Rewind(t, max(self.tip, self.rewind.tip if self.rewind else 0), -1, t)
+        elif tip and tip[0] < self.tip:
             self.reorgs.append(_Reorg(self._tip_seen, t, tip[0] + 1, self.tip, self.tip))
             self._blocks = {h: block for h, block in self._blocks.items() if h <= tip[0]}
             self._top = self.tip = tip[0]
         for height, digest in points:
-            self._compare(t, height, digest)
+            self._compare(t, height, digest, tip[0] if tip else self.tip)
         if tip:
+            if self.rewind and tip[0] >= self.rewind.tip:
+                self.rewind = None  # from here on, the former tip is read again like any other
             if self.verified < self.tip < tip[0]:
                 self.unverified_since = min(self.unverified_since, t)
                 self.jumps.append((t, self.tip))
             self.tip, self._top, self._tip_seen = tip[0], max(self._top, tip[0]), t
 
-    def _compare(self, t: float, height: int, digest: str) -> None:
+    def bounds(self, reorg: _Reorg) -> tuple[int, int]:
+        """Return the least and the greatest number of blocks that a reorg replaced."""
+        least, most = reorg.highest - reorg.lowest + 1, reorg.top - reorg.intact
+        if not self._empty:
+            return least, most
+        span = range(reorg.intact + 1, reorg.top + 1)
+        blocks, empty = (
+            {
+                h
+                for h in (span if most < len(seen) else seen)
+                if h in span and seen.get(h, inf) < reorg.noticed
+            }
+            for seen in (self._filled, self._empty)
+        )
+        least = max(1, sum(reorg.lowest <= height <= reorg.highest for height in blocks))
+        return least, max(least, most - len(empty - blocks))
+
+    def _compare(self, t: float, height: int, digest: str, tip: int) -> None:
         old, first_seen = self._blocks.get(height), t
+        (self._empty if digest == EMPTY else self._filled).setdefault(height, t)
         if old is not None and old.first_seen < t:
             self.verified, self.unverified_since = max(self.verified, height), inf
             while self.jumps and old.first_seen < self.jumps[-1][0]:
@@ -89,8 +129,8 @@ class _NodeReorgs:
                 self._replaced(t, height, old)
             elif digest != EMPTY:
                 first_seen = old.first_seen
-                self._kept(height, old)
-        self._blocks[height] = _Block(digest, first_seen, t)
+                self._kept(t, height, old)
+        self._blocks[height] = _Block(digest, first_seen, t, height < tip)
 
     def _since(self, block: _Block) -> list[_Reorg]:
         """Return the reorgs noticed since a block was last seen, oldest first."""
@@ -100,13 +140,38 @@ class _NodeReorgs:
         return self.reorgs[first:]
 
     def _replaced(self, t: float, height: int, old: _Block) -> None:
+        if (rewind := self.rewind) and old.last_seen < rewind.t:
+            self.reorgs.append(
+                _Reorg(rewind.t, t, height, max(height, rewind.tip), self._top, rewind.replayed)
+            )
+            self.rewind = None
+            return
         for reorg in self._since(old):
-            if old.last_seen < reorg.noticed and reorg.intact < height <= reorg.top:
+            is_inside = old.last_seen < reorg.noticed and reorg.intact < height <= reorg.top
+            if is_inside and not self._is_separate(reorg, height, old):
+                reorg.is_buried = old.is_buried if height < reorg.lowest else reorg.is_buried
                 reorg.lowest, reorg.highest = min(reorg.lowest, height), max(reorg.highest, height)
                 return
-        self.reorgs.append(_Reorg(old.last_seen, t, height, height, max(self._top, height)))
+        top = max(self._top, height)
+        self.reorgs.append(_Reorg(old.last_seen, t, height, height, top, is_buried=old.is_buried))
 
-    def _kept(self, height: int, old: _Block) -> None:
+    def _is_separate(self, reorg: _Reorg, height: int, old: _Block) -> bool:
+        """Check whether the lower of two replaced blocks may have been orphaned by a block between them."""
+        if height < reorg.lowest:
+            is_buried, low, high, seen = old.is_buried, height, reorg.lowest, reorg.after
+        else:
+            is_buried, low, high, seen = (
+                reorg.is_buried or reorg.lowest < reorg.highest,
+                reorg.highest,
+                height,
+                old.last_seen,
+            )
+        between = (block for h, block in self._blocks.items() if low < h < high)
+        return not is_buried and any(block.digest != EMPTY and block.first_seen <= seen for block in between)
+
+    def _kept(self, t: float, height: int, old: _Block) -> None:
+        if (rewind := self.rewind) and old.first_seen < rewind.t and height > rewind.replayed:
+            self.rewind = rewind._replace(replayed=height, checked=t)
         for reorg in self._since(old):
             if height < reorg.lowest and old.first_seen <= reorg.after:
                 reorg.intact = max(reorg.intact, height)
@@ -137,11 +202,10 @@ class Reorgs:
         """Return the bounds on the node's deepest reorg from ``since`` on."""
         self._catch_up()
         own = self._nodes.get(node) or _NodeReorgs()
-        depths = [
-            Depth(r.highest - r.lowest + 1, r.top - r.intact, now - r.noticed < SEARCH_SAMPLES * sample_s)
-            for r in own.reorgs
-            if r.noticed >= since
-        ]
+        search_s = SEARCH_SAMPLES * sample_s
+        depths = [Depth(*own.bounds(r), now - r.noticed < search_s) for r in own.reorgs if r.noticed >= since]
+        if rewind := own.rewind:
+            depths.append(Depth(0, rewind.tip - rewind.replayed, now - rewind.checked < search_s))
         if now - own.unverified_since > REREAD_SAMPLES * sample_s:
             depths.append(Depth(0, own.tip))  # any reorg to a longer chain would go unnoticed
         settled = bisect_left(own.jumps, (now - REREAD_SAMPLES * sample_s, 0))

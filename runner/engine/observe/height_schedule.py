@@ -99,6 +99,7 @@ class HeightSchedule:
             control, reread = chain.slots.next_height(), chain.reread_height(t)
             yield chain.spare or chain.lookup, reread
             yield chain.lookup, control
+            yield from chain.next_batch()
             if chain.lookup is not chain.spare and control is None and (chain.spare or reread is None):
                 free.add(node)
         if free:

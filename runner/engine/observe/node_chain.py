@@ -6,6 +6,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from runner.engine.observe.block_anchors import Anchors
+from runner.engine.observe.block_batches import BlockBatches
 from runner.engine.observe.empty_slots import EmptySlots
 from runner.engine.observe.node_facts import QueryState
 from runner.engine.observe.queries import WatchedFacts
@@ -30,6 +31,9 @@ class NodeChain:
         # Without a query by height, overlapping lists of recent blocks link the tip to the anchors.
         traced = fact in watched.reorgs or (fact in watched.prefixes and self.lookup is None)
         self._tracer = ReorgTracer() if traced else None
+        is_batched = fact in watched.reorgs and self._has_tip_query
+        self._batch = [one for one in self._lookups if is_batched and one.question.batched]
+        self._batches = BlockBatches()
         self._anchors_first = False
         self.slots = EmptySlots()
         self.tip: int | None = None
@@ -48,6 +52,7 @@ class NodeChain:
     def restarted(self, t: float) -> None:
         """Discard the previous process's state, and schedule a re-read of the pre-fault blocks."""
         self.anchors.restarted(t)
+        self._batches.restarted()
         self.slots, self.tip, self.reached = EmptySlots(), None, None
 
     def update(self, facts: Mapping[str, Any], t: float) -> None:
@@ -62,11 +67,17 @@ class NodeChain:
         if self.tip is not None and self.tip != self.reached:
             self.reached, self.first = self.tip, self.tip if self.first is None else self.first
             self.slots.saw_tip(self.tip)
+            if self._batch:
+                self._batches.saw_tip(self.tip)
+        batch = {one.asked: one.result(self.fact) for one in self._batch if one.asked is not None}
+        vacant = self._batches.empty_slots(batch) if batch else ()
         for lookup in self._lookups:
             if lookup.asked is None:
                 continue
             points = lookup.fresh.get(self.fact, [])
-            if (empty := self.slots.add_result(lookup.asked, lookup.result(self.fact))) is not None:
+            if lookup.question.batched:
+                points += [[lookup.asked, EMPTY]] if lookup.asked in vacant else []
+            elif (empty := self.slots.add_result(lookup.asked, lookup.result(self.fact))) is not None:
                 points.append([empty, EMPTY])
             # A block above the tip is not final yet, or is on a chain that the node has left.
             lookup.fresh[self.fact] = [p for p in points if self.reached is not None and p[0] <= self.reached]
@@ -78,7 +89,10 @@ class NodeChain:
     def confirmed(self, t: float) -> list[Point]:
         """Return the blocks that the sample at ``t`` read again and found unchanged."""
         found: set[Point] = set()
-        for one in (one for one in self._sources if one.responded):
+        if self._tracer and (batch := [one for one in self._batch if one.asked is not None]):
+            points = [point for one in batch for point in one.points(self.fact)]
+            found.update(self._tracer.check(points, min(one.sent for one in batch), rereads=True))
+        for one in (one for one in self._sources if one.responded and not one.question.batched):
             points = one.points(self.fact)
             found.update(self.anchors.check(points, one.sent))
             found.update(self._tracer.check(points, one.sent) if self._tracer else ())
@@ -93,6 +107,11 @@ class NodeChain:
         if height is None and (self._anchors_first or self._tracer is None):
             height = self.anchors.routine_height(self.tip, t)
         return self._tracer.next_height(self.tip) if height is None and self._tracer else height
+
+    def next_batch(self) -> list[tuple[QueryState, int]]:
+        """Choose the heights to read together, each with its query."""
+        heights = self._batches.next_heights(len(self._batch)) if self._batch else ()
+        return list(zip(self._batch, heights, strict=False))
 
     def idle_height(self) -> int | None:
         """Choose the tip if no other query would notice that its block was replaced."""

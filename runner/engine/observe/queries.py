@@ -27,6 +27,8 @@ DEFAULT_EVERY_S = 0.5
 DEFAULT_PORT = "status"
 """The port name that Python observers use if the scenario specifies none."""
 HEX = "0x" + QUERIED_HEIGHT
+BATCH_SIZE = 6
+"""Heights that are read at once from a node whose reorgs are measured."""
 COMMAND_TIMEOUT_S = 3.0
 """Default timeout of observer commands. They are slow on a busy host, which is not the node's fault."""
 
@@ -48,6 +50,8 @@ class NodeQuery:
     """The ``timeout`` that the scenario sets, if any."""
     on_demand: bool = False
     """Whether this query by height only reads known blocks again."""
+    batched: bool = False
+    """Whether this is one of the queries that read several heights in the same round."""
 
     @property
     def is_polled(self) -> bool:
@@ -126,7 +130,9 @@ def _group_queries(
                 )
     # A query has one request in flight, so watched facts get a second one: comparisons need the first.
     polled = [one for one in out if one.about is not None and not one.on_demand]
-    return out + [replace(one, on_demand=True) for one in polled if one.observer.points & watched.facts]
+    out += [replace(one, on_demand=True) for one in polled if one.observer.points & watched.facts]
+    traced = [one for one in polled if one.observer.points & watched.reorgs and not one.ask.command]
+    return out + [replace(one, on_demand=True, batched=True) for one in traced[:1]] * BATCH_SIZE
 
 
 def _height_fact(ask: Observe, observer: Observer) -> tuple[str | None, bool]:

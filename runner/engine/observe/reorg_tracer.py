@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from bisect import bisect_right
 from collections.abc import Iterable
 from math import inf
 
@@ -25,6 +26,8 @@ class ReorgTracer:
         self._tip: Point | None = None
         self._left: dict[int, float] = {}
         """Former tips that were not read again yet → when the node was seen to leave them."""
+        self._ahead: list[int] = []
+        """Known heights above a tip that fell, lowest first. Each is read again once the node reaches it."""
         self._suspects: list[int] = []
         """Known heights below a replaced block that may be replaced too, highest first."""
         self._postponed: dict[int, tuple[float, float]] = {}
@@ -42,11 +45,15 @@ class ReorgTracer:
             return
         if self._tip is not None and self._tip[0] != tip[0]:
             self._left.setdefault(self._tip[0], t)
-            if len(self._left) > BACKLOG:
+            while len(self._left) > BACKLOG:
                 del self._left[list(self._left)[BACKLOG // 2]]
         old_seen = self._store(*tip)
         if self._tip is not None and tip[0] < self._tip[0]:
             old_seen = self._first_seen.get(self._tip[0], t)
+            self._ahead = sorted(h for h, digest in self._blocks.items() if h > tip[0] and digest != EMPTY)
+        if passed := bisect_right(self._ahead, tip[0]):
+            self._left.setdefault(self._ahead[passed - 1], t)
+            del self._ahead[:passed]
         if old_seen is not None:
             self._search_below(tip[0], t, old_seen)
         self._tip = tip
@@ -54,13 +61,17 @@ class ReorgTracer:
             oldest = next(iter(self._blocks))
             del self._blocks[oldest], self._first_seen[oldest]
 
-    def check(self, points: Iterable[Point], sent: float) -> list[Point]:
-        """Process the blocks of a response; return those that were being re-read and are unchanged."""
+    def check(self, points: Iterable[Point], sent: float, *, rereads: bool = False) -> list[Point]:
+        """Process the blocks of a response; return those that were being re-read and are unchanged.
+
+        With ``rereads``, every known block counts as being re-read.
+        """
         confirmed = []
         for height, digest in sorted(points, reverse=True):
             suspect = height in self._suspects and sent >= self._searched_from
             if left := self._left.get(height, inf) <= sent:
                 del self._left[height]
+            is_reread = rereads and height in self._blocks
             if (old_seen := self._store(height, digest)) is not None:
                 if suspect:
                     self._suspects, self._step = (
@@ -69,7 +80,7 @@ class ReorgTracer:
                     )
                 elif not self._suspects or height > self._suspects[0]:
                     self._search_below(height, sent, old_seen)
-            elif (suspect or left) and digest != EMPTY:
+            elif (suspect or left or is_reread) and digest != EMPTY:
                 confirmed.append((height, digest))
                 if suspect and self._first_seen[height] > self._old_chain_seen:
                     self._suspects.remove(height)  # the fork may still be below it

@@ -98,3 +98,51 @@ def test_forks_whose_blocks_are_in_different_slots_disagree(forked, expected):
     )
     assert {result(chains.run(until), {"agree": "finalized"}) for until in range(10, 20)} == {expected}
     assert result(chains, {"no_conflict": "finalized"}) is expected
+
+
+def slots(stride, orphans, depth=1):
+    """Return a chain with a block every ``stride`` slots that loses ``depth`` blocks up to each orphan."""
+
+    def tip(node, t):
+        return 96 + int(2 * t) // stride * stride
+
+    def block(node, height, t):
+        lost = any(0 <= last - height < depth * stride and tip(node, t) > last for last in orphans)
+        return None if height % stride or lost else f"b{height}"
+
+    return heads(block, tip)
+
+
+@pytest.mark.parametrize(("stride", "depth"), [(1, 1), (4, 1), (8, 1), (4, 2)])
+def test_a_reorg_depth_counts_blocks_and_not_empty_slots(stride, depth):
+    assert result(slots(stride, [128], depth).run(30), f"reorg_depth == {depth}", since=5) is HELD
+
+
+def test_frequent_reorgs_of_one_block_are_not_merged():
+    chains = slots(1, range(101, 200, 3))
+    assert {result(chains.run(until), "reorg_depth <= 1", since=2) for until in range(5, 25)} == {HELD}
+
+
+def rewound(depth, replaced, speed=2, by_height=True):
+    def tip(node, t):
+        return 700 + int(2 * t) if t <= 6 else min(700 + int(2 * t), 712 - depth + int(speed * (t - 6)))
+
+    chains = heads(replacing(713 - depth, at=6.1) if replaced else main_chain, tip, by_height=by_height).run(
+        6
+    )
+    for node in chains.names:
+        chains.write("started", t=6.1, node=node, why="restart")
+    return chains
+
+
+@pytest.mark.parametrize(("depth", "speed"), [(8, 2), (56, 2), (56, 14), (121, 2)])
+def test_a_rewind_below_the_first_observed_height_is_a_reorg(depth, speed):
+    assert result(rewound(depth, True, speed).run(12), "reorg_depth <= 3") is VIOLATED
+
+
+def test_a_replay_from_below_the_first_observed_height_is_not_a_reorg():
+    assert result(rewound(56, False, speed=10).run(20), "reorg_depth <= 3") is HELD
+
+
+def test_a_rewind_whose_old_blocks_were_not_read_again_is_unknown():
+    assert result(rewound(680, True).run(20), "reorg_depth <= 3") is UNKNOWN
