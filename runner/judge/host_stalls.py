@@ -332,11 +332,12 @@ class StallReview:
 
     def _is_idle_by_stall(self, window: Window, track: Track) -> bool:
         """Return whether a required standstill was never seen for long enough on a running host."""
-        timed = [one for one in _predicates(track.that) if isinstance(one, IntervalPredicate)]
-        if not timed or not _expects_idleness(track.that):
+        if not _expects_idleness(track.that):
             return False
         frame, spans = window.frame, self._stalls.disruptions()
-        needed_s = max(MIN_STALL_S, INTERVALS * self._interval_s(timed[0]))
+        (one,) = _predicates(track.that)
+        interval_s = self._interval_s(one) if isinstance(one, IntervalPredicate) else 0.0
+        needed_s = max(MIN_STALL_S, INTERVALS * interval_s)
         start = frame.opens - needed_s if window.phase == "after" else _onset(window)
         disrupted_s = sum(max(0.0, min(b, window.end) - max(a, start)) for a, b in spans)
         return disrupted_s > 0 and window.end - start - disrupted_s < needed_s - frame.sample_s
@@ -399,5 +400,6 @@ def _is_safety(that: That) -> bool:
 def _expects_idleness(that: That) -> bool:
     """Return whether nodes meet a condition by doing nothing."""
     if isinstance(that, Not):
-        return isinstance(_predicate(that.inner), Progress)
+        inner = _predicate(that.inner)
+        return inner is not None and inner.name in ("progress", "serves", "up", "propagates")
     return isinstance(_predicate(that), Stalled)

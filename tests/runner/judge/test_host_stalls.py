@@ -161,6 +161,15 @@ def test_a_standstill_must_be_seen_on_a_running_host(stall, verdict):
     assert result(run, expect("during", STALLED, of="split")).verdict == verdict
 
 
+def test_silence_that_is_expected_must_be_seen_on_a_running_host():
+    run = journal(lambda t, node: "timeout" if node == "n3" and 10 < t < 20 else chain(t)).split(
+        10, 20, SIDES
+    )
+    silent = expect("during", {"not": {"up": {"of": "n3"}}}, of="split", within="4s")
+    assert result(run, silent).verdict == "held"
+    assert result(starve(run, 10, 20), silent).verdict == "unknown"
+
+
 def test_a_rise_during_a_required_standstill_stands():
     run = starve(journal(halt(10, 25)).split(10, 30, SIDES), 22, 30)
     assert result(run, expect("during", STALLED, of="split", within="3s")).verdict == "violated"
