@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
+from collections.abc import Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -28,12 +29,13 @@ class TrialResult:
     directory: Path | None
     message: str = ""
     interrupted: bool = False
+    unsupported: Mapping[str, str] = field(default_factory=dict)
 
 
 def complete_trial(label: str, scenario: Scenario, outcome: Outcome, *, warn: Warn) -> TrialResult:
     """Write the reports of a trial that has ended, and return its result."""
     if outcome.directory is None:
-        return TrialResult(label, outcome.exit_code, None, None, outcome.message)
+        return TrialResult(label, outcome.exit_code, None, None, outcome.message, unsupported=outcome.unsupported)
     verdict = read_verdict(outcome.directory)
     events: list[dict[str, Any]] = []
     if verdict is None and outcome.verdict is not None:  # the run directory was lost meanwhile

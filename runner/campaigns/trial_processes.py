@@ -65,6 +65,13 @@ class ProcessExit(Generic[Key]):
             return bool(json.loads(self.out).get("verdict") == "violated")
         return False
 
+    @property
+    def unsupported(self) -> dict[str, str]:
+        """The steps that a host lacks a capability for, each with the reason, from the ``--json`` output."""
+        with suppress(ValueError, AttributeError, TypeError):
+            return dict(json.loads(self.out).get("unsupported") or {})
+        return {}
+
     def folder(self, trials: Path) -> Path:
         """Return the run folder named in the ``--json`` output, or an empty path if there is none."""
         run = ""

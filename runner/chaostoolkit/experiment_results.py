@@ -115,6 +115,7 @@ def merge_outcome(
     over: Mapping[str, Any], said: Mapping[str, Answer], broken: Sequence[str] = ()
 ) -> dict[str, Any]:
     """Merge the run's outcome with extra probe results (``said``) and activity failures."""
+    faults, over = over.get("faults"), {key: value for key, value in over.items() if key != "faults"}
     if over.get("verdict") == "held" and broken:
         over = {**over, "verdict": "inconclusive", "exit_code": INCONCLUSIVE, "reasons": list(broken)}
     if over.get("verdict") != "held" or not said:
@@ -124,5 +125,6 @@ def merge_outcome(
         if code and answers[verdict]:
             outcome = "violated" if verdict == "violated" else "inconclusive"
             return {**over, "verdict": outcome, "exit_code": code, "reasons": answers[verdict]}
-    reasons = [str(r).removeprefix("nothing was expected").removeprefix(", ") for r in over["reasons"]]
+    # A run without expectations of its own contributes only its faults.
+    reasons = over["reasons"] if faults is None else [", ".join(faults)]
     return {**over, "reasons": [*answers["held"], *filter(None, reasons)]}

@@ -50,6 +50,7 @@ def main() -> None:
 def _run_scenario(document: Mapping[str, Any], out: Path, stop: Any) -> dict[str, Any]:
     """Run the scenario and return its outcome."""
     from runner.engine.run import RunOptions, run_scenario
+    from runner.judge.outcome import fault_summary
     from runner.networks import drivers
     from runner.networks.base import NetworkError
     from runner.records.journal import JournalError
@@ -76,6 +77,7 @@ def _run_scenario(document: Mapping[str, Any], out: Path, stop: Any) -> dict[str
         "problems": list(outcome.problems),
         "verdict": verdict.verdict if verdict else None,
         "reasons": list(verdict.reasons) if verdict else [],
+        **({"faults": fault_summary(verdict.faults)} if verdict and not verdict.expectations else {}),
     }
 
 

@@ -77,7 +77,7 @@ def result_of(request: Request, responses: Mapping[str, Mapping[str, Any]]) -> R
         error = _error(request, response)
         text = ": ".join(filter(None, (error, response.get("body", "").strip())))
         output[node] = redact(text)[:EXCERPT_CHARS]
-        responded = response.get("status") or error.startswith("exit code")
+        responded = response.get("status") or response.get("code", 0) > 0
         if error and not (request.may_fail and responded):
             failed.append(node)
     return {

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 
 from runner.engine.scheduler import Scheduler
 from runner.engine.verifiability import unverifiable
@@ -16,11 +16,15 @@ from runner.plan.validate.host_requirements import (
 
 
 class PreflightError(Exception):
-    """The plan cannot run on these hosts, for the reasons in ``problems``. Nothing was changed."""
+    """The plan cannot run on these hosts, for the reasons in ``problems``. Nothing was changed.
 
-    def __init__(self, problems: Sequence[str]) -> None:
+    ``unsupported`` has the steps that a host lacks a capability for, each with the reason.
+    """
+
+    def __init__(self, problems: Sequence[str], unsupported: Mapping[str, str] | None = None) -> None:
         super().__init__("; ".join(problems))
         self.problems = tuple(problems)
+        self.unsupported = dict(unsupported or {})
 
 
 def check_hosts(plan: Plan, scheduler: Scheduler, fleet: Fleet) -> None:
@@ -28,10 +32,10 @@ def check_hosts(plan: Plan, scheduler: Scheduler, fleet: Fleet) -> None:
     wanted, hosts = required_capabilities(plan), fleet.capabilities
     named = hosts if len(hosts) > 1 else {"this machine": next(iter(hosts.values()))}
     lacking = [p for name, can in named.items() for p in missing_capabilities(wanted, can, name)]
-    problems = [str(p) for p in lacking or shaping_mismatch(wanted, named)]
-    if not problems:
-        refused = scheduler.dry_run()
-        problems = [refused] if refused else []
+    if lacking := lacking or shaping_mismatch(wanted, named):
+        raise PreflightError([str(p) for p in lacking], {p.step: p.text for p in reversed(lacking)})
+    refused = scheduler.dry_run()
+    problems = [refused] if refused else []
     if not problems and fleet.several:
         found = (unverifiable(plan, trial, fleet.probe_routes, fleet.host_of) for trial in plan.trials)
         problems = list(dict.fromkeys(one.text for one in found if one and one.fixable))

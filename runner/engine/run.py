@@ -10,7 +10,7 @@ from __future__ import annotations
 import random
 import shutil
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any, Literal
 
@@ -50,6 +50,8 @@ class Outcome:
     directory: Path | None = None
     verdict: Verdict | None = None
     problems: tuple[str, ...] = ()
+    unsupported: Mapping[str, str] = field(default_factory=dict)
+    """The steps that a host lacks a capability for, each with the reason."""
 
 
 @dataclass(frozen=True)
@@ -182,7 +184,9 @@ def _refused(error: PreflightError | Missing, left: list[str], directory: RunDir
     problems = error.problems if isinstance(error, PreflightError) else (str(error),)
     if left:
         return Outcome(NOT_HEALED, "; ".join(left), problems=problems)
-    return Outcome(BAD_INPUT, "the scenario cannot be run here; nothing was changed", problems=problems)
+    unsupported = error.unsupported if isinstance(error, PreflightError) else {}
+    text = "the scenario cannot be run here; nothing was changed"
+    return Outcome(BAD_INPUT, text, problems=problems, unsupported=unsupported)
 
 
 def _write(live: LiveRun, scenario: Scenario, directory: RunDirectory, verdict: Verdict) -> None:

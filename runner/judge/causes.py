@@ -23,11 +23,12 @@ def causes_of(window: Window, members: list[Resolution]) -> tuple[Cause, ...]:
 
 
 def subject(leaf: Is | Named) -> Cause:
-    """Return the cause that only names a condition and its fact."""
+    """Return the cause that only names a condition and its fact or pattern."""
     if isinstance(leaf, Is):
         return Cause(BOUND, leaf.bound.fact)
-    fact = getattr(leaf.predicate, "fact", "")
-    return Cause(leaf.predicate.name, fact if isinstance(fact, str) else "")
+    fields = (getattr(leaf.predicate, name, "") for name in ("fact", "pattern"))
+    fact, pattern = (value if isinstance(value, str) else "" for value in fields)
+    return Cause(leaf.predicate.name, fact, pattern)
 
 
 def _causes(track: Track, result: Resolution) -> list[Cause]:
@@ -35,7 +36,11 @@ def _causes(track: Track, result: Resolution) -> list[Cause]:
         return []
     details = found.causes or (Cause(kind="" if found.silent_since is None else "unresponsive"),)
     subjects = [subject(leaf) for leaf in leaves(track.that)]
-    return [replace(one, condition=of.condition, fact=of.fact) for of in subjects for one in details]
+    return [
+        replace(one, condition=of.condition, fact=of.fact, pattern=of.pattern)
+        for of in subjects
+        for one in details
+    ]
 
 
 def _failure(track: Track, at: float | None) -> Finding | None:

@@ -150,18 +150,25 @@ def _held_summary(
     )
     many = f"all {len(expectations)} expectations" if len(expectations) > 1 else "the expectation"
     text = (f"{many} held" if expectations else "nothing was expected") + left_out
+    text = ", ".join([text, *fault_summary(faults)])
+    if slowest is not None:
+        text += f"; slowest recovery {slowest.recovery_s:.1f} s ({slowest.name})"
+    return text
+
+
+def fault_summary(faults: Sequence[FaultVerdict]) -> list[str]:
+    """Describe the faults, activities and requests of a held run."""
+    parts = []
     done = sum(f.kind == "activity" for f in faults)
     proved = [f for f in faults if f.kind not in ("activity", "request")]
     unseen = [f for f in proved if f.healed is None and f.ended_by != "plan"]
     if gone := len(proved) - len(unseen):
-        text += f", {gone} faults verified and healed" if gone > 1 else ", the fault verified and healed"
+        parts.append(f"{gone} faults verified and healed" if gone > 1 else "the fault verified and healed")
     if unseen:
         which = ", ".join(f"'{f.name}'" for f in unseen[:3]) + (" and others" if len(unseen) > 3 else "")
-        text += f", {which} verified until the end of the run (heal not checked)"
+        parts.append(f"{which} verified until the end of the run (heal not checked)")
     if done:
-        text += f", {done} activities completed" if done > 1 else ", the activity completed"
+        parts.append(f"{done} activities completed" if done > 1 else "the activity completed")
     if sent := sum(f.kind == "request" for f in faults):
-        text += f", {sent} requests completed" if sent > 1 else ", the request completed"
-    if slowest is not None:
-        text += f"; slowest recovery {slowest.recovery_s:.1f} s ({slowest.name})"
-    return text
+        parts.append(f"{sent} requests completed" if sent > 1 else "the request completed")
+    return parts

@@ -20,7 +20,8 @@ from runner.workload.losses import affected_writes, count, duplicates, missing
 
 if TYPE_CHECKING:
     from runner.predicates.view import View
-    from runner.workload.history import WorkloadHistory
+    from runner.records.cause import Cause
+from runner.workload.history import WorkloadHistory
     from runner.workload.read_back import WritesByStream
 
 RECENT_S = 1.0
@@ -90,9 +91,9 @@ class NothingLost(ReadBackPredicate, name="nothing_lost", short="load"):
     def examine_load(self, load: WorkloadHistory, view: View) -> Evidence:
         """Report the writes that a node lacks."""
         gone, total = missing(load), load.acknowledged
-        lost, counterexample = count(gone.lost), ""
+        lost, counterexample, which = count(gone.lost), "", gone.wrong or gone.lost
         if lost:
-            which, what = (gone.wrong, "has another value at") if gone.wrong else (gone.lost, "is missing at")
+            what = "has another value at" if gone.wrong else "is missing at"
             counterexample = (
                 f"{describe_first_write(load, which, view, what)}; lost: {lost} of {total} acknowledged"
             )
@@ -101,6 +102,7 @@ class NothingLost(ReadBackPredicate, name="nothing_lost", short="load"):
         return Evidence(
             summary=f"all {total} acknowledged writes are at {names(load.running_readers)}",
             counterexample=counterexample,
+            causes=_first_write(load, which) if lost else (),
             coverage=_read_back(load, view),
             caveats=rules.value_caveats(load, "find"),
             distance=float(lost),
@@ -129,6 +131,7 @@ class NothingTwice(ReadBackPredicate, name="nothing_twice", short="load"):
         return Evidence(
             summary="no acknowledged write is duplicated",
             counterexample=text,
+            causes=_first_write(load, again) if many else (),
             coverage=_read_back(load, view),
             gaps=() if load.counts else (Gap("this 'find' cannot detect duplicates", remedy),),
             distance=float(many),
@@ -207,7 +210,8 @@ class NoStaleRead(WorkloadPredicate, name="no_stale_read", short="load"):
                 f"{load.key(first.stream, first.number)}, which {load.nodes[first.stream]} had acknowledged "
                 f"at {view.at(first.t)}; {many} of {max(total, many)} reads were stale"
             )
-            return replace(evidence, counterexample=text, distance=float(many), unit="readings")
+            causes = (Cause(workload=load.name, key=load.key(first.stream, first.number)),)
+            return replace(evidence, counterexample=text, distance=float(many), unit="readings", causes=causes)
         if not total and _has_just_opened(load, view):
             return Evidence(pending=Gap("no write has been read yet", rules.sending_remedy(load)))
         return replace(evidence, summary=f"none of {total} reads was stale", distance=0.0, unit="readings")
@@ -229,6 +233,10 @@ def describe_first_write(
     """Describe the first of some writes: its key, its acknowledgement and the nodes concerned."""
     one = next(affected_writes(load, of))
     return f"{one.key}, acknowledged by {one.node} at {view.at(one.at)}, {what} {names(one.readers)}"
+
+
+def _first_write(load: WorkloadHistory, of: Mapping[str, WritesByStream]) -> tuple[Cause]:
+    return (Cause(workload=load.name, key=next(affected_writes(load, of)).key),)
 
 
 def _has_just_opened(load: WorkloadHistory, view: View) -> bool:

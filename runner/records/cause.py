@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import Literal
+from typing import Any, Literal
 
 BOUND = "bound"
 """The ``condition`` of a comparison such as ``height > 5``."""
@@ -16,9 +17,18 @@ class Cause:
     condition: str = ""
     """The predicate's name, or ``bound``."""
     fact: str = ""
+    pattern: str = ""
+    """The pattern of a condition on logs."""
     kind: Literal["", "fork", "unresponsive"] = ""
     height: int | None = None
     """The height at which a fork's hashes differ."""
     workload: str = ""
     key: str = ""
     """The workload request that the reason describes."""
+    output: str = ""
+    """The line that a crashed node printed."""
+
+    @classmethod
+    def from_json(cls, data: Mapping[str, Any]) -> Cause:
+        """Build a cause from plain data, ignoring unknown keys."""
+        return cls(**{key: value for key, value in data.items() if key in cls.__dataclass_fields__})

@@ -285,7 +285,7 @@ def _expectation(data: Mapping[str, Any]) -> ExpectationVerdict:
         CoverageCount(**_known(CoverageCount, item)) for item in known.get("coverage", ())
     )
     known["caveats"] = tuple(known.get("caveats", ()))
-    known["causes"] = tuple(Cause(**_known(Cause, one)) for one in known.get("causes", ()))
+    known["causes"] = tuple(map(Cause.from_json, known.get("causes", ())))
     if known.get("bound_distance"):
         known["bound_distance"] = BoundDistance(**_known(BoundDistance, known["bound_distance"]))
     return ExpectationVerdict(**known)

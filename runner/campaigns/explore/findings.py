@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 
 from runner.judge.early_result import is_proved
-from runner.records.verdict import FaultVerdict
+from runner.records.verdict import ExpectationVerdict, FaultVerdict
 
 FILE = "search.json"
 
@@ -30,6 +30,7 @@ class Counterexample:
     """Seconds from the start of the search to the violation."""
     duplicates: int = 0
     """The number of other schedules that failed with the same symptom."""
+    symptom: str = ""
 
     def to_json(self) -> dict[str, Any]:
         """Serialize the finding."""
@@ -44,12 +45,11 @@ class Counterexample:
         }
 
 
-def symptom(reason: str, nodes: Collection[str]) -> str:
-    """Reduce a violation's reason to the words that do not depend on victims, times, keys or hashes."""
-    words = re.findall(r"[\w-]+", reason.partition("; ")[0])
-    plural = {"and", "more", "is", "are", "was", "were", "has", "have", "does", "do"}
-    kept = (w for w in words if w not in nodes and w not in plural and not re.search(r"\d", w))
-    return " ".join(dict.fromkeys(word.removesuffix("s") for word in kept))
+def symptom_of(violation: ExpectationVerdict) -> str:
+    """Identify a violation by its first cause, regardless of steps, victims, times, keys and hashes."""
+    first = violation.causes[0]
+    output = re.sub(r"\w*\d\w*", "#", first.output)
+    return repr((violation.phase, replace(first, height=None, key="", output=output)))
 
 
 @dataclass

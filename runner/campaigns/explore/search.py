@@ -57,7 +57,8 @@ class Search(TrialRunner):
     unresolved: list[str] = field(default_factory=list)
     """Failed recoveries in trials with unverified faults, which no rerun turned into a violation."""
     _clock: RunClock = field(default_factory=RunClock)
-    _reasons: dict[Schedule, str] = field(default_factory=dict)
+    _failures: dict[Schedule, tuple[str, str]] = field(default_factory=dict)
+    """The reason and the symptom of each schedule that failed."""
     _must_not_recover: bool = False
     """Whether the current failure is a failed recovery, which shrinking must not trade for another bug."""
     _outcomes: dict[str, Schedule | None] = field(default_factory=dict)
@@ -167,7 +168,7 @@ class Search(TrialRunner):
 
     def _investigate(self, failure: Trial, queue: ScheduleQueue) -> None:
         """Record a failure as a duplicate, or shrink and confirm it."""
-        self._reasons[failure.ran] = failure.reason
+        self._failures[failure.ran] = failure.reason, self._symptom(failure)
         found = self._finding(failure.ran, 0, 0, self._clock.now())
         earlier = self.findings
         self._record(earlier, found)  # an interrupted search must not lose its finding
@@ -231,7 +232,7 @@ class Search(TrialRunner):
                 failed = trial.failed and not (self._must_not_recover and trial.recovered)
                 self._outcomes[repr(self.space.timeline(trial.schedule))] = trial.ran if failed else None
                 if failed:
-                    self._reasons[trial.ran] = trial.reason
+                    self._failures[trial.ran] = trial.reason, self._symptom(trial)
                     return trial.ran
         return None
 
@@ -243,14 +244,14 @@ class Search(TrialRunner):
     def _finding(self, schedule: Schedule, broke: int, tried: int, after_s: float) -> Counterexample:
         timeline = self.space.timeline(schedule)
         labels = hazards(timeline) + twin_hazards(self._plan(schedule)[0])
-        return Counterexample(Path(), timeline, self._reasons[schedule], broke, tried, labels, after_s)
+        reason, symptom = self._failures[schedule]
+        return Counterexample(Path(), timeline, reason, broke, tried, labels, after_s, symptom=symptom)
 
     def _is_duplicate(self, known: Counterexample, found: Counterexample) -> bool:
         """Compare symptoms. A failure without the known one's power loss or hazards is a new finding."""
         if any(map(cuts_power, known.timeline)) and not any(map(cuts_power, found.timeline)):
             return False
-        is_alike = self._symptom(known.reason) == self._symptom(found.reason)
-        return is_alike and set(known.hazards) <= set(found.hazards)
+        return known.symptom == found.symptom and set(known.hazards) <= set(found.hazards)
 
     def _record(self, earlier: Sequence[Counterexample], found: Counterexample) -> None:
         """Set the findings to ``earlier`` and ``found``, and write a scenario for each."""

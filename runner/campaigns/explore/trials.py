@@ -11,7 +11,7 @@ from pathlib import Path
 
 from runner.campaigns import network_reset, trial_records
 from runner.campaigns.explore.documents import trial_text
-from runner.campaigns.explore.findings import symptom
+from runner.campaigns.explore.findings import symptom_of
 from runner.campaigns.explore.search_space import Schedule, SearchSpace, rounds_of
 from runner.campaigns.gate.folder import TRIALS
 from runner.campaigns.gate.tally import short_list
@@ -24,9 +24,10 @@ from runner.campaigns.trial_results import read_result
 from runner.input_files import read_json
 from runner.judge.outcome import UNVERIFIED
 from runner.networks.drivers import nodes_of
+from runner.records import earlier_wording
 from runner.records.exit_codes import ABORTED, BAD_INPUT, NOT_HEALED
 from runner.records.run_directory import RunDirectory, folder_name
-from runner.records.verdict import FaultVerdict, Verdict
+from runner.records.verdict import ExpectationVerdict, FaultVerdict, Verdict
 from runner.scenario.model import Scenario
 
 UNREPLICATED_S = 0.5
@@ -70,11 +71,16 @@ class Trial:
         return _started_faults(self.verdict)
 
     @property
+    def violation(self) -> ExpectationVerdict | None:
+        """The most important violated expectation: an invariant, if there is one."""
+        violated = (e for e in self.verdict.expectations if e.verdict == "violated") if self.verdict else ()
+        return min(violated, key=lambda e: e.phase != "always", default=None)
+
+    @property
     def reason(self) -> str:
         """The violation. The verdict's first reason may only say that later steps were not started."""
-        expectations = self.verdict.expectations if self.verdict else ()
-        violations = {f"{e.name}: {e.reason}" for e in expectations if e.verdict == "violated"}
-        return next((r for r in self.result.reasons if r in violations), self.result.reasons[0])
+        found = self.violation
+        return f"{found.name}: {found.reason}" if found else self.result.reasons[0]
 
     @property
     def uncounted_failure(self) -> str:
@@ -209,7 +215,7 @@ class TrialRunner:
             if not (self._inputs and self._inputs.programs):
                 self._inputs = result.identity
         elif ended.code in (BAD_INPUT, ABORTED) and not faults:
-            if unsupported := self._unsupported(schedule, ended.err):
+            if unsupported := self._unsupported(schedule, ended.unsupported):
                 return Trial(schedule, (), result, unsupported=unsupported)
             if self._inputs is None and not result.began:
                 raise SearchError(result.reasons[0], ended.code)
@@ -224,24 +230,28 @@ class TrialRunner:
         self._discard_node_data(trial)
         return trial
 
-    def _symptom(self, reason: str) -> str:
-        return symptom(reason, {node.name for node in nodes_of(self.scenario.network)})
+    def _symptom(self, trial: Trial) -> str:
+        """Identify a trial's failure, so that equal failures are recognised; "" if it has none."""
+        if not trial.failed:
+            return "uncounted" if trial.uncounted_failure else ""
+        if (found := trial.violation) and found.causes:
+            return symptom_of(found)
+        return earlier_wording.symptom(trial.reason, {node.name for node in nodes_of(self.scenario.network)})
 
     def _discard_node_data(self, trial: Trial) -> None:
         """Keep the nodes' data only for the first failure of each symptom, or a search fills the disk."""
-        failure = self._symptom(trial.reason if trial.failed else trial.uncounted_failure)
+        failure = self._symptom(trial)
         if failure and failure not in self._symptoms_with_data:
             self._symptoms_with_data.add(failure)
         elif trial.result.run:
             shutil.rmtree(self.folder / TRIALS / trial.result.run / "data", ignore_errors=True)
 
-    def _unsupported(self, schedule: Schedule, errors: str) -> dict[int, str]:
+    def _unsupported(self, schedule: Schedule, refusals: Mapping[str, str]) -> dict[int, str]:
         """Return the default templates for which a host lacks a capability, each with the reason."""
         return {
-            step.template: refusal[1]
+            step.template: refusals[name]
             for step in schedule
-            if step.template in self.space.defaults
-            and (refusal := re.search(rf"{re.escape(self.space.name(step))}: (.+ cannot .+)", errors))
+            if step.template in self.space.defaults and (name := self.space.name(step)) in refusals
         }
 
 

@@ -105,4 +105,5 @@ def placeholder_verdict(done: TrialResult) -> dict[str, Any]:
         "verdict": "inconclusive",
         "exit_code": done.exit_code,
         "reasons": [done.message or "the trial produced no verdict"],
+        **({"unsupported": done.unsupported} if done.unsupported else {}),
     }

@@ -7,6 +7,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
+from runner.records import earlier_wording
 from runner.reports.formatting import fault_label, format_duration
 from runner.reports.run_chart import window
 
@@ -15,8 +16,6 @@ BEFORE_S = 3.0
 STEPS_S = (0.1, 0.2, 0.5, 1, 2, 5, 10, 20, 30, 60, 120, 300, 600, 1200, 3600, 7200, 14400, 36000)
 MAX_TICKS = 10
 MAX_ROWS = 40
-_TIME_PREFIX = re.compile(r"at (-?\d+(?:\.\d+)?) s:")
-"""Prefix of a reason that refers to one sample."""
 LABEL_FLIP_PERCENT = 70.0
 """Beyond this percentage of the width, labels go to the left of their marker."""
 
@@ -115,9 +114,9 @@ def _fault(fault: Mapping[str, Any], scale: Scale) -> dict[str, Any]:
 
 
 def failure_time(one: Mapping[str, Any], end_s: float) -> float:
-    """Return the failure time given in the reason, or ``end_s`` if it gives none."""
-    named = _TIME_PREFIX.match(str(one.get("reason", "")))
-    return float(named[1]) if named else end_s
+    """Return the time of an expectation's failure, or ``end_s`` if it has none."""
+    failed_s = earlier_wording.failure_time(one)
+    return end_s if failed_s is None else failed_s
 
 
 def _expectation(one: Mapping[str, Any], faults: Sequence[Mapping[str, Any]], scale: Scale) -> dict[str, Any]:

@@ -2,20 +2,22 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from math import inf
 from typing import Any
 
 from faults.fields import Bound, Duration
+from runner.judge.causes import subject
 from runner.judge.expressions import conjuncts, leaves
 from runner.judge.state.index import JournalIndex
 from runner.predicates.bounds import GRAPH_FACTS
-from runner.predicates.chain_safety import Agree, NoConflict
+from runner.predicates.chain_safety import Agree
 from runner.predicates.graph import GraphPredicate
 from runner.predicates.log import Log
 from runner.predicates.workload import WorkloadPredicate
+from runner.records.cause import Cause
+from runner.records.earlier_wording import violation_causes
 from runner.reports.formatting import format_names
 from runner.reports.html.log_reading import printable
 from runner.reports.html.request_histories import LABELS, Anomalies, count_track, success_track
@@ -27,7 +29,7 @@ from runner.scenario.model import Is, Named, Not, Scenario
 MAX_VIOLATIONS = 8
 MAX_NODE_GROUPS = 4
 _ANOMALIES = {"nothing_lost": "lost", "nothing_twice": "duplicated", "no_stale_read": "stale"}
-_UNAVAILABLE = ("does not respond", "exited unexpectedly")
+_AVAILABILITY = ("up", "no_crash")
 
 
 @dataclass(frozen=True)
@@ -50,11 +52,21 @@ class Violation:
     at_s: float
     nodes: dict[str, str]
     """Each failing node and its deviation."""
+    causes: Sequence[Cause] = ()
     charts: list[Chart] = field(default_factory=list)
     matches: set[tuple[str, str]] = field(default_factory=set)
     """The forbidden log lines, as (node, start of the line)."""
     request: Mapping[str, Any] | None = None
     """The history of the first affected request."""
+
+    def causes_of(self, leaf: Is | Named) -> list[Cause]:
+        """Return the causes that concern one of the expectation's conditions; none if it held."""
+        own = subject(leaf)
+        return [one for one in self.causes if Cause(one.condition, one.fact, one.pattern) == own]
+
+    def rank(self, leaf: Is | Named) -> int:
+        """Return a sort key that puts the conditions that failed first."""
+        return min(map(self.causes.index, self.causes_of(leaf)), default=len(self.causes))
 
     def node_groups(self) -> list[tuple[str, str]]:
         """Return (node names, deviation) for the first distinct deviations."""
@@ -68,7 +80,7 @@ class Violation:
 
 def violated_facts(scenario: Scenario, verdict: Mapping[str, Any]) -> list[str]:
     """Return the facts that the violated expectations examine."""
-    facts = (_fact(leaf) for row in _violated(verdict) for leaf, _ in _conditions(scenario, row))
+    facts = (subject(leaf).fact for row in _violated(verdict) for leaf, _ in _conditions(scenario, row))
     return list(dict.fromkeys(filter(None, facts)))
 
 
@@ -81,11 +93,6 @@ def _conditions(scenario: Scenario, row: Mapping[str, Any]) -> Iterator[tuple[Is
     named = [e for e in scenario.expect if row["name"].startswith(e.name) and e.phase == row["phase"]]
     for part in conjuncts(max(named, key=lambda e: len(e.name)).that) if named else ():
         yield from ((leaf, isinstance(part, Not)) for leaf in leaves(part))
-
-
-def _fact(leaf: Is | Named) -> str:
-    fact = leaf.bound.fact if isinstance(leaf, Is) else getattr(leaf.predicate, "fact", "")
-    return fact if isinstance(fact, str) else ""
 
 
 @dataclass
@@ -109,16 +116,18 @@ class Explainer:
     def _explain(self, row: Mapping[str, Any], scale: Scale) -> Violation:
         start, end = window(row, self.verdict.get("faults", ()), scale.start_s, scale.end_s)
         nodes = {n: r["reason"] for n, r in (row.get("nodes") or {}).items() if r["verdict"] == "violated"}
-        found = Violation(row["name"], row["reason"], failure_time(row, max(start, end)), nodes)
-        conditions = sorted(_conditions(self.scenario, row), key=lambda c: _position(c[0], found.reason))
-        for leaf, negated in conditions:
+        conditions = list(_conditions(self.scenario, row))
+        prefixes = {name: load.prefix for name, load in self.index.loads.items()}
+        causes = violation_causes(row, [subject(leaf) for leaf, _ in conditions], prefixes)
+        found = Violation(row["name"], row["reason"], failure_time(row, max(start, end)), nodes, causes)
+        for leaf, negated in sorted(conditions, key=lambda condition: found.rank(condition[0])):
             found.charts += self._charts(leaf, negated, found, start)
-        is_unavailable = any(text in found.reason for text in _UNAVAILABLE)
+        is_unavailable = any(c.kind == "unresponsive" or c.condition in _AVAILABILITY for c in causes)
         found.charts.insert(0 if is_unavailable else len(found.charts), Chart("state"))
         return found
 
     def _charts(self, leaf: Is | Named, negated: bool, found: Violation, start: float) -> list[Chart]:
-        fact, prefix = _fact(leaf), "not " if negated else ""
+        fact, prefix = subject(leaf).fact, "not " if negated else ""
         track = "height" if fact == "head" else fact
         if isinstance(leaf, Is):
             expected = f"{prefix}{leaf.bound}" + (
@@ -129,7 +138,7 @@ class Explainer:
             return [Chart(track, expected, self._limit(leaf.bound))]
         predicate = leaf.predicate
         if isinstance(predicate, WorkloadPredicate):
-            return list(self._workload_charts(predicate, found))
+            return list(self._workload_charts(predicate, found, found.causes_of(leaf)))
         if isinstance(predicate, Log):
             return [self._log_chart(predicate, negated, found, start)]
         expected = prefix + predicate.name + (f": {fact}" if fact else "")
@@ -138,7 +147,7 @@ class Explainer:
         lag = None
         if isinstance(predicate, Agree):
             lag = 1 if predicate.lag is None and fact in self.blocks else predicate.lag
-        forked = isinstance(predicate, Agree | NoConflict) and _fork_of(fact).search(found.reason)
+        forked = any(cause.kind == "fork" for cause in found.causes_of(leaf))
         hashes = [Chart(f"hash:{fact}", expected)] if forked else []
         return [*hashes, Chart(track, expected, lag=lag)] if fact else []
 
@@ -165,15 +174,16 @@ class Explainer:
             found.matches.update(matches[:MAX_NODE_GROUPS])
         return Chart(key, "none", 0) if negated else Chart(key, "at least 1", 1)
 
-    def _workload_charts(self, predicate: WorkloadPredicate, found: Violation) -> Iterator[Chart]:
+    def _workload_charts(self, predicate: WorkloadPredicate, found: Violation, causes: Sequence[Cause]) -> Iterator[Chart]:
         kind, faults = _ANOMALIES.get(predicate.name), self.verdict.get("faults", ())
         for load in (load for load in self.index.loads.values() if predicate.load in (None, load.name)):
             key = f"{kind or 'acknowledged'}:{load.name}"
+            requests = {cause.key for cause in causes if cause.workload in ("", load.name)}
             if kind is None:
                 if key not in self.tracks:
                     self.tracks[key] = success_track(key, load, self._run_times)
                 yield Chart(key, predicate.name)
-            elif load.prefix in found.reason and (affected := Anomalies(load, kind).by_node()):
+            elif requests and (affected := Anomalies(load, kind).by_node()):
                 counts = {
                     n: affected.get(n, []) for n in (*load.running_readers, *load.reads.readers, *affected)
                 }
@@ -182,7 +192,7 @@ class Explainer:
                 for node, times in affected.items():
                     found.nodes.setdefault(node, f"{LABELS[kind].lower()}: {len(times)}")
                 histories = Anomalies(load, kind).histories(faults, self.index.start)
-                found.request = next((h for h in histories if h["key"] in found.reason), histories[0])
+                found.request = next((h for h in histories if h["key"] in requests), histories[0])
                 if kind != "stale":  # the loss is discovered at the end, but a fault caused it earlier
                     sent = min(times[0] for times in affected.values()) - self.index.start
                     found.at_s = min(found.at_s, max(sent, first_fault_s(self.verdict)))
@@ -197,24 +207,6 @@ def first_fault_s(verdict: Mapping[str, Any]) -> float:
 
 def conflict_heights(verdict: Mapping[str, Any], facts: Sequence[str]) -> dict[str, int]:
     """Return the height at which the verdict reports different hashes, for each of these facts."""
-    matches = ((fact, _fork_of(fact).search(row["reason"])) for row in _violated(verdict) for fact in facts)
-    return {fact: int(match[1]) for fact, match in reversed(list(matches)) if match}
-
-
-def _fork_of(fact: str) -> re.Pattern[str]:
-    return re.compile(rf"\b{re.escape(fact)}(?: differs)? at height (\d+)")
-
-
-def _position(leaf: Is | Named, reason: str) -> int:
-    """Return where a reason first mentions a condition, so that the conditions that failed come first."""
-    words = [re.escape(fact)] if (fact := _fact(leaf)) else []
-    predicate = leaf.predicate if isinstance(leaf, Named) else None
-    for kind, word in (
-        (Agree, r"is at height|behind"),
-        (Log, r"log|logged"),
-        (WorkloadPredicate, r"acknowledged|requests|writes"),
-        (GraphPredicate, r"components?|peers?|connect\w*"),
-    ):
-        words += [word] if isinstance(predicate, kind) else []
-    match = re.search(rf"\b(?:{'|'.join(words)})\b", reason) if words else None
-    return match.start() if match else len(reason)
+    conditions = [Cause(fact=fact) for fact in facts]
+    causes = [cause for row in _violated(verdict) for cause in violation_causes(row, conditions, {})]
+    return {one.fact: one.height for one in reversed(causes) if one.kind == "fork" and one.height is not None}

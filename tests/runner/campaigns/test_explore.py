@@ -1,19 +1,22 @@
 """Schedules are drawn from a space, and the smallest that breaks a network is found in few trials."""
 
 import itertools
+import json
 import random
 from collections import Counter
 from dataclasses import replace
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 import yaml
 
 from faults.agent.storage import power
+from runner.api.trial import complete_trial
 from runner.campaigns import explore
 from runner.campaigns.errors import SetupError
 from runner.campaigns.explore.documents import finding_text, plan_timeline
-from runner.campaigns.explore.findings import symptom
+from runner.campaigns.explore.findings import symptom_of
 from runner.campaigns.explore.hazards import hazards, twin_hazards
 from runner.campaigns.explore.inputs import load_space
 from runner.campaigns.explore.report import read_search
@@ -34,9 +37,16 @@ from runner.campaigns.explore.tally import survived_most_faults
 from runner.campaigns.explore.trials import Trial
 from runner.campaigns.model import GateTrial, Reset, Result
 from runner.campaigns.trial_processes import ProcessExit
+from runner.cli.shared.trial_results import placeholder_verdict
+from runner.engine.preflight import PreflightError, check_hosts
+from runner.engine.run import _refused
+from runner.judge.judge import judge
 from runner.plan.validate.host_requirements import missing_capabilities, required_capabilities
+from runner.records.earlier_wording import symptom
+from runner.records.run_directory import RunDirectory
 from runner.records.verdict import ExpectationVerdict, FaultVerdict, Verdict
 from runner.scenario import load
+from tests.builders import journals
 
 FILE = "scenarios/devnet/explore.yaml"
 TEMPLATES = yaml.safe_load((Path(explore.__file__).parent / "faults.yaml").read_text())
@@ -311,7 +321,26 @@ def test_keep_going_groups_duplicates_and_labels_wipes(tmp_path):
         read_search(tmp_path, tmp_path)
 
 
-def test_symptoms_ignore_victims_and_times():
+def test_symptoms_follow_the_cause_and_not_the_victim_or_the_time():
+    def failure(victim, at, change):
+        world = journals.World(
+            journals.names(3), lambda t, n: change(t, at) if n == victim else journals.chain(t)
+        )
+        wanted = journals.expect("always", "synced", {"agree": "head"}, "no_crash")
+        (result,) = judge(journals.scenario(wanted), journals.Journal(world, 30.0).events()).expectations
+        return symptom_of(replace(result, reason=f"reworded {victim}"))
+
+    def fork(t, at):
+        return journals.chain(t, "a", since=at)
+
+    def halt(t, at):
+        return journals.chain(min(t, at))
+
+    assert failure("n1", 15, fork) == failure("n2", 20, fork) != failure("n2", 20, halt)
+    assert failure("n1", 15, halt) == failure("n2", 20, halt)
+
+
+def test_symptoms_of_released_verdicts_ignore_victims_and_times():
     nodes = {"alpha", "beta"}
     first = symptom("always: at 3.5 s alpha does not respond", nodes)
     assert first == symptom("always: at 71 s alpha, beta do not respond", nodes)
@@ -330,9 +359,13 @@ def test_every_unusable_step_is_refused_with_its_line(tmp_path):
 def test_only_default_faults_are_skipped_if_the_host_lacks_a_capability(tmp_path):
     one, schedule = search(tmp_path), (GeneratedStep(0, (0, 0), 0, 5),)
     (problem,) = missing_capabilities(required_capabilities(one._plan(schedule)[0]), {})
+    fleet = SimpleNamespace(capabilities={"local": {}})
+    with pytest.raises(PreflightError) as raised:
+        check_hosts(one._plan(schedule)[0], None, fleet)
+    outcome = _refused(raised.value, [], RunDirectory(tmp_path / "refused"))
     refused = (
         Result(GateTrial("explore", 1), "", "inconclusive", 2, ("refused",)),
-        ProcessExit(1, 2, "", str(problem)),
+        ProcessExit(1, 2, json.dumps(placeholder_verdict(complete_trial("", None, outcome, warn=print))), ""),
     )
     with pytest.raises(SearchError, match="refused"):
         one._accept(schedule, *refused)

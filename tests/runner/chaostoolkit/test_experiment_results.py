@@ -8,6 +8,7 @@ from runner.chaostoolkit import experiment_results, network_client
 HELD = {"verdict": "held", "reason": "holds from 0.3 s after the end of split"}
 BAD = {"verdict": "violated", "reason": "not within 1 s"}
 OVER = {"exit_code": 0, "verdict": "held", "reasons": ["nothing was expected, the fault proved and gone"]}
+OVER["faults"] = ["the fault proved and gone"]
 
 
 @pytest.mark.parametrize(

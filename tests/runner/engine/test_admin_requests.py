@@ -41,7 +41,7 @@ def loaded(request):
         ({"http": "/"}, {"status": 200, "body": '{"result": {"code": 5, "log": ""}}'}, "failed", "succeeded"),
         ({"http": "/"}, {"status": 200, "body": '{"code": 200}'}, "succeeded", "succeeded"),
         ({"http": "/"}, {"status": 200, "body": "false"}, "failed", "succeeded"),
-        ({"command": ["x"]}, {"status": 0, "why": "exit code 1"}, "failed", "succeeded"),
+        ({"command": ["x"]}, {"status": 0, "why": "reworded", "code": 1}, "failed", "succeeded"),
     ],
 )
 def test_result(fields, response, strict, lenient):

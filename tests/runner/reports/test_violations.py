@@ -12,9 +12,11 @@ from tests.builders.workload_events import Load
 from tests.runner.reports.test_html_report import data_of, value
 
 
-def report(journal, *expectations):
+def report(journal, *expectations, edit=lambda row: None):
     given, events = scenario(*expectations), journal.events()
     verdict = judge(given, events).to_json()
+    for row in verdict["expectations"]:
+        edit(row)
     page = render_run_report(given, events, verdict, "runs/x")
     return unescape(page), data_of(page), " ".join(summary(verdict, directory="runs/x").split())
 
@@ -82,3 +84,45 @@ def test_a_stale_read_has_a_history():
 def test_the_header_names_the_program_under_test():
     journal = lagging().add("programs", 1.0, programs=[{"group": "full", "program": "/opt/geth"}])
     assert "<dt>programs</dt><dd>geth</dd>" in report(journal)[0]
+
+
+def forked():
+    return Journal(World(names(3), facts=lambda t, node: chain(t, "b" if node == "n2" else "a", since=20)), 30.0)
+
+
+def losing():
+    load = Load(names(3), until=38.0, stored=lambda reader, node, number, due: reader != "n3" or number != 7)
+    return load.write(Journal(World(names(3)), until=40.0))
+
+
+def crashing():
+    return lagging().add("exited", 35.0, node="n3", pid=1, code=2, expected=False)
+
+
+@pytest.mark.parametrize(
+    ("journal", "conditions", "track"),
+    [
+        (lagging, ["synced", "lag <= 9"], "lag"),
+        (forked, ["synced", {"no_conflict": "finalized"}], "hash:finalized"),
+        (forked, ["synced", {"agree": "head"}], "hash:head"),
+        (losing, ["synced", "nothing_lost"], "lost:payments"),
+        (crashing, ["synced", "no_crash"], "state"),
+    ],
+)
+def test_the_charts_do_not_depend_on_the_wording_of_a_reason(journal, conditions, track):
+    def violations(edit):
+        return report(journal(), expect("always", *conditions), edit=edit)[1]["violations"]
+
+    reworded = violations(lambda row: row.update(reason="reworded"))
+    assert reworded == violations(lambda row: None)
+    assert reworded[0]["charts"][0]["track"] == track
+
+
+def test_a_verdict_without_causes_is_explained_from_its_released_wording():
+    def released(row):
+        del row["causes"], row["failed_s"]
+        row["reason"] = "at 21.5 s: conflict in finalized at height 20: n1, n3 have a; n2 has b"
+
+    wanted = expect("always", "synced", {"no_conflict": "finalized"})
+    (violation,) = report(forked(), wanted, edit=released)[1]["violations"]
+    assert (violation["at"], violation["charts"][0]["track"]) == (21.5, "hash:finalized")
