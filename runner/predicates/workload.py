@@ -15,13 +15,13 @@ from runner.predicates.evidence import Coverage, Evidence, Gap
 from runner.predicates.predicate import Predicate
 from runner.predicates.read_coverage import read_coverage
 from runner.predicates.share import PercentField, names
+from runner.records.cause import Cause
 from runner.workload.inclusion import inclusion
 from runner.workload.losses import affected_writes, count, duplicates, missing
 
 if TYPE_CHECKING:
     from runner.predicates.view import View
-    from runner.records.cause import Cause
-from runner.workload.history import WorkloadHistory
+    from runner.workload.history import WorkloadHistory
     from runner.workload.read_back import WritesByStream
 
 RECENT_S = 1.0
@@ -211,7 +211,9 @@ class NoStaleRead(WorkloadPredicate, name="no_stale_read", short="load"):
                 f"at {view.at(first.t)}; {many} of {max(total, many)} reads were stale"
             )
             causes = (Cause(workload=load.name, key=load.key(first.stream, first.number)),)
-            return replace(evidence, counterexample=text, distance=float(many), unit="readings", causes=causes)
+            return replace(
+                evidence, counterexample=text, distance=float(many), unit="readings", causes=causes
+            )
         if not total and _has_just_opened(load, view):
             return Evidence(pending=Gap("no write has been read yet", rules.sending_remedy(load)))
         return replace(evidence, summary=f"none of {total} reads was stale", distance=0.0, unit="readings")
