@@ -39,9 +39,11 @@ def with_udp_notes(view: View, graph: str, found: Evidence) -> Evidence:
     if "problem" in udp:
         remedy = "declare the peering ports and a time above the keep-alive interval in the network, such as "
         return Evidence(gaps=(Gap(udp["problem"], remedy + "'udp: {ports: [4001], idle: 20s}'"),))
-    return replace(
-        found, caveats=(*found.caveats, (f"a UDP edge lasts {udp['idle_s']:g} s beyond its last packet"))
+    caveats = (
+        f"a UDP edge lasts {udp['idle_s']:g} s beyond its last packet",
+        "any sustained UDP exchange counts as a connection, even QUIC resets or failed handshakes",
     )
+    return replace(found, caveats=(*found.caveats, *caveats))
 
 
 def adjacency(view: View, graph: str) -> Mapping[str, frozenset[str]] | None:

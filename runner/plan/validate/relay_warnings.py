@@ -1,0 +1,46 @@
+"""Warnings about helper nodes that stay connected to several sides of a partition."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import suppress
+
+from runner.plan import planner
+from runner.plan.changes import model_at
+from runner.plan.model import Plan, PlanError, PlannedTrial
+
+
+def relaying_helpers(plan: Plan) -> Iterator[str]:
+    """Warn about each step whose sides are joined only through helpers, which predictions leave out."""
+    if not any(node.helper for node in plan.nodes):
+        return
+    warned = set()
+    for within, trial in _occurrences(plan):
+        if trial.step not in warned and "cut" in trial.fault.claims() and (found := _relays(within, trial)):
+            warned.add(trial.step)
+            listed = ", ".join(found[:3]) + (f" and {len(found) - 3} more" if len(found) > 3 else "")
+            yield (
+                f"{trial.step}: the partition leaves its sides connected through the helper"
+                f"{'s' if len(found) > 1 else ''} {listed}, which can relay data across it; if that is not"
+                " intended, put each helper on a side, or isolate it"
+            )
+
+
+def _occurrences(plan: Plan) -> Iterator[tuple[Plan, PlannedTrial]]:
+    """Yield the planned occurrences, and a tentative one for each partition without a start time."""
+    yield from ((plan, trial) for trial in plan.trials)
+    for name in plan.open_steps:
+        if "cut" in plan.steps[name].fault.claims():
+            with suppress(PlanError):
+                tentative = planner.activate(plan, name, 0.0)
+                yield from ((tentative, trial) for trial in tentative.trials if trial.step == name)
+
+
+def _relays(plan: Plan, trial: PlannedTrial) -> list[str]:
+    """Return the helpers that join otherwise separate components once the fault is fully active."""
+    helpers = {node.name for node in plan.nodes if node.helper}
+    model = model_at(plan, max((span.start_s for span in trial.spans), default=trial.start_s))
+    running = model.running()
+    sides = model.components(tuple(name for name in running if name not in helpers))
+    joined = [part for part in model.components(running) if sum(side <= part for side in sides) > 1]
+    return [name for name in running if name in helpers and any(name in part for part in joined)]

@@ -1,0 +1,35 @@
+"""Warnings about helper nodes that stay connected to several sides of a partition."""
+
+import pytest
+
+from runner.networks.base import describe_nodes
+from runner.plan.planner import make
+from runner.plan.validate.warnings import plan_warnings
+from runner.scenario import load
+
+TEXT = """seatrial: 1
+network:
+  driver: local
+  units: {epoch: 10s}
+  genesis: start
+  nodes: [{count: 4, run: [node]}, {group: proxy, helper: true, run: [proxy]}]
+timeline: [STEP]
+"""
+
+
+@pytest.mark.parametrize(
+    ("step", "warns"),
+    [
+        ("{at: 1s, for: 5s, partition: halves}", True),
+        ("{at: next epoch, for: 5s, partition: halves}", True),
+        ("{at: 1s, for: 5s, cut: {between: [n1, [n2, n3, n4]]}}", True),
+        ("{at: 1s, for: 5s, partition: {sides: [[n1, n2, proxy], [n3, n4]]}}", False),
+        ("{at: 1s, for: 5s, partition: halves}, {at: 1s, for: 5s, isolate: proxy}", False),
+        ("{at: 1s, for: 5s, cut: {between: [n1, n2]}}", False),
+        ("{at: 1s, for: 5s, isolate: n1}", False),
+    ],
+)
+def test_a_helper_that_joins_the_sides_is_reported(step, warns):
+    scenario = load(TEXT.replace("STEP", step), file="x.yaml").scenario
+    warnings = plan_warnings(make(scenario, describe_nodes(scenario.network), 1))
+    assert any("helper proxy" in warning for warning in warnings) == warns
