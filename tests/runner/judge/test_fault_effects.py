@@ -98,7 +98,7 @@ def test_a_step_that_missed_its_time_is_unverified(step, due, start, lacking):
     assert missing(split().add("postponed", 9.9, step=step, due=due, start=start)) == lacking
 
 
-@pytest.mark.parametrize(("late_s", "lacking"), [(1.0, []), (4.0, [TIMING])])
+@pytest.mark.parametrize(("late_s", "lacking"), [(1.0, []), (3.0, [TIMING])])
 def test_a_fault_that_was_applied_far_too_late_is_unverified(late_s, lacking):
     journal = limited_memory(used=60 * MIB)
     applied = next(event for event in journal.extra if event["event"] == "model")

@@ -16,7 +16,9 @@ def judged(journal, expectation, *, joins_at):
         journal.model(joins_at, {}).extra[-1]["events"] = [{"do": "start", "nodes": ["n2"]}]
         journal.add("started", joins_at + 0.05, node="n2", pid=8, why="first")
     facts = journal.world.facts
-    journal.world.facts = lambda t, node: "refused" if node == "n2" and t < (joins_at or 99) else facts(t, node)
+    journal.world.facts = lambda t, node: (
+        "refused" if node == "n2" and t < (joins_at or 99) else facts(t, node)
+    )
     header, *events = journal.events()
     header["nodes"][1]["waits"] = True
     return judge(scenario(expectation), [header, *events])
@@ -40,6 +42,8 @@ def test_the_final_read_back_needs_only_nodes_that_were_started(joins_at, verdic
 
 @pytest.mark.parametrize(("serves_from", "verdict"), [(26.0, "held"), (99, "violated")])
 def test_a_late_joiner_is_compared_with_the_baseline_of_the_other_nodes(serves_from, verdict):
-    journal = recorded(answer=lambda node, due: ("ok", 4.0) if node != "n2" or due > serves_from else ("refused", "refused"))
+    journal = recorded(
+        answer=lambda node, due: ("ok", 4.0) if node != "n2" or due > serves_from else ("refused", "refused")
+    )
     found = judged(journal, expect("after", {"serves": {"of": "n2"}}, of="split", within="5s"), joins_at=26.0)
     assert found.expectations[0].verdict == verdict
