@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from runner.judge.fault_effects import EFFECT
 from tests.system.external_devnet import ExternalDevnet
 
 pytestmark = [pytest.mark.system, pytest.mark.lab, pytest.mark.root]
@@ -13,6 +14,13 @@ pytestmark = [pytest.mark.system, pytest.mark.lab, pytest.mark.root]
 
 def fault(verdict: dict, name: str) -> dict:
     return next(f for f in verdict["faults"] if f["name"] == name)
+
+
+def lacks_only_an_effect(verdict: dict, name: str) -> bool:
+    """Check that the mechanism was verified and removed, although the nodes never met it."""
+    found = fault(verdict, name)
+    lacking = [e["what"] for e in found["evidence"] if e["agrees"] is not True]
+    return (found["effective"], found["healed"], lacking) == (None, True, [EFFECT])
 
 
 def pieces(verdict: dict, name: str) -> dict[str, bool | None]:
@@ -85,10 +93,11 @@ def test_names_connections_and_memory(trial, scenario):
         ),
         "--json",
     ).end()
-    assert ended.code == 0, str(ended)
-    for name in ("names", "gone", "small"):
-        found = fault(ended.verdict, name)
-        assert (found["effective"], found["healed"]) == (True, True), found
+    assert ended.code == 3, str(ended)
+    assert lacks_only_an_effect(ended.verdict, "names"), str(ended)
+    assert lacks_only_an_effect(ended.verdict, "small"), str(ended)
+    found = fault(ended.verdict, "gone")
+    assert (found["effective"], found["healed"]) == (True, True), found
 
 
 def test_a_quota_that_an_idle_node_never_meets_is_no_evidence(trial, scenario):
@@ -118,7 +127,8 @@ def test_the_same_on_a_network_that_others_made(run, tmp_path: Path, monkeypatch
             "expect: [{before: faults, that: up}]\n"
         )
         ended = run(path)
-    assert ended.code == 0, str(ended)
-    for name in ("slow", "names", "gone", "narrow"):
+    assert ended.code == 3, str(ended)
+    assert lacks_only_an_effect(ended.verdict, "names"), str(ended)
+    for name in ("slow", "gone", "narrow"):
         found = fault(ended.verdict, name)
         assert (found["effective"], found["healed"]) == (True, True), found

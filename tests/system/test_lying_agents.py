@@ -12,6 +12,7 @@ from pathlib import Path
 import pytest
 
 from runner.engine.run import RunOptions, run_scenario
+from runner.judge.fault_effects import EFFECT
 from runner.networks import local
 from runner.networks.agents import state_directories
 from runner.scenario import load
@@ -93,11 +94,20 @@ def lied_to(monkeypatch, tmp_path):
     return run
 
 
+UNTOUCHED = {"names", "small"}
+"""The nodes of these tests query no names and use little memory, so only the mechanism can be verified."""
+
+
+def mechanism_works(fault) -> bool:
+    return bool(fault.effective) or any(e.what == EFFECT for e in fault.evidence)
+
+
 def believed(outcome, names) -> None:
     """All faults are proved and gone."""
-    found = {f.name: (f.effective, f.healed, f.reason) for f in outcome.verdict.faults}
-    assert found == dict.fromkeys(names, (True, True, "")), outcome.verdict.reasons
-    assert outcome.exit_code == 0, outcome.verdict.reasons
+    found = {f.name: (mechanism_works(f), f.healed) for f in outcome.verdict.faults}
+    assert found == dict.fromkeys(names, (True, True)), outcome.verdict.reasons
+    assert {f.name for f in outcome.verdict.faults if f.reason} == UNTOUCHED & {*names}
+    assert outcome.exit_code == (3 if UNTOUCHED & {*names} else 0), outcome.verdict.reasons
 
 
 def disbelieved(outcome, names) -> None:
@@ -105,7 +115,7 @@ def disbelieved(outcome, names) -> None:
     assert outcome.exit_code in (1, 3, 5), outcome.verdict.reasons
     assert outcome.verdict.verdict != "held"
     for fault in (f for f in outcome.verdict.faults if f.name in names):
-        assert (fault.effective, fault.healed) != (True, True), fault
+        assert (mechanism_works(fault), fault.healed) != (True, True), fault
         assert fault.reason, fault
         assert any(f"'{fault.name}'" in r for r in outcome.verdict.reasons), (fault, outcome.verdict.reasons)
 
