@@ -150,7 +150,7 @@ def test_gossip_is_closed_and_the_api_stays_open(trial, scenario, in_node):
         scenario(
             "timeline:\n"
             "  - {at: 2s, for: 3s, cut: {between: [[n1, n2], [n3, n4]], ports: [p2p]}, name: quiet}\n"
-            "  - {when: height >= 1, within: 9s, at: 7s, for: 3s, cut: {from: n2, to: n4, ports: 26657}, name: late}\n"
+            "  - {when: height >= 1, within: 9s, at: 7s, for: 3s, cut: {from: n2, to: n4, ports: 7000}, name: late}\n"
             "expect:\n  - {during: quiet, that: [matches_model, up]}\n"
         ),
         "--json",
