@@ -3,9 +3,8 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
-from collections.abc import Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -35,7 +34,9 @@ class TrialResult:
 def complete_trial(label: str, scenario: Scenario, outcome: Outcome, *, warn: Warn) -> TrialResult:
     """Write the reports of a trial that has ended, and return its result."""
     if outcome.directory is None:
-        return TrialResult(label, outcome.exit_code, None, None, outcome.message, unsupported=outcome.unsupported)
+        return TrialResult(
+            label, outcome.exit_code, None, None, outcome.message, unsupported=outcome.unsupported
+        )
     verdict = read_verdict(outcome.directory)
     events: list[dict[str, Any]] = []
     if verdict is None and outcome.verdict is not None:  # the run directory was lost meanwhile

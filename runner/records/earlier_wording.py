@@ -93,7 +93,9 @@ def violation_causes(
         elif re.search(_UNRESPONSIVE, reason):
             causes.append(replace(cause, kind="unresponsive"))
         else:
-            causes += [replace(cause, workload=name, key=key[0]) for name, key in keys.items() if key] or [cause]
+            causes += [replace(cause, workload=name, key=key[0]) for name, key in keys.items() if key] or [
+                cause
+            ]
     return causes
 
 

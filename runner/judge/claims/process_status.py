@@ -10,7 +10,7 @@ from faults.model import NodeStatus
 from runner.judge.claims.claim import Claim
 from runner.judge.claims.escapes import REAPPLY_S
 from runner.judge.claims.measurement import Measurement, Phase
-from runner.judge.claims.overlaps import early_restart
+from runner.judge.claims.overlaps import REMEDY, early_restart
 from runner.judge.claims.process_age import first_sample_after, verify_new_processes
 from runner.judge.claims.result import TOLERANCE_S, ClaimResult
 from runner.judge.state.index import JournalIndex
@@ -339,7 +339,7 @@ def _momentary(
     if not missing and not evidence and nodes:
         text = f"{names(nodes, 6)} {claim}"
         evidence.append(Evidence("processes", f"are {claim}", text, max(seen), None if unknown else True))
-    why = unknown[0] if unknown else ""
+    why, overlap = unknown[0] if unknown else "", ""
     if missing:
         overlap = early_restart(account, missing[0], interval.start) if claim == "restarted" else ""
         why = overlap or (
@@ -348,7 +348,7 @@ def _momentary(
     done = False if any(e.agrees is False for e in evidence) else (None if missing or unknown else True)
     at = max(seen, default=None)
     # There is nothing to undo, so the heal is never reported as failed.
-    return ClaimResult(done, done or None, at, at, tuple(evidence), why, why)
+    return ClaimResult(done, done or None, at, at, tuple(evidence), why, why, REMEDY if overlap else "")
 
 
 class ProcessMeasurement(Measurement):

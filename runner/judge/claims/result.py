@@ -28,6 +28,8 @@ class ClaimResult:
     evidence: tuple[Evidence, ...] = ()
     why: str = ""
     why_left: str = ""
+    remedy: str = ""
+    """How to obtain the missing evidence, if the usual advice does not apply."""
 
 
 def all_healed(lefts: Sequence[tuple[bool | None, str]]) -> tuple[bool | None, str]:

@@ -7,7 +7,7 @@ from itertools import pairwise
 
 from faults.conditions.versions import Version
 from runner.judge.claims.claim import Claim
-from runner.judge.claims.overlaps import overtaken_upgrade
+from runner.judge.claims.overlaps import REMEDY, overtaken_upgrade
 from runner.judge.claims.process_age import first_sample_after, verify_new_processes
 from runner.judge.claims.result import TOLERANCE_S, ClaimResult
 from runner.judge.state.index import JournalIndex
@@ -57,6 +57,7 @@ def version_claim(account: JournalIndex, trial: Occurrence, interval: Interval) 
         tuple(evidence),
         next(filter(None, overlaps.values()), "") or _unreported_reason(unseen, wanted) or "".join(blind[:1]),
         why_left,
+        REMEDY if any(overlaps.values()) else "",
     )
 
 

@@ -174,7 +174,9 @@ class Explainer:
             found.matches.update(matches[:MAX_NODE_GROUPS])
         return Chart(key, "none", 0) if negated else Chart(key, "at least 1", 1)
 
-    def _workload_charts(self, predicate: WorkloadPredicate, found: Violation, causes: Sequence[Cause]) -> Iterator[Chart]:
+    def _workload_charts(
+        self, predicate: WorkloadPredicate, found: Violation, causes: Sequence[Cause]
+    ) -> Iterator[Chart]:
         kind, faults = _ANOMALIES.get(predicate.name), self.verdict.get("faults", ())
         for load in (load for load in self.index.loads.values() if predicate.load in (None, load.name)):
             key = f"{kind or 'acknowledged'}:{load.name}"

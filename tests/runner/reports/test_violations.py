@@ -87,7 +87,9 @@ def test_the_header_names_the_program_under_test():
 
 
 def forked():
-    return Journal(World(names(3), facts=lambda t, node: chain(t, "b" if node == "n2" else "a", since=20)), 30.0)
+    return Journal(
+        World(names(3), facts=lambda t, node: chain(t, "b" if node == "n2" else "a", since=20)), 30.0
+    )
 
 
 def losing():
