@@ -9,3 +9,4 @@ expect:
   - {during: quiet, within: 4s, that: {stalled: finalized}}
   - {after: quiet, within: 15s, hold: 3s, that: [connected, {agree: head}, {progress: finalized}]}
   - {always: [no_crash, {no_conflict: finalized}, {never_back: finalized}]}
+# Intended blind spot: a lost write, because there is no workload.

@@ -10,3 +10,4 @@ expect:
   - {during: split, within: 4s, that: {stalled: finalized}}
   - {after: split, within: 15s, hold: 3s, that: [connected, {agree: head}, {progress: finalized}]}
   - {always: [no_crash, {no_conflict: finalized}, {never_back: finalized}]}
+# Intended blind spot: a lost write, because there is no workload.

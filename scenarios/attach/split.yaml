@@ -18,3 +18,4 @@ expect:
   - {during: split, within: 2s, that: matches_model}
   - {after: faults, within: 15s, hold: 3s, that: [connected, {agree: head}, {progress: finalized}]}
   - {always: [no_crash, {no_conflict: finalized}, {never_back: finalized}]}
+# Intended blind spot: a lost write, because there is no workload.

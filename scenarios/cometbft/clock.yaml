@@ -15,3 +15,4 @@ expect:
   - {during: behind, within: 2s, that: healthy}
   - {after: behind, within: 7s, that: healthy}
   - {always: [no_crash, {no_conflict: finalized}, {never_back: finalized}]}
+# Intended blind spot: a lost write, because there is no workload (see load.yaml).

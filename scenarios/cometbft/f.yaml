@@ -11,3 +11,4 @@ expect:
   - {during: crash, within: 2s, that: [{progress: finalized}, {agree: head}]}
   - {after: crash, within: 9s, that: [connected, synced, {agree: head}, {progress: finalized}, prefix_intact]}
   - {always: [no_crash, {no_conflict: finalized}, {never_back: finalized}]}
+# Intended blind spot: a lost write, because there is no workload (see load.yaml).

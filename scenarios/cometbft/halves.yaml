@@ -20,3 +20,4 @@ expect:
   - {during: skew, within: 2s, that: [healthy, block_age < 10s]}
   - {after: skew, within: 9s, that: healthy}
   - {always: [no_crash, {no_conflict: finalized}, {never_back: finalized}]}
+# Intended blind spot: a lost write, because there is no workload (see load.yaml).

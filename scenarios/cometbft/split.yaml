@@ -12,3 +12,4 @@ expect:
   - {before: faults, that: healthy}
   - {after: split, within: 60s, that: healthy}
   - {always: [no_crash, {no_conflict: finalized}, {never_back: finalized}]}
+# Intended blind spot: a lost write, because there is no workload (see load.yaml).

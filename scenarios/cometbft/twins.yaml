@@ -19,3 +19,6 @@ expect:
   # Side b has a quorum only if its twins vote.
   - {during: double, within: 20s, that: {progress: {fact: height, of: double.b, but: spares}}, name: voting}
   - {always: {no_conflict: {fact: finalized, but: double}}, name: safety}
+  - {always: [{no_crash: {but: double}}, {never_back: {fact: finalized, but: double}}], name: others}
+# Intended blind spots: defects of the twinned validators, which are Byzantine; liveness after the fault, because this
+# scenario tests safety; and a lost write, because there is no workload.

@@ -9,3 +9,4 @@ expect:
   - {before: faults, that: [connected, synced, {agree: head}]}
   - {after: crash, within: 15s, that: [connected, synced, {agree: head}, {progress: finalized}]}
   - {always: [no_crash, {no_conflict: finalized}, {never_back: finalized}]}
+# Intended blind spot: a lost write, because there is no workload (see load.yaml).

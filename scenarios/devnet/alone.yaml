@@ -9,5 +9,6 @@ timeline:
 expect:
   - {before: faults, that: [connected, {agree: head}]}
   - {during: alone, within: 3s, that: [{isolated: {of: alone, graph: reach}}, {progress: {fact: finalized, of: alone.rest}}]}
-  - {after: alone, within: 10s, hold: 3s, that: [connected, {agree: head}, lag <= 1]}
-  - {always: [{no_conflict: finalized}, {never_back: finalized}]}
+  - {after: alone, within: 10s, hold: 3s, that: [connected, {agree: head}, lag <= 1, {progress: finalized}]}
+  - {always: [no_crash, {no_conflict: finalized}, {never_back: finalized}]}
+# Intended blind spot: a lost write, because there is no workload (see payments.yaml).

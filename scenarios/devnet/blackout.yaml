@@ -10,4 +10,5 @@ timeline:
 expect:
   - {before: faults, that: [connected, {agree: head}, {progress: finalized}]}
   - {after: blackout, within: 12s, hold: 3s, that: [connected, {agree: head}, {progress: finalized}]}
-  - {always: [{no_conflict: finalized}, {never_back: finalized}]}
+  - {always: [no_crash, {no_conflict: finalized}, {never_back: finalized}]}
+# Intended blind spot: a lost write, because there is no workload (see payments.yaml).

@@ -14,4 +14,6 @@ expect:
   - {before: faults, that: [{connected: {but: joiners}}, {agree: {fact: head, but: joiners}}]}
   - {during: no_boot, that: [{connected: {of: miners}}, {progress: {fact: height, of: miners}}]}
   - {during: no_boot, within: 5s, that: {not: {is: synced, of: joiners, share: any}}}
-  - {after: no_boot, within: 15s, hold: 3s, that: [connected, {is: synced, of: joiners}, {agree: head}]}
+  - {after: no_boot, within: 15s, hold: 3s, that: [connected, {is: synced, of: joiners}, {agree: head}, {progress: finalized}]}
+  - {always: [no_crash, {no_conflict: finalized}, {never_back: finalized}]}
+# Intended blind spot: a lost write, because there is no workload (see payments.yaml).

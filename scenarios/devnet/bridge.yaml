@@ -11,3 +11,4 @@ expect:
   - {during: bridged, within: 1s, that: [matches_model, {up: {of: bridged.bridge}}]}
   - {after: bridged, within: 10s, hold: 3s, that: [connected, {agree: head}, {progress: finalized}]}
   - {always: [no_crash, {no_conflict: finalized}, {never_back: finalized}]}
+# Intended blind spot: a lost write, because there is no workload (see payments.yaml).

@@ -15,4 +15,5 @@ expect:
   - {before: faults, that: [{connected: {of: miners}}, {agree: {fact: head, of: miners}}]}
   - {during: split, within: 3s, that: components == 2}
   - {after: split, within: 15s, hold: 3s, that: [connected, synced, {agree: head}, {progress: finalized}]}
-  - {always: [{no_conflict: finalized}, {never_back: finalized}]}
+  - {always: [no_crash, {no_conflict: finalized}, {never_back: finalized}]}
+# Intended blind spot: a lost write, because there is no workload (see payments.yaml).

@@ -10,4 +10,5 @@ expect:
   - {before: faults, that: [connected, {agree: head}]}
   - {during: churn, within: 2s, that: {progress: finalized}}
   - {after: churn, within: 12s, hold: 3s, that: [connected, {agree: head}, synced, {progress: finalized}]}
-  - {always: [{no_conflict: finalized}, {never_back: finalized}]}
+  - {always: [no_crash, {no_conflict: finalized}, {never_back: finalized}]}
+# Intended blind spot: a lost write, because there is no workload (see payments.yaml).

@@ -10,4 +10,5 @@ expect:
   - {before: faults, that: [connected, {agree: head}]}
   - {during: ahead, within: 4s, that: {progress: {fact: finalized, but: ahead}}}
   - {after: ahead, within: 12s, hold: 3s, that: [connected, {agree: head}, {progress: finalized}, clock_error < 100ms]}
-  - {always: [no_crash, {no_conflict: finalized}, {not: {log: accepted block from the future}}]}
+  - {always: [no_crash, {no_conflict: finalized}, {not: {log: accepted block from the future}}, {never_back: finalized}]}
+# Intended blind spot: a lost write, because there is no workload (see payments.yaml).

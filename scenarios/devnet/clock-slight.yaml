@@ -9,5 +9,6 @@ timeline:
 expect:
   - {before: faults, that: [connected, {agree: head}]}
   - {during: slight, within: 2s, that: [connected, {progress: finalized}]}
-  - {after: slight, within: 8s, hold: 3s, that: [connected, {agree: head}, clock_error < 40ms]}
+  - {after: slight, within: 8s, hold: 3s, that: [connected, {agree: head}, clock_error < 40ms, {progress: finalized}]}
   - {always: [no_crash, {no_conflict: finalized}, {never_back: finalized}]}
+# Intended blind spot: a lost write, because there is no workload (see payments.yaml).

@@ -12,3 +12,4 @@ expect:
   - {before: faults, that: [connected, {agree: head}]}
   - {after: faults, within: 12s, hold: 3s, that: [connected, {agree: head}, {progress: finalized}, clock_error < 100ms]}
   - {always: [no_crash, {no_conflict: finalized}, {never_back: finalized}]}
+# Intended blind spot: a lost write, because there is no workload (see payments.yaml).

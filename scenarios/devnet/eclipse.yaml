@@ -11,5 +11,6 @@ timeline:
 expect:
   - {before: faults, that: [connected, degree >= 3]}
   - {during: eclipse, within: 8s, that: {eclipsed: {of: n7, peers: attackers}}}
-  - {after: eclipse, within: 15s, hold: 3s, that: [{not: {eclipsed: {of: n7, peers: attackers, above: 50%}}}, {agree: head}]}
-  - {always: {no_conflict: {fact: finalized, of: honest}}}
+  - {after: eclipse, within: 15s, hold: 3s, that: [connected, {not: {eclipsed: {of: n7, peers: attackers, above: 50%}}}, {agree: head}, {progress: finalized}]}
+  - {always: [no_crash, {no_conflict: finalized}, {never_back: finalized}]}
+# Intended blind spot: a lost write, because there is no workload (see payments.yaml).

@@ -18,6 +18,7 @@ expect:
   - {during: split, within: 1s, that: components == 2}
   - {during: split, within: 3s, that: {stalled: finalized}}
   - {after: split, within: 10s, hold: 3s, that: [healthy, {progress: height}]}
-  - {after: crash, within: 10s, hold: 3s, that: healthy}
+  - {after: crash, within: 10s, hold: 3s, that: [healthy, {progress: height}]}
   - {after: ahead, within: 12s, that: clock_error < 100ms}
-  - {always: [{no_conflict: finalized}, {never_back: finalized}]}
+  - {always: [no_crash, {no_conflict: finalized}, {never_back: finalized}]}
+# Intended blind spot: a lost write, because there is no workload (see payments.yaml).

@@ -9,5 +9,6 @@ timeline:
   - {at: 2s, for: 12s, isolate: n5, flap: 4s, name: node}
 expect:
   - {before: faults, that: [connected, {agree: head}]}
-  - {after: faults, within: 12s, hold: 3s, that: [connected, degree_recovers, {agree: head}]}
+  - {after: faults, within: 12s, hold: 3s, that: [connected, degree_recovers, {agree: head}, {progress: finalized}]}
   - {always: [no_crash, {no_conflict: finalized}, {never_back: finalized}]}
+# Intended blind spot: a lost write, because there is no workload (see payments.yaml).

@@ -12,3 +12,4 @@ expect:
   - {during: split, within: 3s, that: {stalled: finalized}}
   - {after: split, within: 10s, hold: 3s, that: [connected, {agree: head}, {progress: height}, {progress: finalized}]}
   - {always: [no_crash, {no_conflict: finalized}, {never_back: finalized}]}
+# Intended blind spot: a lost write, because there is no workload (see payments.yaml).

@@ -11,5 +11,6 @@ timeline:
   - {at: split + 2s, start: joiners, name: join}
 expect:
   - {before: faults, that: [{connected: {of: miners}}, {agree: {fact: head, of: miners}}]}
-  - {after: split, within: 12s, hold: 3s, that: [connected, {is: synced, of: joiners}, {agree: head}]}
-  - {always: [{no_conflict: finalized}, {never_back: finalized}]}
+  - {after: split, within: 12s, hold: 3s, that: [connected, {is: synced, of: joiners}, {agree: head}, {progress: finalized}]}
+  - {always: [no_crash, {no_conflict: finalized}, {never_back: finalized}]}
+# Intended blind spot: a lost write, because there is no workload (see payments.yaml).

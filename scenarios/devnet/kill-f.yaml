@@ -14,4 +14,5 @@ expect:
   - {during: too_many, within: 4s, that: {stalled: finalized}}
   - {after: some, within: 10s, hold: 3s, that: [connected, {agree: head}]}
   - {after: too_many, within: 10s, hold: 3s, that: [connected, {agree: head}, {progress: finalized}]}
-  - {always: [{no_conflict: finalized}, {never_back: finalized}]}
+  - {always: [no_crash, {no_conflict: finalized}, {never_back: finalized}]}
+# Intended blind spot: a lost write, because there is no workload (see payments.yaml).

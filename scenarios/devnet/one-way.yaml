@@ -9,5 +9,6 @@ timeline:
 expect:
   - {before: faults, that: [connected, {agree: head}]}
   - {during: deaf, within: 2s, that: [matches_model, {progress: height}]}
-  - {after: deaf, within: 12s, hold: 3s, that: [degree_recovers, {agree: head}]}
-  - {always: [no_crash, {no_conflict: finalized}]}
+  - {after: deaf, within: 12s, hold: 3s, that: [connected, degree_recovers, {agree: head}, {progress: finalized}]}
+  - {always: [no_crash, {no_conflict: finalized}, {never_back: finalized}]}
+# Intended blind spot: a lost write, because there is no workload (see payments.yaml).

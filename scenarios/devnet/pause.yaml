@@ -11,3 +11,4 @@ expect:
   - {before: faults, that: [connected, {agree: head}]}
   - {after: asleep, within: 12s, hold: 3s, that: [connected, degree_recovers, {agree: head}, {progress: finalized}]}
   - {always: [no_crash, {no_conflict: finalized}, {never_back: finalized}]}
+# Intended blind spot: a lost write, because there is no workload (see payments.yaml).

@@ -10,4 +10,5 @@ expect:
   - {before: faults, that: [connected, {agree: head}]}
   - {during: ring, within: 1s, that: matches_model}
   - {after: ring, within: 10s, hold: 3s, that: [connected, {agree: head}, {progress: finalized}]}
-  - {always: [{no_conflict: finalized}, {never_back: finalized}]}
+  - {always: [no_crash, {no_conflict: finalized}, {never_back: finalized}]}
+# Intended blind spot: a lost write, because there is no workload (see payments.yaml).

@@ -9,4 +9,5 @@ timeline:
 expect:
   - {before: faults, that: [connected, {agree: head}]}
   - {after: rolling, within: 10s, hold: 3s, that: [connected, {agree: head}, {agree: state}, {progress: finalized}]}
-  - {always: [{no_conflict: finalized}, {never_back: finalized}]}
+  - {always: [no_crash, {no_conflict: finalized}, {never_back: finalized}]}
+# Intended blind spot: a lost write, because there is no workload (see payments.yaml).

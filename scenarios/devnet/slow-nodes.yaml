@@ -7,5 +7,6 @@ timeline:
 expect:
   - {before: faults, within: 10s, that: [connected, {agree: head}]}
   - {during: slow, that: [lag <= 10, {progress: {fact: height, but: slow}}]}
-  - {after: slow, within: 15s, hold: 3s, that: [{agree: head}]}
+  - {after: slow, within: 15s, hold: 3s, that: [connected, {agree: head}, {progress: finalized}]}
   - {always: [no_crash, {no_conflict: finalized}, {never_back: finalized}]}
+# Intended blind spot: a lost write, because there is no workload (see payments.yaml).

@@ -11,3 +11,4 @@ expect:
   - {during: slow, within: 3s, that: [lag <= 20, {progress: {fact: height, but: slow}}]}
   - {after: slow, within: 15s, hold: 3s, that: [connected, {agree: head}, {progress: height}]}
   - {always: [no_crash, {no_conflict: finalized}, {never_back: finalized}]}
+# Intended blind spot: a lost write, because there is no workload (see payments.yaml).

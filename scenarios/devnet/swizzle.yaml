@@ -10,5 +10,6 @@ timeline:
   - {at: 2s, onset: 5s, for: 10s, heal: 5s, isolate: {pick: 5}, name: swizzle}
 expect:
   - {before: faults, that: [connected, {agree: head}]}
-  - {after: swizzle, within: 12s, hold: 3s, that: [connected, {agree: head}, {agree: state}]}
-  - {always: [{no_conflict: finalized}, {never_back: finalized}]}
+  - {after: swizzle, within: 12s, hold: 3s, that: [connected, {agree: head}, {agree: state}, {progress: finalized}]}
+  - {always: [no_crash, {no_conflict: finalized}, {never_back: finalized}]}
+# Intended blind spot: a lost write, because there is no workload (see payments.yaml).

@@ -12,4 +12,5 @@ expect:
   - {during: upgrade, that: {is: version == v2, of: upgrade}}
   - {after: split, within: 10s, hold: 3s, that: [connected, {agree: head}, {progress: finalized}]}
   - {after: upgrade, within: 8s, hold: 3s, that: [version == v1, connected, {agree: head}, {progress: finalized}]}
-  - {always: [{no_conflict: finalized}, {never_back: finalized}]}
+  - {always: [no_crash, {no_conflict: finalized}, {never_back: finalized}]}
+# Intended blind spot: a lost write, because there is no workload (see payments.yaml).

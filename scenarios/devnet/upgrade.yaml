@@ -10,4 +10,5 @@ expect:
   - {before: faults, that: [connected, {agree: head}, version == v1]}
   - {during: upgrade, within: 2s, that: {progress: finalized}}
   - {after: upgrade, within: 8s, hold: 3s, that: [version == v2, connected, {agree: head}, {progress: finalized}]}
-  - {always: [{no_conflict: finalized}, {never_back: finalized}]}
+  - {always: [no_crash, {no_conflict: finalized}, {never_back: finalized}]}
+# Intended blind spot: a lost write, because there is no workload (see payments.yaml).

@@ -13,3 +13,4 @@ expect:
   - {during: split, within: 3s, that: [components == 2, {progress: {fact: finalized, of: split.near}}]}
   - {after: split, within: 15s, hold: 4s, that: [connected, {agree: head}, {progress: finalized}]}
   - {always: [no_crash, {no_conflict: finalized}, {never_back: finalized}]}
+# Intended blind spot: a lost write, because there is no workload (see payments.yaml).

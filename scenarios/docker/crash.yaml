@@ -8,4 +8,5 @@ timeline:
 expect:
   - {before: faults, that: [connected, {agree: head}]}
   - {after: faults, within: 20s, hold: 3s, that: [connected, {agree: head}, {progress: finalized}]}
-  - {always: [{no_conflict: finalized}, {never_back: finalized}]}
+  - {always: [no_crash, {no_conflict: finalized}, {never_back: finalized}]}
+# Intended blind spot: a lost write, because there is no workload.

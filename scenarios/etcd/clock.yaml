@@ -9,5 +9,6 @@ expect:
   - {before: faults, that: [connected, {is: leader, share: exactly 1}, {progress: height}]}
   - {during: ahead, that: [{is: leader, share: exactly 1}, {progress: height}]}
   - {during: ahead, that: {log: {match: clock difference against peer|high clock drift}}}
-  - {after: ahead, within: 10s, hold: 3s, that: [{agree: leader_id}, {agree: {fact: head, lag: 10}}, {progress: height}]}
+  - {after: ahead, within: 10s, hold: 3s, that: [connected, {agree: leader_id}, {agree: {fact: head, lag: 10}}, {progress: height}]}
   - {always: [no_crash, {no_conflict: head}, {never_back: height}]}
+# Intended blind spot: a lost write, because there is no workload (see load.yaml).

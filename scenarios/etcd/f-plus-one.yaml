@@ -10,4 +10,5 @@ expect:
   - {before: faults, that: [connected, {is: leader, share: exactly 1}, {progress: height}]}
   - {during: many, within: 6s, that: [{is: has_leader == 0, but: many}, {stalled: {fact: height, but: many}}]}
   - {after: many, within: 15s, hold: 3s, that: [connected, {agree: leader_id}, {agree: {fact: head, lag: 10}}, {progress: height}]}
-  - {always: [{no_conflict: head}, {never_back: height}]}
+  - {always: [no_crash, {no_conflict: head}, {never_back: height}]}
+# Intended blind spot: a lost write, because there is no workload (see load.yaml).

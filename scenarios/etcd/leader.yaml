@@ -9,5 +9,6 @@ expect:
   - {before: faults, that: [connected, {is: leader, share: exactly 1}, {progress: height}]}
   - {during: headless, within: 6s, that: [{is: leader, of: headless.rest, share: exactly 1}, {progress: {fact: height, of: headless.rest}}]}
   - {during: headless, within: 6s, that: {is: has_leader == 0, of: headless}}
-  - {after: headless, within: 15s, that: [{is: leader, share: exactly 1}, {agree: leader_id}, {agree: {fact: head, lag: 10}}, {progress: height}]}
+  - {after: headless, within: 15s, that: [connected, {is: leader, share: exactly 1}, {agree: leader_id}, {agree: {fact: head, lag: 10}}, {progress: height}]}
   - {always: [no_crash, {no_conflict: head}, {never_back: height}]}
+# Intended blind spot: a lost write, because there is no workload (see load.yaml).

@@ -11,4 +11,4 @@ expect:
   - {during: split, within: 4s, that: {serves: {of: split.a, share: 90%, latency: 1s}}}
   - {after: faults, within: 15s, that: [connected, {serves: {latency: 1s}}]}
   # https://etcd.io/docs/v3.6/learning/api_guarantees
-  - {always: [nothing_lost, no_stale_read]}
+  - {always: [no_crash, nothing_lost, no_stale_read, {no_conflict: head}, {never_back: height}]}

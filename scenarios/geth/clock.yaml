@@ -16,3 +16,5 @@ expect:
   - {during: behind, within: 3s, tolerate: 2s, that: [{progress: {fact: height, but: behind}}, {agree: {fact: head, but: behind}}]}
   - {after: behind, within: 15s, that: healthy}
   - {always: [no_crash, fork_depth <= 3]}
+# Intended blind spots: a rollback, because a reorg to a heavier chain may lower the height;
+# and a lost write, because there is no workload (see load.yaml).

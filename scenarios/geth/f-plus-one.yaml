@@ -11,3 +11,5 @@ expect:
   - {during: crash, within: 6s, that: {stalled: height}}
   - {after: crash, within: 24s, that: [connected, synced, {agree: head}, {progress: height}]}
   - {always: [no_crash, fork_depth <= 3]}
+# Intended blind spots: a rollback, because a reorg to a heavier chain may lower the height;
+# and a lost write, because there is no workload (see load.yaml).

@@ -10,3 +10,5 @@ expect:
   - {during: crash, within: 3s, that: [{agree: head}, {progress: height}]}
   - {after: crash, within: 20s, that: [connected, synced, {agree: head}, {progress: height}]}
   - {always: [no_crash, fork_depth <= 3]}
+# Intended blind spots: a rollback, because a reorg to a heavier chain may lower the height;
+# and a lost write, because there is no workload (see load.yaml).

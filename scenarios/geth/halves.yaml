@@ -19,3 +19,5 @@ expect:
   # The skewed signer stays on its own fork until its last block's timestamp has passed: up to 10 s.
   - {after: skew, within: 24s, that: healthy}
   - {always: [no_crash, fork_depth <= 3]}
+# Intended blind spots: a rollback, because a reorg to a heavier chain may lower the height;
+# and a lost write, because there is no workload (see load.yaml).

@@ -9,4 +9,5 @@ timeline:
 expect:
   - {before: faults, that: [connected, synced, {agree: head}, {progress: height}]}
   - {after: faults, within: 40s, that: [connected, synced, {agree: head}, {progress: height}, serves]}
-  - {always: [nothing_lost, nothing_twice]}
+  - {always: [no_crash, nothing_lost, nothing_twice]}
+# Intended blind spot: a rollback, because a reorg to a heavier chain may lower the height.

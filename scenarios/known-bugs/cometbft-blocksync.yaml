@@ -22,3 +22,4 @@ timeline:
 expect:
   - {before: faults, that: [synced, {progress: height}]}
   - {after: restarted, within: 15s, hold: 2s, that: [{is: synced, of: v1}, {progress: {fact: height, of: v1}}]}
+# Blind spots are intended: the expectations check only this bug's symptom, so that a violation identifies the bug.

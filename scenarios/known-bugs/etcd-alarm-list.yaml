@@ -10,3 +10,4 @@ expect:
   - {before: faults, that: {is: leader, share: exactly 1}}
   - {after: crash, within: 15s, hold: 2s, that: up}
   - {always: no_crash}
+# Blind spots are intended: the expectations check only this bug's symptom, so that a violation identifies the bug.

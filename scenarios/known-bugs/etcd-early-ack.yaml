@@ -17,3 +17,4 @@ expect:
   - {before: faults, that: {is: leader, share: exactly 1}}
   - {after: outage, within: 20s, hold: 1s, that: {is: leader, share: exactly 1}}
   - {always: nothing_lost}
+# Blind spots are intended: the expectations check only this bug's symptom, so that a violation identifies the bug.

@@ -11,3 +11,4 @@ expect:
   - {before: faults, that: {is: leader, share: exactly 1}}
   - {after: outage, within: 20s, hold: 1s, that: {agree: leader_id}}
   - {always: [nothing_lost, no_crash]}
+# Blind spots are intended: the expectations check only this bug's symptom, so that a violation identifies the bug.

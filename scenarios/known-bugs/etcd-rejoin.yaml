@@ -9,3 +9,4 @@ expect:
   - {before: faults, that: {is: leader, share: exactly 1}}
   - {after: alone, within: 15s, hold: 3s, that: {agree: leader_id}}
   - {always: {not: {log: became leader at term}}}
+# Blind spots are intended: the expectations check only this bug's symptom, so that a violation identifies the bug.

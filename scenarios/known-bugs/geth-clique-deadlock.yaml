@@ -11,3 +11,4 @@ timeline:
 expect:
   - {before: faults, that: connected}
   - {after: split, within: 50s, that: [connected, {agree: head}, {progress: height}]}
+# Blind spots are intended: the expectations check only this bug's symptom, so that a violation identifies the bug.

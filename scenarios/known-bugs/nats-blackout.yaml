@@ -14,3 +14,4 @@ expect:
   - {before: faults, that: {is: leader, share: exactly 1}}
   - {after: faults, within: 40s, hold: 1s, that: [{is: leader, share: exactly 1}, {serves: {latency: 2s}}]}
   - {always: nothing_lost}
+# Blind spots are intended: the expectations check only this bug's symptom, so that a violation identifies the bug.

@@ -13,3 +13,4 @@ expect:
   - {before: faults, that: {is: role == master, share: exactly 1}, hold: 5s}
   - {after: faults, within: 30s, hold: 1s, that: {is: role == master, share: exactly 1}}
   - {always: nothing_lost}
+# Blind spots are intended: the expectations check only this bug's symptom, so that a violation identifies the bug.

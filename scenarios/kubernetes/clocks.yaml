@@ -9,3 +9,4 @@ expect:
   - {during: ahead, within: 4s, that: {progress: {fact: finalized, but: ahead}}}
   - {after: ahead, within: 15s, hold: 3s, that: [connected, {agree: head}, {progress: finalized}, clock_error < 100ms]}
   - {always: [no_crash, {no_conflict: finalized}, {never_back: finalized}]}
+# Intended blind spot: a lost write, because there is no workload.

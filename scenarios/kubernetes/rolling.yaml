@@ -8,4 +8,5 @@ expect:
   - {before: faults, that: [connected, {agree: head}]}
   - {during: rolling, that: {progress: finalized}}
   - {after: rolling, within: 20s, hold: 3s, that: [connected, {agree: head}, {progress: finalized}]}
-  - {always: [{no_conflict: finalized}, {never_back: finalized}, {not: {log: Traceback}}]}
+  - {always: [no_crash, {no_conflict: finalized}, {never_back: finalized}, {not: {log: Traceback}}]}
+# Intended blind spot: a lost write, because there is no workload.

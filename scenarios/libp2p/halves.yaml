@@ -11,4 +11,6 @@ timeline:
 expect:
   - {before: faults, that: [connected, {connected: {graph: mesh}}, delivered]}
   - {during: split, within: 7s, that: [{not: connected}, {not: {connected: {graph: connections}}}]}
-  - {after: split, within: 15s, hold: 4s, that: [connected, degree_recovers, delivered]}
+  - {after: split, within: 15s, hold: 4s, that: [up, connected, degree_recovers, delivered]}
+  - {always: no_crash}
+# Intended blind spots: a fork, a rollback and a lost write, because gossipsub has no chain and stores no messages.

@@ -14,4 +14,5 @@ expect:
   - {before: faults, that: [connected, synced, {agree: head}]}
   - {after: faults, within: 30s, hold: 5s, that: [connected, {agree: head}]}
   # https://developer.bitcoin.org/devguide/block_chain.html ("Block Height And Forking")
-  - {always: nothing_lost}
+  - {always: [no_crash, nothing_lost]}
+# Intended blind spot: a rollback, because a killed node restarts from the last state that it flushed.

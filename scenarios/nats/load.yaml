@@ -17,3 +17,4 @@ expect:
   - {after: faults, within: 30s, that: [connected, {is: leader, share: exactly 1}, {agree: head}, serves]}
   # README.md explains why this is violated.
   - {always: [nothing_lost, nothing_twice]}
+# Blind spots are intended: the expectations check only the loss of writes that this scenario demonstrates.

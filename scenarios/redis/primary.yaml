@@ -13,3 +13,4 @@ expect:
   - {after: alone, within: 20s, that: {is: role == master, share: exactly 1}}
   # https://redis.io/docs/latest/operate/oss_and_stack/management/sentinel explains why this is violated.
   - {always: nothing_lost}
+# Blind spots are intended: the expectations check only the loss of writes that this scenario demonstrates.

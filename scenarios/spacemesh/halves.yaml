@@ -12,3 +12,4 @@ expect:
   - {after: split, within: $within, hold: 2 layers, that: [{agree: head}, {progress: {fact: height, interval: 1 layer}}]}
   - {always: {no_conflict: head}}
   - {always: {never_back: head}}
+# Blind spots are intended: the nodes replay recorded responses, so their processes, connections and writes are not real.

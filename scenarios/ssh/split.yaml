@@ -7,4 +7,5 @@ timeline:
 expect:
   - {during: split, within: 5s, that: matches_model}
   - {after: faults, within: 60s, hold: 5s, that: [connected, {agree: head}, {progress: height}]}
-  - {always: [no_crash, {no_conflict: head}]}
+  - {always: [no_crash, {no_conflict: head}, {never_back: height}]}
+# Intended blind spot: a lost write, because there is no workload.

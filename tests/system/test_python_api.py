@@ -11,6 +11,7 @@ from pathlib import Path
 import pytest
 
 import seatrial
+from runner.judge.blind_spots.analysis import with_blind_spots
 from runner.judge.judge import judge
 from runner.records.journal import Reader
 from runner.scenario import load
@@ -42,7 +43,8 @@ def test_the_documented_examples_run_in_an_event_loop_outside_the_main_thread():
     run = names["net"].run
     assert [e.phase for e in run.result.expectations] == ["before", "always", "during", "after"]
     assert (run.folder / "report.html").is_file()
-    again = judge(load(run.folder / "scenario.yaml").scenario, Reader(run.folder / "journal.jsonl"))
+    scenario, journal = load(run.folder / "scenario.yaml").scenario, Reader(run.folder / "journal.jsonl")
+    again = with_blind_spots(judge(scenario, journal), scenario, journal)
     assert again.to_text() == (run.folder / "verdict.json").read_text()
 
 

@@ -17,3 +17,5 @@ def test_holds_as_it_stands(run, name):
     assert ended.code == 0, str(ended)
     assert ended.verdict["verdict"] == "held"
     assert all(f["effective"] is True and f["healed"] is True for f in ended.verdict["faults"])
+    if not to_the_end:
+        assert [spot["defect"] for spot in ended.verdict["blind_spots"]] == ["lost_write"]

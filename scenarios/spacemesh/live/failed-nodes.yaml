@@ -11,3 +11,5 @@ expect:
   - {during: failure, that: {agree: {fact: state, but: failure}}}
   - {after: failure, within: 6 epochs, hold: 2 layers, that: [synced, {agree: head}, {agree: state}, {progress: {fact: height, interval: 1 layer}}]}
   - {always: no_crash}
+# Intended blind spots: a rollback, because the protocol may revert applied layers; lost connections, because the test is
+# about convergence; and a lost write, because there is no workload.

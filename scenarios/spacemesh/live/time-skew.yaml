@@ -9,3 +9,5 @@ expect:
   - {before: faults, within: 5 epochs, that: [synced, height >= 11, {agree: head}]}
   - {after: skew, within: 10 layers, hold: 2 layers, that: [synced, {agree: head}, {agree: state}, {progress: {fact: height, interval: 1 layer}}]}
   - {always: no_crash}
+# Intended blind spots: a rollback, because the protocol may revert applied layers; lost connections, because the test is
+# about convergence; and a lost write, because there is no workload.

@@ -12,7 +12,7 @@ def gate(*series, held="1", **more):
     """A gate of series given as names or ``(name, times)``."""
     made = [s if isinstance(s, Series) else Series(*_pair(s)) for s in series]
     rules = Rules(
-        Fraction(held), **{k: more.pop(k) for k in ("never", "inconclusive", "slower") if k in more}
+        Fraction(held), **{k: more.pop(k) for k in ("never", "inconclusive", "slower", "covers") if k in more}
     )
     return Gate("test", tuple(made), rules, **more)
 

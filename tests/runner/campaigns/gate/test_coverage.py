@@ -1,0 +1,86 @@
+"""Gates list their trials' blind spots, and the ``covers`` rule forbids some of them."""
+
+import json
+import shutil
+
+import pytest
+
+from runner.campaigns.attestation import manifest
+from runner.campaigns.gate import folder as gates
+from runner.campaigns.gate.decision import decide
+from runner.campaigns.gate.gate_file import read_gate
+from runner.campaigns.model import GateTrial
+from runner.campaigns.trial_results import read_result
+from runner.cli.main import main
+from runner.records.blind_spots import BlindSpot, Incident
+from runner.reports.gate import markdown, render_text
+from runner.reports.html.campaign import render_gate_report
+from tests.runner.campaigns.builders import BAD, GOOD, gate, results
+from tests.system.conftest import SCENARIOS
+
+HALT = BlindSpot("halt", "after crash", "add 'progress'")
+ANALYSED = {"blind_spots": (HALT,), "covered": ("crash",)}
+
+
+@pytest.mark.parametrize(
+    ("defect", "second", "status", "answer"),
+    [
+        ("crash", results("b", "+", **ANALYSED), "passed", "launch"),
+        ("halt", results("b", "+", blind_spots=(), covered=("halt",)), "failed", "do not launch"),
+        ("crash", results("b", "+"), "not evaluated", "cannot tell"),
+        ("crash", [], "not evaluated", "cannot tell"),
+    ],
+)
+def test_covers_needs_every_held_trial_of_every_scenario(defect, second, status, answer):
+    decision = decide(gate("a", "b", covers=(defect,)), [*results("a", "+", **ANALYSED), *second])
+    assert decision.answer == answer
+    assert {rule.name: rule.status for rule in decision.rules}[f"covers {defect}"] == status
+
+
+def test_blind_spots_and_incidents_are_listed_below_a_launch():
+    crash = Incident("crash", 3.0, ("n1",), "n1 crashed at 3.0 s")
+    found = [
+        *results("a", "+", **ANALYSED),
+        *results("b", "+", incidents=(crash,), **ANALYSED),
+        *results("c", "+"),
+    ]
+    asked = gate("a", "b", "c")
+    stored = gates.to_json(asked, decide(asked, found), found, is_over=True)
+    assert render_text(stored, directory="d").splitlines()[:5] == [
+        "test: LAUNCH",
+        "  - 3 of 3 trials held",
+        "  warning: b 1: n1 crashed at 3.0 s",
+        "  not checked in a, b: a halt after crash (add 'progress')",
+        "  blind spots were not analysed in c",
+    ]
+    for text in (markdown(stored), render_gate_report(stored)):
+        assert "not checked in a, b: a halt after crash" in text
+
+
+def test_a_gate_file_names_known_defects(tmp_path):
+    file = tmp_path / "gate.yaml"
+    text = f"seatrial: 1\ngate: g\nscenarios: [{{file: {SCENARIOS}/halves.yaml}}]\n"
+    text += "pass: {covers: [crash, halt]}\n"
+    file.write_text(text)
+    read = read_gate(file).gate
+    assert gates.gate_of(gates.definition(read)).rules.covers == ("crash", "halt")
+    file.write_text(text.replace("halt]", "hlat]"))
+    [problem] = read_gate(file).problems
+    assert "unknown defect 'hlat'" in problem.message
+
+
+@pytest.mark.parametrize(("defect", "code"), [("fork", 0), ("crash", 1)])
+def test_verify_repeats_the_analysis_that_a_launch_relied_on(folder, verify, capsys, defect, code):
+    shutil.rmtree(folder / BAD)
+    with pytest.raises(SystemExit):
+        main(["judge", str(folder / GOOD), "--json"])
+    verdict = json.loads(capsys.readouterr().out)
+    assert [spot["defect"] for spot in verdict["blind_spots"]] == ["crash", "lost_write"]
+    verdict |= {"blind_spots": [], "would_have_caught": [{"defect": defect, "period": "always"}]}
+    (folder / GOOD / "verdict.json").write_text(json.dumps(verdict))
+    asked, found = gate("good", covers=(defect,)), [read_result(GateTrial("good", 1), folder / GOOD)]
+    gates.GateFolder(folder).write(asked, decide(asked, found), found, is_over=True)
+    manifest.write_manifest(folder)
+    ended, lines = verify(folder)
+    assert ended == code, lines
+    assert lines[0].startswith("verified: launch") or lines[0].endswith("does not cover: crash")
