@@ -134,19 +134,22 @@ class Rollback:
         self.is_observed = False
         self._at, self._counters, self._lasting = at, counters, lasting
         self._reported: dict[str, list[Any]] = {}
+        self._previous: dict[str, Any] = {}
         self._done: set[str] = set()
 
     def apply(self, t: float, node: RecordedNode) -> tuple[Mapping[str, Any], Entry]:
         """Return the facts that are rolled back in this sample, and the node's entry."""
         limits = self.ceiling.limits
-        for fact, value in _progress(node, self._counters).items():
+        # A fact's first value after a wipe may be lower anyway, so it only serves as the reference.
+        known = self._previous if node.answered_before else {}
+        self._previous = _progress(node, self._counters)
+        for fact, value in self._previous.items():
             self.is_observed = True
             reported = self._reported.setdefault(fact, [])
             if t >= self._at and node.was_polled(fact):
                 if fact in self._done and not self._lasting:
                     limits.pop(fact, None)
-                # The first response after a wipe may be lower anyway, so it is only the reference.
-                elif fact not in self._done and node.answered_before and (lower := _lower(reported, value)):
+                elif fact not in self._done and fact in known and (lower := _lower(reported, value)):
                     limits[fact], self.began = lower[0], self.began or t
                     self._done.add(fact)
             if not reported or reported[-1] != value:

@@ -109,3 +109,11 @@ def test_lost_connections_leave_the_peer_lists_of_both_ends():
     planted = plant(run(facts), "lost_connections", "n2", 25).events
     last = {node: [facts_of(planted, node, f)[-1][1] for f in ("graph:peers", "peers")] for node in NODES[:2]}
     assert last == {"n1": ["n3 n4", 2], "n2": ["", 0]}
+
+
+def test_a_rollback_waits_for_a_value_to_fall_from():
+    def facts(t, node):
+        return {**chain(t), "finalized": None} if 24 <= t < 26 else chain(t)
+
+    planted = plant(run(facts), "rollback", "n2", 25, lasting=False).events
+    assert [value[0] for t, value in facts_of(planted, "n2", "finalized") if 26 <= t <= 27] == [24, 21, 25]
