@@ -61,6 +61,11 @@ class Stall(NamedTuple):
     lost_s: float
     cause: str
 
+    @property
+    def is_severe(self) -> bool:
+        """Whether the nodes stood still, or nearly so."""
+        return self.lost_s >= SEVERE * (self.end - self.start)
+
     def lost_in(self, start: float, end: float) -> float:
         """Return the time that was lost within an interval."""
         return self.lost_s * max(0.0, min(end, self.end) - max(start, self.start)) / (self.end - self.start)
@@ -142,7 +147,7 @@ def _disjoint(stalls: Sequence[Stall]) -> Iterator[Stall]:
 def _disruptions(stalls: Sequence[Stall]) -> list[Span]:
     """Return each series of adjacent severe stalls, extended by its aftermath."""
     series: list[Stall] = []
-    for stall in (one for one in stalls if one.lost_s >= SEVERE * (one.end - one.start)):
+    for stall in (one for one in stalls if one.is_severe):
         if series and stall.start - series[-1].end < 0.2:
             series[-1] = series[-1]._replace(end=stall.end, lost_s=series[-1].lost_s + stall.lost_s)
         else:
@@ -169,7 +174,8 @@ def extended_window(window: Window, stalls: HostStalls) -> Window | None:
     if limit <= frame.limit:
         return None
     shift_s = limit - frame.limit
-    end = max(window.end, min(window.end + shift_s, frame.run_end, frame.disturbed))
+    watched = max(window.end + shift_s, limit + RESOLUTION_S + 2 * frame.sample_s)  # to see a failure last
+    end = max(window.end, min(watched, frame.run_end, frame.disturbed))
     cut_short = frame.cut_short or ("the observation ended" if end < limit + frame.sample_s else "")
     spans = (*frame.spans[:-1], (frame.spans[-1][0], end))
     extended = replace(frame, limit=limit, closes=frame.closes + shift_s, spans=spans, cut_short=cut_short)
@@ -186,8 +192,10 @@ class StallReview:
 
     def review(self, found: Resolution, window: Window, extended: Window | None) -> Resolution:
         """Return a window's result, or unknown if stalls explain it. ``extended`` has had its samples."""
-        if not self._stalls or found.answer is Answer.UNKNOWN or window.phase == "before":
+        if not self._stalls or window.phase == "before" or not window.frame.spans:
             return found
+        if found.answer is Answer.UNKNOWN:
+            return self._with_stall(found, window)
         if found.answer is Answer.HELD:
             if not any(self._is_idle_by_stall(window, track) for track in window.members):
                 return found
@@ -207,6 +215,15 @@ class StallReview:
         frame = window.frame
         start = since if since is not None and window.phase == "always" else _onset(window)
         return unknown(f"{text} {self._stalls.describe(start, window.end, frame.zero)}", REMEDY)
+
+    def _with_stall(self, found: Resolution, window: Window) -> Resolution:
+        """Mention the severe stalls of an unknown window, because they are a likely cause of its gaps."""
+        start, frame = _onset(window), window.frame
+        recorded = [one for one in self._stalls.between(start, window.end) if one.cause != "unobserved"]
+        if sum(one.lost_s for one in recorded if one.is_severe) < RESOLUTION_S:
+            return found
+        reason = f"{found.reason} ({self._stalls.describe(start, window.end, frame.zero)})"
+        return found._replace(reason=reason, remedy="; otherwise ".join(filter(None, (REMEDY, found.remedy))))
 
     # -- failures
 

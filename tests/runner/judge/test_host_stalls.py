@@ -1,5 +1,9 @@
 """Liveness failures that host stalls explain are unknown; all other violations stand."""
 
+import gzip
+import json
+from pathlib import Path
+
 import pytest
 
 from runner.judge.host_stalls import REMEDY
@@ -10,6 +14,7 @@ PROGRESS = {"progress": {"fact": "height", "interval": "1s"}}
 STALLED = {"stalled": {"fact": "height", "interval": "1s"}}
 SIDES = [["n1", "n2"], ["n3"]]
 NEVER = 1000.0
+RECORDINGS = Path(__file__).parent / "recordings"
 
 
 def journal(facts=lambda t, node: chain(t), until=60.0, **world):
@@ -88,6 +93,17 @@ def test_a_deadline_counts_only_running_time(end, verdict):
     run = journal(flag(10, end)).split(10, 20, SIDES)
     assert result(run, recovery).verdict == "violated"
     assert result(starve(run, 20, 25), recovery).verdict == verdict
+
+
+def test_a_permanent_halt_misses_a_deadline_that_falls_into_the_aftermath_of_a_stall():
+    run = starve(journal(flag(10, NEVER)).split(10, 20, SIDES), 21, 26)
+    assert result(run, expect("after", "synced", of="split", within="8s", hold="1s")).verdict == "violated"
+
+
+def test_a_gap_in_a_stall_names_the_remedy_for_the_stall():
+    run = starve(journal(lambda t, node: "timeout" if 20 < t < 26 else chain(t)), 20, 26)
+    found = result(run, expect("always", "synced"))
+    assert (found.verdict, found.remedy.startswith(REMEDY)) == ("unknown", True)
 
 
 def test_a_deadline_whose_extension_was_not_observed_is_unknown():
@@ -186,3 +202,13 @@ def test_a_failure_in_a_live_run_is_certain_only_once_a_stall_would_have_been_re
     fresh, older = (journal(flag(start, NEVER), until=30) for start in (29, 20))
     verdicts = [result(run, expect("always", "synced"), unreported_s=2.0).verdict for run in (fresh, older)]
     assert verdicts == ["unknown", "violated"]
+
+
+def test_healthy_etcd_that_was_starved_during_its_recovery_is_not_violated():
+    """The recording is scenarios/etcd/f.yaml, limited to 2% of a core for 16 s from the heal."""
+    with gzip.open(RECORDINGS / "etcd-f-starved.jsonl.gz", "rt") as file:
+        events = [json.loads(line) for line in file]
+    recovers = scenario(expect("after", "up", {"progress": "height"}, of="few", within="15s", hold="3s"))
+    assert judge(recovers, events).verdict == "inconclusive"
+    unaware = [event for event in events if event["event"] not in ("host_stall", "blind")]
+    assert judge(recovers, unaware).verdict == "violated"
