@@ -108,10 +108,12 @@ class Triggers:
                 return plan, self._await_genesis(step.name, now)
             while opens is not None and step.at.anchor == "next" and opens < self._genesis_unknown_at:
                 opens += plan.scenario.network.units[step.at.name]
+        if step.after_recovery:
+            self._follow_recovery(plan, step.name, now)
         if opens is None or now < opens - (REDRAW_S if redrawn else LEAD_S):
             return plan, ""
         if step.after_recovery:
-            unmet = self._await_recovery(plan, step.name, now)
+            unmet = self._await_recovery(step.name, now)
             if step.name not in self._recovered_at:
                 return plan, unmet
             opens = max(opens, self._recovered_at[step.name])
@@ -160,13 +162,16 @@ class Triggers:
         self._write("trigger", step=step, when=reason, met=False)
         return f"'{step}' was never started: {reason}"
 
-    def _await_recovery(self, plan: Plan, step: str, now: float) -> str:
-        """Record when the network has recovered from the steps above; return why it no longer can, or ""."""
-        faults = earlier_faults(plan, step)
-        if step in self._recovered_at or faults is None or now < faults[1]:
-            return ""
-        if step not in self._recoveries:
+    def _follow_recovery(self, plan: Plan, step: str, now: float) -> None:
+        """Watch the recovery from the end of the steps above, however much later the step is due."""
+        faults = None if step in self._recoveries else earlier_faults(plan, step)
+        if faults is not None and now >= faults[1]:
             self._recoveries[step] = RecoveryWait(plan, self._watch, *faults)
+
+    def _await_recovery(self, step: str, now: float) -> str:
+        """Record when the network has recovered from the steps above; return why it no longer can, or ""."""
+        if step in self._recovered_at or step not in self._recoveries:
+            return ""
         recovered, missed = self._recoveries[step].check(now)
         if recovered:
             self._recovered_at[step] = now

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from itertools import takewhile
+from math import inf
 
 from runner.judge import sample_results as rules
-from runner.judge.hold import first_hold
+from runner.judge.hold import Hold, Relapse, follow
+from runner.judge.other_faults import EDGE_S
 from runner.judge.sample_results import EPSILON, Resolution, SampleResult, unknown
 from runner.judge.window import Frame, Track, Window
 from runner.predicates.predicate import Answer, Finding
@@ -21,19 +23,21 @@ def resolve_deadline(window: Window, track: Track) -> Resolution:
     """Decide whether one condition of an ``after`` expectation recovered by its deadline."""
     frame = window.frame
     marks = _dated(track.marks, frame)
+    if forbidden := _forbidden_event(track, marks):
+        return _violated(f"{_at(frame, forbidden.t)}: {forbidden.finding.reason}", forbidden)
     span = frame.opens, max([window.end, *(mark.t for mark in marks[-1:])])
     counted = rules.without_excused_gaps(marks, [span], window.expectation.missing, frame.sample_s)
-    hold = first_hold(counted, frame.least_hold_s, frame.limit)
+    hold = follow(frame.new_hold(), counted)
     if hold.complete and hold.start is not None:
         return (
-            relapse(window, track, counted, hold.start)
+            _not_seen_to_last(frame, counted, hold.start)
             or _masked(window, hold.start)
-            or _recovered(window, counted, hold.start)
+            or _recovered(window, counted, hold)
         )
-    possible = first_hold(_optimistic(marks, frame), frame.least_hold_s, frame.limit)
     bad = [mark for mark in marks if mark.answer is Answer.VIOLATED]
-    if bad and (possible.start is None or (not frame.cut_short and _lost(window, track, counted))):
-        return _missed(frame, bad[-1].finding, marks)
+    possible = follow(frame.new_hold(), _optimistic(marks, frame))
+    if bad and (possible.start is None or (not frame.cut_short and _fails_at_the_end(frame, counted))):
+        return _relapsed(window, marks, hold.relapse) if hold.relapse else _missed(window, marks)
     if frame.cut_short:
         found = window.incomplete()
         return found._replace(
@@ -48,30 +52,29 @@ def resolve_deadline(window: Window, track: Track) -> Resolution:
     return rules.nothing_examined(gaps)
 
 
-def relapse(window: Window, track: Track, marks: Sequence[SampleResult], start: float) -> Resolution | None:
-    """Check for a relapse after recovery; return None if there is none or another fault has begun."""
-    frame = window.frame
-    met = f"met {start - frame.opens:.1f} s after {_origin(frame)}"
-    if lost := _lost(window, track, marks):
-        if frame.cut_short and not track.is_irreversible:
-            return window.incomplete()
-        found = lost[-1].finding
-        text = (
-            f"{met}, but lost from {lost[0].t - frame.opens:.1f} s to the end of the window: {found.reason}"
-        )
-        return Resolution(Answer.VIOLATED, text, None, found.distance, found.unit)
-    tail = _tail(marks)
-    gap = next((mark.finding for mark in tail if mark.is_gap), None)
-    if gap is None or not exceeds_resolution(frame.disturbed - tail[0].t, frame.sample_s):
-        return None
-    return unknown(f"{met}, but not seen to last: {gap.reason}", gap.remedy)
+def _forbidden_event(track: Track, marks: Sequence[SampleResult]) -> SampleResult | None:
+    """Return the first report of a crash, conflict or the like. Neither time nor a fault excuses it."""
+    tail = _tail(marks) if track.is_irreversible else []
+    return next((m for m in tail if m.answer is Answer.VIOLATED and m.finding.silent_since is None), None)
+
+
+def _not_seen_to_last(frame: Frame, marks: Sequence[SampleResult], start: float) -> Resolution | None:
+    """Return unknown if a gap could hide a relapse that ended too late, or not at all."""
+    for run in rules.runs([m for m in marks if m.t > start], lambda m: m.answer is not Answer.HELD):
+        gap = next((mark.finding for mark in run if mark.is_gap), None)
+        if gap is None or not exceeds_resolution(frame.disturbed - run[0].t, frame.sample_s):
+            continue
+        seen_again = next((m.t for m in marks if m.t > run[0].t and m.answer is Answer.HELD), inf)
+        if seen_again > frame.limit + frame.sample_s:
+            return unknown(f"met {_at(frame, start)}, but not seen to last: {gap.reason}", gap.remedy)
+    return None
 
 
 def _masked(window: Window, start: float) -> Resolution | None:
-    """Return unknown if the condition was met only once a later fault had stopped a failing node."""
+    """Return unknown if the condition was met only without nodes that another fault had stopped."""
     if nodes := sorted(node for node, t in window.stopped_unrecovered.items() if t <= start):
         text = f"a later fault stopped {names(nodes)} before recovery was seen there"
-        return unknown(text, "start that fault later, or shorten 'within'")
+        return unknown(text, "start that fault later, shorten 'within', or exclude its targets with 'but'")
     return None
 
 
@@ -80,17 +83,13 @@ def _tail(marks: Sequence[SampleResult]) -> list[SampleResult]:
     return [*takewhile(lambda mark: mark.answer is not Answer.HELD, reversed(marks))][::-1]
 
 
-def _lost(window: Window, track: Track, marks: Sequence[SampleResult]) -> list[SampleResult]:
-    """Return the failure that lasts to the end of the window, if it is too long to be a transient."""
-    frame, tail = window.frame, _tail(marks)
+def _fails_at_the_end(frame: Frame, marks: Sequence[SampleResult]) -> bool:
+    """Return whether the window ends with a failure that is too long to be a transient."""
+    tail = _tail(marks)
     bad = [mark for mark in tail if mark.answer is Answer.VIOLATED]
-    if not bad or bad[0].t >= frame.disturbed:
-        return []
-    if track.is_irreversible and bad[-1].finding.silent_since is None:
-        return bad
-    if tail[-1].is_gap:
-        return []
-    return bad if exceeds_resolution(min(bad[-1].t, frame.disturbed) - bad[0].t, frame.sample_s) else []
+    if not bad or tail[-1].is_gap:
+        return False
+    return exceeds_resolution(min(bad[-1].t, frame.disturbed) - bad[0].t, frame.sample_s)
 
 
 def _dated(marks: Sequence[SampleResult], frame: Frame) -> list[SampleResult]:
@@ -152,29 +151,88 @@ def _last_sampled_failure(marks: Sequence[SampleResult]) -> float:
     return max(failures, default=0.0)
 
 
-def _recovered(window: Window, marks: Sequence[SampleResult], start: float) -> Resolution:
-    frame = window.frame
+def _recovered(window: Window, marks: Sequence[SampleResult], hold: Hold) -> Resolution:
+    frame, start = window.frame, hold.start or 0.0
     found = next(mark.finding for mark in reversed(marks) if mark.answer is Answer.HELD)
     caveats = found.caveats
-    if again := [m.t for m in marks if m.answer is Answer.VIOLATED and start < m.t < frame.disturbed]:
-        first = f"{again[0] - frame.opens:.1f} s after {_origin(frame)}"
-        caveats += (f"the condition failed again in {len(again)} samples, first {first}",)
+    if hold.relapse:
+        caveats += (f"the condition was first met {_at(frame, hold.relapse.met_at)}, but did not last",)
+    again = [m.t for m in marks if m.answer is Answer.VIOLATED and m.t > start]
+    if brief := [t for t in again if t < frame.disturbed]:
+        caveats += (f"the condition failed again in {len(brief)} samples, first {_at(frame, brief[0])}",)
+    if frame.disturbed + EDGE_S < frame.closes - frame.sample_s:
+        excused = len(again) - len(brief)
+        caveats += (
+            f"a relapse does not count once '{frame.others.excusing}' is active"
+            + (f"; the condition then failed in {excused} samples" if excused else ""),
+        )
     if frame.cut_short:
         watched = f"{window.end - frame.opens:.0f} of {frame.closes - frame.opens:.0f} s"
         caveats += (f"the run ended early, so the recovery was watched for {watched}",)
-    text = f"holds from {start - frame.opens:.1f} s after {_origin(frame)}"
+    text = f"holds from {_at(frame, start)}"
     return Resolution(Answer.HELD, text, start, 0.0, coverage=found.coverage, caveats=caveats)
 
 
-def _missed(frame: Frame, last: Finding, marks: Sequence[SampleResult]) -> Resolution:
-    """Describe a missed deadline by the last failure, which is more informative than the first."""
+def _missed(window: Window, marks: Sequence[SampleResult]) -> Resolution:
+    """Describe a missed deadline."""
+    frame, failure = window.frame, _at_deadline(window.frame, marks)
     met = rules.runs(marks, lambda mark: mark.answer is Answer.HELD)
     longest = max((run[-1].t - run[0].t for run in met if run[0].t <= frame.limit + EPSILON), default=0.0)
     held = f" (it held for {longest:.1f} s at most, {frame.hold_s:g} s wanted)" if longest > 0 else ""
     if longest >= frame.hold_s > 0:
         held = " (progress did not last)"
-    text = f"not met within {frame.limit - frame.opens:g} s of {_origin(frame)}{held}: {last.reason}"
-    return Resolution(Answer.VIOLATED, last.reason if last.overall else text, None, last.distance, last.unit)
+    text = f"not met within {frame.limit - frame.opens:g} s of {_origin(frame)}{held}"
+    return _violated(f"{text}: {failure.finding.reason}{_later(window)}", failure)
+
+
+def _relapsed(window: Window, marks: Sequence[SampleResult], relapse: Relapse) -> Resolution:
+    """Describe a recovery that did not last, and was not repeated by the deadline."""
+    frame = window.frame
+    since = [mark for mark in marks if mark.t >= relapse.lost_at]
+    failure = _at_deadline(frame, since)
+    until = next((mark.t for mark in since if mark.answer is Answer.HELD), None)
+    end = "the end of the window" if until is None else f"{until - frame.opens:.1f} s"
+    text = (
+        f"met {_at(frame, relapse.met_at)}, but lost from {relapse.lost_at - frame.opens:.1f} s to {end}: "
+        f"{failure.finding.reason}"
+    )
+    last = max(mark.t for mark in since if mark.answer is Answer.VIOLATED)
+    if cause := next((d.fault for d in frame.others.disturbances if d.explains(relapse.lost_at, last)), ""):
+        return unknown(f"{text}; '{cause}' may have caused that", f"add '{cause}' to 'despite'")
+    return _violated(text + _later(window), failure)
+
+
+def _at_deadline(frame: Frame, marks: Sequence[SampleResult]) -> SampleResult:
+    """Return the failure at the deadline or, if the condition was met then, the next one."""
+    known = [mark for mark in marks if mark.answer is not Answer.UNKNOWN]
+    timely = sum(mark.t <= frame.limit + EPSILON for mark in known)
+    ordered = [*known[max(0, timely - 1) :], *reversed(known)]
+    return next(mark for mark in ordered if mark.answer is Answer.VIOLATED)
+
+
+def late_recovery(window: Window) -> float | None:
+    """Return the time from which all conditions were met after a missed deadline, if they were."""
+    late = window.late_hold
+    if late.start is None or late.start <= window.frame.limit:
+        return None
+    has_lasted = late.complete or exceeds_resolution(late.last_met - late.start, late.sample_s)
+    return late.start if has_lasted else None
+
+
+def _later(window: Window) -> str:
+    start = late_recovery(window)
+    return "" if start is None else f"; it recovered later, after {start - window.frame.opens:.1f} s"
+
+
+def _violated(text: str, failure: SampleResult) -> Resolution:
+    found = failure.finding
+    if found.overall:
+        return Resolution(Answer.VIOLATED, found.reason, None, found.distance, found.unit)
+    return Resolution(Answer.VIOLATED, text, None, found.distance, found.unit, failed_at=failure.t)
+
+
+def _at(frame: Frame, t: float) -> str:
+    return f"{t - frame.opens:.1f} s after {_origin(frame)}"
 
 
 def _origin(frame: Frame) -> str:

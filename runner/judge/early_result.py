@@ -3,17 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from dataclasses import replace
 
-from faults.fields import Duration
 from runner.judge.judge import judge
 from runner.judge.state.occurrences import Event
 from runner.records.verdict import FaultVerdict, Verdict
 from runner.scenario.model import Scenario
-from runner.scenario.windows import within_and_hold
-
-SPARE_S = 1.5
-"""Extra hold time, because the last second's data and the sampling interval can still change."""
 
 
 def held_early(scenario: Scenario, events: Iterable[Event]) -> Verdict | None:
@@ -26,15 +20,10 @@ def held_early(scenario: Scenario, events: Iterable[Event]) -> Verdict | None:
     [expectation] = scenario.expect
     if expectation.phase != "after" or expectation.missing:
         return None
-    _, hold = within_and_hold(expectation, scenario.network.units)
-    longer = replace(expectation, name=f"{expectation.name}, longer", hold=Duration(hold + SPARE_S))
-    found = judge(replace(scenario, expect=(expectation, longer)), events)
-    asked = found.expectations[: len(found.expectations) // 2]
-    of = {e.of for e in asked}
+    found = judge(scenario, events)
+    of = {e.of for e in found.expectations}
     settled = all(is_proved(f) for f in found.faults if f.name in of or "faults" in of)
-    if not settled or any(e.verdict != "held" for e in found.expectations):
-        return None
-    return replace(found, expectations=asked)
+    return found if settled and all(e.verdict == "held" for e in found.expectations) else None
 
 
 def is_proved(fault: FaultVerdict) -> bool:

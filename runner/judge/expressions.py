@@ -13,13 +13,15 @@ from runner.predicates.bounds import examine_bound, needs_of
 from runner.predicates.evidence import Evidence
 from runner.predicates.log import Log
 from runner.predicates.logic import applicable, conjunction, negation
-from runner.predicates.predicate import Answer, Finding
+from runner.predicates.predicate import Answer, Finding, Predicate
 from runner.predicates.probe import Probe
 from runner.predicates.progress import Progress, Stalled
 from runner.predicates.propagates import Propagates
 from runner.predicates.reported import graph_needs
 from runner.predicates.view import View
+from runner.predicates.visibility import resolution_s
 from runner.predicates.where import over_selections
+from runner.records.progress_limit import ProgressLimit
 from runner.scenario.model import All, Is, Named, Not, Scenario, That
 
 
@@ -63,9 +65,14 @@ def _decide(leaf: Is | Named, view: View) -> Finding:
     return conjunction([soundness.decide(part, view, needs) for part in evidence or [Evidence()]])
 
 
+def _subject(leaf: Is | Named) -> Is | Predicate:
+    """Return the object that has a condition's fields."""
+    return leaf if isinstance(leaf, Is) else leaf.predicate
+
+
 def _filtered(leaf: Is | Named) -> list[Targets]:
     """Return the sets of nodes in a predicate that have a ``where``."""
-    subject = leaf if isinstance(leaf, Is) else leaf.predicate
+    subject = _subject(leaf)
     sets = (subject, vars(subject).get("peers"))
     return [one for one in sets if one is not None and isinstance(one, Targets) and one.where is not None]
 
@@ -99,6 +106,35 @@ def is_irreversible(that: That) -> bool:
     """Return whether an expression forbids an event, so that it stays violated once it is."""
     sliding = any(isinstance(leaf, Named) and leaf.predicate.afterwards for leaf in leaves(that))
     return is_cumulative(that) and not sliding and not awaits_witness(that)
+
+
+def counts_events(that: That) -> bool:
+    """Return whether an expression forbids dated events, which count from the first instant of a fault."""
+    return is_irreversible(that) or (isinstance(that, Is) and that.bound.fact == "reorg_depth")
+
+
+def required_nodes(that: That, view: View) -> set[str]:
+    """Return the nodes that must each comply with a sampled condition, whether or not they are running."""
+    subjects = (_subject(leaf) for leaf in leaves(that) if not is_cumulative(leaf))
+    each = (one for one in subjects if isinstance(one, Targets) and vars(one).get("share", "all") == "all")
+    return {node for one in each for node in view.targets(one)}
+
+
+def progress_limits(that: That, view: View, tolerate_s: float) -> tuple[ProgressLimit, ...]:
+    """Return the longest halt that each required ``progress`` would let pass in the view's window."""
+    allowance_s = resolution_s(view.sample_s) if view.phase == "after" else tolerate_s
+    found = (
+        leaf.predicate.limit(view, allowance_s)
+        for leaf in conjuncts(that)
+        if isinstance(leaf, Named) and isinstance(leaf.predicate, Progress) and view.phase != "before"
+    )
+    return tuple(dict.fromkeys(limit for limit in found if limit))
+
+
+def progress_fact(that: That) -> str:
+    """Return the fact of a ``progress`` that is checked at every sample; empty for other expressions."""
+    predicate = that.predicate if isinstance(that, Named) else None
+    return predicate.fact if isinstance(predicate, Progress) and predicate.gain is None else ""
 
 
 def has_where(that: That) -> bool:
@@ -149,8 +185,7 @@ def required_facts(scenario: Scenario) -> frozenset[str]:
             values = vars(leaf.predicate).values() if isinstance(leaf, Named) else [leaf.bound.fact]
             found.update(value for value in values if isinstance(value, str))
             found.update(leaf.predicate.declared_facts() if isinstance(leaf, Named) else ())
-            subject = leaf.predicate if isinstance(leaf, Named) else leaf
-            found.update(graph_needs(vars(subject).get("graph")).facts)
+            found.update(graph_needs(vars(_subject(leaf)).get("graph")).facts)
     return frozenset(found)
 
 
@@ -163,6 +198,13 @@ def facts_needing_interval(scenario: Scenario) -> tuple[str, ...]:
             exempt = p.gain if isinstance(p, Progress) else id(leaf) in throughout
             facts += [] if exempt else [p.fact]
     return tuple(dict.fromkeys(facts))
+
+
+def random_facts(scenario: Scenario) -> frozenset[str]:
+    """Return the facts that ``observe`` or its presets declare to rise at random intervals."""
+    network = scenario.network
+    lists = (network.observe, *(group.observe for group in network.groups))
+    return frozenset(fact for queries in lists for query in queries or () for fact in query.random)
 
 
 def probes(scenario: Scenario) -> dict[str, dict[str, Any]]:

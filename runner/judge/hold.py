@@ -1,36 +1,77 @@
-"""The hold of a recovery: an uninterrupted time in which the condition is met."""
+"""The definition of a recovery: the start of the last unbroken period in which a condition is met.
+
+The verdict, the per-node and per-stage figures and the live run all use ``Hold``.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Iterable
 from dataclasses import dataclass
+from math import inf
+from typing import NamedTuple
 
 from runner.judge.sample_results import EPSILON, SampleResult
 from runner.predicates.predicate import Answer, Finding
+from runner.predicates.visibility import exceeds_resolution
+
+
+class Relapse(NamedTuple):
+    """A condition that was met from ``met_at`` on, and lost at ``lost_at`` for longer than the resolution."""
+
+    met_at: float
+    lost_at: float
 
 
 @dataclass
 class Hold:
-    """Follows results in time until the condition has been met for ``length_s``, starting by ``limit``."""
+    """Follows results in time until the condition has been met for ``length_s``, starting by ``limit``.
+
+    Any failure restarts an incomplete hold. A failure that is longer than the resolution also restarts a
+    complete one, unless it comes after ``excused_from``.
+    """
 
     length_s: float
     limit: float
     start: float | None = None
     complete: bool = False
     _needs_rise: bool = False
+    sample_s: float = 0.5
+    excused_from: float = inf
+    relapse: Relapse | None = None
+    """The latest relapse."""
+    failing_since: float | None = None
+    """When the present failure of a complete hold began, while it may still be a transient."""
+    last_met: float = -inf
+    _measuring_since: float | None = None
 
     def feed(self, t: float, found: Finding) -> None:
         """Process the condition's result at the next sample."""
-        if self.complete or found.neutral:
+        if found.neutral:
+            if found.early and self._measuring_since is None:
+                self._measuring_since = t
             return
+        measuring_since, self._measuring_since = self._measuring_since, None
         if found.answer is not Answer.HELD:
-            self.start = None
+            self._interrupt(t, found)
+            return
+        self.failing_since, self.last_met = None, t
+        if self.complete:
             return
         self._needs_rise = found.confirmed is not None
-        if self.start is None and t <= self.limit + EPSILON:
-            self.start = t
+        if self.start is None and (start := met_from(t, found, measuring_since)) <= self.limit + EPSILON:
+            self.start = start
         if self.start is not None:
             self.complete = t - self.start >= self.length_s - EPSILON and is_confirmed(found, self.start)
+
+    def _interrupt(self, t: float, found: Finding) -> None:
+        if not self.complete or self.start is None:
+            self.start = None
+        elif found.answer is Answer.VIOLATED:
+            since = t if self.failing_since is None else self.failing_since
+            self.failing_since = since if t < self.excused_from else None
+            if exceeds_resolution(min(t, self.excused_from) - since, self.sample_s):
+                self.relapse = Relapse(self.start, since)
+                self.start, self.complete, self.failing_since = None, False, None
 
     @property
     def is_open(self) -> bool:
@@ -42,15 +83,35 @@ class Hold:
         """Whether an unconfirmed recovery requires progress, so that it may outlast its window."""
         return self.is_open and self._needs_rise
 
+    def outlasts(self, closes: float, t: float) -> bool:
+        """Return whether a window that closes at ``closes`` must still be watched at ``t``.
+
+        It must while the recovery awaits progress, or a failure inside the window may become a relapse.
+        """
+        if self.failing_since is not None and self.failing_since <= closes:
+            return not exceeds_resolution((t - self.failing_since) / 2, self.sample_s)
+        return self.awaits_progress
+
+
+def met_from(t: float, found: Finding, measuring_since: float | None) -> float:
+    """Return since when a condition that holds at ``t`` is met. The time to measure a rate is no failure."""
+    if found.measured_from is None or measuring_since is None:
+        return t
+    return min(t, max(found.measured_from, measuring_since))
+
 
 def is_confirmed(found: Finding, start: float) -> bool:
     """Return whether the required progress, if any, occurred while the condition was being met."""
     return found.confirmed is None or found.confirmed >= start - EPSILON
 
 
-def first_hold(marks: Iterable[SampleResult], length_s: float, limit: float) -> Hold:
-    """Find the first period in which the condition was met continuously for the required time."""
-    hold = Hold(length_s, limit)
+def follow(hold: Hold, marks: Iterable[SampleResult]) -> Hold:
+    """Feed sample results to a hold, and return it."""
     for mark in marks:
         hold.feed(mark.t, mark.finding)
     return hold
+
+
+def first_hold(marks: Iterable[SampleResult], length_s: float, limit: float) -> Hold:
+    """Find the first period in which the condition was met continuously for the required time."""
+    return follow(Hold(length_s, limit, excused_from=-inf), marks)

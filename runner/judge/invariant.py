@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from runner.judge import sample_results as rules
-from runner.judge.expressions import leaves
+from runner.judge.expressions import conjuncts, leaves, progress_fact
 from runner.judge.sample_results import EPSILON, Resolution, SampleResult, unknown
 from runner.judge.window import Track, Window
 from runner.predicates.node_predicate import NodePredicate
@@ -34,6 +34,8 @@ def resolve_invariant(window: Window, track: Track) -> Resolution:
         return unknown(_dated(window, failed[0]), failed[0].finding.remedy)
     if track.withdrawn:
         return unknown(track.withdrawn.reason, track.withdrawn.remedy)
+    if undecided := _undecided_flaps(window, marks):
+        return undecided
     held = next((mark.finding for mark in reversed(marks) if mark.answer is Answer.HELD), None)
     if held is None:
         found = rules.nothing_examined(track.marks)
@@ -42,11 +44,28 @@ def resolve_invariant(window: Window, track: Track) -> Resolution:
     caveats: tuple[str, ...] = (
         (f"the condition failed in {tolerated} samples, within 'tolerate'",) if tolerated else ()
     )
+    if frame.tolerate_s and any(progress_fact(part) for part in conjuncts(track.that)):
+        caveats += ("'tolerate' adds to the time that 'progress' waits for a rise",)
     if empty := sum(mark.finding.neutral and not mark.finding.early for mark in marks):
         caveats += (f"there was no node to check in {empty} of {len(marks)} samples",)
     return Resolution(
         Answer.HELD, held.reason, None, 0.0, coverage=held.coverage, caveats=held.caveats + caveats
     )
+
+
+def _undecided_flaps(window: Window, marks: Sequence[SampleResult]) -> Resolution | None:
+    """Return unknown if consecutive flaps were each too short for a result, and together long enough."""
+    frame, undecided_s = window.frame, 0.0
+    for opens, closes in frame.spans if len(frame.spans) > 1 else ():
+        inside = [mark.finding for mark in marks if opens - EPSILON <= mark.t <= closes + EPSILON]
+        if any(not found.early for found in inside):
+            undecided_s = 0.0
+            continue
+        undecided_s += closes - opens
+        if inside and undecided_s > max(frame.stall_s, frame.tolerate_s):
+            text = f"no result in the flaps up to {closes - frame.zero:.1f} s: {inside[-1].reason}"
+            return unknown(text, "lengthen the flaps, or check the condition with 'always'")
+    return None
 
 
 def _untolerated(window: Window, marks: Sequence[SampleResult]) -> list[SampleResult]:

@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import gc
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field, replace
 from itertools import islice
+from math import inf
 
 from runner.judge import recovery
-from runner.judge.expressions import facts_needing_interval, required_facts
+from runner.judge.deadline import late_recovery
+from runner.judge.expressions import facts_needing_interval, progress_fact, random_facts, required_facts
 from runner.judge.fault_verification import Proof, prove
 from runner.judge.hints import wall_clock_hint
 from runner.judge.host_stalls import HostStalls, StallReview, extended_window
@@ -79,21 +81,28 @@ def judge(scenario: Scenario, events: Iterable[Event], *, unreported_s: float = 
     if account.header.get("undisturbed"):  # No fault was injected, so 'during' does not apply.
         scenario = replace(scenario, expect=tuple(e for e in scenario.expect if e.phase != "during"))
     history = History(account, required_facts(scenario))
+    history.memory.random_facts = random_facts(scenario)
+    rolling = {step.name for step in scenario.timeline if step.roll is not None}
     stalls = HostStalls(account, unreported_s)
     for _ in range(2):
         cases = [
-            case for expectation in scenario.expect for case in _cases(expectation, account, proofs, units)
+            case
+            for expectation in scenario.expect
+            for case in _cases(expectation, account, proofs, units, rolling)
         ]
         cases = [replace(case, extended=extended_window(case.window, stalls)) for case in cases]
         waited_for = list(conditions(scenario, account))
         # Events that arrived since the first reading belong to a run in progress, not to this verdict.
         peers = PeerComparisons(history)
         _replay(islice(journal, count), history, peers, cases, waited_for, units)
-        # If the steady state was too short to show a block interval, judge again with that of the whole run.
-        if not (late := history.learned_late(facts_needing_interval(scenario))):
+        # If the steady state was too short to show the block gaps, judge again with those of the whole run.
+        late = history.learned_late(facts_needing_interval(scenario))
+        stalls_s = history.irregular_in_hindsight(_stalled_facts(cases))
+        if history.memory.hindsight or history.memory.possible_gaps_s or not (late or stalls_s):
             break
         history = History(account, required_facts(scenario))
-        history.memory.hindsight = late
+        history.memory.random_facts = random_facts(scenario)
+        history.memory.hindsight, history.memory.possible_gaps_s = late, stalls_s
     review = StallReview(stalls, account, history.memory, units)
     expectations = tuple(_verdict(case, account, proofs, units, review) for case in cases)
     done = [p for p in proofs.values() if not account.header.get("undisturbed")]
@@ -123,6 +132,13 @@ def judge(scenario: Scenario, events: Iterable[Event], *, unreported_s: float = 
     )
 
 
+def _stalled_facts(cases: Iterable[Case]) -> set[str]:
+    """Return the facts whose ``progress`` failed at some sample."""
+    tracks = (track for case in cases for track in case.window.members)
+    failed = (t.that for t in tracks if any(mark.answer is Answer.VIOLATED for mark in t.marks))
+    return {fact for that in failed if (fact := progress_fact(that))}
+
+
 def index_of(journal: Iterable[Event]) -> tuple[JournalIndex, int]:
     """Return a journal's index and event count. Raise JournalError if it is damaged."""
     account, number = JournalIndex(), 0
@@ -146,9 +162,10 @@ def _cases(
     account: JournalIndex,
     proofs: Mapping[str, Proof],
     units: Mapping[str, float],
+    rolling: Collection[str],
 ) -> list[Case]:
     expectation = as_checked(expectation, account)
-    frames = list(frames_of(expectation, account, proofs, units))
+    frames = list(frames_of(expectation, account, proofs, units, rolling))
     cases = []
     for frame in frames:
         window = Window(expectation, frame)
@@ -171,12 +188,13 @@ def view_of(
     until: float = float("inf"),
     missing: float = 0.0,
     reopened: float | None = None,
+    occurrence: str = "",
 ) -> View:
-    """Build a predicate's view of the history at one snapshot."""
+    """Build a predicate's view of the history at one snapshot. ``occurrence`` names the judged fault."""
     return View(
         now,
         history.memory,
-        history.roster,
+        history.roster_at(now.t, begun, occurrence),
         phase,
         since,
         begun,
@@ -216,12 +234,16 @@ def _replay(
             until=until,
             missing=window.expectation.missing,
             reopened=frame.reopened(now.t),
+            occurrence=frame.trial,
         )
+
+    def close(window: Window, t: float) -> None:
+        while history.snapshot is not None and (until := window.closing_time(t)) is not None:
+            window.finish(view(window, history.snapshot, until))
 
     for number, event in enumerate(journal, 1):
         for window in windows:
-            if not window.finished and window.is_over(event["t"]) and history.snapshot is not None:
-                window.finish(view(window, history.snapshot, window.end))
+            close(window, event["t"])
         try:
             snapshots = history.feed(event)
         except (KeyError, TypeError, ValueError, AttributeError, IndexError) as e:
@@ -248,8 +270,7 @@ def _replay(
                         )
                     )
     for window in windows:
-        if history.snapshot is not None:
-            window.finish(view(window, history.snapshot, window.end))
+        close(window, inf)
 
 
 def _verdict(
@@ -274,6 +295,7 @@ def _verdict(
     if case.stages:
         stages = {"flow_s": flow, **recovery.stages_of(case.stages)}
     ends = frame.limit if window.phase == "after" else frame.closes
+    late = late_recovery(window) if found.answer is Answer.VIOLATED else None
     return ExpectationVerdict(
         case.name,
         expectation.phase,
@@ -295,6 +317,8 @@ def _verdict(
         window_s=(frame.opens - frame.zero, ends - frame.zero) if frame.origin else None,
         failed_s=found.failed_at - frame.zero if found.causes and found.failed_at is not None else None,
         causes=found.causes,
+        late_recovery_s=None if late is None else late - frame.opens,
+        progress_limits=window.progress_limits if found.answer is Answer.HELD else (),
     )
 
 

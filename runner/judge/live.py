@@ -9,15 +9,16 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
+from math import inf
 from typing import Any, Literal
 
 from faults.node_pool import Adjacency, ChoiceError
-from runner.judge.expressions import evaluate, facts_needing_interval, patterns
-from runner.judge.hold import Hold
+from runner.judge.expressions import evaluate, facts_needing_interval, patterns, random_facts
 from runner.judge.judge import view_of
+from runner.judge.live_recovery import NOTHING_SEEN, SLACK_S, LiveRecovery
+from runner.judge.other_faults import EDGE_S, other_faults
 from runner.judge.state.history import History
 from runner.judge.state.occurrences import Event, Occurrence
-from runner.judge.window_bounds import EDGE_S
 from runner.observers.peer_lists import OBSERVED_GRAPHS
 from runner.predicates.graph import adjacency
 from runner.predicates.node_bounds import comparable
@@ -30,9 +31,8 @@ from runner.predicates.visibility import exceeds_resolution
 from runner.scenario.model import Expectation, Scenario, That
 from runner.scenario.windows import BEFORE_WITHIN_S, WindowTimes, window_times, within_and_hold
 
-NOTHING_SEEN = Finding(Answer.UNKNOWN, "nothing was observed yet")
-SLACK_S = 0.05
 LATER_S = 1.0
+"""The judge opens a window later if nodes are slow to start."""
 
 
 @dataclass(frozen=True)
@@ -85,9 +85,12 @@ class LiveJudge:
         self._scenario = scenario
         self._units = scenario.network.units
         self.history = History()
+        self.history.memory.random_facts = random_facts(scenario)
         self._before = {e.name: _Streak() for e in scenario.expect if e.phase == "before"}
-        self._holds: dict[tuple[str, str], tuple[Hold, Finding]] = {}
-        """Each open ``after`` window's hold and latest result."""
+        self._recoveries: dict[tuple[str, str], LiveRecovery] = {}
+        """The ``after`` windows that have opened, by expectation and occurrence."""
+        self._followed: list[LiveRecovery] = []
+        """The windows that steps with ``after_recovery`` wait for."""
         self._cache: dict[tuple[int, float], tuple[That, Finding]] = {}
         """Results for the latest sample. Each entry keeps its expression so its ``id`` is not reused."""
 
@@ -116,10 +119,11 @@ class LiveJudge:
             self._cache[key] = that, self._evaluate(that, "trigger", since_run, since_run)
         return self._cache[key][1]
 
-    def evaluate_recovery(self, that: That, began_s: float, ended_s: float) -> Finding:
-        """Evaluate an ``after`` condition on the latest sample, for faults between these timeline times."""
-        zero = self.history.zero or 0.0
-        return self._evaluate(that, "after", zero + ended_s, zero + began_s)
+    def follow_recovery(self, expectation: Expectation, began_s: float, ended_s: float) -> LiveRecovery:
+        """Follow an ``after`` expectation from the next sample on, for faults between two timeline times."""
+        begun, opens = ((self.history.zero or 0.0) + t for t in (began_s, ended_s))
+        self._followed.append(LiveRecovery(expectation, self._times(expectation, begun, opens), begun, 0.0))
+        return self._followed[-1]
 
     def facts(self) -> Mapping[str, Mapping[str, Any]]:
         """Return each responding node's latest facts, in the form that ``where`` bounds compare."""
@@ -219,7 +223,14 @@ class LiveJudge:
     # -- internals
 
     def _evaluate(
-        self, that: That, phase: str, since: float, begun: float, *, counted: float | None = None
+        self,
+        that: That,
+        phase: str,
+        since: float,
+        begun: float,
+        *,
+        counted: float | None = None,
+        occurrence: str = "",
     ) -> Finding:
         now = self.history.snapshot
         if now is None:
@@ -233,6 +244,7 @@ class LiveJudge:
             units=self._units,
             counted=counted,
             onset=counted,
+            occurrence=occurrence,
         )
         return evaluate(that, view)
 
@@ -255,26 +267,37 @@ class LiveJudge:
 
     def _evaluate_after(self, snapshot: Snapshot) -> None:
         """Update the ``after`` expectations whose recovery windows are open with the latest sample."""
-        for expectation in self._scenario.expect:
-            if expectation.phase != "after":
-                continue
+        for expectation in (e for e in self._scenario.expect if e.phase == "after"):
             for name, opens, begun in self._opened(expectation):
-                times = self._times(expectation, begun, opens)
-                # The judge opens the window later if nodes are slow to start.
-                fresh = Hold(times.hold_s - SLACK_S, times.limit + LATER_S), NOTHING_SEEN
-                hold, _ = self._holds.get((expectation.name, name), fresh)
-                if hold.is_open or opens <= snapshot.t <= (times.closes or opens) + LATER_S:
-                    found = self._evaluate(expectation.that, "after", opens, begun)
-                    hold.feed(snapshot.t, found)
-                    self._holds[expectation.name, name] = hold, found
+                recovery = self._recoveries[expectation.name, name] = self._recovery(
+                    expectation, name, opens, begun
+                )
+                if recovery.wants(snapshot.t):
+                    own = self.history.trials if name == "faults" else [name]
+                    others = other_faults(self.history.trials.values(), own, opens, expectation.despite)
+                    self._feed(recovery, snapshot.t, name, others.excused_from)
+        self._followed = [one for one in self._followed if not one.is_closed(snapshot.t)]
+        for recovery in (one for one in self._followed if one.wants(snapshot.t)):
+            self._feed(recovery, snapshot.t, "", inf)
+
+    def _recovery(
+        self, expectation: Expectation, occurrence: str, opens: float, begun: float
+    ) -> LiveRecovery:
+        known = self._recoveries.get((expectation.name, occurrence))
+        if known and abs(known.opens - opens) <= LATER_S:
+            return known
+        return LiveRecovery(expectation, self._times(expectation, begun, opens), begun, LATER_S)
+
+    def _feed(self, recovery: LiveRecovery, t: float, occurrence: str, excused_from: float) -> None:
+        that = recovery.expectation.that
+        found = self._evaluate(that, "after", recovery.opens, recovery.begun, occurrence=occurrence)
+        recovery.feed(t, found, self.history.memory.sample_s, excused_from)
 
     @property
     def awaits_progress(self) -> bool:
-        """Whether the run must continue because a timely recovery needs more blocks to be confirmed."""
-        return any(
-            hold.is_open and last.confirmed is not None and not last.neutral
-            for hold, last in self._holds.values()
-        )
+        """Whether the run must continue because a recovery needs more blocks, or may be relapsing."""
+        now = self.history.snapshot
+        return now is not None and any(one.is_undecided(now.t) for one in self._recoveries.values())
 
     @property
     def awaits_start(self) -> bool:
@@ -363,21 +386,21 @@ class LiveJudge:
             return ExpectationStatus(
                 name, "during", trial.name, "closed", Answer.UNKNOWN, f"'{trial.name}' is over"
             )
-        found = self._evaluate(expectation.that, "during", opens, trial.start, counted=trial.start)
+        found = self._evaluate(
+            expectation.that, "during", opens, trial.start, counted=trial.start, occurrence=trial.name
+        )
         left = None if trial.end is None else trial.end - now
         return ExpectationStatus(name, "during", trial.name, "open", found.answer, found.reason, left_s=left)
 
     def _after(
         self, expectation: Expectation, trial: str, opens: float, begun: float, now: float
     ) -> ExpectationStatus:
-        closes = self._times(expectation, begun, opens).closes or opens
-        hold, last = self._holds.get((expectation.name, trial), (Hold(0.0, 0.0), NOTHING_SEEN))
-        state: Literal["held", "closed", "open"] = (
-            "closed" if now > closes + LATER_S and not hold.is_open else "open"
-        )
-        if hold.complete and last.answer is not Answer.VIOLATED:
+        recovery = self._recovery(expectation, trial, opens, begun)
+        state: Literal["held", "closed", "open"] = "closed" if recovery.is_closed(now) else "open"
+        if recovery.has_recovered:
             state = "held"
-        held, left = 0.0 if hold.start is None else now - hold.start, max(0.0, closes - now)
+        start, last = recovery.hold.start, recovery.last
+        held, left = 0.0 if start is None else now - start, max(0.0, recovery.closes - now)
         return ExpectationStatus(
             expectation.name, "after", trial, state, last.answer, last.reason, held, left
         )

@@ -22,14 +22,23 @@ class NodeResults:
     _ends: list[float] = field(default_factory=list)
     """The time of each period's last sample."""
 
-    def feed(self, t: float, answer: Answer, reason: str) -> None:
-        """Record the result of one sample."""
+    @property
+    def answer(self) -> Answer:
+        """The latest result."""
+        return self._spans[-1][1]
+
+    def feed(self, t: float, answer: Answer, reason: str, measured_from: float | None = None) -> None:
+        """Record the result of one sample. A pass also covers unknown results since ``measured_from``."""
         self.reason = self.last[answer] = reason
         if self._spans and self._spans[-1][1] is answer:
             self._ends[-1] = t
             return
         self.first.setdefault(answer, reason)
-        self._spans.append((t, answer))
+        start = t
+        if measured_from is not None and answer is Answer.HELD and self._spans:
+            pending_since, before = self._spans[-1]
+            start = min(t, max(measured_from, pending_since)) if before is Answer.UNKNOWN else t
+        self._spans.append((start, answer))
         self._ends.append(t)
 
     def periods(self) -> list[tuple[float, float, Answer]]:

@@ -13,12 +13,12 @@ from typing import Any
 
 from runner.judge.fault_verification import Proof
 from runner.judge.node_results import NodeResults
-from runner.judge.sample_results import EPSILON, Resolution
+from runner.judge.sample_results import Resolution
 from runner.judge.state.index import JournalIndex
 from runner.judge.window import Frame, Window
 from runner.predicates.chain_safety import Agree
 from runner.predicates.graph import DegreeRecovers
-from runner.predicates.predicate import Answer
+from runner.predicates.predicate import Answer, Finding
 from runner.predicates.progress import Progress
 from runner.predicates.visibility import exceeds_resolution
 from runner.records.verdict import ExpectationVerdict, NodeVerdict
@@ -27,10 +27,11 @@ from runner.scenario.model import Expectation, Named
 STAGES = {
     "peers_s": DegreeRecovers(),
     "heads_s": Agree(fact="head"),
-    "progress_s": Progress(fact="height", rate=0.8),
+    "progress_s": Progress(fact="height"),
 }
 """The recovery stages other than ``flow_s``, which comes from heartbeats."""
 STAYS_S = 1.0
+_RESULTS = {answer: Finding(answer, "") for answer in Answer}
 
 
 def stage_windows(window: Window) -> dict[str, Window]:
@@ -66,7 +67,7 @@ def flow_s(proof: Proof | None, opens: float) -> float | None:
 
 
 def stages_of(windows: Mapping[str, Window]) -> dict[str, float | None]:
-    """Return the seconds from a fault's end until each stage began to hold for ``STAYS_S``."""
+    """Return the seconds from a fault's end to the start of each stage's last unbroken period."""
     out: dict[str, float | None] = {}
     for stage, window in windows.items():
         hold = window.hold
@@ -78,7 +79,7 @@ def node_verdicts(window: Window, result: Resolution) -> dict[str, NodeVerdict]:
     """Break a window's result down by node."""
     nodes = sorted(window.nodes.items())
     if window.phase == "after":
-        return {node: _recovery(window.frame, marks, result) for node, marks in nodes}
+        return {node: _recovery(window, node, marks, result) for node, marks in nodes}
     return {node: _invariant(marks, result) for node, marks in nodes}
 
 
@@ -90,26 +91,33 @@ def _invariant(marks: NodeResults, result: Resolution) -> NodeVerdict:
     return NodeVerdict("held", marks.last[Answer.HELD])
 
 
-def _recovery(frame: Frame, marks: NodeResults, result: Resolution) -> NodeVerdict:
-    """Find when a node recovered.
-
-    This is the start of its passing period during the whole expectation's recovery, or else of its own first
-    passing period that lasted long enough.
-    """
+def _recovery(window: Window, node: str, marks: NodeResults, result: Resolution) -> NodeVerdict:
+    """Find when a node recovered, by the same definition as for the whole expectation."""
+    frame, hold = window.frame, window.frame.new_hold()
     periods = _known_periods(marks, frame.sample_s)
-    met = [(start, end) for start, end, answer in periods if answer is Answer.HELD]
-    if result.start is not None:
-        starts = [start for start, end in met if end >= result.start]
-    elif periods and periods[-1][2] is Answer.VIOLATED and periods[-1][0] < frame.disturbed:
-        starts = []
-    else:
-        length_s = frame.least_hold_s
-        starts = [start for start, end in met if start <= frame.limit + EPSILON and end - start >= length_s]
-    if starts:
-        return NodeVerdict("held", marks.last[Answer.HELD], starts[0] - frame.opens)
-    if Answer.VIOLATED in marks.last and result.answer is not Answer.UNKNOWN:
-        return NodeVerdict("violated", marks.last[Answer.VIOLATED])
+    for before, (start, end, answer) in zip([None, *periods], periods, strict=False):
+        if before and before[2] is answer and result.start is None:
+            hold.feed(start, _RESULTS[Answer.UNKNOWN])
+        hold.feed(start, _RESULTS[answer])
+        hold.feed(end, _RESULTS[answer])
+    is_refuted = marks.answer is Answer.VIOLATED and any(
+        track.is_irreversible and track.last and _answer_of(track.last, node) is Answer.VIOLATED
+        for track in window.members
+    )
+    if hold.start is not None and not is_refuted and (hold.complete or result.start is not None):
+        return NodeVerdict("held", marks.last[Answer.HELD], hold.start - frame.opens)
+    has_failed = is_refuted or (hold.start is None and Answer.VIOLATED in marks.last)
+    if has_failed and result.answer is not Answer.UNKNOWN:
+        at_deadline = None if is_refuted else (window.failing_at_deadline or {}).get(node)
+        return NodeVerdict("violated", at_deadline or marks.last[Answer.VIOLATED])
     return NodeVerdict("unknown", marks.last.get(Answer.UNKNOWN, marks.reason))
+
+
+def _answer_of(found: Finding, node: str) -> Answer:
+    """Return a node's part in a violation; all nodes share one that lists none."""
+    if found.answer is not Answer.VIOLATED or not found.nodes:
+        return found.answer
+    return found.nodes[node][0] if node in found.nodes else Answer.UNKNOWN
 
 
 def _known_periods(marks: NodeResults, sample_s: float) -> list[tuple[float, float, Answer]]:

@@ -14,12 +14,16 @@ from runner.judge import sample_results as rules
 from runner.judge.expressions import (
     awaits_witness,
     conjuncts,
+    counts_events,
     evaluate,
     has_where,
     is_clean,
     is_cumulative,
     is_irreversible,
+    progress_limits,
+    required_nodes,
 )
+from runner.judge.frame import Frame as Frame
 from runner.judge.hold import Hold
 from runner.judge.node_results import NodeResults
 from runner.judge.sample_results import EPSILON, Resolution, SampleResult, unknown
@@ -27,54 +31,9 @@ from runner.predicates.logic import applicable, conjunction
 from runner.predicates.predicate import Answer, Finding
 from runner.predicates.snapshot import Snapshot
 from runner.predicates.view import View
-from runner.predicates.visibility import Span, exceeds_resolution
+from runner.predicates.visibility import exceeds_resolution
+from runner.records.progress_limit import ProgressLimit
 from runner.scenario.model import Expectation, That
-
-
-@dataclass(frozen=True)
-class Frame:
-    """The times of a window, in seconds on the run's clock."""
-
-    trial: str
-    opens: float
-    limit: float
-    """The latest start of the hold."""
-    closes: float
-    hold_s: float
-    begun: float
-    """When the fault began."""
-    spans: tuple[Span, ...]
-    """The times in which samples count."""
-    why_unknown: str = ""
-    """Why there is no window, such as a fault that never started."""
-    remedy: str = ""
-    onsets: tuple[float, ...] = ()
-    """When the fault took effect, for each span."""
-    disturbed: float = inf
-    """When another fault began to affect the recovery."""
-    origin: str = ""
-    """What a deadline counts from, if not from the end of the fault."""
-    tolerate_s: float = 0.0
-    zero: float = 0.0
-    sample_s: float = 0.5
-    run_end: float = inf
-    cut_short: str = ""
-    """Why the run ended before the window closed, if it did."""
-    ran_to_plan: bool = True
-    """Whether the run lasted as long as planned, so that ``always`` awaits no further event."""
-
-    @property
-    def least_hold_s(self) -> float:
-        """The shortest time a recovery must last, allowing for sampling jitter in its last sample."""
-        return self.hold_s - self.sample_s / 4
-
-    def onset(self, t: float) -> float | None:
-        """Return when the fault last took effect by ``t``; None outside ``during``."""
-        return max((a for a in self.onsets if a <= t), default=self.onsets[0] if self.onsets else None)
-
-    def reopened(self, t: float) -> float | None:
-        """Return the start of the window's interval that contains ``t``; None in the first interval."""
-        return max((start for start, _ in self.spans[1:] if start <= t + EPSILON), default=None)
 
 
 @dataclass
@@ -91,6 +50,8 @@ class Track:
     """Set if the samples held provisionally, and the window closed before that was confirmed."""
     error: str = ""
     """The first failure of a custom predicate in the window."""
+    since: float | None = None
+    """The time from which forbidden events count, if the window's samples begin later."""
 
     @property
     def awaits_witness(self) -> bool:
@@ -115,7 +76,7 @@ class Track:
 
     def evaluate(self, view: View) -> Finding:
         """Evaluate the expression and record the result."""
-        self.last = evaluate(self.that, view)
+        self.last = evaluate(self.that, view if self.since is None else replace(view, since=self.since))
         self.error = self.error or self.last.error
         if not self.cumulative:
             rules.append(self.marks, view.now.t, self.last)
@@ -128,62 +89,93 @@ class Window:
     """One expectation on one occurrence of a fault, fed with its samples in order."""
 
     def __init__(self, expectation: Expectation, frame: Frame, *, timing_only: bool = False) -> None:
-        """Create the window. ``timing_only`` skips per-node results and stops at the first lasting
-        recovery.
-        """
+        """Create the window. ``timing_only`` skips per-node results."""
         self.expectation, self.frame, self.phase = expectation, frame, expectation.phase
-        throughout = self.phase in ("during", "always")
-        self.members = [Track(p, throughout and is_cumulative(p)) for p in conjuncts(expectation.that)]
+        self.members = [self._track(part) for part in conjuncts(expectation.that)]
         self._sampled = [track for track in self.members if not track.cumulative]
         self.joint = self._sampled[0] if len(self._sampled) == 1 else Track(expectation.that)
         """The conjunction of the members that are evaluated at every sample."""
         self.nodes: dict[str, NodeResults] = {}
+        self.failing_at_deadline: dict[str, str] | None = None
+        """Node → why it did not comply at the deadline; None until the deadline has passed."""
         self.stopped_unrecovered: dict[str, float] = {}
-        """Node → when a later fault stopped it, if it was failing then and has not complied since."""
+        """Node → when another fault stopped it, if it was not seen to comply before or since."""
         self._failing: set[str] = set()
         self.last_snapshot: Snapshot | None = None
+        self.progress_limits: tuple[ProgressLimit, ...] = ()
         self.finished = False
         self.end = max((end for _, end in frame.spans), default=frame.opens)
         """The time of the last sample that counts, unless a hold is extended."""
+        self._at_edges = [track for track in self.members if track.cumulative and track.since is not None]
+        """The members that also count events at the edges of the fault, until these have passed."""
         self._timing_only = timing_only
-        self.hold = Hold(frame.least_hold_s, frame.limit)
+        self.hold = frame.new_hold()
+        self.late_hold = replace(self.hold, limit=inf)
+        """The recovery without a deadline. It is followed beyond the window if the deadline was missed."""
         listed = self._sampled if self.phase == "after" and len(self._sampled) > 1 else []
-        self._member_holds = [(track, replace(self.hold)) for track in listed]
+        self._member_holds = [(track, frame.new_hold()) for track in listed]
         """A member of a list is followed for as long as it would be by itself."""
-        self._last_sample: float | None = None
+
+    def _track(self, that: That) -> Track:
+        since = self.frame.claimed[0] if self.frame.claimed and counts_events(that) else None
+        return Track(that, self.phase in ("during", "always") and is_cumulative(that), since=since)
 
     def tracks(self) -> list[Track]:
         """Return the result series of all conditions that must hold, with their conjunction first."""
         return [self.joint, *self.members] if len(self._sampled) > 1 else self.members
 
     def is_over(self, t: float) -> bool:
-        """Return whether the window has closed by ``t``. A recovery that awaits progress keeps it open."""
-        return t > self.end + EPSILON and not (self.hold.awaits_progress and t <= self.frame.run_end)
+        """Return whether the window has closed by ``t``. An undecided recovery keeps it open."""
+        return t > self.end + EPSILON and not self._outlasts(self.hold, t)
+
+    def _outlasts(self, hold: Hold, t: float) -> bool:
+        return t <= self.frame.run_end and hold.outlasts(self.frame.closes, t)
+
+    def closing_time(self, t: float) -> float | None:
+        """Return the time up to which ``finish`` must count events before one at ``t``; None if not due."""
+        if not self.finished:
+            return self.end if self.is_over(t) else None
+        claimed = self.frame.claimed
+        return claimed[1] if claimed and self._at_edges and t > claimed[1] else None
 
     def wants(self, t: float) -> bool:
-        """Return whether a sample taken at ``t`` belongs to this evaluation window."""
-        if self._timing_only and self.hold.complete:
-            return False
-        if t > self.end + EPSILON:
-            extended = t <= self.frame.run_end and any(hold.awaits_progress for _, hold in self._member_holds)
-            return extended or not (self.finished or self.is_over(t))
-        return any(start - EPSILON <= t <= end + EPSILON for start, end in self.frame.spans)
+        """Return whether a sample taken at ``t`` must be fed to this window."""
+        if self._is_at_edge(t):
+            return True
+        if t <= self.end + EPSILON:
+            return self.frame.covers(t)
+        extended = any(self._outlasts(hold, t) for _, hold in self._member_holds)
+        return extended or self._awaits_late_recovery(t) or not (self.finished or self.is_over(t))
+
+    def _is_at_edge(self, t: float) -> bool:
+        claimed = self.frame.claimed if self._at_edges else None
+        return claimed is not None and claimed[0] <= t <= claimed[1] and not self.frame.covers(t)
+
+    def _awaits_late_recovery(self, t: float) -> bool:
+        is_missed = self.phase == "after" and not self._timing_only and self.hold.start is None
+        return is_missed and not self.late_hold.complete and t < min(self.frame.disturbed, self.frame.run_end)
 
     def feed(self, view: View) -> None:
-        """Evaluate the expectation on a sample that belongs to this window."""
+        """Evaluate the expectation on a sample that this window wants."""
         t = view.now.t
-        is_open = not self.is_over(t)
+        if self._is_at_edge(t):
+            for track in self._at_edges:
+                if track.needs_sample(view):
+                    track.evaluate(view)
+            return
+        is_open = not (self.finished or self.is_over(t))
         if is_open:
             self._feed_tracks(view)
+        elif self._awaits_late_recovery(t):
+            _feed_known(self.late_hold, t, evaluate(self.expectation.that, view))
         for track, hold in self._member_holds:
-            found = track.last if is_open else track.evaluate(view) if hold.awaits_progress else None
-            if found and found.answer is not Answer.UNKNOWN:
-                hold.feed(t, found)
+            if found := track.last if is_open else track.evaluate(view) if self._outlasts(hold, t) else None:
+                _feed_known(hold, t, found)
 
     def _feed_tracks(self, view: View) -> None:
         t = view.now.t
         if not view.now.is_blind:
-            self._last_sample, self.last_snapshot = t, view.now
+            self.last_snapshot = view.now
         for track in self.members:
             if track.cumulative and track.needs_sample(view):
                 track.evaluate(view)
@@ -194,10 +186,14 @@ class Window:
         found = conjunction([_per_node(part, view) for part in parts] if recovery else parts)
         if len(self._sampled) > 1:
             rules.append(self.joint.marks, t, found)
-        if self.phase == "after" and found.answer is not Answer.UNKNOWN:
-            self.hold.feed(t, found)
-        if recovery and self.frame.disturbed < inf:
+        if self.phase == "after":
+            _feed_known(self.hold, t, found)
+            _feed_known(self.late_hold, t, found)
+        if recovery and self.frame.others.overlap:
             self._follow_failing_nodes(view, found)
+        if recovery and self.failing_at_deadline is None and t > self.frame.limit + EPSILON:
+            failing = (item for item in self.nodes.items() if item[1].answer is Answer.VIOLATED)
+            self.failing_at_deadline = {node: results.reason for node, results in failing}
         self._record_nodes(t, found)
 
     def _follow_failing_nodes(self, view: View, found: Finding) -> None:
@@ -213,18 +209,26 @@ class Window:
 
     def finish(self, view: View) -> None:
         """Close the window: count events since its last sample, and decide checks that were still waiting."""
-        if self.finished:
-            return
-        self.finished = True
         closing = replace(view, last=not self.frame.cut_short)
-        for track in self.members:
-            if track.cumulative:
-                if self._last_sample is not None:
-                    self._record_nodes(view.now.t, track.evaluate(closing))
-            elif track.last and (
+        if self.finished:
+            tracks, self._at_edges = self._at_edges, []
+        else:
+            tracks = [one for one in self.members if one.cumulative and one.since is None]
+            self._finish_sampled(closing)
+        self.finished = True
+        for track in tracks:
+            if self.last_snapshot is not None or track.first_violated is not None:
+                self._record_nodes(view.now.t, track.evaluate(closing))
+
+    def _finish_sampled(self, view: View) -> None:
+        if not self._timing_only:
+            self.progress_limits = progress_limits(self.expectation.that, view, self.frame.tolerate_s)
+            self._note_unseen_nodes(view)
+        for track in self._sampled:
+            if track.last and (
                 track.last.early or (self.phase == "during" and track.last.answer is Answer.HELD)
             ):
-                found = evaluate(track.that, closing)
+                found = evaluate(track.that, view)
                 if found.answer is not Answer.UNKNOWN and track.marks[-1].t == view.now.t:
                     track.marks[-1] = SampleResult(view.now.t, found)
                     self._record_nodes(view.now.t, found)
@@ -234,12 +238,19 @@ class Window:
             found = conjunction(applicable([track.marks[-1].finding for track in self._sampled]))
             self.joint.marks[-1] = SampleResult(self.joint.marks[-1].t, found)
 
+    def _note_unseen_nodes(self, view: View) -> None:
+        """Record the nodes that had to recover, but that another fault kept from ever complying."""
+        stopped = self.frame.others.stopped
+        for node in stopped.keys() & required_nodes(self.expectation.that, view) if stopped else ():
+            if node not in self.nodes or Answer.HELD not in self.nodes[node].first:
+                self.stopped_unrecovered.setdefault(node, -inf)
+
     def _record_nodes(self, t: float, found: Finding) -> None:
         for node, (answer, reason) in () if self._timing_only else found.nodes.items():
             marks = self.nodes.get(node)
             if marks is None:
                 marks = self.nodes[node] = NodeResults()
-            marks.feed(t, answer, reason)
+            marks.feed(t, answer, reason, found.measured_from)
 
     def incomplete(self) -> Resolution:
         """Return the result of a window that the end of the run cut short."""
@@ -247,11 +258,17 @@ class Window:
 
     def unobserved_end(self) -> Resolution | None:
         """Return an unknown result if sampling stopped well before the window closed."""
-        last = self._last_sample or self.frame.opens
+        last = self.last_snapshot.t if self.last_snapshot else self.frame.opens
         if not exceeds_resolution(self.end - last, self.frame.sample_s):
             return None
         remedy = "check the runner's load and its connection to the agents, then repeat the run"
         return unknown(f"nothing was observed from {last - self.frame.zero:.1f} s on", remedy)
+
+
+def _feed_known(hold: Hold, t: float, found: Finding) -> None:
+    """Feed a result unless it is a gap, which only the whole window can tell from a brief one."""
+    if found.answer is not Answer.UNKNOWN or found.neutral:
+        hold.feed(t, found)
 
 
 def _per_node(found: Finding, view: View) -> Finding:

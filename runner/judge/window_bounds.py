@@ -2,17 +2,21 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
 from math import inf
 
 from runner.judge.claims.claim import instantaneous_claims
 from runner.judge.claims.result import TOLERANCE_S
 from runner.judge.fault_verification import Proof
+from runner.judge.frame import Frame
+from runner.judge.other_faults import EDGE_S as EDGE_S
+from runner.judge.other_faults import other_faults
 from runner.judge.outcome import abnormal_end
+from runner.judge.ramps import covers_ramps, ramp_caveats
 from runner.judge.state.index import JournalIndex
 from runner.judge.state.occurrences import Occurrence
-from runner.judge.window import Frame
+from runner.predicates.visibility import Span
 from runner.scenario.model import Expectation
 from runner.scenario.windows import CHECK_WITHIN_S, HOLD_S, window_times, within_and_hold
 
@@ -21,21 +25,25 @@ NOT_STEADY = (
     "check the nodes' logs, or raise 'within' of 'before: faults'",
 )
 CALL = "the call to expect()"
-EDGE_S = 0.3
-"""Margin at window edges. A sample's data can be this old, and sampling takes time."""
+EVENT_DATING_S = 0.1
+"""An event that is dated this close to a heal cannot be told from a reaction to the heal."""
 
 
 def frames_of(
-    expectation: Expectation, account: JournalIndex, proofs: Mapping[str, Proof], units: Mapping[str, float]
+    expectation: Expectation,
+    account: JournalIndex,
+    proofs: Mapping[str, Proof],
+    units: Mapping[str, float],
+    rolling: Collection[str] = (),
 ) -> Iterator[Frame]:
     """Yield the windows of an expectation.
 
     ``before``, ``always`` and ``after: faults`` have one window. Others have one per occurrence of their
-    step.
+    step. ``rolling`` names the steps that have ``roll``.
     """
     sample_s = account.every()
     is_check = expectation.name in account.checks and expectation.phase in ("during", "after")
-    for frame in (_check_frames if is_check else _frames)(expectation, account, proofs, units):
+    for frame in (_check_frames if is_check else _frames)(expectation, account, proofs, units, rolling):
         is_short = account.closed < frame.closes - sample_s and expectation.phase in ("during", "after")
         yield replace(
             frame,
@@ -44,12 +52,17 @@ def frames_of(
             sample_s=sample_s,
             ran_to_plan=expectation.phase != "always" or account.end_reason in ("plan", "end"),
             run_end=account.closed,
+            stall_s=float(account.learnt.get("hold_s") or HOLD_S),
             cut_short=(abnormal_end(account) or "the run ended") if is_short else "",
         )
 
 
 def _frames(
-    expectation: Expectation, account: JournalIndex, proofs: Mapping[str, Proof], units: Mapping[str, float]
+    expectation: Expectation,
+    account: JournalIndex,
+    proofs: Mapping[str, Proof],
+    units: Mapping[str, float],
+    rolling: Collection[str],
 ) -> Iterator[Frame]:
     if expectation.phase == "before":
         yield _before(expectation, account, units)
@@ -65,7 +78,7 @@ def _frames(
             )
         for trial in trials:
             if expectation.phase == "during":
-                yield _during(expectation, account, proofs[trial.name], units)
+                yield _during(expectation, account, proofs[trial.name], units, rolls=trial.step in rolling)
             else:
                 yield _after(expectation, account, [proofs[trial.name]], trial.name, units)
 
@@ -77,7 +90,11 @@ def as_checked(expectation: Expectation, account: JournalIndex) -> Expectation:
 
 
 def _check_frames(
-    expectation: Expectation, account: JournalIndex, proofs: Mapping[str, Proof], units: Mapping[str, float]
+    expectation: Expectation,
+    account: JournalIndex,
+    proofs: Mapping[str, Proof],
+    units: Mapping[str, float],
+    rolling: Collection[str],
 ) -> Iterator[Frame]:
     """Yield the window of a ``check`` event. It is watched for ``within`` plus ``hold`` after the call.
 
@@ -90,10 +107,8 @@ def _check_frames(
     def deadline(trial: str, begun: float, opens: float, origin: str) -> Frame:
         watched = _deadline(expectation, account, trial, begun, max(called, opens), units)
         spans = ((opens, watched.spans[0][1]),)
-        disturbed = _next_fault(account, earlier, opens)
-        return replace(
-            watched, opens=opens, limit=opens + within, spans=spans, disturbed=disturbed, origin=origin
-        )
+        others = other_faults(account.trials.values(), earlier, opens, expectation.despite)
+        return replace(watched, opens=opens, limit=opens + within, spans=spans, others=others, origin=origin)
 
     if not expectation.of:
         yield deadline("", called, called, CALL)
@@ -101,7 +116,7 @@ def _check_frames(
     from_call = _counts_from_call(account.check_origins.get(expectation.name), within)
     heals = (ended(account, proofs[name]) for name in earlier if name in proofs)
     since = called if from_call else max((t for t in heals if t is not None), default=-inf)
-    for whole in _frames(replace(expectation, within=None), account, proofs, units):
+    for whole in _frames(replace(expectation, within=None), account, proofs, units, rolling):
         if whole.why_unknown:
             yield whole
         elif expectation.phase == "after":
@@ -137,7 +152,10 @@ def _clipped(whole: Frame, opens: float, closes: float) -> Frame:
     spans = tuple((max(a, opens), min(b, closes)) for a, b in whole.spans if a < closes and b > opens)
     if not spans:
         return replace(_ended_too_soon(whole.trial), closes=closes)
-    return replace(whole, opens=spans[0][0], limit=spans[0][0], closes=closes, spans=spans, origin=CALL)
+    start = spans[0][0]
+    is_from_onset = whole.claimed is not None and opens <= whole.onsets[0]
+    claimed = (whole.claimed[0], spans[-1][1]) if whole.claimed and is_from_onset else None
+    return replace(whole, opens=start, limit=start, closes=closes, spans=spans, origin=CALL, claimed=claimed)
 
 
 def _ended_too_soon(trial: str) -> Frame:
@@ -160,8 +178,8 @@ def _before(expectation: Expectation, account: JournalIndex, units: Mapping[str,
         return _not_steady("faults", account)
     learnt = float(account.learnt.get("hold_s") or HOLD_S)
     opens = window_times(expectation, units, account.begun, None, learnt).opens
-    if account.samples:
-        opens = max(opens, account.samples[0])
+    if earlier := [t for t in account.samples if t <= account.begun + 1e-3]:
+        opens = max(min(opens, earlier[-1]), earlier[0])  # a hold shorter than a sample has the last one
     # The sample that completed the steady state counts; those after it belong to the faults.
     closes = account.begun + 1e-3
     return Frame("faults", opens, opens, closes, closes - opens, opens, ((opens - 1e-3, closes),))
@@ -212,23 +230,36 @@ def _after(
         return _none(trial, f"the run was over before '{late}' had ended")
     begun = min(p.trial.start for p in lasting)
     frame = _deadline(expectation, account, trial, begun, max(e for e in ends if e is not None), units)
-    return replace(frame, disturbed=_next_fault(account, {p.trial.name for p in lasting}, frame.opens))
+    own = {p.trial.name for p in lasting}
+    others = other_faults(account.trials.values(), own, frame.opens, expectation.despite)
+    return replace(frame, others=others, claimed=(_healed_at(account, lasting, frame.opens), frame.closes))
 
 
-def _next_fault(account: JournalIndex, own: set[str], opens: float) -> float:
-    """Return the start of the first other fault that begins or ends after ``opens``."""
-    others = (i for trial in account.trials.values() if trial.name not in own for i in trial.intervals)
-    return min((i.start for i in others if (i.end or i.start) >= opens - EDGE_S), default=inf) - EDGE_S
+def _healed_at(account: JournalIndex, proofs: Sequence[Proof], opens: float) -> float:
+    """Return when the last fault was removed. Its nodes run again only when the window opens."""
+    last = max(proofs, key=lambda proof: proof.trial.end or 0.0).trial
+    has_duration = all(i.end is not None and i.end > i.start for i in last.intervals)
+    change = account.line.near(last.end) if last.end is not None and has_duration else None
+    return min(opens, change.done) if change else opens
 
 
 def _during(
-    expectation: Expectation, account: JournalIndex, proof: Proof, units: Mapping[str, float]
+    expectation: Expectation, account: JournalIndex, proof: Proof, units: Mapping[str, float], *, rolls: bool
 ) -> Frame:
     trial = proof.trial
     if not proof.intervals:
         return _none(trial.name, f"the run was over before '{trial.name}' began")
+    active = _active_periods(account, proof)
+    whole = min(start for start, _ in active), max(end for _, end in active)
+    common = max(start for start, _ in active), min(end for _, end in active)
+    caveats: tuple[str, ...] = ()
+    if not trial.flaps and len(active) > 1:
+        others = {node.name for node in account.nodes} - set(trial.targets)
+        skips_ramps = common[0] < common[1] and not covers_ramps(expectation.that, trial, others, rolls=rolls)
+        active = [common if skips_ramps else whole]
+        caveats = ramp_caveats(trial, whole, common) if skips_ramps else ()
     spans, onsets = [], []
-    for start, end in _lasting(account, proof):
+    for start, end in active:
         a, b = window_times(expectation, units, start, end).opens, end
         if b - a > 3 * EDGE_S:
             a, b = a + EDGE_S, b - EDGE_S
@@ -238,11 +269,15 @@ def _during(
     if not spans:
         return _ended_too_soon(trial.name)
     opens, closes = spans[0][0], spans[-1][1]
-    return Frame(trial.name, opens, opens, closes, 0.0, trial.start, tuple(spans), onsets=tuple(onsets))
+    first = window_times(expectation, units, onsets[0], None).opens
+    if first == onsets[0]:  # Without a grace period, events count from the command.
+        first = min(whole[0], *(i.commanded or i.start for i in proof.intervals))
+    frame = Frame(trial.name, opens, opens, closes, 0.0, trial.start, tuple(spans), onsets=tuple(onsets))
+    return replace(frame, claimed=(first, max(closes, whole[1] - EVENT_DATING_S)), caveats=caveats)
 
 
-def _lasting(account: JournalIndex, proof: Proof) -> list[tuple[float, float]]:
-    """Return the time ranges in which the fault occurrence is fully active."""
+def _active_periods(account: JournalIndex, proof: Proof) -> list[Span]:
+    """Return the periods in which the fault occurrence, or one of its staggered parts, is active."""
 
     def heals_at(end: float | None) -> float:
         if end is None or end >= account.closed:
@@ -251,17 +286,12 @@ def _lasting(account: JournalIndex, proof: Proof) -> list[tuple[float, float]]:
         return change.at if change else end
 
     trial = proof.trial
-    pairs = [(i.effective or i.commanded or i.start, heals_at(i.end)) for i in proof.intervals]
     moments = any(i.start == i.end for i in proof.intervals) and bool(trial.claims - instantaneous_claims())
     if trial.end is not None and (trial.stays or moments):
         # With churn, or effects that outlast the step, use the step's own duration.
         change = account.line.near(trial.start)
         return [(change.done if change else trial.start, heals_at(trial.end))]
-    if trial.flaps or len(pairs) == 1:
-        return pairs
-    # Staggered units: use the time in which all are active or, without overlap, from the first to the last.
-    start, end = max(a for a, _ in pairs), min(b for _, b in pairs)
-    return [(start, end)] if start < end else [(pairs[0][0], max(b for _, b in pairs))]
+    return [(i.effective or i.commanded or i.start, heals_at(i.end)) for i in proof.intervals]
 
 
 def overlaps(account: JournalIndex, trial: Occurrence, frame: Frame) -> bool:

@@ -114,6 +114,8 @@ class Observe:
     """A gRPC method as the source, with its request in ``params``."""
     descriptors: str | None = None
     messages: int | None = None
+    random: tuple[str, ...] = ()
+    """The facts that rise at random intervals."""
 
     @property
     def is_derived(self) -> bool:

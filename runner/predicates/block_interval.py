@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections import deque
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 from itertools import accumulate, pairwise
-from statistics import median_high
+from statistics import median_high, median_low, pstdev
 from typing import NamedTuple
 
 KEPT = 24
@@ -16,6 +17,18 @@ SIMILAR = 2.2
 """Gaps within this factor of the typical gap are averaged, which removes the rounding to samples."""
 INTERVALS = 3
 """A fact has stalled when it has not risen for this many intervals."""
+SPREADS = 11
+"""The longest natural gap of an irregular chain lies this many standard deviations above the mean. One gap in
+160,000 of a Poisson process is longer.
+"""
+OUTLIER = 4.0
+"""A single gap that is this many times as long as any other is a hiccup, or a first pause between bursts."""
+MIN_GAPS_BESIDE_OUTLIER = 5
+MIN_GAPS_FOR_SPREAD = 8
+KEPT_FOR_SPREAD = 512
+
+Gap = tuple[float, float]
+"""The time between two rises, and the size of the second."""
 
 
 class Interval(NamedTuple):
@@ -35,6 +48,10 @@ class IntervalEstimator:
     learned: Interval | None = None
     disturbed: bool = False
     """Whether faults have begun, so that long gaps may be their effect."""
+    _run: deque[tuple[float, float]] = field(default_factory=lambda: deque(maxlen=KEPT_FOR_SPREAD))
+    """The rises of a longer period, including those under faults."""
+    _learned_from: list[Gap] | None = None
+    _longest_gap_s: float | None = None
 
     def record(self, t: float, value: float) -> None:
         """Record a value, such as a block height, that a node reported."""
@@ -44,7 +61,9 @@ class IntervalEstimator:
             rose, self.top = value - self.top, value
             if self.rises and self.rises[-1][0] == t:
                 rose += self.rises.pop()[1]
+                self._run.pop()
             self.rises.append((t, rose))
+            self._run.append((t, rose))
 
     def is_established(self, now: float) -> bool:
         """Return whether a block interval estimate exists and the time since the last block fits it."""
@@ -55,6 +74,21 @@ class IntervalEstimator:
         """Freeze the block interval estimate, if it is reliable, so that faults cannot change it."""
         if self.learned is None and self.is_established(now):
             self.learned = self.interval()
+        if not self.disturbed:
+            self._learned_from, self._longest_gap_s = _gaps(self._run), None
+
+    def longest_gap_s(self, sample_s: float) -> float:
+        """Return the longest natural gap if the rises before the faults were irregular, else 0."""
+        if self._learned_from is None:
+            return 0.0 if self.disturbed else _longest_gap_s(_gaps(self._run), sample_s, least=2)
+        if self._longest_gap_s is None:
+            self._longest_gap_s = _longest_gap_s(self._learned_from, sample_s, least=2)
+        return self._longest_gap_s
+
+    def longest_gap_in_run_s(self, sample_s: float) -> float:
+        """Return the longest gap of a Poisson process if the rises of the whole run resemble one, else 0."""
+        gaps = _gaps(self._run)
+        return (1 + SPREADS) * _mean_s(gaps) if _longest_gap_s(gaps, sample_s, least=1) else 0.0
 
     def interval(self) -> Interval | None:
         """Estimate the block interval; return None if too few increases were seen."""
@@ -63,14 +97,45 @@ class IntervalEstimator:
         if len(self.rises) <= MIN_GAPS or self.rises[-1][0] - self.rises[0][0] < MIN_SPAN_S:
             return None
         # The first gap is often part of the start-up, and a rare jump of many heights is a catch-up.
-        gaps = [(b - a, rose) for (a, _), (b, rose) in pairwise(self.rises)][1:]
+        gaps = _gaps(self.rises)
         single = [gap for gap in gaps if gap[1] <= 1]
         gaps = single if 2 * len(single) > len(gaps) else gaps
         lengths = sorted(length for length, _ in gaps)
+        if not self.disturbed and len(lengths) > 1 and lengths[-1] > OUTLIER * lengths[-2]:
+            lengths.pop()
+            if len(lengths) < MIN_GAPS_BESIDE_OUTLIER or sum(lengths) < MIN_SPAN_S:
+                return None
         typical = median_high(lengths) if self.disturbed else _weighted_median(lengths)
         similar = [gap for gap in gaps if typical / SIMILAR <= gap[0] <= typical * SIMILAR]
         total_s = sum(length for length, _ in similar)
         return Interval(total_s / len(similar), total_s / sum(rose for _, rose in similar))
+
+
+def _gaps(rises: Iterable[tuple[float, float]]) -> list[Gap]:
+    return [(b - a, rose) for (a, _), (b, rose) in pairwise(rises)][1:]
+
+
+def _mean_s(gaps: Sequence[Gap]) -> float:
+    """Return the mean time per usual rise. Long gaps are capped, so that halts hardly lengthen it."""
+    cap_s = INTERVALS * median_high(length for length, _ in gaps)
+    step = median_low(rose for _, rose in gaps)
+    return sum(min(length, cap_s) for length, _ in gaps) / sum(min(rose / step, 4) for _, rose in gaps)
+
+
+def _longest_gap_s(gaps: Sequence[Gap], sample_s: float, *, least: int) -> float:
+    """Return the longest natural gap of irregular rises; 0 if they are regular or too few.
+
+    Faults only delay the blocks of a regular chain. An irregular one also has blocks that come far earlier
+    than usual, by more than the sampling explains. ``least`` such blocks are required.
+    """
+    if len(gaps) < MIN_GAPS_FOR_SPREAD:
+        return 0.0
+    mean_s, step = _mean_s(gaps), median_low(rose for _, rose in gaps)
+    early = sum(length + sample_s <= 0.7 * mean_s * min(rose / step, 4) for length, rose in gaps)
+    late = sum(length - sample_s >= 1.3 * mean_s * rose / step for length, rose in gaps)
+    if early < max(least, 0.03 * len(gaps)) or late < max(2, 0.03 * len(gaps)):
+        return 0.0
+    return mean_s + SPREADS * pstdev(sorted(length for length, _ in gaps)[:-1])
 
 
 def _weighted_median(lengths: list[float]) -> float:

@@ -76,6 +76,9 @@ def _gap(view: View, node: str) -> Gap | None:
     if index.missing_since.get(node, inf) < until:
         text = f"its program has not been running since {view.at(index.missing_since[node])}"
         return Gap(text, "check the node's log for a failed start, and start the program with 'exec'")
+    if crash := index.still_down(node, view.since, until):
+        text = f"has not run since it crashed at {view.at(crash.t)}, before the window ({crash.how})"
+        return Gap(text, "check for crashes in the whole run with 'always: no_crash'")
     if index.awaits_start(node, view.now.t) and view.node(node).status == "running":
         return Gap(
             "it was not seen again after a fault stopped it", "check the node's log for a failed start"

@@ -100,6 +100,8 @@ class Evidence:
     """Set if custom code raised an exception or returned no result."""
     causes: tuple[Cause, ...] = ()
     """Typed details of a failure, such as the height of a fork."""
+    measured_from: float | None = None
+    """For a rate: the start of the period over which it was measured."""
 
 
 class Needs(NamedTuple):

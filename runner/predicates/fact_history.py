@@ -117,6 +117,10 @@ class FactHistory:
         self.first_fault = inf
         self.hindsight: Mapping[str, Interval] = {}
         """Intervals that only the whole journal shows, because the steady state was too short."""
+        self.possible_gaps_s: Mapping[str, float] = {}
+        """The longest natural gap of each fact that only the whole journal shows to rise irregularly."""
+        self.random_facts: frozenset[str] = frozenset()
+        """The facts that are declared to rise at random intervals."""
         self.audits = False
         """Whether the journal's version has a final audit."""
         self.audited: set[str] = set()

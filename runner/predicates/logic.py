@@ -14,7 +14,9 @@ def negation(found: Finding) -> Finding:
     """Negate a condition's result: held becomes violated and vice versa."""
     nodes = {n: (_OPPOSITE[answer], text) for n, (answer, text) in found.nodes.items()}
     answer = _OPPOSITE[found.answer]
-    return found._replace(answer=answer, distance=None, nodes=nodes, per_node=False, confirmed=None)
+    return found._replace(
+        answer=answer, distance=None, nodes=nodes, per_node=False, confirmed=None, measured_from=None
+    )
 
 
 def conjunction(parts: Sequence[Finding]) -> Finding:
@@ -38,6 +40,7 @@ def conjunction(parts: Sequence[Finding]) -> Finding:
         caveats=tuple(dict.fromkeys(text for part in parts for text in part.caveats)),
         silent_since=min((p.silent_since for p in worst if p.silent_since is not None), default=None),
         confirmed=min((p.confirmed for p in parts if p.confirmed is not None), default=None),
+        measured_from=max((p.measured_from for p in parts if p.measured_from is not None), default=None),
         error=next((part.error for part in parts if part.error), ""),
         polled=max(polled) if len(polled) == len(worst) else None,
     )

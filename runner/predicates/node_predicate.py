@@ -21,8 +21,8 @@ class NodePredicate(Predicate, Targets):
     """A predicate with target fields and ``share``. It defaults to the nodes that should be running."""
 
     share: ShareField = "all"
-    """How many targets must comply: ``all``, ``any``, ``most``, a minimum (``80%``, ``3``), ``exactly N`` or
-    ``at most N``.
+    """How many targets must comply: ``all``, ``any``, ``most``, ``none``, a minimum (``80%``, ``3``),
+    ``exactly N`` or ``at most N``.
     """
 
     @model_validator(mode="after")

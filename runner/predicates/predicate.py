@@ -67,6 +67,8 @@ class Finding(NamedTuple):
     error: str = ""
     """A failure of custom code. Unlike a coverage gap it is never excused, so its window cannot hold."""
     causes: tuple[Cause, ...] = ()
+    measured_from: float | None = None
+    """For a rate: the start of the period over which it was measured."""
 
 
 class Predicate(Values):

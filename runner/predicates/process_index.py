@@ -120,6 +120,12 @@ class ProcessIndex:
         """Check whether a fault had stopped the node by ``t``, and no later process of it was ever seen."""
         return self._not_restarted.get(node, inf) <= t
 
+    def still_down(self, node: str, since: float, until: float) -> Crash | None:
+        """Return a crash before ``since`` after which the node was not started again by ``until``."""
+        spans = [start for start, end in self._stopped.get(node, ()) if start < since and end > until]
+        crashes = (c for c in self.crashes if c.node == node and c.t < since) if spans else ()
+        return next((crash for crash in crashes if crash.t >= spans[0] - _SAME_CRASH_S), None)
+
     def was_stopped(self, node: str, t: float, slack_s: float) -> bool:
         """Check whether the node had exited by ``t``, and was not restarted more than ``slack_s`` before."""
         return any(start <= t <= end + slack_s for start, end in self._stopped.get(node, ()))

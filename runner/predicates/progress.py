@@ -10,10 +10,12 @@ from typing import TYPE_CHECKING, Annotated, NamedTuple, Self
 from pydantic import Field, model_validator
 
 from faults.fields import DurationField, problem
-from runner.predicates.block_interval import INTERVALS, KEPT
+from runner.predicates.block_interval import INTERVALS, KEPT, SPREADS
 from runner.predicates.evidence import Evidence, Needs, NodeEvidence, Observed, observed
 from runner.predicates.node_predicate import FactField, NodePredicate
 from runner.predicates.share import PercentField, parse_share
+from runner.predicates.visibility import resolution_s
+from runner.records.progress_limit import ProgressLimit
 
 if TYPE_CHECKING:
     from runner.predicates.time_series import Series
@@ -37,6 +39,8 @@ class Rise(NamedTuple):
     """When the fact last changed; the baseline's time if it did not."""
     repeated: bool
     """Whether the fact changed more than once in the whole time that counts."""
+    changed: float = -inf
+    """When the fact last changed, even if that was before the baseline."""
 
     def describe(self, fact: str) -> str:
         """Describe how much the fact increased at the node."""
@@ -54,7 +58,8 @@ def rise(series: Series[float] | None, now: float, base: float, start: float = -
     since, before = series.first(min(base, now)) or (now, value)
     first = max(0, bisect_right(series.times, start) - 1)
     repeated = len(set(series.values[first : first + KEPT]) - {None}) > 2
-    return Rise(value - before, now - since, max(since, series.unchanged_since()), repeated)
+    changed = series.unchanged_since()
+    return Rise(value - before, now - since, max(since, changed), repeated, changed)
 
 
 class Timing(NamedTuple):
@@ -62,6 +67,8 @@ class Timing(NamedTuple):
 
     interval_s: float | None
     stall_s: float
+    possible_gap_s: float = 0.0
+    """A shorter pause may be natural, by gaps that were only seen under faults."""
 
 
 class IntervalPredicate(NodePredicate):
@@ -71,6 +78,10 @@ class IntervalPredicate(NodePredicate):
     """Fact that normally increases, such as ``height`` or ``finalized``."""
     interval: DurationField | None = None
     """Usual time between two increases (the block interval). Default: learned before the faults."""
+    random: bool | None = None
+    """Whether the intervals are random, as under proof of work. The stall time is then twelve intervals.
+    Default: as ``observe`` declares, or else by the spread of the gaps before the faults.
+    """
 
     def timing(self, view: View) -> Timing:
         """Return the declared or learned interval. A fact cannot rise more often than it is polled."""
@@ -79,7 +90,15 @@ class IntervalPredicate(NodePredicate):
         if every is None:
             return Timing(None, MIN_STALL_S)
         every = max(every, view.sample_s, view.memory.visibility.poll_interval_s(self.fact))
-        return Timing(every, max(MIN_STALL_S, INTERVALS * every))
+        regular = Timing(every, max(MIN_STALL_S, INTERVALS * every))
+        if self.random is False:
+            return regular
+        if self.random or self.fact in view.memory.random_facts:
+            longest_s = (1 + SPREADS) * every
+        else:
+            pace = view.memory.paces.get(self.fact)
+            longest_s = pace.longest_gap_s(view.sample_s) if pace else 0.0
+        return Timing(every, max(regular.stall_s, longest_s), view.memory.possible_gaps_s.get(self.fact, 0.0))
 
     def lacks(self, view: View, node: str) -> NodeEvidence:
         """Describe a node that reports no numeric value for the fact."""
@@ -89,7 +108,8 @@ class IntervalPredicate(NodePredicate):
 class Progress(IntervalPredicate, name="progress", short="fact"):
     """Checks liveness: ``fact`` increased at each target in the last three block intervals (at least 3 s).
 
-    In ``after``, the hold is extended until the fact has increased again inside it.
+    That time is longer on irregular chains. In ``after``, the hold is extended until the fact has increased
+    again inside it.
     """
 
     rate: PercentField | None = None
@@ -125,11 +145,23 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
             summary=f"{self.fact} rises",
             nodes=nodes,
             share=self.share,
-            remedy="declare the block interval with 'interval'" if outcomes and not timing.interval_s else "",
+            remedy=_remedy(timing) if outcomes else "",
             distance=max((max(1.0, (self.gain or speed * r.seen_s - 1) - r.by) for r in failed), default=0.0),
             unit="heights",
             confirmed=self._confirmed(view, rises, timing),
+            measured_from=view.now.t - min(r.seen_s for r in outcomes) if speed and outcomes else None,
         )
+
+    def limit(self, view: View, allowance_s: float) -> ProgressLimit | None:
+        """Return the longest halt that passes in a window that excuses failures of up to ``allowance_s``."""
+        timing = self.timing(view)
+        if self.gain is not None or timing.interval_s is None:
+            return None
+        speed = self.rate * self._usual_speed(view, timing) if self.rate else 0.0
+        pause_s = self._max_pause_s(view, timing, speed)
+        if timing.possible_gap_s > pause_s:  # A longer pause is a coverage gap, and a brief one is excused.
+            allowance_s = max(allowance_s, resolution_s(view.sample_s))
+        return ProgressLimit(self.fact, timing.interval_s, pause_s + allowance_s)
 
     def _rises(self, view: View, timing: Timing, speed: float) -> dict[str, Rise | None]:
         """Measure the fact's increase per target. Without a deadline, skip recently restarted nodes."""
@@ -162,7 +194,18 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
             if key not in shared:
                 shared[key] = rise(series.get(node), now, max(start, now - back_s), start)
             found[node] = shared[key]
+            if view.reopened is not None and self.gain is None:
+                found[node] = self._stall_across_flaps(view, node, patience_s) or found[node]
         return found
+
+    def _stall_across_flaps(self, view: View, node: str, patience_s: float) -> Rise | None:
+        """Return a pause that began in an earlier flap, and has lasted longer than allowed."""
+        base = view.now.t - patience_s
+        if base < view.effect(first=True) or view.memory.was_down(node, base):
+            return None
+        base = view.memory.visibility.first_current(node, self.fact, base)
+        rose = rise(view.memory.series(self.fact).get(node), view.now.t, base)
+        return rose if rose and rose.by <= 0 and rose.seen_s >= patience_s - view.sample_s / 2 else None
 
     def _max_pause_s(self, view: View, timing: Timing, speed: float) -> float:
         """Return the longest allowed pause. It is doubled under a fault, as faulted proposers miss turns."""
@@ -184,7 +227,10 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
             return Observed.GAP, f"{text}, {UNKNOWN_INTERVAL}"
         paused_s = view.now.t - rose.last if rose.by > 0 else rose.seen_s
         if self._has_stalled(view, rose, paused_s, timing, speed):
-            return Observed.MISMATCH, f"{self.fact} did not rise in {paused_s:.1f} s"
+            text = f"{self.fact} did not rise in {paused_s:.1f} s"
+            if view.now.t - rose.changed < timing.possible_gap_s:
+                return Observed.GAP, f"{text}, but its intervals are irregular"
+            return Observed.MISMATCH, text
         jumped = view.last and rose.by > 0 and not rose.repeated
         if jumped and paused_s >= max(timing.stall_s, 1 / speed if speed else 0.0):
             return Observed.PENDING, f"{self.fact} rose only once, and not in the last {paused_s:.1f} s"
@@ -251,6 +297,12 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
         if until < view.now.t:
             memory.rates[self.fact] = median(speeds)
         return median(speeds)
+
+
+def _remedy(timing: Timing) -> str:
+    if not timing.interval_s:
+        return "declare the block interval with 'interval'"
+    return "declare whether the intervals are 'random'" if timing.possible_gap_s else ""
 
 
 def _only_fell(series: Series[float], since: float) -> bool:

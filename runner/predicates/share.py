@@ -1,4 +1,4 @@
-"""How many of the targets must comply: ``all any most 80% 3``, ``exactly 1`` or ``at most 1``."""
+"""How many of the targets must comply: ``all any most none 80% 3``, ``exactly 1`` or ``at most 1``."""
 
 from __future__ import annotations
 
@@ -46,6 +46,8 @@ class Share:
     def __str__(self) -> str:
         if self.kind == "percent":
             return f"{self.value:g}%"
+        if (self.kind, self.value) == ("at most", 0):
+            return "none"
         if self.is_capped:
             return f"{self.kind} {self.value:g}"
         return f"{self.value:g}" if self.kind == "count" else self.kind
@@ -56,6 +58,8 @@ def parse_share(text: str) -> Share:
     """Read a share. Raises ValueError if the text is not a valid share."""
     if text in ("all", "any", "most"):
         return Share(text)  # type: ignore[arg-type]
+    if text == "none":
+        return Share("at most", 0)
     if m := re.fullmatch(rf"({NUMBER})%", text):
         if float(m[1]) <= 100:
             return Share("percent", float(m[1]))
@@ -78,7 +82,7 @@ def share_text(value: Any) -> str:
             return text
     raise problem(
         "share",
-        "{v} is not a valid 'share': expected all, any, most, 80%, 3, 'exactly 1' or 'at most 1'",
+        "{v} is not a valid 'share': expected all, any, most, none, 80%, 3, 'exactly 1' or 'at most 1'",
         v=format_value(value),
     )
 
@@ -102,6 +106,7 @@ ShareField = Annotated[
             "anyOf": [
                 {"type": "string", "pattern": f"^{SHARE}$", "examples": ["80%"]},
                 {"type": "string", "pattern": r"^at most \d+$", "examples": ["at most 1"]},
+                {"type": "string", "const": "none"},
                 {"type": "integer", "minimum": 0},
             ]
         }

@@ -56,6 +56,7 @@ def decide(evidence: Evidence, view: View, needs: Needs) -> Finding:
         confirmed=evidence.confirmed,
         error=evidence.error,
         causes=evidence.causes,
+        measured_from=evidence.measured_from,
     )
     return _despite_lost_host(found, view, needs) if view.now.lost else found
 

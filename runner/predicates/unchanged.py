@@ -7,6 +7,7 @@ from typing import ClassVar
 from runner.predicates.evidence import Evidence, NodeEvidence, Observed
 from runner.predicates.node_predicate import FactField, NodePredicate
 from runner.predicates.view import View
+from runner.predicates.visibility import resolution_s
 
 
 class Unchanged(NodePredicate, name="unchanged", short="fact"):
@@ -25,12 +26,23 @@ class Unchanged(NodePredicate, name="unchanged", short="fact"):
         nodes = {node: self._first_change(view, node) for node in view.ran(self)}
         return Evidence(summary=f"{self.fact} did not change", nodes=nodes, share=self.share)
 
+    def _baseline_time(self, view: View, node: str) -> float:
+        """Return when the value that must not change was valid.
+
+        An older report is a valid baseline if no fault came after it, or the node was stopped since.
+        """
+        since, memory = view.since, view.memory
+        if view.phase == "after":
+            recent = max(view.begun - view.sample_s, since - resolution_s(view.sample_s))
+            if restarts := [t for t in memory.restarts.get(node, ()) if recent <= t <= since]:
+                return restarts[0]
+        stopped = any(a <= since and (b is None or b > since) for a, b in memory.down.get(node, ()))
+        if view.phase == "always" or stopped:
+            return since
+        return min(view.now.t, memory.visibility.first_current(node, self.fact, since))
+
     def _first_change(self, view: View, node: str) -> NodeEvidence:
-        # An older report is a valid baseline if no fault came after it, or the node was stopped since.
-        start = view.since
-        stopped = any(a <= start and (b is None or b > start) for a, b in view.memory.down.get(node, ()))
-        if view.phase != "always" and not stopped:
-            start = min(view.now.t, view.memory.visibility.first_current(node, self.fact, start))
+        start = self._baseline_time(view, node)
         values = view.memory.values(self.fact, node, start)
         if not values:
             return view.lacks(node, self.fact)

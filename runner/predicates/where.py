@@ -59,9 +59,12 @@ def _empty_selection(targets: Targets, view: View, vacuous: Finding) -> Finding:
     reason = f"no node meets 'where: {targets.where}'"
     if isinstance(share, str) and parse_share(share).kind != "most" and parse_share(share).least(0):
         return Finding(Answer.VIOLATED, f"{reason}, {share} wanted")
-    # A recovery needs evidence up to the end of its window.
+    # "At most N" is met by an empty selection, but a recovery needs evidence up to the end of its window.
+    is_met = isinstance(share, str) and parse_share(share).is_capped and view.phase != "after"
     remedy = "select the targets with 'of', or require one with 'share: any'"
-    return vacuous._replace(reason=reason, remedy=remedy, neutral=view.phase != "after")
+    return vacuous._replace(
+        reason=reason, remedy=remedy, neutral=is_met or view.phase in ("before", "trigger")
+    )
 
 
 def _outcomes(targets: Targets, view: View, *, cumulative: bool) -> Iterator[tuple[Selected, Observed]]:

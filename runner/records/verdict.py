@@ -11,6 +11,7 @@ from typing import Any, Literal
 from runner.records.blind_spots import AnalysisStatus, BlindSpot, CaughtDefect, Incident
 from runner.records.cause import Cause
 from runner.records.peer_comparison import PeerComparison
+from runner.records.progress_limit import ProgressLimit
 from runner.records.propagation import Propagation
 
 SCHEMA = 0
@@ -86,6 +87,10 @@ class ExpectationVerdict:
     """The time of the violation, in timeline seconds; only written if the violation has one."""
     causes: tuple[Cause, ...] = ()
     """The conditions that failed; only written for a violation."""
+    late_recovery_s: float | None = None
+    """The recovery time if the deadline was missed; only written if the network was seen to recover."""
+    progress_limits: tuple[ProgressLimit, ...] = ()
+    """The halts that would have passed; only written for a ``progress`` that held."""
 
 
 @dataclass(frozen=True)
@@ -231,7 +236,7 @@ class Verdict:
         for load in plain["workload"].values():
             load.update({key: load[older] for key, older in _WORKLOAD_KEYS.items()})
         for expectation in plain["expectations"]:
-            for optional in ("window_s", "failed_s", "causes"):
+            for optional in ("window_s", "failed_s", "causes", "late_recovery_s", "progress_limits"):
                 if expectation[optional] in (None, []):
                     del expectation[optional]
         for optional in ("undisturbed", "workload", "remedies", "reported_peers", "propagation", "plugins"):
@@ -285,6 +290,7 @@ def _expectation(data: Mapping[str, Any]) -> ExpectationVerdict:
         CoverageCount(**_known(CoverageCount, item)) for item in known.get("coverage", ())
     )
     known["caveats"] = tuple(known.get("caveats", ()))
+    known["progress_limits"] = tuple(_record(ProgressLimit, one) for one in known.get("progress_limits", ()))
     known["causes"] = tuple(map(Cause.from_json, known.get("causes", ())))
     if known.get("bound_distance"):
         known["bound_distance"] = BoundDistance(**_known(BoundDistance, known["bound_distance"]))

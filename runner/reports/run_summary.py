@@ -133,9 +133,13 @@ def _expectation(row: Mapping[str, Any], wide: int, width: int, paint: Paint) ->
 
 def coverage_text(row: Mapping[str, Any]) -> str:
     """Format an expectation's coverage: ``412 of 412 writes read back; 96 reads during split``."""
-    return "; ".join(
-        str(Coverage(c["unit"], c["examined"], c.get("required"))) for c in row.get("coverage", ())
+    counts = (str(Coverage(c["unit"], c["examined"], c.get("required"))) for c in row.get("coverage", ()))
+    halts = (
+        f"a halt of up to {format_duration(one['longest_halt_s'])} would pass "
+        f"({one['fact']} rises every {format_duration(one['interval_s'])})"
+        for one in row.get("progress_limits", ())
     )
+    return "; ".join([*counts, *halts])
 
 
 def _coverage(row: Mapping[str, Any], width: int, paint: Paint) -> list[str]:

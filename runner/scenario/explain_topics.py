@@ -118,8 +118,9 @@ VALUES: Mapping[str, tuple[str, tuple[str, ...]]] = {
     ),
     "not": (
         "Negates a predicate or comparison; an unknown result stays unknown. A list is a logical AND, so "
-        "the second example means 'up or synced'.",
-        ("{not: isolated}", "{not: [{not: up}, {not: synced}]}"),
+        "the second example means 'up or synced'. For a condition on each node, ``not`` means 'not all "
+        "nodes': write ``share: none`` for 'no node'.",
+        ("{not: {log: panic}}", "{not: [{not: up}, {not: synced}]}"),
     ),
     "define": (
         "Named conditions that can be reused wherever a predicate is accepted.",
@@ -158,7 +159,7 @@ PREDICATES: Mapping[str, str] = {
     "eclipsed": "{always: {not: {eclipsed: {of: n3, peers: [n1, n2]}}}}",
     "fresh_final": "{after: split, within: 30s, that: fresh_final}",
     "included": "{after: split, within: 15s, that: {included: {share: 99%, latency: 10s}}}",
-    "isolated": "{during: split, that: {not: isolated}}",
+    "isolated": "{during: split, that: {isolated: {share: none}}}",
     "log": "{always: {not: {log: panic}}}",
     "matches_model": "{during: split, within: 2s, that: matches_model}",
     "never_back": "{always: {never_back: finalized}}",

@@ -126,6 +126,7 @@ def _to_observe(fields: ObserveFields, raw: Mapping[str, Any]) -> Observe:
         facts=(observe_fields.facts_of(fields, raw) or _groups(fields.log)) | _peer_facts(fields),
         every=fields.every,
         timeout=fields.timeout,
+        random=tuple(fields.random or ()),
     )
 
 
@@ -228,6 +229,7 @@ def apply_overrides(ask: Observe, asks: Collection[Observe], given: Observe) -> 
         login=given.login or ask.login,
         token=given.token or ask.token,
         env={**ask.env, **given.env},
+        random=(*ask.random, *given.random),
     )
 
 

@@ -180,6 +180,10 @@ class ObserveFields(Values):
     """Response timeout, at most 60s. A slow response counts as observed when its request was sent. Default:
     ``1s``, or ``3s`` for a command.
     """
+    random: list[FactName] | None = None
+    """Facts that rise at random intervals, such as ``[height, head]`` under proof of work. ``progress`` and
+    ``stalled`` then allow for long gaps.
+    """
     on: Literal["address"] | None = None
     """Sends requests to the node's IP address instead of 127.0.0.1."""
     tls: TlsField = None

@@ -15,9 +15,10 @@ from runner.judge.state.desired_state import model_of
 from runner.judge.state.host_outages import UnlocatedNodes
 from runner.judge.state.index import JournalIndex, node_of
 from runner.judge.state.nodes import NodeTracker
-from runner.judge.state.occurrences import Event, Occurrence
+from runner.judge.state.occurrences import Event
 from runner.judge.state.reported_graphs import ReportedGraphTracker
 from runner.judge.state.scan_times import ScanTimes
+from runner.judge.state.step_targets import StepTargets, targets_of
 from runner.judge.state.timeline import Timeline
 from runner.judge.state.workload_writes import record_baseline_period
 from runner.observers.peer_lists import OBSERVED_GRAPHS
@@ -58,6 +59,7 @@ class History(Timeline):
         self._account = ahead if ahead is not None else JournalIndex()
         self.line = self._account.line
         self.roster = Roster(())
+        self._step_targets: StepTargets | None = None
         self._reported = ReportedGraphTracker(self.roster)
         self.memory = FactHistory(about)
         self.memory.replies, self.memory.loads = self._account.replies, self._account.loads
@@ -141,7 +143,9 @@ class History(Timeline):
     def _step(self, event: StepEvent) -> None:
         super()._step(event)
         self._disturbed()
-        self.roster = Roster(self.roster.nodes, {**self.roster.hits, **_hits(self.trials[event["trial"]])})
+        self.roster = Roster(
+            self.roster.nodes, {**self.roster.hits, **targets_of(self.trials[event["trial"]])}
+        )
 
     def _disturbed(self) -> None:
         """Update the workloads' pre-fault baseline period after the set of faults changed."""
@@ -151,8 +155,14 @@ class History(Timeline):
     def _anew(self, event: AnewEvent) -> None:
         super()._anew(event)
         self._disturbed()
-        hits = {name: hit for trial in self.trials.values() for name, hit in _hits(trial).items()}
+        hits = {name: hit for trial in self.trials.values() for name, hit in targets_of(trial).items()}
         self.roster = Roster(self.roster.nodes, hits)
+
+    def roster_at(self, t: float, begun: float, occurrence: str = "") -> Roster:
+        """Return the nodes, with the targets that step names select at ``t`` in a window."""
+        if self._step_targets is None or self._step_targets.roster is not self.roster:
+            self._step_targets = StepTargets(self.roster, self.trials)
+        return self._step_targets.roster_at(t, begun, occurrence)
 
     def _model(self, event: ModelEvent) -> None:
         change = model_of(event)
@@ -295,6 +305,12 @@ class History(Timeline):
         """Return the intervals of these facts that became known only after the steady state."""
         return {f: found for f in facts if f not in self._paced and (found := self.memory.interval(f))}
 
+    def irregular_in_hindsight(self, facts: Iterable[str]) -> dict[str, float]:
+        """Return the longest natural gap of each fact that the whole run shows to rise irregularly."""
+        paces = ((fact, self.memory.paces.get(fact)) for fact in facts)
+        gaps = {fact: pace.longest_gap_in_run_s(self.memory.sample_s) for fact, pace in paces if pace}
+        return {fact: gap_s for fact, gap_s in gaps.items() if gap_s}
+
     def hold_s(self) -> float:
         """Return the default time for which a condition must stay met to count as recovered.
 
@@ -342,12 +358,3 @@ def _degrees(seen: Snapshot, kind: str, nodes: tuple[str, ...]) -> dict[str, int
         linked = (j for j in range(len(blocks)) if (i, j) not in cut and (j, i) not in cut)
         degrees |= dict.fromkeys(block, sum(len(blocks[j]) - (i == j) for j in linked))
     return degrees
-
-
-def _hits(trial: Occurrence) -> dict[str, tuple[str, ...]]:
-    """Map the names of an occurrence, its step and its sides to the nodes that they select."""
-    found = {}
-    for name in {trial.step, trial.name}:
-        found[name] = trial.targets
-        found |= {f"{name}.{side}": nodes for side, nodes in trial.sides.items()}
-    return found

@@ -11,6 +11,7 @@ observe:
       headers: headers
       head: [blocks, bestblockhash]
       synced: {not: initialblockdownload}
+    random: [height, headers, head]
   - rpc: getblockhash
     params: [$height]
     ports: {rpc: 8332}

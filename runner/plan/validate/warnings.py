@@ -25,6 +25,7 @@ from runner.plan.changes import active_units, change_times, holds_quorum, model_
 from runner.plan.membership import healthy_model, waiting_nodes
 from runner.plan.model import Plan, PlannedPhase, PlannedTrial
 from runner.plan.step_targets import StepTargets
+from runner.plan.validate.negations import negation_warnings
 from runner.plan.validate.unobserved_facts import unobserved_fact_warnings
 from runner.plan.validate.wipe_warnings import unknown_disks
 from runner.plan.windows import PlannedWindow, trial_windows
@@ -50,6 +51,7 @@ def plan_warnings(plan: Plan) -> list[str]:
         _empty_windows(plan),
         _disturbed_recovery_windows(plan),
         _unsatisfiable(plan, predicted),
+        negation_warnings(plan),
         unobserved_fact_warnings(plan),
         unknown_disks(plan),
         _missing_backups(plan),

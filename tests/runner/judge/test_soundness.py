@@ -137,8 +137,8 @@ def test_a_recovery_must_last_unless_another_fault_begins():
         return split(lambda t, n: {"ok": not start <= t < end})
 
     assert "but lost from 8.0 s" in result(lost(28, 99), after("ok")).reason
-    assert result(lost(28, 32), after("ok")).verdict == "held"
-    assert result(lost(34.5, 99), after("ok")).verdict == "held"
+    assert result(lost(26, 30), after("ok")).verdict == "held"
+    assert result(lost(34.5, 99), after("ok")).verdict == "violated"
     assert result(lost(28, 99).kill(27, 38, ["n1"]), after("ok")).verdict == "held"
     assert result(silent(28, 99, "too large"), after("synced")).verdict == "unknown"
 
@@ -316,7 +316,7 @@ def test_an_empty_selection_does_not_hide_the_loss_of_the_leader():
     journal = split(lambda t, n: {"leader": n == "n1" and t < 26})
     assert result(journal, after({"up": {"where": "leader", "share": "exactly 1"}})).verdict == "violated"
     assert result(journal, after({"up": {"where": "leader"}})).verdict == "unknown"
-    assert "29 of 71 samples" in result(journal, expect("always", {"up": {"where": "leader"}})).caveats[0]
+    assert result(journal, expect("always", {"up": {"where": "leader"}})).verdict == "unknown"
 
 
 def test_unchanged_compares_with_the_report_before_the_window():
@@ -370,6 +370,6 @@ def test_an_awaited_event_is_not_missed_before_the_run_is_over():
     assert result(Journal(World(list(N)), until=7), wanted).verdict == "violated"
 
 
-def test_a_temporary_relapse_is_noted():
-    found = result(split(lambda t, n: {"ok": not 26 <= t < 30}), after("ok"))
-    assert found.caveats == ("the condition failed again in 8 samples, first 6.0 s after the end of split",)
+def test_a_brief_failure_after_the_hold_is_noted():
+    found = result(split(lambda t, n: {"ok": not 26 <= t < 28}), after("ok"))
+    assert found.caveats == ("the condition failed again in 4 samples, first 6.0 s after the end of split",)

@@ -1,0 +1,56 @@
+"""Whether the network has recovered, while a run is in progress. Times are seconds on the run's clock."""
+
+from __future__ import annotations
+
+from math import inf
+
+from runner.judge.hold import Hold
+from runner.predicates.predicate import Answer, Finding
+from runner.predicates.visibility import exceeds_resolution
+from runner.scenario.model import Expectation
+from runner.scenario.windows import WindowTimes
+
+NOTHING_SEEN = Finding(Answer.UNKNOWN, "nothing was observed yet")
+SLACK_S = 0.05
+
+
+class LiveRecovery:
+    """One ``after`` window, followed sample by sample with the judge's definition of a recovery.
+
+    The live view, the end of the run, ``--brief`` and ``after_recovery`` all read it.
+    """
+
+    def __init__(self, expectation: Expectation, times: WindowTimes, begun: float, late_s: float) -> None:
+        """``late_s`` extends the window, for an end of the fault that is verified later than it is known."""
+        self.expectation, self.opens, self.begun = expectation, times.opens, begun
+        self.closes = times.closes or times.opens
+        self.hold = Hold(times.hold_s - SLACK_S, times.limit + late_s)
+        self.last = NOTHING_SEEN
+        self._watched_until = self.closes + late_s
+        self._known_at = times.opens
+
+    def wants(self, t: float) -> bool:
+        """Return whether a sample taken at ``t`` can change the result."""
+        return self.opens <= t <= self._watched_until or self.hold.is_open or self.is_undecided(t)
+
+    def feed(self, t: float, found: Finding, sample_s: float, excused_from: float = inf) -> None:
+        """Process the condition's result. From ``excused_from`` on, another fault excuses a relapse."""
+        self.last, self.hold.sample_s, self.hold.excused_from = found, sample_s, excused_from
+        is_gap = found.answer is Answer.UNKNOWN and not found.neutral
+        if not is_gap:
+            self._known_at = t
+        if not is_gap or exceeds_resolution(t - self._known_at, sample_s):
+            self.hold.feed(t, found)
+
+    @property
+    def has_recovered(self) -> bool:
+        """Whether the condition was met in time, has lasted, and is not failing now without an excuse."""
+        return self.hold.complete and self.hold.failing_since is None
+
+    def is_undecided(self, t: float) -> bool:
+        """Return whether the window must stay open at ``t``, for more blocks or a possible relapse."""
+        return self.hold.outlasts(self.closes, t) and not self.last.neutral
+
+    def is_closed(self, t: float) -> bool:
+        """Return whether no later sample can change the result."""
+        return t > self.opens and not self.wants(t)

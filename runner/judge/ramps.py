@@ -1,0 +1,42 @@
+"""Whether ``during`` covers the ramps of a staggered fault, in which only some of its parts are active."""
+
+from __future__ import annotations
+
+from collections.abc import Set
+
+from runner.judge.expressions import conjuncts, is_cumulative
+from runner.judge.other_faults import EDGE_S, STOPPING_CLAIMS
+from runner.judge.state.occurrences import Occurrence
+from runner.predicates.bounds import GRAPH_FACTS
+from runner.predicates.graph import Isolated
+from runner.predicates.progress import Stalled
+from runner.predicates.visibility import Span
+from runner.scenario.model import Is, Named, That
+
+
+def covers_ramps(that: That, occurrence: Occurrence, bystanders: Set[str], *, rolls: bool) -> bool:
+    """Return whether the fault rolls or stops nodes, and no sampled condition may require its full effect."""
+    if not (rolls or occurrence.claims <= STOPPING_CLAIMS):
+        return False
+    sampled = (part for part in conjuncts(that) if not is_cumulative(part))
+    return not any(_may_require_effect(part, occurrence, bystanders) for part in sampled)
+
+
+def _may_require_effect(that: That, occurrence: Occurrence, bystanders: Set[str]) -> bool:
+    if isinstance(that, Named):
+        return isinstance(that.predicate, Stalled | Isolated)
+    if not isinstance(that, Is) or that.bound.negated or that.bound.fact in (*GRAPH_FACTS, "degree"):
+        return True
+    # A stopped node is exempt, but a bound on other targets may describe the fault, as in 'version == v2'.
+    spares_targets = occurrence.step in (that.but or ()) or (that.of and bystanders >= set(that.of))
+    return not (spares_targets or occurrence.claims <= STOPPING_CLAIMS)
+
+
+def ramp_caveats(occurrence: Occurrence, whole: Span, common: Span) -> tuple[str, ...]:
+    """Describe a window that covers only the period ``common``, in which all parts are active."""
+    skipped_s = (whole[1] - whole[0]) - (common[1] - common[0])
+    text = (
+        f"sampled conditions were checked only while all of '{occurrence.name}' was active, "
+        f"not in the {skipped_s:.1f} s of its onset and heal"
+    )
+    return (text,) if skipped_s > 2 * EDGE_S else ()

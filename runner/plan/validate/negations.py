@@ -1,0 +1,47 @@
+"""Warnings about ``not`` around a condition on each node, which means "not all" rather than "none"."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from runner.plan.model import Plan
+from runner.scenario.model import All, Is, Named, Not, That
+
+PER_NODE_PREDICATES = frozenset({"isolated", "up", "progress", "stalled", "fresh_final", "degree_recovers"})
+GRAPH_FACTS = frozenset({"components", "diameter", "edge_connectivity"})
+
+
+def negation_warnings(plan: Plan) -> Iterator[str]:
+    """Warn about each negated condition that leaves its ``share`` at the default, and has several targets."""
+    nodes = {node.name for node in plan.nodes}
+    for expectation in plan.scenario.expect if len(nodes) > 1 else ():
+        for leaf in _negated(expectation.that):
+            subject = leaf if isinstance(leaf, Is) else leaf.predicate
+            of: tuple[str, ...] = vars(subject).get("of") or ()
+            is_single = len(of) == 1 and (of[0] in nodes or _has_one_target(plan, of[0]))
+            if not is_single and "share" not in subject.model_fields_set and (name := _per_node_name(leaf)):
+                yield (
+                    f"{expectation.name}: 'not: {name}' holds as soon as one node fails '{name}': for "
+                    "every node, replace 'not' by 'share: none'; to keep the meaning, add 'share: all'"
+                )
+
+
+def _negated(that: That, *, negated: bool = False) -> Iterator[Is | Named]:
+    if isinstance(that, All):
+        for part in that.parts:
+            yield from _negated(part, negated=negated)
+    elif isinstance(that, Not):
+        yield from _negated(that.inner, negated=not negated)
+    elif negated:
+        yield that
+
+
+def _per_node_name(leaf: Is | Named) -> str:
+    if isinstance(leaf, Is):
+        return "" if leaf.bound.fact in GRAPH_FACTS else str(leaf.bound)
+    return leaf.predicate.name if leaf.predicate.name in PER_NODE_PREDICATES else ""
+
+
+def _has_one_target(plan: Plan, step: str) -> bool:
+    occurrences = plan.index.by_name(step)
+    return bool(occurrences) and all(len(one.chosen.targets) == 1 for one in occurrences)

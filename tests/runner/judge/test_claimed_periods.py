@@ -1,0 +1,180 @@
+"""An expectation looks at the whole period and at the nodes that it claims."""
+
+from dataclasses import replace
+
+import pytest
+
+from runner.judge.judge import judge
+from runner.scenario.model import Roll
+from tests.builders.journals import Journal, World, chain, expect, names, scenario
+
+N = names(5)
+SIDES = [["n1", "n2"], ["n3", "n4", "n5"]]
+
+
+def results(journal, *expectations):
+    return judge(scenario(*expectations), journal.events()).expectations
+
+
+def verdict(journal, *conditions, phase="during", of="split", **rest):
+    return results(journal, expect(phase, *conditions, of=of, **rest))[0].verdict
+
+
+def split(facts=lambda t, node: chain(t)):
+    return Journal(World(list(N), facts), until=30).split(10, 20, SIDES)
+
+
+def crash(journal, t):
+    return journal.add("exited", t, node="n2", pid=3, code=2, expected=False)
+
+
+@pytest.mark.parametrize("t", [10.02, 10.2, 19.8])
+def test_forbidden_events_count_at_the_edges_of_a_fault(t):
+    assert verdict(crash(split(), t), "no_crash") == "violated"
+    logged = split().add("log", t, node="n2", pattern="panic", text="panic")
+    assert verdict(logged, {"not": {"log": "panic"}}) == "violated"
+
+
+def test_a_rollback_in_the_first_sample_of_a_fault_counts():
+    journal = Journal(World(list(N), lambda t, node: chain(t - 5 * (t >= 10))), until=30)
+    assert verdict(journal.split(9.9, 20, SIDES), {"never_back": "height"}) == "violated"
+
+
+def test_events_outside_the_fault_do_not_count():
+    assert verdict(crash(split(), 20.1), "no_crash") == "held"
+    logged = split().add("log", 9.9, node="n2", pattern="panic", text="panic")
+    assert verdict(logged, {"not": {"log": "panic"}}) == "held"
+
+
+def test_a_node_that_crashed_before_the_window_does_not_pass_no_crash():
+    assert verdict(crash(split(), 8), "no_crash") == "unknown"
+    restarted = crash(split(), 8).add("started", 8.5, node="n2", pid=4, why="policy")
+    assert verdict(restarted, "no_crash") == "held"
+
+
+def stop(journal, periods):
+    """Record that nodes are down in overlapping periods, as (start, end, node)."""
+    for t in sorted({t for start, end, _ in periods for t in (start, end)}):
+        down = {"is": "down", "signal": "kill", "wipe": False}
+        journal.model(t, {"status": {node: down for start, end, node in periods if start <= t < end}})
+    for start, end, node in periods:
+        journal.add("exited", start + 0.02, node=node, pid=7, code=-9, expected=True)
+        journal.add("down", start + 0.03, node=node, gone=[7], leaked_s=0.03)
+        journal.add("started", end + 0.1, node=node, pid=8, why="heal")
+    return journal
+
+
+def kills(facts, periods, *, whole=False):
+    def observed(t, node):
+        return "refused" if any(n == node and a < t <= b for a, b, n in periods) else facts(t, node)
+
+    journal = stop(Journal(World(list(N), observed), until=40), periods)
+    spans = [[start, end, None if whole else [node]] for start, end, node in periods]
+    targets = sorted({node for *_, node in periods})
+    return journal.step(
+        "crash", "kill", periods[0][0], periods[-1][1], targets=targets, claims=("down",), spans=spans
+    )
+
+
+STAGGERED = [(10, 20, "n4"), (16, 26, "n5")]
+
+
+def test_during_a_staggered_kill_covers_the_whole_step():
+    journal = kills(lambda t, node: {**chain(t), "synced": not 11 < t < 15}, STAGGERED)
+    assert verdict(journal, "synced", of="crash") == "violated"
+
+
+def test_a_stall_is_expected_only_while_all_targets_are_down():
+    journal = kills(lambda t, node: chain(min(t, 16) if t < 20 else t), STAGGERED)
+    (found,) = results(journal, expect("during", {"stalled": "height"}, of="crash"))
+    assert (found.verdict, len(found.caveats)) == ("held", 1)
+
+
+@pytest.mark.parametrize(("roll", "expected"), [(None, (True, 1)), (Roll.model_construct(), (False, 0))])
+def test_a_gradual_cut_skips_its_ramps_with_a_caveat_unless_it_rolls(roll, expected):
+    journal = Journal(World(list(N), lambda t, node: chain(10 if 10 < t < 19 else t)), until=40)
+    spans = [[10, 26, ["n4"]], [20, 34, ["n5"]]]
+    journal.split(10, 34, SIDES).step("split", "isolate", 10, 34, spans=spans, claims=())
+    plain = scenario(expect("during", {"progress": "height"}, of="split"), steps=("split",))
+    gradual = replace(plain, timeline=(plain.timeline[0].model_copy(update={"roll": roll}),))
+    (found,) = judge(gradual, journal.events()).expectations
+    assert (found.verdict == "held", len(found.caveats)) == expected
+
+
+FLAPS = [(start, start + 2, "n5") for start in (10, 14, 18, 22, 26)]
+
+
+def test_a_halt_is_measured_across_flaps():
+    halted = kills(lambda t, node: chain(2 * min(t, 11.5)), FLAPS, whole=True)
+    assert verdict(halted, {"progress": "height"}, of="crash") == "violated"
+    healthy = kills(lambda t, node: chain(2 * t), FLAPS, whole=True)
+    assert verdict(healthy, {"progress": "height"}, of="crash") == "held"
+
+
+def test_one_good_flap_does_not_vouch_for_flaps_without_a_rise():
+    def facts(t, node):
+        return chain(2 * next((start for start, end, _ in FLAPS[1:] if start <= t <= end), t))
+
+    assert verdict(kills(facts, FLAPS, whole=True), {"progress": "height"}, of="crash") == "unknown"
+
+
+@pytest.mark.parametrize(("leaderless_s", "expected"), [(1, "held"), (9, "unknown")])
+def test_samples_in_which_where_selects_no_node_are_a_gap(leaderless_s, expected):
+    journal = split(lambda t, node: {**chain(t), "leader": node == "n1" and not 0 < t - 12 < leaderless_s})
+    assert verdict(journal, {"progress": {"fact": "height", "where": "leader"}}) == expected
+
+
+def redrawn():
+    """Kill n4 and later n2. Only n4 stays unsynced."""
+
+    def facts(t, node):
+        if (node, int(t)) in (("n4", 10), ("n2", 25)):
+            return "refused"
+        return {**chain(t), "synced": node != "n4" or t < 10}
+
+    journal = stop(Journal(World(list(N), facts), until=40), [(10, 11, "n4"), (25, 26, "n2")])
+    journal.step("crash", "kill", 10, 11, targets=["n4"], claims=("down",), trial="crash.1")
+    return journal.step("crash", "kill", 25, 26, targets=["n2"], claims=("down",), trial="crash.2")
+
+
+@pytest.mark.parametrize(
+    ("phase", "of", "expected"),
+    [
+        ("after", "crash", ["violated", "held"]),
+        ("after", "faults", ["violated"]),
+        ("always", "", ["violated"]),
+    ],
+)
+def test_a_step_selects_the_targets_of_the_judged_occurrences(phase, of, expected):
+    base = expect(phase, "synced", of=of, **({"within": "4s"} if of else {}))
+    expectation = replace(base, that=base.that.model_copy(update={"of": ("crash",)}))
+    assert [one.verdict for one in results(redrawn(), expectation)] == expected
+
+
+@pytest.mark.parametrize("silent_s", [0, 1])
+def test_unchanged_compares_with_the_value_before_a_restart(silent_s):
+    def facts(t, node):
+        if node == "n3" and 10 < t <= 10 + silent_s:
+            return "refused"
+        return {"id": "new" if node == "n3" and t > 10 else "old"}
+
+    journal = Journal(World(list(N), facts), until=30)
+    journal.step("again", "restart", 10, 10, targets=["n3"], claims=("restarted",))
+    event = {"do": "restart", "nodes": ["n3"], "signal": "kill", "wipe": False}
+    journal.add("model", 10.02, state={}, asked=10, at=10.005, done=10.01, key="c", events=[event])
+    journal.add("exited", 10.01, node="n3", pid=7, code=-9, expected=True)
+    journal.add("started", 10.03, node="n3", pid=8, why="restart")
+    assert verdict(journal, {"unchanged": "id"}, phase="after", of="again", within="5s") == "violated"
+
+
+def test_a_steady_state_without_a_hold_is_judged_on_its_last_sample():
+    journal = Journal(World(list(N)), until=20, zero=5.2)
+    assert verdict(journal, "up", phase="before", of="faults", hold="0s") == "held"
+
+
+def test_share_none_forbids_a_condition_at_every_node():
+    world = World(list(N))
+    world.edges = lambda t: [edge for edge in world.mesh(t) if "n5" not in edge]
+    journal = Journal(world, until=20)
+    assert verdict(journal, {"not": "isolated"}, phase="always", of="") == "held"
+    assert verdict(journal, {"isolated": {"share": "none"}}, phase="always", of="") == "violated"
