@@ -46,6 +46,9 @@ class Proof:
         """Whether the fault took effect and no evidence shows that its heal failed."""
         return self.effective is True and self.healed is not False
 
+    def _remedy(self) -> str:
+        return next((claim.remedy for one in self.intervals for _, claim in one.measured if claim.remedy), "")
+
     def verdict(self, zero: float) -> records.FaultVerdict:
         """Return the record for ``verdict.json``, with times relative to ``zero``."""
 
@@ -66,6 +69,7 @@ class Proof:
             tuple(records.Evidence(e.what, e.expected, e.seen, at(e.at_s), e.agrees) for e in self.evidence),
             self.trial.stays,
             self.reason,
+            self._remedy() if self.effective is None else "",
         )
 
 

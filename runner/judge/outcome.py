@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from runner.judge.claims.overlaps import REMEDY as OVERLAP_REMEDY
 from runner.judge.state.index import JournalIndex
 from runner.records.exit_codes import ABORTED, HELD, INCONCLUSIVE, NOT_HEALED, VIOLATED
 from runner.records.verdict import ExpectationVerdict, FaultVerdict, Outcome
@@ -106,9 +105,8 @@ def remedies(
         "run 'seatrial heal' on the run's folder": unhealed,
         "remove the cause of the early end and repeat the run": abnormal_end(account) and account.zero,
         "restore the lost host and repeat the run": any(o.since < account.closed for o in account.outages),
-        UNVERIFIED: not abnormal_end(account)
-        and any(_is_unverified(f) and OVERLAP_REMEDY not in f.reason for f in faults),
-        OVERLAP_REMEDY: any(OVERLAP_REMEDY in f.reason for f in faults),
+        UNVERIFIED: not abnormal_end(account) and any(_is_unverified(f) and not f.remedy for f in faults),
+        **{f.remedy: f.remedy for f in faults},
         **{e.remedy: e.remedy for e in expectations},
         "make the nodes report the facts that 'abort' and 'until' use": any(untold),
         "add an expectation under 'expect'": not expectations,

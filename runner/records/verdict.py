@@ -136,6 +136,8 @@ class FaultVerdict:
     permanent: bool = False
     reason: str = ""
     """The reason why the fault is unverified; empty if it is verified."""
+    remedy: str = ""
+    """How to obtain the missing evidence, if the usual advice does not apply; only written if set."""
 
 
 @dataclass(frozen=True)
@@ -235,6 +237,9 @@ class Verdict:
         plain = _rounded(asdict(self))
         for load in plain["workload"].values():
             load.update({key: load[older] for key, older in _WORKLOAD_KEYS.items()})
+        for fault in plain["faults"]:
+            if not fault["remedy"]:
+                del fault["remedy"]
         for expectation in plain["expectations"]:
             for optional in ("window_s", "failed_s", "causes", "late_recovery_s", "progress_limits"):
                 if expectation[optional] in (None, []):

@@ -45,6 +45,7 @@ def test_a_start_after_a_wipe_does_not_verify_an_upgrade(wipe, at):
     assert found.reason == (
         f"n1 was due to be wiped at {at - 5:.2f} s, before it had started as v2 on its old data; {REMEDY}"
     )
+    assert found.remedy == REMEDY
     assert not any(e.agrees for e in found.evidence)
 
 
