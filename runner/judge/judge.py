@@ -15,6 +15,7 @@ from runner.judge.expressions import facts_needing_interval, progress_fact, rand
 from runner.judge.fault_verification import Proof, prove
 from runner.judge.hints import wall_clock_hint
 from runner.judge.host_stalls import HostStalls, StallReview, extended_window
+from runner.judge.incidents import incidents
 from runner.judge.outcome import UNVERIFIED, conclude, remedies
 from runner.judge.peer_comparison import PeerComparisons
 from runner.judge.propagation import propagation_stats
@@ -66,11 +67,14 @@ def gc_disabled() -> Iterator[None]:
 
 
 @gc_disabled()
-def judge(scenario: Scenario, events: Iterable[Event], *, unreported_s: float = 0.0) -> Verdict:
+def judge(
+    scenario: Scenario, events: Iterable[Event], *, unreported_s: float = 0.0, stages: bool = True
+) -> Verdict:
     """Return the verdict on the run in ``events`` against the expectations of ``scenario``.
 
     The events are read more than once, so an iterator is buffered in memory. For a run in progress,
     ``unreported_s`` is the time at the journal's end in which a host stall may not have been reported yet.
+    ``stages=False`` saves the work of timing the recovery stages, which decide nothing.
 
     Raise JournalError if an event lacks a required field or the journal does not begin with ``run``.
     """
@@ -90,6 +94,7 @@ def judge(scenario: Scenario, events: Iterable[Event], *, unreported_s: float = 
             for expectation in scenario.expect
             for case in _cases(expectation, account, proofs, units, rolling)
         ]
+        cases = cases if stages else [replace(case, stages={}) for case in cases]
         cases = [replace(case, extended=extended_window(case.window, stalls)) for case in cases]
         waited_for = list(conditions(scenario, account))
         # Events that arrived since the first reading belong to a run in progress, not to this verdict.
@@ -129,6 +134,7 @@ def judge(scenario: Scenario, events: Iterable[Event], *, unreported_s: float = 
         reported_peers=peers.results(),
         propagation=propagation_stats(scenario, account, history, units),
         remedies=remedies(account, expectations, faults, untold) if verdict == "inconclusive" else (),
+        incidents=incidents(account, history),
     )
 
 

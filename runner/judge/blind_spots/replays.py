@@ -50,7 +50,7 @@ class Replays:
         self._budget -= 1
         if self._budget < 0:
             raise OverBudgetError
-        verdict = judge(replace(self._scenario, expect=tuple(expectations)), events)
+        verdict = judge(replace(self._scenario, expect=tuple(expectations)), events, stages=False)
         by_name = {f"{e.name} ({result.of})": e for result in verdict.expectations for e in expectations}
         by_name |= {e.name: e for e in expectations}
         return {e.name: by_name[e.name] for e in verdict.expectations if e.verdict != "held"}
