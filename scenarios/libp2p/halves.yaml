@@ -13,4 +13,5 @@ expect:
   - {during: split, within: 7s, that: [{not: connected}, {not: {connected: {graph: connections}}}]}
   - {after: split, within: 15s, hold: 4s, that: [up, connected, degree_recovers, delivered]}
   - {always: no_crash}
-# Intended blind spots: a fork, a rollback and a lost write, because gossipsub has no chain and stores no messages.
+# Intended blind spots: a halt, a stuck node, a fork, a rollback and a lost write, because gossipsub has no chain and
+# stores no messages. 'delivered' checks its liveness.

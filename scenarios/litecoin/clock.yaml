@@ -9,6 +9,6 @@ expect:
   - {before: faults, that: [connected, synced, {agree: head}]}
   - {during: behind, that: [{progress: {fact: height, but: behind, gain: 2}}, {log: {match: time-too-new, of: behind}}]}
   - {during: behind, within: 12s, that: {is: lag >= 3, of: behind}}
-  - {after: behind, within: 30s, hold: 5s, that: [connected, {agree: head}]}
+  - {after: behind, within: 30s, hold: 5s, that: [connected, {agree: head}, {progress: height}]}
   - {always: [no_crash, fork_depth <= 20, {never_back: height}]}
 # Intended blind spot: a lost write, because there is no workload (see load.yaml).

@@ -9,7 +9,7 @@ timeline:
 expect:
   - {before: faults, that: [connected, synced, {agree: head}]}
   - {during: many, that: {progress: {fact: height, but: many, gain: 2}}}
-  - {after: many, within: 30s, hold: 5s, that: [connected, {agree: head}]}
+  - {after: many, within: 30s, hold: 5s, that: [connected, {agree: head}, {progress: height}]}
   - {always: [no_crash, fork_depth <= 20]}
 # Intended blind spots: a rollback, because a killed node restarts from the last state that it flushed;
 # and a lost write, because there is no workload (see load.yaml).

@@ -9,6 +9,6 @@ expect:
   - {before: faults, that: [connected, synced, {agree: head}]}
   - {during: split, that: [{progress: {fact: height, of: split.a, gain: 2}}, {progress: {fact: height, of: split.b, gain: 2}}]}
   - {during: split, within: 12s, that: {not: {agree: head}}}
-  - {after: split, within: 30s, hold: 5s, that: [connected, {agree: head}]}
+  - {after: split, within: 30s, hold: 5s, that: [connected, {agree: head}, {progress: height}]}
   - {always: [no_crash, fork_depth <= 20, {never_back: height}]}
 # Intended blind spot: a lost write, because there is no workload (see load.yaml).

@@ -8,11 +8,19 @@ from itertools import islice
 from math import inf
 
 from runner.judge.blind_spots import remedies
-from runner.judge.blind_spots.periods import Onset, lasting_nodes, node_classes, onsets_of, periods_of
+from runner.judge.blind_spots.periods import (
+    Onset,
+    lasting_nodes,
+    node_classes,
+    onsets_of,
+    periods_of,
+    stall_time_s,
+)
 from runner.judge.blind_spots.replays import MOMENTARY, OverBudgetError, Replays
 from runner.judge.blind_spots.search import Outcome, Search
 from runner.judge.judge import gc_disabled, index_of
 from runner.judge.planting.defects import Event, Events, Planted
+from runner.predicates.progress import MIN_STALL_S
 from runner.records.blind_spots import ALWAYS, DEFECTS, BlindSpot, CaughtDefect, Defect
 from runner.records.verdict import Verdict
 from runner.scenario.model import Scenario
@@ -89,11 +97,14 @@ class Analysis:
 
     def __init__(self, scenario: Scenario, events: Events, budget: float) -> None:
         self._index, _ = index_of(events)
+        # Sampling goes on during the final read-back, when a defect would be too late for any window.
+        events = [e for e in events if e["event"] != "sample" or e["t"] <= self._index.observed_until]
         self._periods = periods_of(self._index)
         self._classes = node_classes(scenario, self._index)
         if REPLAYS_PER_CLASS * len(self._classes) > budget:
             raise OverBudgetError
         self._lasting = lasting_nodes(self._index)
+        self._stall_s = stall_time_s(scenario, self._index, events)
         self._replays = Replays(scenario, events, budget)
         self._points = {
             fact
@@ -142,7 +153,8 @@ class Analysis:
 
     def _attempts(self, defect: Defect) -> Iterator[Attempt]:
         is_momentary = defect in MOMENTARY
-        onsets = onsets_of(self._index, self._periods, lasting=not is_momentary)
+        stall_s = self._stall_s if defect in ("halt", "stuck_node") else MIN_STALL_S
+        onsets = onsets_of(self._index, self._periods, lasting=not is_momentary, stall_s=stall_s)
         classes = [nodes for nodes in self._classes if is_momentary or nodes[0] in self._lasting]
         loads = [name for name, load in self._index.loads.items() if load.readers and defect == "lost_write"]
         for load in loads or (None,):

@@ -6,8 +6,12 @@ from collections.abc import Hashable, Iterator
 from dataclasses import dataclass
 
 from faults.fields import Targets
-from runner.judge.expressions import leaves
+from runner.judge.expressions import leaves, random_facts, required_facts
+from runner.judge.judge import view_of
+from runner.judge.planting.defects import Events
+from runner.judge.state.history import History
 from runner.judge.state.index import JournalIndex
+from runner.predicates.progress import MIN_STALL_S, Progress
 from runner.predicates.targets import Roster
 from runner.records.blind_spots import ALWAYS
 from runner.scenario.model import Named, Scenario
@@ -15,8 +19,8 @@ from runner.scenario.windows import HOLD_S
 
 EDGE_S = 0.5
 """The distance of a crash or rollback from the edges of its period."""
-HOLDS_TO_SHOW = 3
-"""The hold periods that a lasting defect is given to show before its period ends."""
+HOLDS_TO_SHOW = 2
+"""The hold periods, besides the stall time, that a lasting defect has to show before its period ends."""
 
 LEAVE_RUNNING = frozenset(
     ["partition", "isolate", "eclipse", "cut", "reset", "link", "clock", "dns", "starve"]
@@ -58,9 +62,9 @@ def periods_of(index: JournalIndex) -> list[Period]:
     return sorted(found, key=lambda period: period.start) or [Period(ALWAYS, begun, last)]
 
 
-def onsets_of(index: JournalIndex, periods: list[Period], *, lasting: bool) -> list[Onset]:
+def onsets_of(index: JournalIndex, periods: list[Period], *, lasting: bool, stall_s: float) -> list[Onset]:
     """Return the earliest and the latest onset in each period, in order of time."""
-    to_show = HOLDS_TO_SHOW * float(index.learnt.get("hold_s") or HOLD_S)
+    to_show = stall_s + HOLDS_TO_SHOW * float(index.learnt.get("hold_s") or HOLD_S)
     found = []
     for period in periods:
         edge = min(EDGE_S, (period.end - period.start) / 2)
@@ -69,6 +73,24 @@ def onsets_of(index: JournalIndex, periods: list[Period], *, lasting: bool) -> l
             first, last = period.start, period.end - to_show
         found += [Onset(first, period), *([Onset(last, period)] if last > first else [])]
     return sorted(found, key=lambda onset: onset.at)
+
+
+def stall_time_s(scenario: Scenario, index: JournalIndex, events: Events) -> float:
+    """Return the longest time without a block that ``progress`` accepts in this run."""
+    history = History(index, required_facts(scenario))
+    history.memory.random_facts = random_facts(scenario)
+    for event in events:
+        history.feed(event)
+    if history.snapshot is None:
+        return MIN_STALL_S
+    view = view_of(history, history.snapshot, phase="always", since=0.0, begun=0.0, units=history.units)
+    return max(check.timing(view).stall_s for check in progress_checks(scenario) or [Progress(fact="height")])
+
+
+def progress_checks(scenario: Scenario) -> list[Progress]:
+    """Return the ``progress`` predicates of a scenario's expectations."""
+    named = (leaf for e in scenario.expect for leaf in leaves(e.that) if isinstance(leaf, Named))
+    return [leaf.predicate for leaf in named if isinstance(leaf.predicate, Progress)]
 
 
 def node_classes(scenario: Scenario, index: JournalIndex) -> list[tuple[str, ...]]:

@@ -69,6 +69,8 @@ def for_missed(
         extended = [replace(last, that=All((last.that, check.parsed())))]
         if replays.failing(planted.events, extended) and not replays.failing(replays.events, extended):
             return f"add '{check}' to '{last.name}'"
+    if check.predicate == "serves":  # It needs every node to fail, and a workload that notices.
+        return _TO_OBSERVE[defect]
     within_s = max(MIN_WITHIN_S, ceil(index.closed - max(ends)))
     return f"add '{{after: faults, within: {within_s}s, that: {check}}}'"
 

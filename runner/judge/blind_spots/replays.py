@@ -5,13 +5,12 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
-from runner.judge.expressions import leaves
+from runner.judge.blind_spots.periods import progress_checks
 from runner.judge.judge import judge
 from runner.judge.planting.defects import Events, NotPlanted, Planted
 from runner.judge.planting.plant import plant
-from runner.predicates.progress import Progress
 from runner.records.blind_spots import Defect
-from runner.scenario.model import Expectation, Named, Scenario
+from runner.scenario.model import Expectation, Scenario
 
 MOMENTARY: frozenset[Defect] = frozenset(["crash", "rollback"])
 """Defects that are planted with an immediate recovery, which is the form that is easiest to miss."""
@@ -31,10 +30,7 @@ class Replays:
         self.events = events
         self.expectations = tuple(e for e in scenario.expect if e.phase != "before")
         self._scenario, self._budget = scenario, budget
-        predicates = (
-            leaf.predicate for e in scenario.expect for leaf in leaves(e.that) if isinstance(leaf, Named)
-        )
-        self._counters = {p.fact for p in predicates if isinstance(p, Progress)} - CLOCK_FACTS
+        self._counters = {check.fact for check in progress_checks(scenario)} - CLOCK_FACTS
 
     def plant(
         self, defect: Defect, node: str, at: float, load: str | None, into: Events | None = None

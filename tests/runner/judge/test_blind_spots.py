@@ -199,3 +199,18 @@ def test_a_kill_and_a_reorg_are_no_incidents():
         return {**chain(t), "head": [int(t), f"{node}{int(t)}"]}
 
     assert judge(scenario(SAFETY), journal(facts).events()).incidents == ()
+
+
+def test_a_halt_too_late_to_tell_from_a_random_gap_is_no_blind_spot():
+    recovers = "{after: crash, within: 20s, hold: 3s, that: {progress: {fact: height, random: true}}}"
+    assert spots(analysed(journal(until=53).events(), recovers), "halt") == set()
+
+
+def test_samples_after_the_end_of_observation_get_no_defects():
+    events = journal().events()
+    events[-1]["over"] = 37.7
+    for event in events:
+        if event["event"] == "sample" and event["t"] % 2 == 0:
+            for entry in event["nodes"].values():
+                entry["observed"] = {"finalized": event["t"]}
+    assert spots(analysed(events, "{always: {never_back: finalized}}"), "rollback") == set()
