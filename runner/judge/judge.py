@@ -16,7 +16,7 @@ from runner.judge.fault_verification import Proof, prove
 from runner.judge.hints import wall_clock_hint
 from runner.judge.host_stalls import HostStalls, StallReview, extended_window
 from runner.judge.incidents import incidents
-from runner.judge.outcome import UNVERIFIED, conclude, remedies
+from runner.judge.outcome import UNVERIFIED, conclude, gaps, remedies
 from runner.judge.peer_comparison import PeerComparisons
 from runner.judge.propagation import propagation_stats
 from runner.judge.sample_results import Resolution
@@ -134,6 +134,7 @@ def judge(
         reported_peers=peers.results(),
         propagation=propagation_stats(scenario, account, history, units),
         remedies=remedies(account, expectations, faults, untold) if verdict == "inconclusive" else (),
+        gaps=gaps(account, expectations, faults, untold) if verdict == "inconclusive" else (),
         incidents=incidents(account, history),
     )
 

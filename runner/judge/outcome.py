@@ -93,6 +93,24 @@ def _is_unverified(fault: FaultVerdict) -> bool:
     return fault.effective is not True or (fault.healed is None and not fault.permanent)
 
 
+def gaps(
+    account: JournalIndex,
+    expectations: Sequence[ExpectationVerdict],
+    faults: Sequence[FaultVerdict],
+    conditions: Sequence[str],
+) -> tuple[str, ...]:
+    """Return the kinds of gap that make a run inconclusive. ``conditions`` describes unknown ones."""
+    applies = {
+        "heal": account.left_behind or any(f.healed is False for f in faults),
+        "early_end": abnormal_end(account),
+        "host": any(o.since < account.closed for o in account.outages),
+        "fault": any(map(_is_unverified, faults)),
+        "expectation": not expectations or any(e.verdict == "unknown" for e in expectations),
+        "stop_condition": any(conditions),
+    }
+    return tuple(kind for kind, is_present in applies.items() if is_present)
+
+
 def remedies(
     account: JournalIndex,
     expectations: Sequence[ExpectationVerdict],

@@ -99,6 +99,11 @@ def violation_causes(
     return causes
 
 
+def has_only_fault_gaps(gaps: Sequence[str], reasons: Sequence[str], unverified: int) -> bool:
+    """Return whether a verdict's ``gaps`` are only unverified faults, each of which had one reason."""
+    return list(gaps) == ["fault"] if gaps else len(reasons) == unverified
+
+
 def symptom(reason: str, nodes: Collection[str]) -> str:
     """Reduce the reason of a violation without ``causes`` to words that identify it in any trial."""
     words = re.findall(r"[\w-]+", reason.partition("; ")[0])

@@ -231,6 +231,8 @@ class Verdict:
     blind_spots: tuple[BlindSpot, ...] = ()
     """Only written if the analysis is complete, like ``would_have_caught``."""
     would_have_caught: tuple[CaughtDefect, ...] = ()
+    gaps: tuple[str, ...] = ()
+    """The kinds of gap of an inconclusive run; only written for such a run."""
 
     def to_json(self) -> dict[str, Any]:
         """Return the verdict as plain data, with keys in the documented order."""
@@ -247,7 +249,7 @@ class Verdict:
         for optional in ("undisturbed", "workload", "remedies", "reported_peers", "propagation", "plugins"):
             if not plain[optional]:
                 del plain[optional]
-        for optional in ("incidents", "blind_spot_analysis"):
+        for optional in ("gaps", "incidents", "blind_spot_analysis"):
             if not plain[optional]:
                 del plain[optional]
         if self.blind_spot_analysis != "complete":
@@ -268,6 +270,7 @@ class Verdict:
         try:
             known = _known(cls, data)
             known["reasons"] = tuple(known.get("reasons", ()))
+            known["gaps"] = tuple(known.get("gaps", ()))
             known["remedies"] = tuple(known.get("remedies", ()))
             known["plugins"] = tuple(known.get("plugins", ()))
             known["expectations"] = tuple(map(_expectation, known.get("expectations", ())))

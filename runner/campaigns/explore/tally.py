@@ -11,6 +11,7 @@ from runner.campaigns.explore.trials import stored_verdict
 from runner.campaigns.gate.folder import TRIALS
 from runner.campaigns.history import read_history
 from runner.judge.early_result import is_proved
+from runner.records.earlier_wording import has_only_fault_gaps
 from runner.records.exit_codes import INCONCLUSIVE
 from runner.records.verdict import Verdict
 
@@ -40,7 +41,8 @@ def survived_most_faults(verdict: Verdict | None, speculative: Collection[str] =
     required = sum(is_proved(fault) or fault.kind not in speculative for fault in verdict.faults)
     return (
         {e.verdict for e in verdict.expectations} == {"held"}
-        and len(verdict.reasons) == len(verdict.faults) - verified  # one reason per unverified fault
+        and has_only_fault_gaps(verdict.gaps, verdict.reasons, len(verdict.faults) - verified)
+        and not verdict.incidents
         and verified >= max(1, MIN_VERIFIED * required)
     )
 

@@ -410,6 +410,17 @@ def test_one_unverified_fault_does_not_void_a_long_trial(verified, expectation, 
     assert not survived_most_faults(replace(verdict, faults=faults[:1]), ["link"])
 
 
+@pytest.mark.parametrize(("fact", "gaps"), [("synced", ("fault",)), ("unreported", ("fault", "expectation"))])
+def test_a_trial_is_usable_by_its_kinds_of_gap_and_not_by_its_reasons(fact, gaps):
+    journal = journals.Journal(journals.World(journals.names(2)), 40.0)
+    journal.split(10, 15, [["n1"], ["n2"]], watched=False)
+    verdict = judge(journals.scenario(journals.expect("always", f"{fact} == true")), journal.events())
+    assert verdict.gaps == gaps
+    verified = [replace(verdict.faults[0], effective=True, healed=True)] * 4
+    verdict = replace(verdict, faults=(*verdict.faults, *verified), reasons=("one", "two", "three"))
+    assert survived_most_faults(verdict) == (gaps == ("fault",))
+
+
 def test_crash_points_are_dropped_if_the_nodes_never_reach_them(tmp_path):
     space = SearchSpace([KILL, {"for": "3s", "crash_point": {"pick": 1}}], defaults=frozenset({0, 1}))
     one = Search(load(MISSING).scenario, space, tmp_path, 7)
