@@ -40,8 +40,8 @@ class Ledger:
     tip: dict[str, Point] = field(default_factory=dict)
     disputed: set[Point] = field(default_factory=set)
     """Blocks whose reporters disagreed on an ancestor, so some of them must have switched forks."""
-    unchained: set[int] = field(default_factory=set)
-    """Heights at which lists of recent blocks differed, although they had a later block in common."""
+    unchained: dict[int, int] = field(default_factory=dict)
+    """A height at which lists of recent blocks differed below a common block → the heights in a list."""
     top: int = -1
     """The greatest height for which any node reported a hash."""
     before: dict[str, tuple[float, int]] = field(default_factory=dict)

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 
 from faults.fields import Bound, Duration, Targets
 from runner.predicates import graph_algorithms, relations
-from runner.predicates.evidence import Coverage, Evidence, Gap, Needs, Observed
+from runner.predicates.evidence import Coverage, Evidence, Gap, Needs, NodeEvidence, Observed
 from runner.predicates.graph import (
     GRAPH_UNOBSERVED,
     adjacency,
@@ -17,7 +17,8 @@ from runner.predicates.graph import (
     with_udp_notes,
 )
 from runner.predicates.node_bounds import DEPTHS, examine_fact, examine_value
-from runner.predicates.reported import graph_needs, within_coverage
+from runner.predicates.reported import at_both_ends, graph_needs, within_coverage
+from runner.predicates.share import parse_share
 
 if TYPE_CHECKING:
     from runner.predicates.view import View
@@ -41,6 +42,10 @@ def examine_bound(
     graph = graph or _usual(view, bound.fact)
     if bound.fact not in (*GRAPH_FACTS, "degree"):
         return _each(view, bound, view.judged(targets), share, graph)
+    return at_both_ends(view, graph, lambda one: _on_graph(one, bound, targets, share, graph))
+
+
+def _on_graph(view: View, bound: Bound, targets: Targets, share: str, graph: str) -> Evidence:
     chosen, local = vertices(view, targets), bound.fact == "degree"
     found = _each(view, bound, chosen, share, graph) if local else _whole(view, bound, chosen, graph)
     return within_coverage(view, graph, chosen, with_udp_notes(view, graph, found), local=local)
@@ -49,6 +54,8 @@ def examine_bound(
 def _each(view: View, bound: Bound, chosen: tuple[str, ...], share: str, graph: str) -> Evidence:
     if bound.fact != "degree":
         found = {node: examine_fact(view, node, bound) for node in chosen}
+        if view.memory.logged and not parse_share(share).is_capped:
+            found |= _between_samples(view, bound, chosen)
     elif (near := adjacency(view, graph)) is not None:
         found = {node: examine_value(view, bound, len(near[node])) for node in chosen}
     else:
@@ -62,6 +69,22 @@ def _each(view: View, bound: Bound, chosen: tuple[str, ...], share: str, graph: 
         distance=max((distance for _, distance in found.values()), default=0.0),
         unit="s" if isinstance(bound.value, Duration) else "",
     )
+
+
+def _between_samples(
+    view: View, bound: Bound, chosen: tuple[str, ...]
+) -> dict[str, tuple[NodeEvidence, float]]:
+    """Return the nodes that broke an invariant in a log line since the previous sample."""
+    if view.phase not in ("during", "always") or view.memory.looked[0] < view.span_start:
+        return {}
+    failure, found = Observed.MATCH if view.negated else Observed.MISMATCH, {}
+    for node in (node for node in chosen if node in view.memory.logged):
+        values = (line[bound.fact] for line in view.memory.logged[node] if bound.fact in line)
+        comparable = (value for value in values if bound.op is not None or isinstance(value, bool))
+        outcomes = (examine_value(view, bound, value) for value in comparable)
+        if first := next((one for one in outcomes if one[0][0] is failure), None):
+            found[node] = first
+    return found
 
 
 def _usual(view: View, fact: str) -> str:

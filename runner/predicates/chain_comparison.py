@@ -132,12 +132,21 @@ class ChainComparison:
             self.ledger.flush()
         for height in sorted(self.ledger.unchained, reverse=True):
             known = ((n, self.ledger.latest.get(n, {}).get(height)) for n in tips if n not in found.nodes)
-            hashes = {node: digest for node, digest in known if digest and tips[node][0] >= height}
+            hashes = {node: digest for node, digest in known if digest and self._still_has(node, height)}
             if len(counts := Counter(hashes.values())) > 1:
                 common = counts.most_common(1)[0][0]
                 differing = [node for node, digest in hashes.items() if digest != common]
                 self._add_fork(found, height, differing, hashes, common)
                 found.distance += len(differing) * (found.unit == "nodes")
+
+    def _still_has(self, node: str, height: int) -> bool:
+        """Check that the node still lists a height, or has replaced no block since it last did."""
+        tip, last_listed = self.ledger.tip.get(node, (-1, ""))[0], height + self.ledger.unchained[height] - 1
+        if tip <= last_listed:
+            return height <= tip
+        memory = self.view.memory
+        falls = (fall.t for fall in memory.falls.get(self.fact, ()) if fall.node == node)
+        return all((memory.number(self.fact, node, t) or 0) <= last_listed for t in falls)
 
     def _add_fork(
         self,

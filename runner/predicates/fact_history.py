@@ -13,6 +13,7 @@ from math import inf
 from typing import Any, TypeVar
 
 from faults.fields import Bound
+from runner.predicates.baselines import GraphBaseline
 from runner.predicates.block_interval import Interval, IntervalEstimator
 from runner.predicates.block_ledger import Ledger, point_of
 from runner.predicates.confirmations import Confirmations
@@ -27,6 +28,8 @@ from runner.predicates.visibility import Visibility
 from runner.workload.history import WorkloadHistories
 
 Value = TypeVar("Value")
+LINE_STEP_S = 1e-7
+"""The time between the values of one sample's log lines, which only keeps them in order."""
 
 
 @dataclass(frozen=True)
@@ -146,15 +149,20 @@ class FactHistory:
         self.reorgs = Reorgs(self.restarts)
         self.down: dict[str, list[tuple[float, float | None]]] = {}
         """Node → the intervals in which it was commanded down or paused, or was still starting."""
-        self.degrees: dict[str, dict[str, float]] = {}
-        """Graph → node → its degree in the steady state."""
+        self.faults: list[tuple[float, float]] = []
+        """The start and end of each scheduled fault occurrence, in order."""
+        self.graph_baselines: list[GraphBaseline] = []
+        self.logged: Mapping[str, Sequence[Mapping[str, Any]]] = {}
+        """Node → the facts of its log lines between the previous and the latest sample."""
+        self.skipped_lines: dict[tuple[str, str], float] = {}
+        """Fact and node → when log lines with that fact were last dropped."""
         self.rates: dict[str, float] = {}
         """Fact → its speed in the steady state (per s), the median over nodes."""
         self._pairs: dict[tuple[str, str], Pairs] = {}
         self._until = 0.0
         self._highest: dict[tuple[tuple[str, ...], float], float | None] = {}
 
-    def record(self, t: float, changes: Sequence[Change]) -> None:
+    def record(self, t: float, changes: Sequence[Change], *, sampled: bool = True) -> None:
         """Record the changes in one sample. Values shared by several nodes are processed once."""
         self._until = t
         for _, facts, _ in changes:
@@ -174,10 +182,17 @@ class FactHistory:
         fell = [
             (node, name, f"fell from {before:g} to {number:g}")
             for (name, number), nodes in numbers.items()
-            for node, before in self._numbers(t, name, number, nodes)
+            for node, before in self._numbers(t, name, number, nodes, sampled)
         ]
         for node, name, text in sorted(fell, key=lambda f: look.order[f[0]]) if fell else ():
             self._fell(t, node, name, text)
+
+    def record_logged(self, t: float, lines: Mapping[str, Sequence[Mapping[str, Any]]]) -> None:
+        """Record the facts of each node's log lines, in order and just before the sample at ``t``."""
+        self.logged = lines
+        for back in range(max(map(len, lines.values()), default=0), 0, -1):
+            changes: list[Change] = [(node, of[-back], {}) for node, of in lines.items() if len(of) >= back]
+            self.record(t - back * LINE_STEP_S, changes, sampled=False)
 
     def confirm(self, t: float, node: str, confirmed: Mapping[str, Sequence[Sequence[Any]]]) -> None:
         """Take the blocks, by fact, that were read again at a node and found unchanged."""
@@ -208,7 +223,9 @@ class FactHistory:
         if name in self.texts and node in self.texts[name]:
             self.texts[name][node].add(t, None)
 
-    def _numbers(self, t: float, name: str, value: float, nodes: Sequence[str]) -> list[tuple[str, float]]:
+    def _numbers(
+        self, t: float, name: str, value: float, nodes: Sequence[str], sampled: bool
+    ) -> list[tuple[str, float]]:
         """Record a number for several nodes. Return (node, previous value) for each decrease."""
         if name not in self._columns:
             self._columns[name], self.paces[name] = (
@@ -216,7 +233,7 @@ class FactHistory:
                 IntervalEstimator(disturbed=t > self.first_fault),
             )
         pace = self.paces[name]
-        if pace.top is None or value > pace.top:
+        if sampled and (pace.top is None or value > pace.top):
             pace.record(t, value)
         return self._columns[name].record(t, value, nodes)
 

@@ -13,9 +13,10 @@ from typing import TYPE_CHECKING, ClassVar
 from faults.fields import SetField, Targets
 from runner.observers.peer_lists import OBSERVED_GRAPHS
 from runner.predicates import graph_algorithms, relations
+from runner.predicates.baselines import graph_baseline
 from runner.predicates.evidence import Evidence, Gap, Needs, NodeEvidence, Observed
 from runner.predicates.node_predicate import NodePredicate
-from runner.predicates.reported import current_graph, graph_needs, within_coverage
+from runner.predicates.reported import at_both_ends, current_graph, graph_needs, within_coverage
 from runner.predicates.share import PercentField, names, parse_share
 
 if TYPE_CHECKING:
@@ -27,7 +28,7 @@ GRAPH_UNOBSERVED = Evidence(
     gaps=(Gap("the graph was not observed", "run 'seatrial doctor', or allow gaps with 'missing'"),)
 )
 NO_BASELINE = Gap(
-    "the graph had no observed connection in the steady state", "expect 'connected' in 'before: faults'"
+    "the graph had no observed connection before the fault", "expect 'connected' in 'before: faults'"
 )
 
 
@@ -131,6 +132,9 @@ class GraphPredicate(NodePredicate):
 
     def examine(self, view: View) -> Evidence:
         """Collect the evidence that does not depend on a missing peer list."""
+        return at_both_ends(view, self.graph, self._within_coverage)
+
+    def _within_coverage(self, view: View) -> Evidence:
         found, targets = with_udp_notes(view, self.graph, self.examine_graph(view)), self.judged(view)
         return within_coverage(view, self.graph, targets, found, local=self.local, stable=self.stable)
 
@@ -284,31 +288,35 @@ class MatchesModel(GraphPredicate, name="matches_model"):
 
 
 class DegreeRecovers(GraphPredicate, name="degree_recovers"):
-    """Checks that each target's peer count has recovered, compared with the steady state."""
+    """Checks that each target's peer count has recovered, compared with its count just before the fault.
+
+    The result is unknown for a target that had no peer before the fault.
+    """
 
     local = True
     stable = Observed.MATCH
     to: PercentField = 0.75
-    """Minimum peer count, as a percentage of the steady-state count."""
+    """Minimum peer count, as a percentage of the earlier count, rounded up."""
 
     def examine_graph(self, view: View) -> Evidence:
         """Compare each target's degree with its baseline."""
-        near, before = adjacency(view, self.graph), view.memory.degrees.get(self.graph)
+        near, baseline = adjacency(view, self.graph), graph_baseline(view)
+        before = baseline.degrees.get(self.graph) if baseline else None
         if near is None:
             return GRAPH_UNOBSERVED
-        if before is None or not any(before.values()):
+        if not before:
             return Evidence(gaps=(NO_BASELINE,))
         nodes: dict[str, NodeEvidence] = {}
         missing = 0.0
         for node in self.judged(view):
             if node not in before:
-                nodes[node] = (Observed.GAP, "reported no peer list in the steady state")
+                nodes[node] = (Observed.GAP, "had no known peer before the fault")
                 continue
-            wanted = max(1, math.floor(self.to * before[node] + 1e-9)) if before[node] else 0
+            wanted = max(1, math.ceil(self.to * before[node] - 1e-9))
             degree = len(near[node])
             missing = max(missing, wanted - degree)
             if degree >= wanted:
-                nodes[node] = (Observed.MATCH, f"has {degree} connections")
+                nodes[node] = (Observed.MATCH, f"has {degree} connections, {before[node]:g} before")
             else:
                 text = f"has {degree} connections, {before[node]:g} before ({wanted} wanted)"
                 nodes[node] = (Observed.MISMATCH, text)
@@ -316,6 +324,7 @@ class DegreeRecovers(GraphPredicate, name="degree_recovers"):
             nodes=nodes,
             share=self.share,
             summary="the peer counts have recovered",
+            remedy="expect 'connected' in 'before: faults', or exclude nodes that join later with 'but'",
             distance=missing,
             unit="connections",
         )

@@ -97,6 +97,8 @@ def incomplete_history(view: Instant, node: str, fact: str) -> NodeEvidence | No
     """Describe a gap in a node's observations during the window; return None if there is none."""
     if view.is_running(node) and is_never_observed(view, node, fact):
         return Observed.GAP, f"did not report {fact} at any time in the window"
+    if (skipped := view.memory.skipped_lines.get((fact, node), -inf)) > view.since and not view.missing:
+        return Observed.GAP, f"logged {fact} too often for every value to be kept, last at {view.at(skipped)}"
     gaps = history_gaps(view, node, fact)
     if not gaps or sum(end - start for start, end in gaps) <= view.missing * (view.now.t - view.since):
         return None

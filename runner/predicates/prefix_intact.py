@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+from bisect import bisect_left
+from dataclasses import replace
 from itertools import islice, takewhile
 from typing import TYPE_CHECKING
 
+from runner.predicates.baselines import fault_starts
 from runner.predicates.block_ledger import Ledger
 from runner.predicates.chain_safety import NO_HASH, no_points
-from runner.predicates.evidence import Coverage, Evidence, Needs, NodeEvidence, Observed
+from runner.predicates.evidence import Coverage, Evidence, Gap, Needs, NodeEvidence, Observed
 from runner.predicates.hashes import short
 from runner.predicates.node_predicate import FactField, NodePredicate
 from runner.predicates.share import parse_share
@@ -21,6 +24,7 @@ VALID_SAMPLES = 10
 FIRST_SAMPLES = 4
 """Samples within which the first confirmation is expected."""
 RECENT_BLOCKS = 4
+WAIT = "wait for {} to rise in 'before: faults'"
 INTACT = Observed.MATCH, "prefix intact"
 
 
@@ -28,7 +32,8 @@ class PrefixIntact(NodePredicate, name="prefix_intact"):
     """Checks safety: each target still has the blocks finalized before the fault, with the same hashes.
 
     The target's last finalized block from before the fault is read again inside the window. This needs a
-    query by ``$height``, or lists of recent blocks that overlap.
+    query by ``$height``, or lists of recent blocks that overlap. In ``always``, every fault counts from its
+    start.
     """
 
     fact: FactField = "finalized"
@@ -44,12 +49,17 @@ class PrefixIntact(NodePredicate, name="prefix_intact"):
         if ledger is None:
             return no_points(self.fact)
         ledger.flush()
+        starts = self._fault_starts(view)
+        view = replace(view, begun=starts[-1])
         summary = "the blocks finalized before the fault are unchanged"
-        refuted = {node: self._refute(view, ledger, node) for node in self.judged(view)}
+        refuted = {node: self._refute(view, ledger, node, starts) for node in self.judged(view)}
         if not view.memory.audits or view.phase in ("before", "trigger"):  # no anchors exist for these
             caveat = f"{self.fact} blocks from before the window were not read again"
             nodes = {node: found or INTACT for node, found in refuted.items()}
             return Evidence(summary=summary, nodes=nodes, share=self.share, caveats=(caveat,))
+        if not any(refuted.values()) and refuted and not any(self._anchor(view, n) for n in view.running()):
+            gap = Gap(f"no {self.fact} block above height 0 preceded the fault", WAIT.format(self.fact))
+            return Evidence(nodes=dict.fromkeys(refuted, INTACT), pending=gap)
         confirmed = {n for n in view.running() if not refuted.get(n) and self._is_confirmed(view, ledger, n)}
         outcomes = {
             node: found or (INTACT if node in confirmed else self._unconfirmed(view, ledger, node, confirmed))
@@ -63,6 +73,15 @@ class PrefixIntact(NodePredicate, name="prefix_intact"):
             remedy=f"query {self.fact} by $height in 'observe', so that old blocks can be read again",
         )
 
+    def _fault_starts(self, view: View) -> list[float]:
+        """Return the starts of the faults whose earlier blocks must stay, in order."""
+        if view.phase == "always":
+            return fault_starts(view, view.now.t)
+        # A head block that one fault produced may be replaced when that fault ends.
+        return (
+            fault_starts(view, view.since) if view.phase == "after" and self.fact != "head" else [view.begun]
+        )
+
     def _anchor(self, view: View, node: str) -> float | None:
         """Return the last height that the node reported before the fault, even if it was wiped since."""
         height = view.memory.number(self.fact, node, view.begun)
@@ -71,7 +90,7 @@ class PrefixIntact(NodePredicate, name="prefix_intact"):
         earlier = view.memory.values(self.fact, node, view.begun)[:1]
         return next((float(h) for t, h in earlier if t <= view.begun and not isinstance(h, str)), None)
 
-    def _refute(self, view: View, ledger: Ledger, node: str) -> NodeEvidence | None:
+    def _refute(self, view: View, ledger: Ledger, node: str, starts: list[float]) -> NodeEvidence | None:
         """Return evidence that a node lost a finalized block or does not report any; otherwise None."""
         own, before = (view.memory.number(self.fact, node, t) for t in (view.now.t, view.begun))
         if own is None:
@@ -81,7 +100,9 @@ class PrefixIntact(NodePredicate, name="prefix_intact"):
         if node not in ledger.latest:
             return Observed.GAP, NO_HASH.format(self.fact)
         for height in ledger.forked:
-            old = {d for d, by in ledger.said[height].items() if min(by.values()) <= view.begun}
+            seen = {digest: min(by.values()) for digest, by in ledger.said[height].items()}
+            start = starts[min(bisect_left(starts, min(seen.values())), len(starts) - 1)]
+            old = {digest for digest, t in seen.items() if t <= start}
             now = ledger.latest[node].get(height)
             if old and now is not None and now not in old:
                 return (
@@ -94,7 +115,7 @@ class PrefixIntact(NodePredicate, name="prefix_intact"):
     def _earliest(view: View, node: str) -> float:
         """Return the earliest time at which re-reading a pre-fault block proves it intact."""
         restarts = view.memory.restarts.get(node)
-        return max(view.span_start, restarts[-1]) if restarts else view.span_start
+        return max(view.span_start, view.begun, restarts[-1] if restarts else view.begun)
 
     def _is_confirmed(self, view: View, ledger: Ledger, node: str) -> bool:
         anchor, tip = self._anchor(view, node), ledger.tip.get(node)
@@ -118,7 +139,7 @@ class PrefixIntact(NodePredicate, name="prefix_intact"):
         if anchor is not None and view.now.t - self._earliest(view, node) < FIRST_SAMPLES * view.sample_s:
             # Where an intact prefix is the failure, the wait counts towards the resolution.
             is_failure = view.negated or parse_share(self.share).is_capped
-            opening = view.phase != "after" and self._earliest(view, node) == view.span_start
+            opening = view.phase != "after" and self._earliest(view, node) == max(view.span_start, view.begun)
             return (Observed.GAP if is_failure and opening else Observed.PENDING), text
         falls = takewhile(lambda fall: fall.t > view.begun, reversed(view.memory.falls.get(self.fact, [])))
         if any(fall.node == node for fall in falls):

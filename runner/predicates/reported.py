@@ -2,15 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from runner.observers.peer_lists import OBSERVED_GRAPHS, list_fact
 from runner.predicates import observations
+from runner.predicates.baselines import graph_baseline
 from runner.predicates.evidence import Evidence, Needs, NodeEvidence, Observed
 from runner.predicates.share import names
 from runner.predicates.snapshot import ReportedGraph
+from runner.predicates.visibility import exceeds_resolution
 
 if TYPE_CHECKING:
     from runner.predicates.view import View
@@ -43,6 +45,37 @@ def current_graph(view: View, graph: str) -> ReportedGraph:
     if outdated.keys().isdisjoint(reported.lists):
         return reported
     return replace(reported, lists={n: peers for n, peers in reported.lists.items() if n not in outdated})
+
+
+def at_both_ends(view: View, graph: str, examine: Callable[[View], Evidence]) -> Evidence:
+    """Examine a graph. If its lists were mutual, return the worse result with or without one-sided edges.
+
+    An edge that only one end still lists neither connects the two nodes nor shows that they have parted.
+    """
+    found = examine(view)
+    baseline = graph_baseline(view) if graph in view.now.reported else None
+    if baseline is None or graph not in baseline.mutual or not (dropped := _one_sided(view, graph)):
+        return found
+    reported = view.now.reported[graph]
+    lists = {node: peers.difference(dropped.get(node, ())) for node, peers in reported.lists.items()}
+    now = replace(view.now, reported={**view.now.reported, graph: ReportedGraph(lists, reported.unknown)})
+    return (min if view.negated else max)(found, examine(replace(view, now=now)), key=_failures)
+
+
+def _one_sided(view: View, graph: str) -> dict[str, list[str]]:
+    """Return each node's peers that do not list it. Except for a recovery, polling delays are allowed for."""
+    current, found = current_graph(view, graph), dict[str, list[str]]()
+    poll_s = view.memory.visibility.poll_interval_s(list_fact(graph))
+    for (node, peer), since in current.one_sided.items():
+        is_lasting = view.phase == "after" or exceeds_resolution(view.now.t - since - poll_s, view.sample_s)
+        if is_lasting and peer in current.lists:
+            found.setdefault(node, []).append(peer)
+    return found
+
+
+def _failures(evidence: Evidence) -> int:
+    mismatches = sum(seen is Observed.MISMATCH for seen, _ in (evidence.nodes or {}).values())
+    return mismatches + bool(evidence.counterexample)
 
 
 def within_coverage(

@@ -42,6 +42,8 @@ class ReportedGraph:
 
     lists: Mapping[str, frozenset[str]]
     unknown: Mapping[str, str]
+    one_sided: Mapping[tuple[str, str], float] = field(default_factory=dict, compare=False)
+    """A node and a listed peer that does not list it in turn → when that began."""
 
     @cached_property
     def edges(self) -> Edges:

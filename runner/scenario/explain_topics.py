@@ -67,7 +67,7 @@ VALUES: Mapping[str, tuple[str, tuple[str, ...]]] = {
         "and the graph's ``components``, ``diameter`` and ``edge_connectivity``.\n\nThese facts are "
         "derived from ``height``, ``head`` and ``finalized``, unless the node reports them: ``lag`` "
         "(blocks behind the highest node), ``finality_age`` (time since ``finalized`` advanced), "
-        "``reorg_depth`` (the most heights that the node replaced at once in the window) and "
+        "``reorg_depth`` (the most blocks that the node replaced at once in the window) and "
         "``fork_depth`` (the larger of ``reorg_depth`` and the shorter branch of a current fork). Both "
         "depths need ``head`` as a point.\n\nSeatrial observes three graphs: ``sockets`` has all open TCP "
         "connections, ``overlay`` has those whose ends can reach each other, and ``reach`` is network "

@@ -160,11 +160,13 @@ class QueryState:
             facts = self._record_history(facts)
         self._set_status(True, reading.why, facts)
 
-    def add_log_line(self, line: str, t: float, wall_of: WallOf) -> None:
-        """Extract facts from a matching log line."""
-        found = facts_at(self.question.observer.reading(line), self.question.node, t, wall_of)
+    def add_log_line(self, line: str, t: float, wall_of: WallOf) -> Mapping[str, Any]:
+        """Extract facts from a matching log line. Return those that are not derived from timestamps."""
+        reading = self.question.observer.reading(line)
+        found = facts_at(reading, self.question.node, t, wall_of)
         self.facts |= found
         self._logged |= dict.fromkeys(found, t)
+        return reading.facts
 
     def forget(self, before: float) -> None:
         """Drop facts that were logged before the current process started."""
@@ -250,7 +252,7 @@ def _query_error(query: QueryState) -> str:
 def fact_errors(queries: Sequence[QueryState], facts: Mapping[str, Any]) -> dict[str, str]:
     """Return, for each missing fact, the error of the query that provides it or one of its inputs."""
     errors: dict[str, str] = {}
-    for query in _by_precedence(queries):
+    for query in by_precedence(queries):
         ask = query.question.ask
         for name in (n for n in query.question.observer.facts if n not in facts and not is_peer_fact(n)):
             if ask.is_derived and (failed := inputs_of(ask.facts[name], errors)):
@@ -260,7 +262,8 @@ def fact_errors(queries: Sequence[QueryState], facts: Mapping[str, Any]) -> dict
     return errors
 
 
-def _by_precedence(said: Sequence[QueryState]) -> list[QueryState]:
+def by_precedence(said: Sequence[QueryState]) -> list[QueryState]:
+    """Sort queries so that the first to report a fact provides it."""
     return sorted(said, key=lambda one: (one.question.ask.is_derived, one.question.about is not None))
 
 
@@ -271,7 +274,7 @@ def event_times(said: Sequence[QueryState]) -> dict[str, float]:
     """
     times: dict[str, float] = {}
     lacking: dict[str, float] = {}
-    for one in _by_precedence(said):
+    for one in by_precedence(said):
         if one.question.ask.is_derived:
             known = lacking | times
             for name in one.facts:
@@ -299,7 +302,7 @@ def merge_facts(said: Sequence[QueryState]) -> dict[str, Any]:
     abandoned fork and is dropped.
     """
     out: dict[str, Any] = {}
-    for one in _by_precedence(said):
+    for one in by_precedence(said):
         if one.question.about is not None and one.facts:
             # An old block must not stand in for a tip whose own query failed.
             tips = {

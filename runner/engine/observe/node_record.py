@@ -6,6 +6,7 @@ import math
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from runner.engine.observe.logged_values import LoggedValues
 from runner.engine.observe.node_chain import NodeChain
 from runner.engine.observe.node_facts import (
     QueryState,
@@ -34,6 +35,7 @@ class NodeRecord:
             if one.question.about is not None or fact == "finalized" or fact in watched.facts
         }
         self.chains = {f: NodeChain(f, self._polled, watched) for f in sorted(followed)}
+        self.logged = LoggedValues(queries) if any(one.question.ask.log for one in queries) else None
         self.facts: dict[str, Any] = {}
         self.hashes: dict[str, dict[int, str]] = {}
         """Fact → height → the hash last written in ``points``."""

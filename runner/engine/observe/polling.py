@@ -187,7 +187,12 @@ class Observation:
         if event["pattern"] not in self.patterns:
             return False
         self._sampler.add_log_line(
-            event["node"], self.patterns[event["pattern"]], event["text"], event["at"], link.wall
+            event["node"],
+            self.patterns[event["pattern"]],
+            event["text"],
+            event["at"],
+            link.wall,
+            skipped=bool(event.get("skipped")),
         )
         return True
 

@@ -7,6 +7,7 @@ or the heartbeats. Without either, a connection counts if it had a TCP ACK withi
 from __future__ import annotations
 
 import math
+from collections import defaultdict
 from collections.abc import Mapping
 from typing import Any
 
@@ -14,6 +15,7 @@ from runner.engine.observe.node_facts import WallOf, initial_states
 from runner.engine.observe.node_record import NodeRecord
 from runner.engine.observe.queries import UNWATCHED, Queries, WatchedFacts, sampling_interval_s
 from runner.engine.observe.udp_edges import UdpEdges
+from runner.engine.observe.unchained_hashes import UnchainedHashes
 from runner.networks.agents.heartbeats import KNOWN_AFTER_S
 from runner.records.events.observations import SampleEvent
 
@@ -41,6 +43,7 @@ class Sampler:
         self.records = {
             n: NodeRecord(n, initial_states(asked.get(n, ()), interval_s), watched) for n in names
         }
+        self._unchained: defaultdict[str, UnchainedHashes] = defaultdict(UnchainedHashes)
         self._graph: dict[str, Edges] | None = None
         self._raw_sockets: Mapping[str, Any] | None = None
         self._reach: Mapping[str, Any] | None = None
@@ -82,6 +85,8 @@ class Sampler:
             if entry:
                 nodes[name] = entry
         out: SampleEvent = {"n": self._count, "key": key, "nodes": nodes}
+        self._add_logged_values(out)
+        self._add_unchained_heights(out)
         changed = sample.get("processes") or {}
         self._processes.update(changed)
         self._add_graphs(out, sample, t, reach, key)
@@ -93,11 +98,34 @@ class Sampler:
             out["born"] = dict(self._born if key else born)
         return out
 
-    def add_log_line(self, node: str, pattern: str, line: str, t: float, wall_of: WallOf) -> None:
-        """Pass a log line to the node's queries that use this pattern."""
-        for one in self.records[node].queries:
-            if one.question.ask.log == pattern:
-                one.add_log_line(line, t, wall_of)
+    def add_log_line(
+        self, node: str, pattern: str, line: str, t: float, wall_of: WallOf, *, skipped: bool = False
+    ) -> None:
+        """Pass a log line to the node's queries that use this pattern. ``skipped``: lines were dropped."""
+        record = self.records[node]
+        for one in record.queries:
+            if one.question.ask.log == pattern and record.logged:
+                record.logged.add(one, one.add_log_line(line, t, wall_of), skipped=skipped)
+
+    def _add_logged_values(self, out: SampleEvent) -> None:
+        for name, record in self.records.items():
+            if record.logged:
+                lines, skipped = record.logged.take(record.facts)
+                if lines:
+                    out.setdefault("logged", {})[name] = lines
+                if skipped:
+                    out.setdefault("skipped", {})[name] = skipped
+
+    def _add_unchained_heights(self, out: SampleEvent) -> None:
+        for name in (name for name, entry in out["nodes"].items() if "points" in entry):
+            for query in self.records[name].queries:
+                for fact, points in query.fresh.items():
+                    if (
+                        len(points) > 1
+                        and query.asked is None
+                        and (found := self._unchained[fact].check(points))
+                    ):
+                        out.setdefault("unchained", {}).setdefault(fact, []).extend(found)
 
     def restarted(self, node: str, t: float) -> None:
         """Note a restart. Both the agent and the process table may report the same one."""

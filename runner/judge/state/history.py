@@ -10,8 +10,10 @@ import statistics
 from collections import deque
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
+from math import inf
 
 from runner.judge.state.desired_state import model_of
+from runner.judge.state.graph_baselines import GraphBaselines
 from runner.judge.state.host_outages import UnlocatedNodes
 from runner.judge.state.index import JournalIndex, node_of
 from runner.judge.state.nodes import NodeTracker
@@ -21,7 +23,6 @@ from runner.judge.state.scan_times import ScanTimes
 from runner.judge.state.step_targets import StepTargets, targets_of
 from runner.judge.state.timeline import Timeline
 from runner.judge.state.workload_writes import record_baseline_period
-from runner.observers.peer_lists import OBSERVED_GRAPHS
 from runner.predicates import graph_algorithms
 from runner.predicates.block_interval import INTERVALS, Interval
 from runner.predicates.fact_history import FactHistory
@@ -74,8 +75,7 @@ class History(Timeline):
         self._hidden: set[str] = set()
         self._taken: Snapshot | None = None
         self._times: deque[float] = deque(maxlen=24)
-        self._recent: deque[Snapshot] = deque(maxlen=64)
-        """The graphs of the latest samples."""
+        self._baselines = GraphBaselines(self.memory)
         self._reach: graph_algorithms.Reach | None = None
         self._sweeps = ScanTimes()
 
@@ -135,7 +135,7 @@ class History(Timeline):
 
     def _steady(self, event: SteadyEvent) -> None:
         super()._steady(event)
-        self._learn_degrees()
+        self._baselines.add_steady_state(float(event["zero"]), self.hold_s(), self.roster.members)
         for pace in self.memory.paces.values():
             pace.freeze(float(event["zero"]))
         self._paced = {fact for fact, pace in self.memory.paces.items() if pace.learned}
@@ -148,12 +148,14 @@ class History(Timeline):
         )
 
     def _disturbed(self) -> None:
-        """Update the workloads' pre-fault baseline period after the set of faults changed."""
+        """Update the periods that baselines precede, after the set of faults changed."""
+        self.memory.faults = sorted((t.start, inf if t.end is None else t.end) for t in self.trials.values())
         if not self._is_ahead:
             record_baseline_period(self.memory.loads, self.trials.values(), self.begun)
 
     def _anew(self, event: AnewEvent) -> None:
         super()._anew(event)
+        self._baselines.add_steady_state(float(event["t"]), self.hold_s(), self.roster.members)
         self._disturbed()
         hits = {name: hit for trial in self.trials.values() for name, hit in targets_of(trial).items()}
         self.roster = Roster(self.roster.nodes, hits)
@@ -226,10 +228,9 @@ class History(Timeline):
             udp=event.get("udp", before.udp if before else None),
         )
         self.snapshot = self._hide_unreachable(self._taken)
-        if reported := self._reported.update(self.snapshot.nodes, self.memory.known):
+        if reported := self._reported.update(self.snapshot.nodes, self.memory.known, t):
             self.snapshot = replace(self.snapshot, reported=reported)
-        if self.zero is None:
-            self._recent.append(replace(self.snapshot, nodes={}))
+        self._baselines.add_sample(self.snapshot, self.roster.members)
         made.append(self.snapshot)
         return tuple(made)
 
@@ -320,41 +321,3 @@ class History(Timeline):
         if isinstance(known, int | float):
             return float(known)
         return max(HOLD_S, INTERVALS * (self.interval_s() or 0.0))
-
-    def _learn_degrees(self) -> None:
-        """Record each node's median degree in the steady state, for every graph."""
-        assert self.zero is not None
-        since = self.zero - self.hold_s() - 1e-6
-        steady = [seen for seen in self._recent if seen.t >= since] or list(self._recent)[-1:]
-        for kind in {*OBSERVED_GRAPHS, *(name for seen in steady for name in seen.reported)}:
-            samples = [d for seen in steady if (d := _degrees(seen, kind, self.roster.members)) is not None]
-            if samples:
-                self.memory.degrees[kind] = {
-                    n: statistics.median_low(d[n] for d in samples if n in d) for n in set().union(*samples)
-                }
-
-
-def _degrees(seen: Snapshot, kind: str, nodes: tuple[str, ...]) -> dict[str, int] | None:
-    """Return each node's degree in a graph; None if the graph was not observed."""
-    if kind not in OBSERVED_GRAPHS:
-        graph = seen.reported.get(kind)
-        if graph is None or (graph.unknown and not graph.is_mutual):
-            return None
-        peers = graph_algorithms.neighbours(graph.edges, nodes)
-        return {n: len(peers[n]) for n in nodes if n not in graph.unknown}
-    if kind != "reach":
-        edges = seen.overlay if kind == "overlay" else seen.sockets
-        return (
-            None
-            if edges is None
-            else {n: len(near) for n, near in graph_algorithms.neighbours(edges, nodes).items()}
-        )
-    if seen.reach is None:
-        return None
-    members = frozenset(nodes)
-    blocks, cut = [block & members for block in seen.reach[0]], seen.reach[1]
-    degrees = dict.fromkeys(nodes, 0)
-    for i, block in enumerate(blocks):
-        linked = (j for j in range(len(blocks)) if (i, j) not in cut and (j, i) not in cut)
-        degrees |= dict.fromkeys(block, sum(len(blocks[j]) - (i == j) for j in linked))
-    return degrees

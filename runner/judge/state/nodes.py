@@ -115,7 +115,8 @@ class NodeTracker:
         self._out: set[str] = set()
         self._away: set[str] = set()
         """Nodes that were down, paused or still starting at the latest sample."""
-        self._wiped: set[str] = set()
+        self._wiped: dict[str, float] = {}
+        """Node → when a fault wiped its disk, until its first response after that."""
         self._started: dict[str, float] = {}
         self._answered: set[str] = set()
         self._settled: set[str] = set()
@@ -152,7 +153,7 @@ class NodeTracker:
 
     def changed(self, change: AppliedState) -> None:
         """Record the nodes that a model change wipes or restarts."""
-        self._wiped |= change.wiped()
+        self._wiped |= dict.fromkeys(change.wiped(), change.at)
         renewed = self._line.restarted(nextafter(change.at, -inf), change.at)
         self._ending |= renewed
         self._starting |= dict.fromkeys(renewed, change.at)
@@ -210,6 +211,7 @@ class NodeTracker:
         found: dict[str, NodeView] = {}
         changes: list[Change] = []
         alike: dict[tuple[int, int], ParsedEntry] = {}  # Many nodes share their entry and previous facts.
+        self._take_logged_values(t, event)
         calm = not (busy or clocks or self._wiped)
         for name in names:
             view, entry = before.get(name), entries.get(name)
@@ -230,6 +232,9 @@ class NodeTracker:
                 view = self._by_model(t, view, wanted.get(name, "running"))
             found[name] = view
         self._memory.record(t, changes)
+        for fact, heights in (event.get("unchained") or {}).items():
+            if fact in self._memory.ledgers:
+                self._memory.ledgers[fact].unchained.update((height, listed) for height, listed in heights)
         if any(said.confirms for said in alike.values()):
             for name, entry in entries.items():
                 self._memory.confirm(t, name, entry.get("confirmed", NOTHING))
@@ -255,7 +260,7 @@ class NodeTracker:
         if told is not True or not answers or self._starting:
             self._answers(t, name, answers)
         if self._wiped and answers and self._has_lost_its_disk(name, t):
-            self._wiped.discard(name)
+            del self._wiped[name]
             self._memory.forget(name)
             changes.append((name, _with_height(said.facts), said.points))
         elif said.is_new:
@@ -281,9 +286,24 @@ class NodeTracker:
 
     def _has_lost_its_disk(self, node: str, t: float) -> bool:
         """Return whether a response at ``t`` is the first one after a wipe, not a late one from before it."""
-        if node not in self._wiped or node in self._ending or t < self._starting.get(node, t):
+        if t <= self._wiped.get(node, inf):  # a sample can be journaled after a change that it precedes
             return False
-        return self._line.status(t, node) != "down"
+        if self._has_restarted_empty(node, t):
+            return True
+        is_old = node in self._ending or t < self._starting.get(node, t)
+        return not is_old and self._line.status(t, node) != "down"
+
+    def _has_restarted_empty(self, node: str, t: float) -> bool:
+        return any(self._wiped.get(node, inf) <= at <= t for at in self._memory.restarts.get(node, ()))
+
+    def _take_logged_values(self, t: float, event: SampleEvent) -> None:
+        """Record the log lines' values that precede the sample's own facts."""
+        lines = event.get("logged") or {}
+        # Around a wipe, the lines of the old process cannot be told from those of the new one.
+        usable = {node: of for node, of in lines.items() if not self._has_restarted_empty(node, inf)}
+        self._memory.record_logged(t, usable)
+        for node, facts in (event.get("skipped") or {}).items():
+            self._memory.skipped_lines |= {(fact, node): t for fact in facts}
 
     def _date_facts(self, t: float, node: str, said: ParsedEntry) -> None:
         """Record when facts were polled, and when they appeared or disappeared."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
+from dataclasses import replace
 
 from runner.judge.state.peer_directory import PeerDirectory
 from runner.observers.peer_lists import ERROR_PREFIX, ID_FACT, PREFIX, list_fact
@@ -28,15 +29,20 @@ class ReportedGraphTracker:
             self._directory.add_address(node, address)
         self._resolved.clear()
 
-    def update(self, nodes: Mapping[str, NodeView], facts: Iterable[str]) -> Mapping[str, ReportedGraph]:
-        """Return the graphs of a sample. ``facts`` names all facts that any node has reported."""
+    def update(
+        self, nodes: Mapping[str, NodeView], facts: Iterable[str], t: float
+    ) -> Mapping[str, ReportedGraph]:
+        """Return the graphs of the sample at ``t``. ``facts`` names all facts that any node has reported."""
         names = sorted({f.partition(":")[2] for f in facts if f.startswith((PREFIX, ERROR_PREFIX))})
         if not names:
             return {}
         live = [nodes[n] for n in self._roster.members if nodes[n].status in ("running", "starting")]
         self._learn_ids(nodes.values(), live)
         for name in names:
-            if (graph := self._graph(name, live)) != self._graphs.get(name):
+            if (graph := self._graph(name, live)) != (old := self._graphs.get(name)):
+                lists, since = graph.lists, old.one_sided if old else {}
+                pairs = ((a, b) for a, peers in lists.items() for b in peers if a not in lists.get(b, (a,)))
+                graph = replace(graph, one_sided={pair: since.get(pair, t) for pair in pairs})
                 self._graphs = {**self._graphs, name: graph}
         return self._graphs
 

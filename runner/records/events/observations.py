@@ -33,6 +33,9 @@ class SampleEvent(FromHost):
     n: int
     key: bool
     nodes: Mapping[str, NodeEntry]
+    logged: NotRequired[dict[str, list[dict[str, Any]]]]
+    skipped: NotRequired[dict[str, list[str]]]
+    unchained: NotRequired[dict[str, list[list[int]]]]
     graph: NotRequired[Mapping[str, Pairs] | None]
     reach: NotRequired[Mapping[str, Any]]
     udp: NotRequired[UdpStatus | None]

@@ -180,10 +180,11 @@ def test_a_flood_is_batched_and_hides_no_other_match(log):
     assert sum(count or 1 for count in log.values("line", "count")) == 100_002
 
 
-def test_a_flood_of_facts_keeps_the_latest_value_of_each(log):
+def test_a_flood_of_facts_is_cut_to_its_first_lines_and_the_latest_values(log):
     log.follow(facts={"match": r"h=(?P<height>\d+)|p=(?P<peers>\d+)", "facts": True})
     log.write(b"p=3\n" + b"".join(b"h=%d\n" % i for i in range(1000)))
-    assert log.read() == ["p=3", "h=999"]
+    assert log.read() == ["p=3", *(f"h={i}" for i in range(499)), "h=999"]
+    assert log.values("line", "skipped")[-2:] == [None, True]
 
 
 def test_a_pipe_is_not_a_readable_log(log, tmp_path):

@@ -16,8 +16,7 @@ def result(chains, expression, since=0.0, phase="always"):
     history = History()
     nodes = [{"name": n, "group": "g", "index": i} for i, n in enumerate(chains.names)]
     for event in [{"event": "run", "t": 0.0, "audits": True, "nodes": nodes}, *chains.events]:
-        if event["event"] != "step":
-            history.feed(event)
+        history.feed({"step": "hit", **event} if event["event"] == "step" else event)
     view = view_of(history, history.snapshot, phase=phase, since=since, begun=3.2, units={})
     return evaluate(that(expression), view).answer
 
@@ -146,3 +145,18 @@ def test_a_replay_from_below_the_first_observed_height_is_not_a_reorg():
 
 def test_a_rewind_whose_old_blocks_were_not_read_again_is_unknown():
     assert result(rewound(680, True).run(20), "reorg_depth <= 3") is UNKNOWN
+
+
+@pytest.mark.parametrize(("phase", "since"), [("always", 3.2), ("after", 14.2)])
+@pytest.mark.parametrize(("first", "expected"), [(20, VIOLATED), (25, HELD)])
+def test_a_prefix_reaches_up_to_the_latest_fault(phase, since, first, expected):
+    chains = PolledChains(replacing(first, at=14), expect=[{"always": "prefix_intact"}])
+    chains.write("step", trial="hit.1", start=3.2, end=4.2)
+    chains.write("step", trial="hit.2", start=12.2, end=14.2)
+    assert result(chains.run(20), "prefix_intact", since=since, phase=phase) is expected
+
+
+def test_the_genesis_block_is_no_prefix():
+    chains = PolledChains(tip=lambda node, t: max(0, int(t) - 8), expect=[{"always": "prefix_intact"}])
+    chains.write("step", trial="hit", start=3.2, end=6.2)
+    assert result(chains.run(20), "prefix_intact", since=6.2, phase="after") is UNKNOWN

@@ -49,7 +49,7 @@ class Block(NamedTuple):
 class Pattern:
     """A compiled pattern.
 
-    With ``facts``, only the latest values of its groups matter. With ``ids``, every value of its group does.
+    With ``facts``, every change in its groups' values matters. With ``ids``, every value of its group does.
     """
 
     def __init__(self, source: str, *, facts: bool = False, ids: bool = False) -> None:

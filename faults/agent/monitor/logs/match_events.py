@@ -15,6 +15,8 @@ _BATCH_S = 1.0
 MAX_IDS = 1000
 """Message IDs of one node and pattern between two flushes, which are a second apart."""
 MAX_ID_LENGTH = 256
+MAX_FACT_LINES = 500
+"""Lines with facts of one node and pattern between two flushes. Beyond that, only the latest are sent."""
 
 
 @dataclass
@@ -33,7 +35,9 @@ class Matches:
         self._sent: Counter[tuple[str, str]] = Counter()
         self._ids: Counter[tuple[str, str]] = Counter()
         self._batches: dict[tuple[str, str], _Batch] = {}
-        self._facts: dict[tuple[str, str, tuple[bool, ...]], tuple[str, Interval]] = {}
+        self._fact_lines: Counter[tuple[str, str]] = Counter()
+        self._facts: dict[tuple[str, str, tuple[bool, ...]], tuple[str, Interval, bool]] = {}
+        """The latest line beyond the limit for each combination of facts, and whether it replaced another."""
         self._gaps: dict[tuple[str, str, str | None], Interval] = {}
 
     def add(self, node: str, name: str, pattern: Pattern, lines: Sequence[str], written: Interval) -> None:
@@ -42,10 +46,7 @@ class Matches:
             self._add_ids(node, name, pattern, lines, written)
             return
         if pattern.facts:
-            for match in filter(None, map(pattern.regex.search, lines)):
-                groups = node, name, tuple(group is None for group in match.groups())
-                self._facts.pop(groups, None)  # keep the order of writing
-                self._facts[groups] = pattern.excerpt(match.string), written
+            self._add_facts(node, name, pattern, lines, written)
             return
         key = node, name
         single = lines[: BURST - self._sent[key]]
@@ -61,6 +62,22 @@ class Matches:
         batch = self._batches[key]
         batch.first, batch.last = min(batch.first, written), max(batch.last, written)
         batch.count += len(lines) - len(single)
+
+    def _add_facts(
+        self, node: str, name: str, pattern: Pattern, lines: Sequence[str], written: Interval
+    ) -> None:
+        previous = None
+        for match in filter(None, map(pattern.regex.search, lines)):
+            if match.groups() == previous:
+                continue
+            previous = match.groups()
+            if self._fact_lines[node, name] < MAX_FACT_LINES:
+                self._fact_lines[node, name] += 1
+                self._line(node, name, pattern.excerpt(match.string), written)
+                continue
+            groups = node, name, tuple(group is None for group in previous)
+            skipped = self._facts.pop(groups, None) is not None  # keep the order of writing
+            self._facts[groups] = pattern.excerpt(match.string), written, skipped
 
     def _add_ids(
         self, node: str, name: str, pattern: Pattern, lines: Sequence[str], written: Interval
@@ -78,15 +95,16 @@ class Matches:
         self._gaps[node, cause, pattern] = Interval(min(known[0], written[0]), max(known[1], written[1]))
 
     def flush_facts(self) -> None:
-        """Send the latest matching log line for each combination of facts that such lines provide."""
-        for (node, name, _), (text, written) in self._facts.items():
-            self._line(node, name, text, written)
+        """Send the latest line of a flood for each combination of facts that its lines provide."""
+        for (node, name, _), (text, written, skipped) in self._facts.items():
+            self._line(node, name, text, written, skipped=skipped)
         self._facts.clear()
 
     def flush(self) -> None:
         """Send all log events that rate limiting has delayed."""
         self.flush_facts()
         self._ids.clear()
+        self._fact_lines.clear()
         self._sent -= Counter(self._sent.keys() - self._batches.keys())
         for key in list(self._batches):
             self._send_batch(key)

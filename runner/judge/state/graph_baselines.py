@@ -1,0 +1,85 @@
+"""Measures the nodes' degrees in the steady state, and again just before each fault."""
+
+from __future__ import annotations
+
+import statistics
+from collections import Counter, deque
+from collections.abc import Sequence
+from dataclasses import replace
+from itertools import chain
+
+from runner.observers.peer_lists import OBSERVED_GRAPHS
+from runner.predicates import graph_algorithms
+from runner.predicates.baselines import GraphBaseline
+from runner.predicates.fact_history import FactHistory
+from runner.predicates.snapshot import Snapshot
+
+FAULT_SAMPLES = 3
+"""Samples before a fault whose median is its baseline: the fewest that are robust to one outlier."""
+
+
+class GraphBaselines:
+    """Keeps the graphs of the latest samples, and adds baselines to the ``memory``."""
+
+    def __init__(self, memory: FactHistory) -> None:
+        self._memory = memory
+        self._recent: deque[Snapshot] = deque(maxlen=64)
+
+    def add_sample(self, seen: Snapshot, nodes: tuple[str, ...]) -> None:
+        """Take a sample, after measuring the baseline of each fault that began before it."""
+        baselines = self._memory.graph_baselines
+        for start, _ in self._memory.faults if baselines else ():
+            if baselines[-1].t < start < seen.t:
+                self._measure(start, [one for one in self._recent if one.t <= start][-FAULT_SAMPLES:], nodes)
+        self._recent.append(replace(seen, nodes={}))
+
+    def add_steady_state(self, t: float, hold_s: float, nodes: tuple[str, ...]) -> None:
+        """Measure the baseline of a steady state that was reached at ``t``."""
+        steady = [seen for seen in self._recent if seen.t >= t - hold_s - 1e-6]
+        self._measure(t, steady or list(self._recent)[-1:], nodes)
+        self._recent = deque(self._recent, maxlen=2 * FAULT_SAMPLES)
+
+    def _measure(self, t: float, samples: Sequence[Snapshot], nodes: tuple[str, ...]) -> None:
+        baselines = self._memory.graph_baselines
+        degrees, mutual = (
+            (dict(baselines[-1].degrees), baselines[-1].mutual) if baselines else ({}, frozenset())
+        )
+        for kind in {*OBSERVED_GRAPHS, *(name for seen in samples for name in seen.reported)}:
+            if known := [d for seen in samples if (d := _degrees(seen, kind, nodes)) is not None]:
+                medians = (
+                    known[0]
+                    if all(d == known[0] for d in known)
+                    else {
+                        n: statistics.median_low(d[n] for d in known if n in d) for n in set().union(*known)
+                    }
+                )
+                degrees[kind] = {**degrees.get(kind, {}), **{n: d for n, d in medians.items() if d}}
+        mutual |= {name for seen in samples for name, graph in seen.reported.items() if graph.is_mutual}
+        baselines.append(GraphBaseline(t, degrees, mutual))
+
+
+def _degrees(seen: Snapshot, kind: str, nodes: tuple[str, ...]) -> dict[str, int] | None:
+    """Return each node's degree in a graph; None if the graph was not observed."""
+    if kind not in OBSERVED_GRAPHS:
+        graph = seen.reported.get(kind)
+        if graph is None or (graph.unknown and not graph.is_mutual):
+            return None
+        peers = graph_algorithms.neighbours(graph.edges, nodes)
+        return {n: len(peers[n]) for n in nodes if n not in graph.unknown}
+    if kind != "reach":
+        edges = seen.overlay if kind == "overlay" else seen.sockets
+        if edges is None:
+            return None
+        ends = Counter(chain.from_iterable(edges))
+        if others := ends.keys() - nodes:
+            ends = Counter(chain.from_iterable(filter(others.isdisjoint, edges)))
+        return {node: ends[node] for node in nodes}
+    if seen.reach is None:
+        return None
+    members = frozenset(nodes)
+    blocks, cut = [block & members for block in seen.reach[0]], seen.reach[1]
+    degrees = dict.fromkeys(nodes, 0)
+    for i, block in enumerate(blocks):
+        linked = (j for j in range(len(blocks)) if (i, j) not in cut and (j, i) not in cut)
+        degrees |= dict.fromkeys(block, sum(len(blocks[j]) - (i == j) for j in linked))
+    return degrees

@@ -1,0 +1,37 @@
+"""Which earlier moment a predicate compares the present with. Times are seconds on the run clock."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import TYPE_CHECKING, NamedTuple
+
+if TYPE_CHECKING:
+    from runner.predicates.instant import Instant
+
+
+class GraphBaseline(NamedTuple):
+    """The graphs in the steady state, or just before a fault that starts at ``t``."""
+
+    t: float
+    degrees: Mapping[str, Mapping[str, float]]
+    """Graph → node → its median degree, or its last one above zero."""
+    mutual: frozenset[str]
+    """The reported graphs in which peers have been seen to list each other."""
+
+
+def graph_baseline(view: Instant) -> GraphBaseline | None:
+    """Return the graphs from before the judged fault, and before earlier faults that still affected them.
+
+    A fault that outlasts the opening of the window is part of the baseline.
+    """
+    at = view.begun
+    for start, end in reversed(view.memory.faults) if view.phase in ("during", "after") else ():
+        if start < at and at - view.lately_s < end <= view.since:
+            at = start
+    baselines = view.memory.graph_baselines
+    return next((one for one in reversed(baselines) if one.t <= at), baselines[0] if baselines else None)
+
+
+def fault_starts(view: Instant, until: float) -> list[float]:
+    """Return the start of the window's own fault, and those of later faults up to ``until``, in order."""
+    return [view.begun, *(start for start, _ in view.memory.faults if view.begun < start <= until)]

@@ -1,0 +1,117 @@
+"""Evidence that a node's latest facts do not show: earlier log lines, and older blocks in a list."""
+
+import json
+
+import pytest
+
+from runner.engine.observe.queries import build_queries
+from runner.engine.observe.sampler import Sampler
+from runner.judge.expressions import evaluate
+from runner.judge.judge import view_of
+from runner.judge.state.history import History
+from runner.scenario import load
+from tests.builders.journals import that
+
+SEALED = r"sealed (?P<sealed>\d+) (?P<hash>\S+)"
+LOGGED = [{"log": SEALED}, {"facts": {"signed": ["sealed", "hash"]}}]
+
+
+class Run:
+    """The sampler's events, fed to the judge's history."""
+
+    def __init__(self, observe, count=1):
+        network = {"driver": "local", "nodes": {"count": count, "run": ["x"]}, "observe": observe}
+        scenario = load({"seatrial": 1, "network": network}).scenario
+        self.names = tuple(f"n{i + 1}" for i in range(count))
+        self.sampler, self.history, self.t = (
+            Sampler(self.names, build_queries(scenario, self.names)),
+            History(),
+            0.0,
+        )
+        self.history.feed({"event": "run", "t": 0.0, "nodes": [{"name": name} for name in self.names]})
+
+    def log(self, *lines, pattern=SEALED, **options):
+        for line in lines:
+            self.sampler.add_log_line("n1", pattern, line, self.t, lambda node, at: at, **options)
+        return self
+
+    def sample(self, bodies=None, alive=True):
+        self.t += 0.5
+        bodies = {node: json.dumps(body) for node, body in (bodies or {}).items()}
+        sample = {"at": self.t, "answers": dict.fromkeys(bodies, True), "bodies": bodies}
+        event = self.sampler.convert(sample, self.t, lambda node, at: at, None, {"n1": alive})
+        self.history.feed({"event": "sample", "t": self.t, **json.loads(json.dumps(event))})
+        return self
+
+    def result(self, check):
+        view = view_of(self.history, self.history.snapshot, phase="always", since=0.4, begun=0.4, units={})
+        return evaluate(that(check), view).answer.value
+
+
+@pytest.mark.parametrize(
+    ("lines", "check", "expected"),
+    [
+        (["2 b", "3 c"], {"never_back": "signed"}, "held"),
+        (["2 b", "2 x", "3 c"], {"never_back": "signed"}, "violated"),
+        (["2 b", "2 x", "3 c"], {"no_conflict": "signed"}, "violated"),
+        (["0 z", "3 c"], {"never_back": "sealed"}, "violated"),
+        (["1 x", "1 a"], {"unchanged": "hash"}, "violated"),
+        (["9 x", "1 a"], "sealed < 5", "violated"),
+        (["9 x", "1 a"], {"not": "sealed > 5"}, "violated"),
+        (["4 x", "1 a"], "sealed < 5", "held"),
+    ],
+)
+def test_every_log_line_between_two_samples_counts(lines, check, expected):
+    run = Run(LOGGED).log("sealed 1 a").sample().log(*(f"sealed {line}" for line in lines)).sample()
+    assert run.result(check) == expected
+
+
+@pytest.mark.parametrize(("again", "expected"), [("2 x", "violated"), ("2 b", "held")])
+def test_a_line_just_before_an_exit_counts(again, expected):
+    run = Run(LOGGED).log("sealed 1 a").sample().log("sealed 2 b").sample(alive=False)
+    assert run.log(f"sealed {again}").sample().result({"never_back": "signed"}) == expected
+
+
+def test_dropped_lines_are_a_gap():
+    run = Run(LOGGED).log("sealed 1 a").sample().log("sealed 900 z", skipped=True).sample()
+    assert run.result({"never_back": "signed"}) == "unknown"
+
+
+def test_a_height_is_not_paired_with_the_hash_of_an_earlier_line():
+    pattern = r"height (?P<sealed>\d+)|hash (?P<hash>\S+)"
+    run = Run([{"log": pattern}, LOGGED[1]]).log("height 1", "hash a", pattern=pattern).sample()
+    assert run.log("height 2", "hash b", pattern=pattern).sample().result({"never_back": "signed"}) == "held"
+
+
+def test_a_logged_value_does_not_count_if_a_query_provides_the_fact():
+    run = Run([{"http": "/", "ports": {"api": 80}, "facts": {"sealed": "h"}}, LOGGED[0]]).sample(
+        {"n1": {"h": 7}}
+    )
+    assert (
+        run.log("sealed 1 a", "sealed 2 b").sample({"n1": {"h": 8}}).result({"never_back": "sealed"})
+        == "held"
+    )
+
+
+@pytest.mark.parametrize(
+    ("differs", "expected"),
+    [
+        pytest.param(lambda height, tip: 4 <= height <= 6, "violated", id="lasting"),
+        pytest.param(lambda height, tip: height == 4, "violated", id="no longer listed"),
+        pytest.param(lambda height, tip: height == 6 and tip < 9, "held", id="repaired"),
+        pytest.param(lambda height, tip: height >= 2 and tip < 9, "held", id="reorg deeper than the list"),
+    ],
+)
+def test_equal_tips_do_not_hide_a_difference_at_a_lower_height(differs, expected):
+    def layers(node, tip):
+        return [
+            {"n": h, "hash": f"{node == 'n2' and differs(h, tip)}{h}"}
+            for h in range(max(0, tip - 4), tip + 1)
+        ]
+
+    run = Run(
+        {"http": "/", "ports": {"api": 80}, "facts": {"state": {"each": "all", "point": ["n", "hash"]}}}, 3
+    )
+    for tip in range(1, 11):
+        run.sample({node: {"all": layers(node, tip)} for node in run.names})
+    assert run.result({"agree": "state"}) == expected
