@@ -142,11 +142,10 @@ class Triggers:
 
     def _record_postponement(self, step: Step, due_s: float, start_s: float) -> None:
         """Journal that a step starts later than it was due. The judge decides whether that is too late."""
-        is_protocol_time = step.at is not None and step.at.anchor in ("next", "nth")
-        may_wait = step.fault.graphs_needed() and not is_protocol_time  # for up to GRAPH_WAIT_S
-        if start_s > due_s + REDRAW_S and step.at is not None and not may_wait:
-            zero = self._clock.zero or 0.0
-            self._write("postponed", step=step.name, due=zero + due_s, start=zero + start_s)
+        if step.at is not None and start_s > due_s + REDRAW_S:
+            zero, is_protocol = self._clock.zero or 0.0, step.at.anchor in ("next", "nth")
+            due, start = zero + due_s, zero + start_s
+            self._write("postponed", step=step.name, due=due, start=start, protocol_time=is_protocol)
 
     def _announce(self, action: str, reason: str, now: float) -> None:
         """Report from time to time why a step's condition is not met."""

@@ -18,54 +18,59 @@ from runner.records.verdict import Evidence
 
 TIMING, EFFECT = "start of the fault", "effect on the nodes"
 """The subjects of this module's evidence."""
-POSTPONED_S = 1.0
-"""The time by which a step may be scheduled late, in addition to one sampling interval."""
-LATE_FRACTION, LATE_MIN_S, LATE_MAX_S = 0.25, 2.0, 10.0
-"""A scheduled fault may be applied late by this fraction of its duration, within these bounds."""
+PROTOCOL_TIME_S = 1.0
+"""The time by which a step may miss a protocol time, in addition to one sampling interval."""
+SHIFT_S = 12.0
+"""The delay allowed for other faults that keep their duration. It covers the wait for a peer graph."""
+LATE_FRACTION, LATE_MIN_S = 0.25, 2.0
+"""A fault with a fixed end may lose this fraction of its duration, or at least this time."""
 NEAR_LIMIT = 0.9
 """The fraction of a memory limit from which a node counts as constrained by it."""
+CHECK_LOAD = "reduce the load on the hosts, and repeat the run"
 
 EffectCheck = Callable[[JournalIndex, Occurrence], str]
 """Returns why an occurrence is not known to have touched the nodes, or an empty string."""
 
 
-def missing_effects(
+def missing_effect(
     index: JournalIndex, trial: Occurrence, intervals: Sequence[Interval]
-) -> tuple[Evidence, ...]:
-    """Return the reasons why a fault whose mechanism is verified does not count.
+) -> tuple[Evidence, str] | None:
+    """Return why a fault whose mechanism is verified does not count, and the remedy.
 
     Journals of earlier versions lack the measurements, so their faults count.
     """
     if not index.header.get("records_effects"):
-        return ()
-    late = [
-        Evidence(TIMING, "at the planned time", why, t, None) for t, why in _delays(index, trial, intervals)
-    ]
-    checks = [_BY_CLAIM[claim] for claim in sorted(trial.claims & _BY_CLAIM.keys())]
-    reasons = [check(index, trial) for check in (*checks, *([_twins] if trial.kind == "twins" else ()))]
-    untouched = [Evidence(EFFECT, "the nodes are affected", why, trial.start, None) for why in reasons if why]
-    return (*late[:1], *untouched)
+        return None
+    for why, remedy in _delays(index, trial, intervals):
+        return Evidence(TIMING, "at the planned time", why, trial.start, None), remedy
+    for name, (check, remedy) in _CHECKS.items():
+        if name in (trial.kind, *trial.claims) and (why := check(index, trial)):
+            return Evidence(EFFECT, "the nodes are affected", why, trial.start, None), remedy
+    return None
 
 
 def _delays(
     index: JournalIndex, trial: Occurrence, intervals: Sequence[Interval]
-) -> Iterator[tuple[float, str]]:
-    """Yield the time and description of each start that was too late."""
+) -> Iterator[tuple[str, str]]:
+    """Yield the description and remedy of each start that was too late."""
     for event in index.effects:
         if event["event"] == "postponed" and event["step"] == trial.step:
             late_s = trial.start - event["due"]
-            is_own = event["start"] - TOLERANCE_S <= trial.start <= event["start"] + POSTPONED_S
-            if is_own and late_s > POSTPONED_S + index.every():
-                cause = ", which was before the steady state" if event["due"] < index.start else ""
-                yield (
-                    trial.start,
-                    f"it began {late_s:.1f} s after its planned time{cause}; choose a later 'at'",
-                )
+            allowed_s = index.every() + (PROTOCOL_TIME_S if event["protocol_time"] else SHIFT_S)
+            if abs(trial.start - event["start"]) <= PROTOCOL_TIME_S and late_s > allowed_s:
+                why = f"it began {late_s:.1f} s after its planned time"
+                if event["due"] < index.start:
+                    yield (
+                        f"{why}, which was before the steady state",
+                        "set a later 'at', such as 'next epoch'",
+                    )
+                else:
+                    yield why, CHECK_LOAD
     for interval in intervals:
         length_s = (index.closed if interval.end is None else interval.end) - interval.start
-        began = _applied_at(index, trial, interval)
-        if began - interval.start > min(max(LATE_FRACTION * length_s, LATE_MIN_S), LATE_MAX_S):
-            yield began, f"it was applied {began - interval.start:.1f} s late; check the load of the hosts"
+        allowed_s = min(max(LATE_FRACTION * length_s, LATE_MIN_S), SHIFT_S) if length_s else SHIFT_S
+        if (late_s := _applied_at(index, trial, interval) - interval.start) > allowed_s:
+            yield f"it was applied {late_s:.1f} s late", CHECK_LOAD
 
 
 def _applied_at(index: JournalIndex, trial: Occurrence, interval: Interval) -> float:
@@ -93,7 +98,7 @@ def _ports(index: JournalIndex, trial: Occurrence) -> str:
     senders, problem = _senders(index, trial)
     if senders:
         return ""
-    return problem or "no node used the blocked ports across the cut; check 'ports', or lengthen the fault"
+    return problem or "no node used the blocked ports across the cut"
 
 
 def _twins(index: JournalIndex, trial: Occurrence) -> str:
@@ -103,7 +108,7 @@ def _twins(index: JournalIndex, trial: Occurrence) -> str:
             return f"the twin {crash.node} exited at {crash.t - index.start:.1f} s ({crash.how}){crash.quote}"
     senders, problem = _senders(index, trial)
     if alone := [name for name in twins if name not in senders]:
-        return problem or f"the twin {names(alone)} had no connection to its side; check the spare's peers"
+        return problem or f"the twin {names(alone)} had no connection to its side"
     return ""
 
 
@@ -112,10 +117,7 @@ def _dns(index: JournalIndex, trial: Occurrence) -> str:
     drops = (event for event in index.effects if event["event"] == "dns_dropped")
     if any(e["node"] in trial.targets and e["from"] < end and start < e["t"] for e in drops):
         return ""
-    return (
-        f"no DNS response to {names(trial.targets)} was dropped, so the names were cached or not queried; "
-        "check 'fail', or restart the nodes during the fault"
-    )
+    return f"no DNS response to {names(trial.targets)} was dropped: the names were cached or not queried"
 
 
 def _memory(index: JournalIndex, trial: Occurrence) -> str:
@@ -135,7 +137,13 @@ def _memory(index: JournalIndex, trial: Occurrence) -> str:
                 peak = max(peak, used)
             if any(c.node == node and interval.start <= c.t <= end for c in index.processes.crashes):
                 return ""  # an OOM kill can precede the first sample
-    return f"no target reached the memory limit; peak usage was {format_bytes(peak)}, so lower 'memory'"
+    return f"no target reached the memory limit; peak usage was {format_bytes(peak)}"
 
 
-_BY_CLAIM: Mapping[str, EffectCheck] = {"port_cut": _ports, "dns": _dns, "starved": _memory}
+_CHECKS: Mapping[str, tuple[EffectCheck, str]] = {
+    "port_cut": (_ports, "set 'ports' to a port that the nodes use, or lengthen the fault"),
+    "twins": (_twins, "give the spare peers on its side, and disable its double-sign protection"),
+    "dns": (_dns, "list names that the nodes query in 'fail', or restart the nodes during the fault"),
+    "starved": (_memory, "lower 'memory', or add a workload"),
+}
+"""Claim or fault kind → its check and remedy."""

@@ -14,7 +14,7 @@ from runner.judge.claims.claim import claims, instantaneous_claims
 from runner.judge.claims.disk_wipes import unverified_wipe, wipe_evidence
 from runner.judge.claims.escapes import escape_evidence, escaped
 from runner.judge.claims.result import TOLERANCE_S, ClaimResult
-from runner.judge.fault_effects import missing_effects
+from runner.judge.fault_effects import missing_effect
 from runner.judge.state.index import JournalIndex
 from runner.judge.state.occurrences import Interval, Occurrence
 from runner.predicates.share import names
@@ -34,6 +34,8 @@ class Proof:
     reason: str
     ended_by: EndedBy
     evidence: tuple[records.Evidence, ...] = ()
+    remedy: str = ""
+    """How to give the fault an effect, if it had none."""
 
     @property
     def effective_at(self) -> float | None:
@@ -69,7 +71,7 @@ class Proof:
             tuple(records.Evidence(e.what, e.expected, e.seen, at(e.at_s), e.agrees) for e in self.evidence),
             self.trial.stays,
             self.reason,
-            self._remedy() if self.effective is None else "",
+            (self.remedy or self._remedy()) if self.effective is None else "",
         )
 
 
@@ -111,11 +113,13 @@ def _prove(account: JournalIndex, trial: Occurrence) -> Proof:
         effective, why = None, unseen
     if effective and (unseen := unverified_wipe(trial, disks)):
         effective, why = None, unseen
-    if effective and (missing := missing_effects(account, trial, actual)):
-        effective, why, evidence = None, missing[0].seen, evidence + missing
+    remedy = ""
+    if effective and (missing := missing_effect(account, trial, actual)):
+        lacking, remedy = missing
+        effective, why, evidence = None, lacking.seen, (*evidence, lacking)
     if healed and in_reach is not trial:
         healed, left = None, _unreachable_reason(account, trial, float("inf"))
-    return Proof(trial, shown, effective, healed, why or left, ended_by, evidence)
+    return Proof(trial, shown, effective, healed, why or left, ended_by, evidence, remedy)
 
 
 def _until_lost(account: JournalIndex, trial: Occurrence, actual: list[Interval], ended_by: EndedBy) -> Proof:
@@ -126,7 +130,7 @@ def _until_lost(account: JournalIndex, trial: Occurrence, actual: list[Interval]
     )
     seen = [replace(i, end=lost if i.end is None else min(i.end, lost)) for i in actual if i.start < lost]
     shown = tuple(replace(_verify_interval(account, trial, i), healed=None) for i in seen)
-    effective = _overall(trial, shown, ())[0] if shown and not missing_effects(account, trial, seen) else None
+    effective = _overall(trial, shown, ())[0] if shown and not missing_effect(account, trial, seen) else None
     return Proof(
         trial,
         shown if effective else (),

@@ -149,6 +149,7 @@ class PostponedEvent(Stamped):
     step: str
     due: float
     start: float
+    protocol_time: bool
 
 
 class ResetEvent(FromHost):

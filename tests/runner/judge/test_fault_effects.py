@@ -91,11 +91,18 @@ def test_every_twin_must_connect_and_run_until_the_heal(senders, exits_at, lacki
 
 
 @pytest.mark.parametrize(
-    ("step", "due", "start", "lacking"),
-    [("split", -20.0, 10.0, [TIMING]), ("split", 9.2, 10.0, []), ("other", -20.0, 10.0, [])],
+    ("step", "due", "protocol_time", "lacking"),
+    [
+        ("split", 7.0, True, [TIMING]),
+        ("split", 9.2, True, []),
+        ("split", 7.0, False, []),
+        ("split", -20.0, False, [TIMING]),
+        ("other", -20.0, True, []),
+    ],
 )
-def test_a_step_that_missed_its_time_is_unverified(step, due, start, lacking):
-    assert missing(split().add("postponed", 9.9, step=step, due=due, start=start)) == lacking
+def test_a_step_that_missed_its_time_is_unverified(step, due, protocol_time, lacking):
+    journal = split().add("postponed", 9.9, step=step, due=due, start=10.0, protocol_time=protocol_time)
+    assert missing(journal) == lacking
 
 
 @pytest.mark.parametrize(("late_s", "lacking"), [(1.0, []), (3.0, [TIMING])])
