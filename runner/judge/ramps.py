@@ -16,10 +16,14 @@ from runner.scenario.model import Is, Named, That
 
 def covers_ramps(that: That, occurrence: Occurrence, bystanders: Set[str], *, rolls: bool) -> bool:
     """Return whether the fault rolls or stops nodes, and no sampled condition may require its full effect."""
-    if not (rolls or occurrence.claims <= STOPPING_CLAIMS):
+    if not (rolls or _stops_nodes(occurrence)):
         return False
     sampled = (part for part in conjuncts(that) if not is_cumulative(part))
     return not any(_may_require_effect(part, occurrence, bystanders) for part in sampled)
+
+
+def _stops_nodes(occurrence: Occurrence) -> bool:
+    return not STOPPING_CLAIMS.isdisjoint(occurrence.claims)
 
 
 def _may_require_effect(that: That, occurrence: Occurrence, bystanders: Set[str]) -> bool:
@@ -29,7 +33,7 @@ def _may_require_effect(that: That, occurrence: Occurrence, bystanders: Set[str]
         return True
     # A stopped node is exempt, but a bound on other targets may describe the fault, as in 'version == v2'.
     spares_targets = occurrence.step in (that.but or ()) or (that.of and bystanders >= set(that.of))
-    return not (spares_targets or occurrence.claims <= STOPPING_CLAIMS)
+    return not (spares_targets or _stops_nodes(occurrence))
 
 
 def ramp_caveats(occurrence: Occurrence, whole: Span, common: Span) -> tuple[str, ...]:

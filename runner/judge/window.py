@@ -163,7 +163,8 @@ class Window:
                 if track.needs_sample(view):
                     track.evaluate(view)
             return
-        is_open = not (self.finished or self.is_over(t))
+        # A sample can be journaled after a later event, which has closed the window.
+        is_open = t <= self.end + EPSILON or not (self.finished or self.is_over(t))
         if is_open:
             self._feed_tracks(view)
         elif self._awaits_late_recovery(t):
