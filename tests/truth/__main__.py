@@ -1,4 +1,4 @@
-"""Check the judge against simulated runs whose truth is known. Exits with 1 if a property is broken."""
+"""Check the judge against simulated runs and planted defects. Exits with 1 if a property is broken."""
 
 from __future__ import annotations
 
@@ -9,28 +9,43 @@ import time
 from contextlib import nullcontext
 from multiprocessing import Pool
 
+from tests.truth.planted.trials import PER_SEED, trials_of
 from tests.truth.properties import broken_properties, simulate
 from tests.truth.reference.logic import NAMES
 from tests.truth.reference.windows import timeline
-from tests.truth.tally import Tally, run_seeds
-from tests.truth.world import time_of
+from tests.truth.tally import Tally, plant_seeds, run_seeds
+from tests.truth.timeline import time_of
 
 BATCH = 250
 FAILURES_SHOWN = 20
+STARTED = time.monotonic()
 
 
 def main(argv: list[str] | None = None) -> int:
     parser = argparse.ArgumentParser(prog="python -m tests.truth", description=__doc__)
-    parser.add_argument("--runs", type=_positive, default=1000, help="Number of runs. Default: 1000.")
+    parser.add_argument("--runs", type=_positive, help="Number of runs. Default: 1000, or 0 with --planted.")
+    parser.add_argument("--planted", type=_positive, default=0, help="Minimum number of planted defects.")
     parser.add_argument("--first-seed", type=int, default=0, help="Seed of the first run. Default: 0.")
     parser.add_argument("--jobs", type=_positive, default=1, help="Number of processes. Default: 1.")
     parser.add_argument("--json", action="store_true", help="Print the summary and all failures as JSON.")
     parser.add_argument("--replay", type=int, metavar="SEED", help="Print the world and results of one run.")
-    parser.add_argument("--journal", action="store_true", help="With --replay, also print the journal.")
+    parser.add_argument("--replay-planted", type=int, metavar="SEED", help="Print the defects of one seed.")
+    parser.add_argument("--journal", action="store_true", help="With a replay, also print the journal.")
     args = parser.parse_args(argv)
     if args.replay is not None:
         return _replay(args.replay, journal=args.journal)
-    tally = _run(range(args.first_seed, args.first_seed + args.runs), args.jobs)
+    if args.replay_planted is not None:
+        return _replay_planted(args.replay_planted, journal=args.journal)
+    runs, tally = args.runs or (0 if args.planted else 1000), Tally()
+    with Pool(args.jobs) if args.jobs > 1 else nullcontext() as pool:
+        each = pool.imap if pool else map
+        for batch in each(run_seeds, _batches(args.first_seed, runs, BATCH)):
+            _add(tally, batch, f"{tally.runs + batch.runs} of {runs} runs")
+        # A seed gives at most PER_SEED defects, so the number of batches is only an upper limit.
+        for batch in each(plant_seeds, _batches(args.first_seed, args.planted, BATCH // PER_SEED)):
+            _add(tally, batch, f"{tally.planted.total() + batch.planted.total()} of {args.planted} defects")
+            if tally.planted.total() >= args.planted:
+                break
     print(json.dumps(tally.summary(), indent=2) if args.json else _report(tally))
     return int(bool(tally.failures))
 
@@ -41,26 +56,47 @@ def _positive(text: str) -> int:
     return int(text)
 
 
-def _run(seeds: range, jobs: int) -> Tally:
-    total, started = Tally(), time.monotonic()
-    batches = [seeds[i : i + BATCH] for i in range(0, len(seeds), BATCH)]
-    with Pool(jobs) if jobs > 1 else nullcontext() as pool:
-        for tally in (pool.imap if pool else map)(run_seeds, batches):
-            total.add(tally)
-            failed = sorted({failure.seed for failure in tally.failures})
-            progress = f"{total.runs} of {len(seeds)} runs, {time.monotonic() - started:.0f} s"
-            new = f"; new: seeds {failed}" if failed else ""
-            print(f"{progress}, {len(total.failures)} failures{new}", file=sys.stderr)
-    return total
+def _batches(first: int, count: int, size: int) -> list[range]:
+    seeds = range(first, first + count)
+    return [seeds[i : i + size] for i in range(0, count, size)]
+
+
+def _add(total: Tally, batch: Tally, progress: str) -> None:
+    total.add(batch)
+    failed = sorted({failure.seed for failure in batch.failures})
+    new = f"; new: seeds {failed}" if failed else ""
+    print(
+        f"{progress}, {time.monotonic() - STARTED:.0f} s, {len(total.failures)} failures{new}",
+        file=sys.stderr,
+    )
 
 
 def _report(tally: Tally) -> str:
     summary = tally.summary()
     lines = [str(failure) for failure in tally.failures[:FAILURES_SHOWN]]
     lines.append(f"{summary['runs']} runs, {summary['expectations']} expectations")
-    for truth, verdicts in summary["outcomes"].items():
-        lines.append(f"  {truth}: " + ", ".join(f"{count} {name}" for name, count in verdicts.items()))
+    lines += _counts(summary["outcomes"])
+    lines.append(
+        f"{summary['defects']} planted defects, {summary['defects_in_recorded_runs']} in recorded runs"
+    )
+    lines += _counts(summary["planted"])
     return "\n".join([*lines, *(f"{name}: {count}" for name, count in summary["broken"].items())])
+
+
+def _counts(nested: dict[str, dict[str, int]]) -> list[str]:
+    return [f"  {row}: " + ", ".join(f"{n} {name}" for name, n in of.items()) for row, of in nested.items()]
+
+
+def _replay_planted(seed: int, *, journal: bool) -> int:
+    trials = trials_of(seed)
+    print(
+        trials[0].subject.name if trials else "No expectation of this run claims a defect that was planted."
+    )
+    for trial in trials:
+        print(trial)
+        for event in trial.defect.after.events if journal and trial.result.verdict == "held" else ():
+            print(json.dumps(event))
+    return int(any(trial.result.verdict == "held" for trial in trials))
 
 
 def _replay(seed: int, *, journal: bool) -> int:

@@ -8,9 +8,9 @@ from random import Random
 from typing import Any
 
 from tests.truth.scripts import DEFECTS
+from tests.truth.timeline import OTHER, STEP, ticks
 from tests.truth.world import Script
 
-STEP = "hit"
 PROBE = {"name": "api", "tolerance": 200, "provider": {"type": "http", "url": "http://127.0.0.1:8000"}}
 SHARES = ("any", "most", "60%", 2, "exactly 1", "exactly 2", "at most 1")
 PHASE_WEIGHTS = {"before": 1, "during": 6, "after": 9, "always": 8}
@@ -40,6 +40,8 @@ class Expectation:
     options: dict[str, str]
     checks: tuple[Check, ...]
     negated: bool = False
+    step: str = STEP
+    """The step of ``during`` and ``after``, or ``faults``."""
 
     def source(self) -> dict[str, Any]:
         """Return the expectation as a scenario has it."""
@@ -47,7 +49,7 @@ class Expectation:
         that = {"not": that} if self.negated else that
         if self.phase == "always":
             return {"always": that, **self.options}
-        return {self.phase: "faults" if self.phase == "before" else STEP, "that": that, **self.options}
+        return {self.phase: "faults" if self.phase == "before" else self.step, "that": that, **self.options}
 
     def members(self) -> Iterator[Expectation]:
         """Yield each check as an expectation of its own, in the same window."""
@@ -131,6 +133,11 @@ GENERATORS = (
         "included", "ledger", _pick(share=("99%", "80%"), latency=("4s",)), False, False, ("during", "always")
     ),
 )
+RANDOM_CHAIN = (
+    Generator("progress", "chain", _pick(fact=_HEIGHTS, interval=(None, "1s")), share=False, phases=_LATER),
+    Generator("no_conflict", "chain", _pick(fact=("finalized",)), share=False, phases=("always",)),
+)
+"""The checks for chains with random block intervals. They are never negated."""
 
 
 def points_needed(check: Check) -> set[str]:
@@ -151,53 +158,79 @@ def is_cumulative(check: Check) -> bool:
 def random_expectations(rng: Random, script: Script) -> tuple[Expectation, ...]:
     """Generate either a list followed by its members, or two unrelated expectations."""
     if rng.random() < 0.3:
-        both = _expectation(rng, script, 2)
-        if rng.random() < 0.2 and not any(map(is_cumulative, both.checks)):
+        both = random_expectation(rng, script, 2)
+        if rng.random() < 0.2 and not any(map(is_cumulative, both.checks)) and not script.pace:
             return (replace(both, negated=True),)
         return (both, *both.members())
-    return _expectation(rng, script, 1), _expectation(rng, script, 1)
+    return random_expectation(rng, script, 1), random_expectation(rng, script, 1)
 
 
-def _expectation(rng: Random, script: Script, size: int) -> Expectation:
-    of_topic = [g for g in GENERATORS if g.topic == script.topic]
+def random_expectation(rng: Random, script: Script, size: int) -> Expectation:
+    """Generate an expectation with ``size`` checks."""
+    of_topic = RANDOM_CHAIN if script.pace else [g for g in GENERATORS if g.topic == script.topic]
     aimed = [g for g in of_topic for d in script.defects if g.name in DEFECTS[script.topic][d.kind]]
     first = rng.choice(aimed if aimed and rng.random() < 0.5 else of_topic)
     (phase,) = rng.choices(first.phases, [PHASE_WEIGHTS[phase] for phase in first.phases])
+    if "during" in first.phases and script.later and not script.repeats and rng.random() < 0.3:
+        phase = "during"  # flaps and stages matter most there
+    step = "faults" if phase == "after" and len(script.occurrences) > 1 and rng.random() < 0.2 else STEP
+    end = max(one.whole.end for one in script.occurrences if step in ("faults", one.step))
     # The run must outlast the deadline and an extended hold.
-    deadlines = tuple(f"{s}s" for s in (2, 4, 6) if script.fault.end + 2 * s + 8 <= script.last)
+    deadlines = tuple(f"{s}s" for s in ((6,) if script.pace else (2, 4, 6)) if end + 2 * s + 8 <= script.last)
     if phase == "after" and not deadlines:
-        return _expectation(rng, script, size)
+        return random_expectation(rng, script, size)
     options = {
         "before": _pick(hold=("1s",)),
         "during": _pick(within=(None, None, "1s"), tolerate=(None,) * 6 + ("2s",)),
         "after": _pick(within=deadlines, hold=(None, None, "1s", "2s")),
         "always": _pick(tolerate=(None,) * 6 + ("2s", "6s")),
     }[phase](rng)
-    if phase == "after" and any(d.start > script.fault.end for d in script.defects) and rng.random() < 0.6:
-        options = {"within": deadlines[-1], "hold": "1s"}  # a hold that completes before a relapse
+    if phase == "after" and (aimed_options := _around_relapse(script, deadlines)) and rng.random() < 0.7:
+        options = aimed_options
+    if phase == "after" and script.pace:
+        options.setdefault("hold", "3s")
+    if phase == "after" and script.other and step == STEP and rng.random() < 0.1:
+        options["despite"] = OTHER
     if phase != "before" and rng.random() < 0.15:
         options["missing"] = rng.choice(("10%", "30%"))
     usable = [g for g in of_topic if phase in g.phases]
-    checks = tuple(_check(rng, script, g) for g in (first, *rng.choices(usable, k=size - 1)))
+    # A step's name selects the targets of the judged occurrence, or of its only one.
+    by_step = (phase in ("during", "after") and step == STEP) or (phase != "before" and not script.repeats)
+    checks = tuple(_check(rng, script, g, by_step) for g in (first, *rng.choices(usable, k=size - 1)))
     if any(map(is_cumulative, checks)):
         options.pop("tolerate", None)
-    return Expectation(phase, options, checks)
+    return Expectation(phase, options, checks, step=step)
 
 
-def _check(rng: Random, script: Script, generator: Generator) -> Check:
+def _around_relapse(script: Script, deadlines: tuple[str, ...]) -> dict[str, str]:
+    """Return a deadline and a hold that completes before a relapse, in a window that outlasts a brief one."""
+    for defect in script.defects:
+        ends = [
+            one.whole.end for one in script.occurrences if one.step == STEP and one.whole.end < defect.start
+        ]
+        if ends:
+            missed = [within for within in deadlines if ends[-1] + ticks(within) < defect.end <= script.last]
+            return {"within": (missed or deadlines)[-1], "hold": "2s" if missed else "1s"}
+    return {}
+
+
+def _check(rng: Random, script: Script, generator: Generator, by_step: bool) -> Check:
     fields = generator.fields(rng)
     if generator.topic == "graph" and "graph" not in fields and rng.random() < 0.3:
         fields["graph"] = "mesh"
     if generator.targets and rng.random() < 0.45:
-        fields |= _targets(rng, script)
+        fields |= _targets(rng, script, by_step)
     if generator.share and rng.random() < 0.25:
         fields["share"] = rng.choice(SHARES[:4] if generator.name in ("agree", "connected") else SHARES)
-    return Check(generator.name, fields, negated=rng.random() < (0.5 if generator.name == "log" else 0.15))
+    negated = rng.random() < (0.5 if generator.name == "log" else 0.15) and not script.pace
+    return Check(generator.name, fields, negated)
 
 
-def _targets(rng: Random, script: Script) -> Fields:
+def _targets(rng: Random, script: Script, by_step: bool) -> Fields:
     last = script.nodes[-1]
     variants = [{"of": [last]}, {"of": ["n1", last]}, {"but": [last]}, {"where": "role == validator"}]
     if script.topic == "facts":
-        variants.append({"where": "synced"})
+        variants += [{"where": "synced"}, {"where": "leads"}]
+    if by_step:
+        variants += [{"of": [STEP]}, {"of": [STEP]}, {"but": [STEP]}]
     return rng.choice(variants)

@@ -13,8 +13,9 @@ from runner.engine.observe.logs import LogFollower
 from runner.judge.expressions import patterns
 from runner.scenario.model import Scenario
 from tests.truth.scenarios import driver_of
+from tests.truth.timeline import time_of
 from tests.truth.visibility import Visibility
-from tests.truth.world import Script, World, time_of
+from tests.truth.world import Script, World
 
 CHATTER = "INF executed block, app hash is fine\n"
 LINES = {

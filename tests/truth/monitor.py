@@ -6,12 +6,16 @@ Responses are JSON text, so the real observers parse them and the real sampler j
 from __future__ import annotations
 
 import json
+from functools import cache
 from typing import Any
 
+from tests.truth.faults import cuts
+from tests.truth.timeline import TICK_S, time_of
 from tests.truth.visibility import NO_HISTORY, Visibility
-from tests.truth.world import TICK_S, Blocks, Node, World, time_of
+from tests.truth.world import Blocks, Node, World
 
 RECENT_BLOCKS = 6
+BRANCHES = {"odd": "d", "even": "e"}
 PEER_FORMS = ("Qm{}", "/ip4/127.0.0.1/udp/4001/quic-v1/p2p/Qm{}", "{}.example:4001")
 BAD_BODIES = {"garbage": "<html>Bad gateway</html>", "missing fields": '{"error": "try again"}'}
 
@@ -88,7 +92,7 @@ class Monitor:
     def _respond(self, name: str, path: str, tick: int) -> tuple[bool | str, str | None]:
         """Return the outcome of a request (True, or the reason for its failure) and the response body."""
         node, outage = self._world.states[tick][name], self._visibility.outage(name, tick)
-        if node.crashed or node.starting or (node.stopped and self._world.script.fault.kind == "kill"):
+        if node.crashed or node.starting or node.killed:
             return "refused", None
         if node.hung or node.stopped:
             return "timeout", None
@@ -98,7 +102,7 @@ class Monitor:
             return True, BAD_BODIES[outage]
         if outage:
             return outage, "" if outage.startswith("status") else None
-        document = _document(name, node, path)
+        document = _document(name, node, path, upper=self._world.script.mixed_case and name == "n2")
         if document is not None and self._world.script.topic == "graph":
             document |= {"self": f"Qm{name}", "mesh": self._peer_list(name, tick)}
         return ("status 404", '{"code": 404}') if document is None else (True, json.dumps(document))
@@ -110,20 +114,16 @@ class Monitor:
         return [*map(form.format, sorted(peers)), *self._world.script.helpers, "192.0.2.1:4001"]
 
     def _processes(self, tick: int) -> dict[str, Any]:
-        fault, processes, born = self._world.script.fault, {}, {}
+        processes, born = {}, {}
         for name, node in self._world.states[tick].items():
-            gone = node.crashed or (node.stopped and fault.kind == "kill")
+            gone = node.crashed or node.killed
             processes[name] = "none" if gone else "stopped" if node.stopped else "running"
-            born[name] = None if gone else time_of(fault.end - 0.6) if node.restarts else 0.1
+            born[name] = None if gone else time_of(node.born - 0.6) if node.restarts else 0.1
         return {"processes": processes, "born": born}
 
     def _graphs(self, tick: int, sample: dict[str, Any]) -> dict[str, Any]:
         world, names = self._world, self._world.script.nodes
-        far = [n for n in names if world.is_cut("n1", n, tick)]
-        near = [n for n in names if n not in far]
-        reach = {"blocks": [near, far], "cut": [[0, 1], [1, 0]]} if far else {"blocks": [near], "cut": []}
-        if helpers := world.script.helpers:
-            reach["blocks"] = [*reach["blocks"], helpers]
+        reach, helpers = cuts(world.script, tick), world.script.helpers
         if "no sockets" in self._visibility.monitor_outages(tick):
             sample["unread_s"] = (tick - self._sockets_read) * TICK_S
             return {"reach": reach}
@@ -138,20 +138,30 @@ class Monitor:
         return {"reach": reach, "sockets": {"edges": edges}}
 
 
-def _document(name: str, node: Node, path: str) -> dict[str, Any] | None:
+def _document(name: str, node: Node, path: str, *, upper: bool) -> dict[str, Any] | None:
     """Return what a node's API serves at a path; None for 404."""
     if path in ("/status", "/state"):
         return {**node.facts, "id": name, "state": "ready" if node.facts["synced"] else "syncing"}
     common = {"role": node.facts["role"], "height": node.height()}
     if path == "/tips":
-        return common | {"hash": node.blocks[-1], "final": node.final, "final_hash": node.blocks[node.final]}
+        head, final = _hex(node.blocks[-1], upper), _hex(node.blocks[node.final], upper)
+        return common | {"hash": head, "final": node.final, "final_hash": final}
     if path == "/recent":
-        return common | {fact: _recent(node.chain(fact)) for fact in ("head", "finalized")}
+        return common | {fact: _recent(node.chain(fact), upper) for fact in ("head", "finalized")}
     _, fact, number = path.split("/")
     blocks, height = node.chain(fact), int(number)
-    return {"height": height, "hash": blocks[height]} if height < len(blocks) and blocks[height] else None
+    exists = height < len(blocks) and blocks[height]
+    return {"height": height, "hash": _hex(blocks[height], upper)} if exists else None
 
 
-def _recent(blocks: Blocks) -> list[dict[str, Any]]:
+@cache
+def _hex(block: str, upper: bool) -> str:
+    """Return a block's hash: its branch as a hexadecimal letter, then its height in decimal digits."""
+    branch, height = block.split("-")
+    digits = f"{BRANCHES.get(branch, branch)}{int(height):063}"
+    return "0x" + (digits.upper() if upper else digits)
+
+
+def _recent(blocks: Blocks, upper: bool) -> list[dict[str, Any]]:
     heights = range(max(0, len(blocks) - RECENT_BLOCKS), len(blocks))
-    return [{"height": height, "hash": blocks[height]} for height in heights if blocks[height]]
+    return [{"height": height, "hash": _hex(blocks[height], upper)} for height in heights if blocks[height]]

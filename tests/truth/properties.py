@@ -2,17 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from random import Random
 from unittest.mock import patch
 
 from runner.judge import recovery
 from runner.judge.judge import judge
+from runner.records.verdict import ExpectationVerdict
+from runner.scenario.model import Scenario
 from tests.truth.expectations import Expectation, random_expectations
-from tests.truth.recording import Event, record
+from tests.truth.faults import Event
+from tests.truth.recording import record
 from tests.truth.reference.logic import BORDERLINE, FALSE, NAMES, TRUE, Truth
-from tests.truth.reference.scope import Scope
+from tests.truth.reference.scope import Scope, judged_occurrences
 from tests.truth.reference.windows import truth_of
 from tests.truth.scenarios import scenario_of
 from tests.truth.scripts import random_script
@@ -35,7 +38,7 @@ TWIN_FRACTION = 0.08
 
 @dataclass(frozen=True)
 class Result:
-    """The judge's and the reference's result for one expectation."""
+    """The judge's and the reference's result for one expectation on one occurrence of its step."""
 
     scope: Scope
     truth: Truth
@@ -43,7 +46,8 @@ class Result:
     reason: str
 
     def __str__(self) -> str:
-        return f"{self.scope.expectation.source()} is {NAMES[self.truth]}; {self.verdict}: {self.reason}"
+        expectation = f"{self.scope.expectation.source()} on {self.scope.occurrence.name}"
+        return f"{expectation} is {NAMES[self.truth]}; {self.verdict}: {self.reason}"
 
 
 @dataclass(frozen=True)
@@ -79,14 +83,19 @@ def observe_and_judge(world: World, visibility: Visibility, expectations: tuple[
     scenario = scenario_of(len(world.script.nodes), visibility.queries, expectations)
     store = Store(world)
     journal = record(scenario, world, store, visibility)
-    # Recovery stages are figures that no result depends on, and they would double the cost of "after".
-    with patch.object(recovery, "stage_windows", lambda *_: {}):
-        verdict = judge(scenario, journal)
+    cases = [(e, occurrence) for e in expectations for occurrence in judged_occurrences(world.script, e)]
     results = []
-    for expectation, judged in zip(expectations, verdict.expectations, strict=True):
-        scope = Scope(world, store, visibility, expectation)
+    for (expectation, occurrence), judged in zip(cases, results_of(scenario, journal), strict=True):
+        scope = Scope(world, store, visibility, expectation, occurrence)
         results.append(Result(scope, truth_of(scope), judged.verdict, judged.reason))
     return Run(world, visibility, journal, results)
+
+
+def results_of(scenario: Scenario, journal: Sequence[Event]) -> tuple[ExpectationVerdict, ...]:
+    """Return the judge's results for the expectations."""
+    # Recovery stages are figures that no result depends on, and they would double the cost of "after".
+    with patch.object(recovery, "stage_windows", lambda *_: {}):
+        return judge(scenario, journal).expectations
 
 
 def broken_properties(runs: list[Run]) -> Iterator[tuple[str, Result]]:
@@ -95,19 +104,24 @@ def broken_properties(runs: list[Run]) -> Iterator[tuple[str, Result]]:
         for result in run.results:
             if broken := _against_truth(result):
                 yield broken, result
-        first, *members = run.results
-        is_list = len(first.scope.expectation.checks) > 1
-        if is_list and any(RANK[first.verdict] > RANK[member.verdict] for member in members):
-            yield LIST_TOO_GOOD, first
+        for result in (r for r in run.results if len(r.scope.expectation.checks) > 1):
+            others = (r for r in run.results if r.scope.occurrence == result.scope.occurrence)
+            if any(RANK[result.verdict] > RANK[member.verdict] for member in others):
+                yield LIST_TOO_GOOD, result
     for more, fewer in zip(runs[0].results, runs[-1].results, strict=True):
         comparable = fewer.truth != BORDERLINE and fewer.truth == more.truth
         if comparable and fewer.verdict == "held" and more.verdict != "held":
             yield HELD_BY_BLINDNESS, fewer
 
 
+def is_error(reason: str) -> bool:
+    """Return whether a result stands for an exception in a predicate."""
+    return "could not be judged" in reason
+
+
 def _against_truth(result: Result) -> str:
     """Return the property that a single result breaks, or an empty string."""
-    if "could not be judged" in result.reason:
+    if is_error(result.reason):
         return ERROR
     if result.verdict == "held":
         return FALSE_HELD if result.truth in (FALSE, None) else ""

@@ -15,7 +15,8 @@ from runner.scenario.loader import load
 from runner.scenario.model import Scenario
 from runner.scenario.parse_context import Context
 from runner.scenario.problems import Position, Report
-from tests.truth.expectations import STEP, Expectation, points_needed
+from tests.truth.expectations import Expectation, points_needed
+from tests.truth.timeline import STEP
 from tests.truth.visibility import Queries
 
 

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from tests.truth.world import World, tick_at, time_of
+from tests.truth.timeline import tick_at, time_of
+from tests.truth.world import World
 
 LATENCY_S, SLUGGISH_S = 0.004, 0.3
 REPLICA_LAG_S = 3.0
@@ -39,7 +40,7 @@ class Store:
 
     def has_quorum(self, node: str, tick: int) -> bool:
         state = self.world.states[tick][node]
-        return not (state.stopped or state.starting or self.world.is_cut("n1", node, tick))
+        return not (state.stopped or state.starting or self._script.is_cut("n1", node, tick))
 
     def accepts(self, node: str, tick: int) -> bool:
         failing = any(self._script.defect(kind, node, tick) for kind in ("error_in_200", "unavailable"))
@@ -75,8 +76,9 @@ class Store:
 
     def block(self, node: str, slot: int, t: float) -> list[str] | None:
         """Return the keys in a block; None for a slot that is empty or that the node has not reached."""
-        if self.world.is_cut("n1", node, self.tick(t)):
-            t = time_of(self._script.fault.start - 1)
+        for partition in self._script.partitions:
+            if partition.affects(node, self.tick(t)):
+                t = time_of(partition.start - 1)
         if slot > t or self._is_empty(slot):
             return None
         return [write.key for write in self._by_slot.get(slot, ()) if slot in self.slots(write, t)]

@@ -31,7 +31,7 @@ class StoreApi:
         tick = self._store.tick(t)
         state = self._store.world.states[tick][node]
         if state.stopped or state.starting:
-            return Reply(0, "refused" if self._store.world.script.fault.kind == "kill" else "timeout")
+            return Reply(0, "refused" if state.killed or state.starting else "timeout")
         head, _, body = request.decode().partition("\r\n\r\n")
         _, action, *arguments = head.split(" ", 2)[1].split("/")
         if action == "put":

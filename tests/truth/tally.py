@@ -8,7 +8,8 @@ from collections.abc import Iterable
 from dataclasses import asdict, dataclass, field
 from typing import Any
 
-from tests.truth.properties import ERROR, PROPERTIES, broken_properties, simulate
+from tests.truth.planted.trials import is_recorded, trials_of
+from tests.truth.properties import ERROR, FALSE_HELD, PROPERTIES, broken_properties, is_error, simulate
 from tests.truth.reference.logic import NAMES
 
 
@@ -19,9 +20,10 @@ class Failure:
     seed: int
     broken: str
     detail: str
+    option: str = "--replay"
 
     def __str__(self) -> str:
-        return f"{self.broken}: {self.detail}\n    replay: python -m tests.truth --replay {self.seed}"
+        return f"{self.broken}: {self.detail}\n    replay: python -m tests.truth {self.option} {self.seed}"
 
 
 @dataclass
@@ -33,12 +35,17 @@ class Tally:
     """Expectations by truth and verdict."""
     confirmed: Counter[tuple[str, str]] = field(default_factory=Counter)
     """Single checks without ``not`` whose verdict the reference confirms, by name and verdict."""
+    planted: Counter[tuple[str, str]] = field(default_factory=Counter)
+    """Planted defects by kind and verdict."""
+    planted_in_recorded: int = 0
     failures: list[Failure] = field(default_factory=list)
 
     def add(self, other: Tally) -> None:
         self.runs += other.runs
         self.outcomes += other.outcomes
         self.confirmed += other.confirmed
+        self.planted += other.planted
+        self.planted_in_recorded += other.planted_in_recorded
         self.failures += other.failures
 
     def summary(self) -> dict[str, Any]:
@@ -48,6 +55,9 @@ class Tally:
             "expectations": self.outcomes.total(),
             "outcomes": _nested(self.outcomes),
             "confirmed": _nested(self.confirmed),
+            "defects": self.planted.total(),
+            "defects_in_recorded_runs": self.planted_in_recorded,
+            "planted": _nested(self.planted),
             "broken": {name: sum(f.broken == name for f in self.failures) for name in PROPERTIES},
             "failures": [asdict(failure) for failure in self.failures],
         }
@@ -77,4 +87,22 @@ def run_seeds(seeds: Iterable[int]) -> Tally:
             check, *others = result.scope.expectation.checks
             if not others and not check.negated and outcome in (("true", "held"), ("false", "violated")):
                 tally.confirmed[check.name, result.verdict] += 1
+    return tally
+
+
+def plant_seeds(seeds: Iterable[int]) -> Tally:
+    """Plant and judge the defects of each seed. An exception is a failure of that seed."""
+    tally = Tally()
+    for seed in seeds:
+        try:
+            trials = trials_of(seed)
+        except Exception:
+            tally.failures.append(Failure(seed, ERROR, traceback.format_exc(limit=-3), "--replay-planted"))
+            continue
+        tally.planted.update((trial.defect.kind, trial.result.verdict) for trial in trials)
+        tally.planted_in_recorded += len(trials) * is_recorded(seed)
+        for trial in trials:
+            if trial.result.verdict == "held" or is_error(trial.result.reason):
+                broken = FALSE_HELD if trial.result.verdict == "held" else ERROR
+                tally.failures.append(Failure(seed, broken, str(trial), "--replay-planted"))
     return tally

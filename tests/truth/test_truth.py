@@ -18,8 +18,9 @@ from tests.truth.__main__ import main
 from tests.truth.expectations import GENERATORS, Check, Expectation
 from tests.truth.properties import ERROR, FALSE_HELD, broken_properties, generate, observe_and_judge
 from tests.truth.tally import Tally, run_seeds
+from tests.truth.timeline import Episode
 from tests.truth.visibility import Queries, Visibility
-from tests.truth.world import Episode, Script, World
+from tests.truth.world import Script, World
 
 CHECKS = sorted({*catalogue(), *COMPUTED_FACTS, *GRAPH_FACTS})
 

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from random import Random
 from typing import Any
 
-from tests.truth.world import TICK_S, Episode, Script
+from tests.truth.timeline import TICK_S, Episode
+from tests.truth.world import Script
 
 SILENCES = ("timeout", "status 503", "reset", "garbage")
 """Outages for which the node is responsible."""
@@ -131,6 +132,8 @@ def random_visibility(rng: Random, script: Script) -> Visibility:
         queries = Queries(
             script.topic, lookup=rng.choice(LOOKUPS[script.topic]), one_writer=rng.random() < 0.25
         )
+    if script.stall and script.stall.kind == "suspended":
+        return Visibility(queries, (replace(script.stall, kind="no samples"),))
     return Visibility(queries, tuple(random_outage(rng, script) for _ in range(rng.choice((0, 0, 1, 1, 2)))))
 
 

@@ -10,9 +10,9 @@ from runner.scenario.model import Scenario
 from tests.truth.scenarios import driver_of
 from tests.truth.store import Store
 from tests.truth.store_api import StoreApi
+from tests.truth.timeline import time_of
 from tests.truth.virtual_agent import virtual_agent
 from tests.truth.visibility import Visibility
-from tests.truth.world import time_of
 
 
 def run_workload(

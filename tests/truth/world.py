@@ -3,47 +3,17 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field
-from functools import cache
+from functools import cache, cached_property
 from itertools import combinations
 
-TICK_S = 0.5
-"""The world changes between ticks and is sampled at ticks."""
-LEAD_S = 0.4
-"""A change happens this long before the first tick that shows it."""
+from tests.truth.timeline import OTHER, STEP, STOPS, Episode, Occurrence
+
 FIRST_HEIGHT = 12
 FINALITY_LAG = 2
 
 Link = tuple[str, str]
 Blocks = tuple[str | None, ...]
 """Hashes by height, up to the head. None is an empty slot."""
-
-
-def time_of(tick: float) -> float:
-    """Return the time of a tick on the run's clock, in seconds."""
-    return round(1.0 + tick * TICK_S, 6)
-
-
-def tick_at(t: float) -> int:
-    """Return the tick whose state the world has at a time."""
-    return int((t + LEAD_S - time_of(0)) // TICK_S)
-
-
-def ticks(duration: str) -> int:
-    """Convert a duration such as ``2s`` to ticks."""
-    return round(float(duration.removesuffix("s")) / TICK_S)
-
-
-@dataclass(frozen=True)
-class Episode:
-    """A fault, defect or outage that affects some nodes from tick ``start`` up to, not including, ``end``."""
-
-    kind: str
-    nodes: tuple[str, ...]
-    start: int
-    end: int
-
-    def affects(self, node: str, tick: int) -> bool:
-        return self.start <= tick < self.end and node in self.nodes
 
 
 @dataclass(frozen=True)
@@ -55,6 +25,7 @@ class Script:
     steady: int
     last: int
     fault: Episode
+    """The first active period of the step that expectations refer to."""
     defects: tuple[Episode, ...] = ()
     block_ticks: int = 2
     burst: int = 1
@@ -69,16 +40,65 @@ class Script:
     """Ticks after the fault until its targets have their peers and blocks again."""
     ring: bool = False
     """Whether peers form a ring instead of a full mesh."""
-
-    @property
-    def udp(self) -> bool:
-        """Whether the nodes peer over UDP, with a packet on each live link in every tick."""
-        return self.topic == "graph" and (self.fault.end + self.last) % 3 == 0
+    udp: bool = False
+    """Whether the nodes peer over UDP, with a packet on each live link in every tick."""
+    has_helper: bool = False
+    mixed_case: bool = False
+    """Whether n2 prints hashes in upper case."""
+    later: tuple[Episode, ...] = ()
+    """The step's further active periods: flaps if their targets are the same, else a staggered fault."""
+    repeats: bool = False
+    """Whether each active period is an occurrence of its own."""
+    other: Episode | None = None
+    """The fault of a second step. A ``link`` fault has no effect on the nodes."""
+    pace: tuple[int, ...] = ()
+    """The number of new blocks in each tick, if blocks come at random."""
+    hiccup: range = range(0)
+    """The ticks of a pause in block production before the steady state."""
+    stall: Episode | None = None
+    """A time in which the host is ``suspended`` or short of ``cpu``, so that the nodes do not run."""
 
     @property
     def helpers(self) -> list[str]:
-        """Services that all nodes stay connected to, in some of the graphs. The truth ignores them."""
-        return ["db"] if self.topic == "graph" and self.fault.end % 3 == 1 else []
+        """Services that all nodes stay connected to. The truth ignores them."""
+        return ["db"] if self.has_helper else []
+
+    @cached_property
+    def occurrences(self) -> tuple[Occurrence, ...]:
+        """The occurrences of both steps."""
+        own = (self.fault, *self.later)
+        found = [Occurrence(STEP, STEP, own)]
+        if self.repeats:
+            found = [Occurrence(STEP, f"{STEP}.{i}", (period,)) for i, period in enumerate(own, 1)]
+        return (*found, Occurrence(OTHER, OTHER, (self.other,))) if self.other else tuple(found)
+
+    @cached_property
+    def periods(self) -> tuple[Episode, ...]:
+        """The active periods of all faults."""
+        return tuple(period for occurrence in self.occurrences for period in occurrence.periods)
+
+    @cached_property
+    def stops(self) -> tuple[Episode, ...]:
+        """The periods in which faults keep nodes killed or paused."""
+        return tuple(period for period in self.periods if period.kind in STOPS)
+
+    @cached_property
+    def partitions(self) -> tuple[Episode, ...]:
+        return tuple(period for period in self.periods if period.kind == "partition")
+
+    def is_cut(self, a: str, b: str, tick: int) -> bool:
+        """Return whether a partition separates two nodes."""
+        for period in self.partitions:
+            if period.start <= tick < period.end and (a in period.nodes) != (b in period.nodes):
+                return True
+        return False
+
+    def sides(self, tick: int) -> list[list[str]]:
+        """Return the groups of nodes that can reach each other, beginning with that of n1."""
+        sides: dict[tuple[bool, ...], list[str]] = {}
+        for name in self.nodes:
+            sides.setdefault(tuple(p.affects(name, tick) for p in self.partitions), []).append(name)
+        return list(sides.values())
 
     def defect(self, kind: str, node: str, tick: int) -> Episode | None:
         """Return the defect of this kind that affects the node at the tick, if any."""
@@ -93,11 +113,14 @@ class Node:
     """One node at one tick."""
 
     stopped: bool
-    """Killed or paused by the fault."""
+    """Killed or paused by a fault."""
+    killed: bool
     starting: bool
     crashed: bool
     hung: bool
     restarts: int
+    born: int
+    """The tick of the latest restart; 0 if there was none."""
     facts: dict[str, object] = field(default_factory=dict)
     blocks: Blocks = ()
     final: int = 0
@@ -113,18 +136,15 @@ class Node:
 class World:
     """The states that follow from a script, as ``states[tick][node]``."""
 
-    def __init__(self, script: Script) -> None:
+    def __init__(self, script: Script, *, stalls: bool = True) -> None:
+        """Simulate the script. With ``stalls=False``, the nodes run even while the host stalls."""
         self.script = script
+        self._stalled = range(script.stall.start, script.stall.end) if script.stall and stalls else range(0)
         self.states: list[dict[str, Node]] = []
         self._slots = self._produce_slots()
         self._links: dict[tuple[str, int], frozenset[Link]] = {}
         for tick in range(script.last + 1):
             self.states.append({name: self._node(name, tick) for name in script.nodes})
-
-    def is_cut(self, a: str, b: str, tick: int) -> bool:
-        """Return whether the partition separates two nodes."""
-        fault = self.script.fault
-        return fault.kind == "partition" and fault.affects(a, tick) != fault.affects(b, tick)
 
     def receivers(self, tick: int) -> set[str]:
         """Return the nodes that log the message of a tick: those that run and have no active defect."""
@@ -141,13 +161,13 @@ class World:
             self._links[graph, tick] = frozenset(
                 (a, b)
                 for a, b in combinations(self.script.nodes, 2)
-                if (graph in ("sockets", "mesh") or not self.is_cut(a, b, tick))
+                if (graph in ("sockets", "mesh") or not self.script.is_cut(a, b, tick))
                 and (graph == "reach" or self._has_socket(a, b, tick))
             )
         return self._links[graph, tick]
 
     def _has_socket(self, a: str, b: str, tick: int) -> bool:
-        script, fault = self.script, self.script.fault
+        script = self.script
         if script.ring and script.nodes.index(b) - script.nodes.index(a) not in (1, len(script.nodes) - 1):
             return False
         for one, other in ((a, b), (b, a)):
@@ -155,32 +175,41 @@ class World:
                 return False
             if other != "n1" and script.defect("eclipse", one, tick):
                 return False
-        if fault.kind == "kill":
-            return not (self._is_away(a, tick) or self._is_away(b, tick))
-        timed_out = tick >= fault.start + 3
-        return not timed_out or self._is_away(a, tick) == self._is_away(b, tick)
+        for period in (*script.stops, *script.partitions):
+            away = (a in period.nodes) + (b in period.nodes)
+            lost = away > 0 if period.kind == "kill" else away == 1 and tick >= period.start + 3
+            if lost and period.start <= tick < period.end + script.catch_up:
+                return False
+        return True
 
     def _is_away(self, name: str, tick: int) -> bool:
-        fault = self.script.fault
-        return name in fault.nodes and fault.start <= tick < fault.end + self.script.catch_up
+        script = self.script
+        periods = (*script.stops, *script.partitions)
+        return any(name in p.nodes and p.start <= tick < p.end + script.catch_up for p in periods)
 
     def _node(self, name: str, tick: int) -> Node:
-        script, fault = self.script, self.script.fault
+        script = self.script
         active = {d.kind: d for d in script.defects if d.affects(name, tick)}
-        restarted = fault.kind == "kill" and name in fault.nodes and tick >= fault.end
+        stops = [period for period in script.stops if name in period.nodes and period.start <= tick]
+        stop = next((period.kind for period in stops if tick < period.end), "")
+        restarts = [period.end for period in stops if period.kind == "kill" and period.end <= tick]
+        born = max(restarts, default=0)
         node = Node(
-            stopped=fault.kind != "partition" and fault.affects(name, tick),
-            starting=restarted and tick < fault.end + script.startup,
+            stopped=bool(stop),
+            killed=stop == "kill",
+            starting=bool(born) and not stop and tick < born + script.startup,
             crashed="crash" in active,
-            hung="hang" in active,
-            restarts=int(restarted),
+            hung="hang" in active or (script.topic == "process" and tick in self._stalled),
+            restarts=len(restarts),
+            born=born,
         )
         node.facts = {
             "role": "full" if name == "n2" else "validator",
             "synced": "unsynced" not in active,
             "root": "bad" if "wrong_root" in active else "good",
             "term": 8 if "new_term" in active else 7,
-            "leader": _leader(name, active),
+            "leader": (leader := _leader(name, active)),
+            "leads": leader == name,
         }
         if script.topic == "chain":
             self._grow_chain(node, name, tick, active)
@@ -190,9 +219,10 @@ class World:
         """Return the network's highest slot at each tick."""
         script, work, slots = self.script, 0.0, []
         for tick in range(script.last + 1):
-            if not script.defect("halt", "n1", tick):
+            if not (script.defect("halt", "n1", tick) or tick in script.hiccup or tick in self._stalled):
                 work += 0.25 if script.defect("slow", "n1", tick) else 1
-            slots.append(FIRST_HEIGHT + int(work / script.block_ticks) * script.burst)
+            regular = int(work / script.block_ticks) * script.burst
+            slots.append(FIRST_HEIGHT + (sum(script.pace[: int(work)]) if script.pace else regular))
         return slots
 
     def _grow_chain(self, node: Node, name: str, tick: int, active: dict[str, Episode]) -> None:
@@ -210,6 +240,8 @@ class World:
             branch, since = "b", self._slots[fork.start - 1] + 1
         elif "rewrite" in active:
             branch, since = "c", 1
+        elif "shallow_rewrite" in active:
+            branch, since = "c", self._slots[script.steady + 1] - FINALITY_LAG + 1
         elif "alternating_fork" in active:
             branch = "odd" if name == script.nodes[-1] else "even"
             since = self._slots[active["alternating_fork"].start - 1] + 1

@@ -8,8 +8,9 @@ from tests.builders.journals import Journal, World, chain, expect, names, scenar
 from tests.truth.expectations import Check
 from tests.truth.expectations import Expectation as Generated
 from tests.truth.properties import observe_and_judge
+from tests.truth.timeline import Episode
 from tests.truth.visibility import Queries, Visibility
-from tests.truth.world import Episode, Script
+from tests.truth.world import Script
 from tests.truth.world import World as HiddenWorld
 
 N = names(4)

@@ -11,14 +11,16 @@ from tests.truth.reference.logic import (
     TRUE,
     Truth,
     compare,
+    conjoin,
     graded,
     meets_share,
     over_share,
     unanimous,
 )
 from tests.truth.reference.scope import Scope
+from tests.truth.timeline import TICK_S
 from tests.truth.visibility import NO_HISTORY
-from tests.truth.world import TICK_S, Blocks
+from tests.truth.world import Blocks
 
 LOOKUP = 3
 """Ticks that it may take to query nodes for a common height."""
@@ -43,7 +45,9 @@ def _chain(scope: Scope, name: str, fact: str, tick: int) -> Blocks:
 
 def _shows_history(scope: Scope) -> bool:
     """Return whether the queries can read a block again after newer ones have buried it."""
-    audited = scope.phase == "always" and any(defect.kind == "rewrite" for defect in scope.script.defects)
+    audited = scope.phase == "always" and any(
+        defect.kind.endswith("rewrite") for defect in scope.script.defects
+    )
     failing = any(outage.kind == NO_HISTORY for outage in scope.visibility.outages)
     return scope.visibility.queries.blocks == "by height" and (audited or not failing)
 
@@ -57,23 +61,33 @@ def _delay(scope: Scope) -> int:
 
 
 def agree(scope: Scope, check: Check, tick: int) -> Truth:
-    if not (names := scope.targets(check, tick)):
-        return None
     fact, lag = check.fields["fact"], check.fields.get("lag", 1)
-    heights = {name: scope.states[tick][name].height(fact) for name in names}
-    near = [name for name in names if max(heights.values()) - heights[name] <= lag]
 
-    def holds(forks_at: int) -> bool:
-        chains = [_chain(scope, name, fact, forks_at) for name in near]
-        largest = max(sum(chain[: len(other)] == other for other in chains) for chain in chains)
-        return meets_share(check.fields.get("share", "all"), largest, len(names))
+    def among(names: list[str], share: str | int) -> Truth:
+        heights = {name: scope.states[tick][name].height(fact) for name in names}
 
-    level = len({heights[name] for name in near}) == 1
-    return unanimous(holds(k) for k in range(tick if level else tick - _delay(scope), tick + 1))
+        def holds(forks_at: int) -> bool:
+            chains = {name: _chain(scope, name, fact, forks_at) for name in names}
+            groups = (
+                [
+                    n
+                    for n in names
+                    if 0 <= heights[tip] - heights[n] <= lag and not divergence(chains[tip], chains[n])
+                ]
+                for tip in names
+            )
+            return meets_share(share, max(map(len, groups)), len(names))
+
+        level = len(set(heights.values())) == 1
+        return unanimous(holds(k) for k in range(tick if level else tick - _delay(scope), tick + 1))
+
+    return scope.relation(check, tick, among)
 
 
 def no_conflict(scope: Scope, check: Check, tick: int) -> Truth:
     fact, names = check.fields["fact"], scope.selected(check, tick)
+    if not names:
+        return None
     ever = {_chain(scope, name, fact, k) for name in names for k in range(tick + 2)}
     longest_chain = max(ever, key=len)
     if not any(divergence(chain, longest_chain) for chain in ever):
@@ -119,15 +133,19 @@ def fresh_final(scope: Scope, check: Check, tick: int) -> Truth:
 
 
 def prefix_intact(scope: Scope, check: Check, tick: int) -> Truth:
-    begun = scope.script.steady if scope.phase == "always" else scope.script.fault.start - 1
+    starts = [one.whole.start - 1 for one in scope.script.occurrences if one.whole.start <= tick]
+    anchors = [scope.script.steady, *starts] if scope.phase == "always" else [scope.fault.start - 1]
     delay = LOOKUP if scope.is_fully_observed else CONFIRMATION
     # Nothing shows an intact prefix before the window's first lookup has returned.
     until = min(scope.script.last, max(tick, scope.first + LOOKUP))
 
-    def one(name: str) -> Truth:
+    def since(name: str, begun: int) -> Truth:
         old = _chain(scope, name, "finalized", begun)
         recent = (_chain(scope, name, "finalized", k) for k in range(max(begun, tick - delay), until + 1))
         return unanimous(chain[: len(old)] == old for chain in recent)
+
+    def one(name: str) -> Truth:
+        return conjoin([since(name, begun) for begun in anchors])
 
     return scope.each(check, tick, one)
 

@@ -46,10 +46,12 @@ def _parts(peers: Peers, without: str = "") -> set[frozenset[str]]:
 
 
 def connected(scope: Scope, check: Check, tick: int) -> Truth:
-    if not (targets := set(scope.targets(check, tick))):
-        return None
-    largest = max(len(part & targets) for part in _parts(_peers(scope, check, tick)))
-    return meets_share(check.fields.get("share", "all"), largest, len(targets))
+    parts = _parts(_peers(scope, check, tick))
+
+    def among(names: list[str], share: str | int) -> bool:
+        return meets_share(share, max(len(part.intersection(names)) for part in parts), len(names))
+
+    return scope.relation(check, tick, among)
 
 
 def isolated(scope: Scope, check: Check, tick: int) -> Truth:
@@ -66,7 +68,7 @@ def degree_recovers(scope: Scope, check: Check, tick: int) -> Truth:
     now, links = _peers(scope, check, tick), scope.world.links(check.fields.get("graph", "overlay"), 0)
     before = Counter(name for link in links for name in link)
     percent = int(check.fields.get("to", "75%")[:-1])
-    return scope.each(check, tick, lambda n: len(now[n]) >= max(1, before[n] * percent // 100))
+    return scope.each(check, tick, lambda n: len(now[n]) >= max(1, before[n] * percent / 100))
 
 
 def no_cut_vertex(scope: Scope, check: Check, tick: int) -> Truth:

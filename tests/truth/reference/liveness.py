@@ -7,13 +7,18 @@ import math
 from tests.truth.expectations import Check
 from tests.truth.reference.logic import BORDERLINE, FALSE, Truth, graded, unanimous
 from tests.truth.reference.scope import Scope
+from tests.truth.scripts import LONGEST_GAP
 
 LOOK_BACK = 6
 """The look-back is 3 s, or three block intervals if those take longer."""
+RANDOM_LOOK_BACK = 30
+"""A chain with random intervals has halted after fifteen mean intervals without a block."""
 
 
 def longest_look_back(scope: Scope) -> int:
     """Return an upper limit for the look-back: the interval is an estimate, and empty slots lengthen it."""
+    if scope.script.pace:
+        return RANDOM_LOOK_BACK
     interval = scope.script.block_ticks * (1.5 if scope.script.empty_every else 1)
     return max(LOOK_BACK, math.ceil(3 * interval)) + 1
 
@@ -27,7 +32,7 @@ def _heights(scope: Scope, check: Check, name: str, start: int, end: int) -> lis
 
 def _onset(scope: Scope) -> int:
     """Return the first tick whose blocks count as progress in the window."""
-    return {"during": scope.script.fault.start, "after": scope.script.fault.end}.get(scope.phase, 0)
+    return {"during": scope.fault.start, "after": scope.fault.end}.get(scope.phase, 0)
 
 
 def progress(scope: Scope, check: Check, tick: int) -> Truth:
@@ -44,18 +49,25 @@ def progress(scope: Scope, check: Check, tick: int) -> Truth:
 
 def is_single_jump(scope: Scope, check: Check) -> bool:
     """Return whether a check requires lasting progress of a node that rises only once after the fault."""
-    if check.name != "progress" or check.fields.keys() & {"gain", "share"} or not _plain(scope, check):
+    if check.name != "progress" or check.fields.keys() & {"gain", "share"} or not is_plain(scope, check):
         return False
     if "rate" in check.fields and scope.within < LOOK_BACK:  # too short to measure a rate
         return False
-    targets = scope.targets(check, scope.first)
+    if scope.script.pace or scope.disturbed <= scope.script.last:
+        return False
+    targets = [
+        n
+        for n in scope.targets(check, scope.first)
+        if not _was_stopped(scope, n, scope.first, scope.script.last)
+    ]
     return any(len(set(_heights(scope, check, n, scope.first - 1, scope.script.last))) <= 2 for n in targets)
 
 
 def _was_stopped(scope: Scope, name: str, start: int, tick: int) -> bool:
-    fault = scope.script.fault
-    overlaps = start <= fault.end + scope.script.startup + 1 and tick >= fault.start
-    return scope.phase == "always" and fault.kind != "partition" and name in fault.nodes and overlaps
+    """Return whether a fault, except the one that it recovers from, stopped the node in some ticks."""
+    awaited = scope.occurrence.periods if scope.phase == "after" else ()
+    stops = (p for p in scope.script.stops if name in p.nodes and p not in awaited)
+    return any(start <= p.end + scope.script.startup + 1 and tick >= p.start for p in stops)
 
 
 def _rises(scope: Scope, check: Check, name: str, tick: int) -> Truth:
@@ -66,16 +78,17 @@ def _rises(scope: Scope, check: Check, name: str, tick: int) -> Truth:
     widest = _heights(scope, check, name, start, tick)
     tolerated = scope.phase == "during" and "tolerate" in scope.expectation.options
     awaited = tolerated and tick < onset + look and len(set(widest[scope.first - start :])) == 1
-    if awaited and not _plain(scope, check):
+    if awaited and not is_plain(scope, check):
         return BORDERLINE  # where progress is the failure, "tolerate" counts from the first rise
     if scope.phase == "during" and tick < onset + LOOK_BACK - 1 and tick < scope.last:
         return _rises(scope, check, name, min(scope.last, onset + LOOK_BACK - 1))
     # Under a fault, a pause counts once it reaches the doubled look-back or the end of the window.
     until = max(tick, min(scope.last, start + 2 * look)) if scope.phase == "during" else tick
     pause = _heights(scope, check, name, start, until)
-    if scope.phase == "always" and not _plain(scope, check):
+    if scope.phase == "always" and not is_plain(scope, check):
         onset = scope.first  # a block from before the window does not refute "no progress" in it
-    recent = _heights(scope, check, name, max(onset, tick - LOOK_BACK + 1), tick)
+    usual = LONGEST_GAP + 1 if scope.script.pace else LOOK_BACK - 1
+    recent = _heights(scope, check, name, max(onset, tick - usual), tick)
     return graded(
         true=recent[-1] > recent[0] and widest == sorted(widest),
         false=len(set(pause)) == 1 and len(widest) > look,
@@ -121,7 +134,7 @@ def stalled(scope: Scope, check: Check, tick: int) -> Truth:
     def one(name: str) -> Truth:
         if scope.phase == "after":
             earliest, latest = tick - look, max(scope.first, tick - LOOK_BACK + 1)
-        elif not _plain(scope, check):  # a stall is the defect, wherever in the window it is
+        elif not is_plain(scope, check):  # a stall is the defect, wherever in the window it is
             earliest, latest = max(scope.first - 1, tick - look), max(scope.first, tick - LOOK_BACK + 1)
         else:
             earliest, latest = scope.first - 1, scope.first
@@ -132,7 +145,7 @@ def stalled(scope: Scope, check: Check, tick: int) -> Truth:
         if scope.phase == "after":  # a restarted node has to be watched for the whole look-back
             lasted = all(scope.is_live(name, k) for k in range(earliest, tick))
         else:
-            lasted = len(widest) > look or (scope.last - earliest > look and _plain(scope, check))
+            lasted = len(widest) > look or (scope.last - earliest > look and is_plain(scope, check))
         return graded(
             true=lasted and max(widest) - min(widest) <= allowed,
             false=narrowest[-1] - narrowest[0] > allowed and widest == sorted(widest),
@@ -141,7 +154,7 @@ def stalled(scope: Scope, check: Check, tick: int) -> Truth:
     return scope.each(check, tick, one)
 
 
-def _plain(scope: Scope, check: Check) -> bool:
+def is_plain(scope: Scope, check: Check) -> bool:
     """Return whether a target that complies can only help the expectation to hold."""
     limited = str(check.fields.get("share")).startswith(("exactly", "at most"))
     return not (limited or check.negated or scope.expectation.negated)

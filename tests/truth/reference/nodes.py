@@ -7,6 +7,7 @@ from collections import Counter
 from tests.truth.expectations import Check
 from tests.truth.reference.logic import BORDERLINE, FALSE, Truth, compare, graded, meets_share, over_share
 from tests.truth.reference.scope import GAP, Scope
+from tests.truth.timeline import Episode
 
 
 def reported(scope: Scope, check: Check, tick: int) -> Truth:
@@ -25,10 +26,11 @@ leads = leader
 
 
 def agree(scope: Scope, check: Check, tick: int) -> Truth:
-    values = Counter(scope.states[tick][n].facts[check.fields["fact"]] for n in scope.targets(check, tick))
-    if not values:
-        return None
-    return meets_share(check.fields.get("share", "all"), max(values.values()), values.total())
+    def among(names: list[str], share: str | int) -> bool:
+        values = Counter(scope.states[tick][name].facts[check.fields["fact"]] for name in names)
+        return meets_share(share, max(values.values()), len(names))
+
+    return scope.relation(check, tick, among)
 
 
 def unchanged(scope: Scope, check: Check, tick: int) -> Truth:
@@ -40,7 +42,7 @@ def unchanged(scope: Scope, check: Check, tick: int) -> Truth:
         if not all(name in scope.selected(check, k) for k in live):
             return BORDERLINE
         # The baseline is an observation made around the window's start.
-        earliest = 0 if scope.resolution else min(scope.first, scope.script.fault.start) - 1
+        earliest = 0 if scope.resolution else min(scope.first, scope.fault.start) - 1
         baselines = set(values[earliest : live[0] + 1])
         changed = (values[k] not in baselines for k in live)
         return scope.never([len(set(values[earliest : tick + 2])) > 1], changed)
@@ -64,9 +66,12 @@ def up(scope: Scope, check: Check, tick: int) -> Truth:
 def no_crash(scope: Scope, check: Check, tick: int) -> Truth:
     def one(name: str) -> Truth:
         crash = scope.script.defect("crash", name, scope.script.last)
+        during = scope.phase == "during"
+        # A crash counts up to the heal. One in a partition's ramp or in 'within' may be excused.
+        widest = scope.occurrence.whole if during else Episode("", (), scope.first, tick + 1)
         return graded(
-            true=not crash or not scope.first - 1 <= crash.start <= tick + 1,
-            false=crash and scope.first <= crash.start <= tick,
+            true=not crash or not widest.start - 1 <= crash.start <= widest.end,
+            false=crash and scope.first <= crash.start <= tick + during,
         )
 
     return over_share(check.fields.get("share", "all"), map(one, scope.selected(check, tick)))
@@ -82,7 +87,7 @@ def probe(scope: Scope, check: Check, tick: int) -> Truth:
 
 def log(scope: Scope, check: Check, tick: int) -> Truth:
     # 'within' excuses early lines that must not appear, and does not hide those that must.
-    first = scope.script.fault.start if scope.phase == "during" and not check.negated else scope.first
+    first = scope.fault.start if scope.phase == "during" and not check.negated else scope.first
 
     def one(name: str) -> Truth:
         lines = [defect.start for defect in scope.script.defects if name in defect.nodes]

@@ -7,16 +7,18 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Iterable
+from dataclasses import replace
 from functools import cached_property
 from itertools import pairwise
 from typing import Any
 
 from tests.truth.expectations import Check, Expectation
 from tests.truth.monitor import RECENT_BLOCKS
-from tests.truth.reference.logic import BORDERLINE, Truth, compare, graded, longest, over_share
+from tests.truth.reference.logic import BORDERLINE, FALSE, TRUE, Truth, compare, graded, longest, over_share
 from tests.truth.store import Store
+from tests.truth.timeline import STEP, Episode, Occurrence, ticks
 from tests.truth.visibility import BROKEN_LOOKUPS, SILENCES, Visibility
-from tests.truth.world import World, ticks
+from tests.truth.world import Script, World
 
 GAP = 4
 """The resolution of sampled facts, 2 s."""
@@ -24,31 +26,91 @@ GRACE = 20
 """The longest start-up grace."""
 HOLD = 6
 """The default ``hold``."""
+SAFETY = {"no_conflict", "never_back", "prefix_intact", "no_crash"}
+"""The checks whose counterexamples a host stall cannot explain."""
+
+
+def judged_occurrences(script: Script, expectation: Expectation) -> list[Occurrence]:
+    """Return the occurrences that get a result each. Without a step, all faults count as one."""
+    if expectation.phase in ("during", "after") and expectation.step != "faults":
+        return [one for one in script.occurrences if one.step == expectation.step]
+    return [Occurrence("faults", "faults", tuple(sorted(script.periods, key=lambda period: period.start)))]
+
+
+def _active(occurrence: Occurrence) -> tuple[Episode, ...]:
+    """Return the periods of ``during``: each flap, or the whole step without the ramps of a partition."""
+    periods, whole = occurrence.periods, occurrence.whole
+    if occurrence.flaps:
+        return periods
+    full = replace(whole, start=periods[-1].start, end=periods[0].end)
+    return (full if whole.kind == "partition" and full.start < full.end else whole,)
 
 
 class Scope:
     """An expectation's window in a world, from tick ``first`` to tick ``last`` inclusive."""
 
-    def __init__(self, world: World, store: Store, visibility: Visibility, expectation: Expectation) -> None:
+    def __init__(
+        self,
+        world: World,
+        store: Store,
+        visibility: Visibility,
+        expectation: Expectation,
+        occurrence: Occurrence,
+    ) -> None:
         self.world, self.script, self.states, self.store = world, world.script, world.states, store
         self.visibility, self.expectation, self.phase = visibility, expectation, expectation.phase
-        options, script, fault = expectation.options, world.script, world.script.fault
+        options, script = expectation.options, world.script
+        self.occurrence, self.fault = occurrence, occurrence.whole
+        self.periods = _active(occurrence) if self.phase == "during" else ()
+        if self.periods:
+            self.fault = replace(self.fault, start=self.periods[0].start, end=self.periods[-1].end)
         self.within = ticks(options.get("within", "0s"))
         self.hold = ticks(options["hold"]) if "hold" in options else HOLD
         self.first, self.last = {
             "before": (script.steady - self.hold, script.steady),
-            "during": (fault.start + self.within, fault.end - 2),
-            "after": (fault.end, fault.end + self.within + self.hold - 1),
+            "during": (self.fault.start + self.within, self.fault.end - 2),
+            "after": (self.fault.end, self.fault.end + self.within + self.hold - 1),
             "always": (script.steady + 1, script.last),
         }[self.phase]
         self.left_out: tuple[str, ...] = ()
         """Which of the ``optional`` nodes the reading being evaluated leaves out."""
         self.cache: dict[Any, Any] = {}
+        self._named: dict[int, list[str]] = {}
+        self._optional: dict[int, tuple[str, ...]] = {}
+
+    def in_world(self, world: World) -> Scope:
+        """Return the same window in another world."""
+        return Scope(world, self.store, self.visibility, self.expectation, self.occurrence)
+
+    def is_inside(self, tick: int, margin: int = 0) -> bool:
+        """Return whether a tick is not between two flaps. ``margin`` includes the tick just before a heal."""
+        return not self.periods or any(
+            p.start + self.within <= tick <= p.end - 2 + margin for p in self.periods
+        )
+
+    @cached_property
+    def other_periods(self) -> list[Episode]:
+        """The active periods of the faults that are not judged."""
+        return [period for period in self.script.periods if period not in self.occurrence.periods]
+
+    @cached_property
+    def disturbed(self) -> int:
+        """The tick from which ``despite``, or a fault that begins in the window, excuses a relapse."""
+        named = self.script.other if "despite" in self.expectation.options else None
+        starts = [
+            p.start
+            for p in self.other_periods
+            if p.start >= self.first or (p == named and p.end >= self.first)
+        ]
+        return max(self.first, min(starts, default=self.script.last + 2))
 
     @cached_property
     def has_gaps(self) -> bool:
         """Whether a running node is ever unobserved."""
-        return bool(self.visibility.outages) or any(d.kind in ("hang", "crash") for d in self.script.defects)
+        silent = any(d.kind in ("hang", "crash") for d in self.script.defects)
+        return bool(
+            self.visibility.outages or silent or (self.script.stall and self.script.topic == "process")
+        )
 
     @cached_property
     def poll(self) -> int:
@@ -92,6 +154,10 @@ class Scope:
     def is_decidable(self) -> bool:
         """Whether the judge must reach a verdict. Depths need lists of recent blocks that overlap."""
         names = {check.name for check in self.expectation.checks}
+        if (self.script.stall and not names <= SAFETY) or self.script.pace:
+            return False
+        if "progress" in names and self.last - self.first < HOLD and self.phase == "during":
+            return False  # the window is shorter than the stall time
         if self.visibility.queries.blocks == "recent" and names & {"fork_depth", "reorg_depth"}:
             rises = (new[n].height() - old[n].height() for old, new in pairwise(self.states) for n in new)
             if max(rises) >= RECENT_BLOCKS - bool(self.script.empty_every):  # an empty slot links nothing
@@ -120,26 +186,46 @@ class Scope:
 
     def optional(self, tick: int) -> tuple[str, ...]:
         """Return the running nodes that the judge may leave out: just before a fault, or in their grace."""
-        fault, outage = self.script.fault, self.visibility.outage
-        if fault.kind == "partition":
+        if tick not in self._optional:
+            self._optional[tick] = tuple(
+                {n: None for p in self.script.stops for n in self._optional_of(p, tick)}
+            )
+        return self._optional[tick]
+
+    def _optional_of(self, stop: Episode, tick: int) -> Iterable[str]:
+        if tick == stop.start - 1:
+            return stop.nodes
+        is_awaited = self.phase == "after" and stop in self.occurrence.periods
+        if is_awaited or not stop.end <= tick <= stop.end + GRACE:
             return ()
-        if tick == fault.start - 1:
-            return fault.nodes
-        if not (self.has_gaps and self.phase == "always" and fault.end <= tick <= fault.end + GRACE):
-            return ()
-        sampled = [k for k in range(fault.end, tick + 1) if not self.visibility.monitor_outages(k)]
-        return tuple(n for n in fault.nodes if all(self.is_silent(n, k) or outage(n, k) for k in sampled))
+        if not self.has_gaps:
+            return [n for n in stop.nodes if self.phase == "after" and self.states[tick][n].starting]
+        sampled = [k for k in range(stop.end, tick + 1) if not self.visibility.monitor_outages(k)]
+        return [
+            n
+            for n in stop.nodes
+            if all(self.is_silent(n, k) or self.visibility.outage(n, k) for k in sampled)
+        ]
 
     def running(self, tick: int) -> list[str]:
         """Return the nodes that are judged. A recovery deadline grants no start-up grace."""
         nodes = [(name, node) for name, node in self.states[tick].items() if name not in self.left_out]
         return [n for n, node in nodes if not node.stopped and (self.phase == "after" or not node.starting)]
 
+    def named(self, check: Check) -> list[str]:
+        """Return the nodes that ``of`` and ``but`` select. A step stands for the judged occurrence."""
+        own = self.occurrence if self.occurrence.step == STEP else self.script.occurrences[0]
+        of, but = (
+            own.whole.nodes if names == [STEP] else names
+            for names in (check.fields.get("of", self.script.nodes), check.fields.get("but", ()))
+        )
+        return [name for name in of if name not in but]
+
     def selected(self, check: Check, tick: int) -> list[str]:
         """Return the nodes that a check's target fields select, including stopped ones."""
-        fields = check.fields
-        names = [n for n in fields.get("of", self.script.nodes) if n not in fields.get("but", ())]
-        if where := fields.get("where"):
+        if (names := self._named.get(id(check))) is None:
+            names = self._named[id(check)] = self.named(check)
+        if where := check.fields.get("where"):
             return [n for n in names if compare(where, self.states[tick][n].facts[where.split()[0]])]
         return names
 
@@ -150,6 +236,18 @@ class Scope:
     def each(self, check: Check, tick: int, truth_of: Callable[[str], Truth | bool]) -> Truth:
         """Evaluate the running targets one by one, and apply the check's ``share``."""
         return over_share(check.fields.get("share", "all"), map(truth_of, self.targets(check, tick)))
+
+    def relation(self, check: Check, tick: int, among: Callable[[list[str], Any], Truth | bool]) -> Truth:
+        """Evaluate a relation among the running targets. A single target is compared with the other nodes."""
+        targets, share = self.targets(check, tick), check.fields.get("share", "all")
+        if len(targets) != 1:
+            return among(targets, share) if targets else None
+        others = [name for name in self.running(tick) if name not in targets]
+        if not others or share != "all":
+            return BORDERLINE
+        is_single = len(self.named(check)) == 1
+        alone = all(among([*targets, other], "all") == FALSE for other in others)
+        return graded(true=is_single and among(self.running(tick), "all") == TRUE, false=is_single and alone)
 
     def never(self, possibly: Iterable[object], clearly: Iterable[object], delay: int = 0) -> float:
         """Return the truth of "this never happened", from two flags for each tick.

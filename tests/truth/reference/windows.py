@@ -20,7 +20,8 @@ from tests.truth.reference.logic import (
     unanimous,
 )
 from tests.truth.reference.scope import GAP, Scope
-from tests.truth.world import ticks
+from tests.truth.timeline import ticks
+from tests.truth.world import World
 
 SEMANTICS = {
     "chain": (chains, liveness),
@@ -32,10 +33,25 @@ SEMANTICS = {
     "ledger": (workloads,),
 }
 """For each topic, the modules that have a function named after each of its checks."""
+PER_NODE = {"synced", "root", "term", "lag", "height", "progress", "up", "degree", "degree_recovers"}
+"""Checks that clearly claim the recovery of each target."""
+LIVENESS = {"progress", "fresh_final", "finality_age", "up"}
 
 
 def truth_of(scope: Scope) -> Truth:
-    """Return whether the scope's expectation is true in the hidden world."""
+    """Return whether the scope's expectation is true in the hidden world.
+
+    The network is not to blame for a host stall, so liveness is true if it would be true without the stall.
+    """
+    actual = _truth_of(scope)
+    if scope.script.stall is None:
+        return actual
+    unstalled = _truth_of(scope.in_world(World(scope.script, stalls=False)))
+    is_liveness = all(c.name in LIVENESS and liveness.is_plain(scope, c) for c in scope.expectation.checks)
+    return TRUE if is_liveness and unstalled == TRUE else unanimous((actual, unstalled))
+
+
+def _truth_of(scope: Scope) -> Truth:
     checks = scope.expectation.checks
     last = scope.last + (scope.phase == "during")
     if scope.phase == "after":
@@ -46,12 +62,38 @@ def truth_of(scope: Scope) -> Truth:
         partly_vacuous = [None in column and conjoin(column) for column in zip(*members, strict=True)]
         values = [BORDERLINE if part else negate(v) for v, part in zip(values, partly_vacuous, strict=True)]
     truth = _recovers(scope, values) if scope.phase == "after" else _throughout(scope, values)
+    if truth != FALSE and (unseen := {_coverage(scope, check) for check in checks} - {TRUE}):
+        return None if None in unseen and truth == TRUE else BORDERLINE
     checked = [member for member in members if any(value is not None for value in member)]
     if len(checked) == len(members):
         return truth
     if all(value in (TRUE, None) for member in checked for value in member):
         return None
     return FALSE if truth == FALSE else BORDERLINE
+
+
+def _coverage(scope: Scope, check: Check) -> Truth:
+    """Return None if a part of the claim cannot be checked, and true if all of it can."""
+    window, is_whole = range(scope.first, scope.last + 1), "share" not in check.fields
+    if scope.phase == "after":
+        stopped = {n: [scope.states[k][n].stopped for k in window] for n in scope.named(check)}
+        # Another fault keeps a target stopped, so that its recovery is never seen.
+        if any(all(flags) and name in scope.fault.nodes for name, flags in stopped.items()):
+            is_claimed = is_whole and "where" not in check.fields and check.name in PER_NODE
+            return None if is_claimed and liveness.is_plain(scope, check) else BORDERLINE
+        if any(map(any, stopped.values())):
+            return BORDERLINE
+    if "where" in check.fields:
+        running = (set(scope.named(check)) & set(scope.running(k)) for k in window)
+        empty = longest(
+            bool(names) and not scope.targets(check, k) for k, names in zip(window, running, strict=True)
+        )
+        is_gap = (
+            is_whole and not is_cumulative(check) and not scope.expectation.options and len(scope.periods) < 2
+        )
+        if empty:
+            return None if is_gap and empty > GAP + 1 + scope.resolution else BORDERLINE
+    return TRUE
 
 
 def timeline(scope: Scope, check: Check, last: int) -> list[Truth]:
@@ -62,7 +104,10 @@ def timeline(scope: Scope, check: Check, last: int) -> list[Truth]:
     if is_cumulative(check) and scope.phase in ("during", "always"):
         values = [function(scope, check, scope.last)] * len(span)
     else:
-        values = [unanimous(_readings(scope, function, check, tick)) for tick in span]
+        values = [
+            unanimous(_readings(scope, function, check, tick)) if scope.is_inside(tick, 1) else None
+            for tick in span
+        ]
     return [negate(value) for value in values] if check.negated else values
 
 
@@ -79,12 +124,16 @@ def _readings(scope: Scope, function: Callable[..., Truth], check: Check, tick: 
 def _throughout(scope: Scope, values: list[Truth]) -> Truth:
     """Evaluate ``before``, ``during`` and ``always``."""
     tolerated = ticks(scope.expectation.options.get("tolerate", "0s"))
-    inside = values[: scope.last - scope.first + 1]
+    inside = [
+        v if scope.is_inside(k) else None
+        for k, v in zip(range(scope.first, scope.last + 1), values, strict=False)
+    ]
     failing = longest(value == FALSE for value in inside)
+    counted = sum(map(scope.is_inside, range(scope.first, scope.last + 1)))
     if not tolerated:
         return graded(
             true=all(value in (TRUE, None) for value in values),
-            false=failing > scope.resolution or failing == len(inside),
+            false=failing > scope.resolution or inside.count(FALSE) == counted > 0,
         )
     doubtful = longest(value != TRUE for value in values)
     ended = scope.phase != "always" or all(value == TRUE for value in values[-scope.poll :])
@@ -102,27 +151,45 @@ def _longest_hold(scope: Scope) -> int:
 
 
 def _recovers(scope: Scope, values: list[Truth]) -> Truth:
-    """Evaluate ``after``: the condition starts to hold in time, holds long enough, and is not lost again."""
+    """Evaluate ``after``: the last unbroken period in which the condition holds begins by the deadline."""
     if any(liveness.is_single_jump(scope, check) for check in scope.expectation.checks):
         return FALSE
-    size = scope.last - scope.first + 1
-    failures = list(stretches(value == FALSE for value in values[:size]))
+    return graded(true=_surely_recovers(scope, values), false=_surely_fails(scope, values))
+
+
+def _surely_fails(scope: Scope, values: list[Truth]) -> bool:
+    size, calm = scope.last - scope.first + 1, scope.disturbed - scope.first - 1
+    failures = list(stretches(value == FALSE for value in values[: min(size, max(0, calm))]))
     visible = {i for failure in failures if len(failure) > min(scope.resolution, size - 1) for i in failure}
     possible = stretches(i not in visible for i in range(len(values)))
     # An observation can be as old as the resolution, so a hold may appear that much longer than it was.
     if not any(r.start <= scope.within and len(r) + scope.resolution >= scope.hold for r in possible):
-        return FALSE
-    lost = values[size - 1 : size + 1] == [FALSE, FALSE]  # the sample after the close counts too
-    if lost and len(failures[-1]) > GAP + 1 + scope.resolution:
-        return FALSE
-    # A silent node may miss the deadline even though its hidden state is fine.
-    silent = [
-        any(scope.is_silent(n, scope.first + i) for n in scope.script.nodes) for i in range(len(values))
-    ]
-    certain = list(
-        stretches(value == TRUE and not quiet for value, quiet in zip(values, silent, strict=True))
-    )
+        return True
+    relapses = (failure for failure in failures if len(failure) > GAP + 1 + scope.resolution)
+    return any(relapse.stop > scope.within + scope.resolution for relapse in relapses)
+
+
+def _surely_recovers(scope: Scope, values: list[Truth]) -> bool:
+    def is_certain(tick: int, value: Truth) -> bool:
+        """A silent node may miss the deadline even though its hidden state is fine."""
+        return value == TRUE and not any(scope.is_silent(name, tick) for name in scope.script.nodes)
+
+    flags = [is_certain(tick, value) for tick, value in enumerate(values, scope.first)]
+    if not (certain := list(stretches(flags))):
+        return False
     delay = scope.poll - 1 + scope.has_gaps
+    breaks = [r.stop for r in stretches(not flag for flag in flags) if len(r) + scope.resolution >= GAP]
     in_time = [r for r in certain if r.start == 0 or r.start + delay < scope.within]
-    lasts = any(len(r) > _longest_hold(scope) + delay or r.stop == len(values) for r in in_time)
-    return TRUE if lasts and certain[-1].stop == len(values) and len(certain[-1]) > delay + 1 else BORDERLINE
+    held = [r for r in in_time if len(r) > _longest_hold(scope) + delay or r.stop == len(values)]
+    if _is_excused(scope, held):
+        return True
+    lasting = [r for r in held if r.start >= max(breaks, default=0)]
+    return bool(lasting) and certain[-1].stop == len(values) and len(certain[-1]) > delay + 1
+
+
+def _is_excused(scope: Scope, holds: list[range]) -> bool:
+    """Return whether a complete hold lasts until a later fault begins, in a world without a defect."""
+    calm = scope.disturbed - scope.first - 1
+    return not scope.script.defects and any(
+        r.start + _longest_hold(scope) + 2 < calm <= r.stop for r in holds
+    )

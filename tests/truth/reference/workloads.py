@@ -7,8 +7,8 @@ from math import ceil, inf
 from tests.truth.expectations import Check
 from tests.truth.reference.logic import BORDERLINE, Truth, graded, longest
 from tests.truth.reference.scope import GRACE, Scope
+from tests.truth.timeline import TICK_S, time_of
 from tests.truth.visibility import WRITES_PER_S
-from tests.truth.world import TICK_S, time_of
 
 POLL_S = 2.0
 """Inclusion times are known to this many seconds."""
@@ -51,8 +51,8 @@ def no_stale_read(scope: Scope, check: Check, tick: int) -> Truth:
 
 def _may_fail_reads(scope: Scope, name: str, tick: int) -> bool:
     """Return whether an outage may hide a node's reads and leave no gap: under the fault, or soon after."""
-    fault = scope.script.fault
-    return scope.has_gaps and name in fault.nodes and fault.start - 1 <= tick <= fault.end + GRACE
+    periods = (*scope.script.stops, *scope.script.partitions)
+    return scope.has_gaps and any(name in p.nodes and p.start - 1 <= tick <= p.end + GRACE for p in periods)
 
 
 def included(scope: Scope, check: Check, tick: int) -> Truth:
