@@ -46,7 +46,7 @@ DEFECTS = {
     },
 }
 """Topic → defect → the checks that are generated more often with that defect, because it should fail them."""
-TOPIC_WEIGHTS = {"chain": 28, "facts": 30, "graph": 17, "process": 12, "log": 6, "store": 4, "ledger": 3}
+TOPIC_WEIGHTS = {"chain": 28, "facts": 32, "graph": 18, "process": 14, "log": 4, "store": 2, "ledger": 2}
 WORKLOADS = ("store", "ledger")
 NETWORK_WIDE = {
     "halt",

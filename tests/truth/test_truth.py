@@ -17,11 +17,12 @@ from runner.predicates.predicate import catalogue
 from tests.truth.__main__ import main
 from tests.truth.expectations import GENERATORS, Check, Expectation
 from tests.truth.properties import ERROR, FALSE_HELD, broken_properties, generate, observe_and_judge
-from tests.truth.tally import Tally, run_seeds
+from tests.truth.tally import Tally, plant_seeds, run_seeds
 from tests.truth.timeline import Episode
 from tests.truth.visibility import Queries, Visibility
 from tests.truth.world import Script, World
 
+NODES = ("n1", "n2", "n3")
 CHECKS = sorted({*catalogue(), *COMPUTED_FACTS, *GRAPH_FACTS})
 
 
@@ -122,12 +123,26 @@ def test_a_late_response_on_a_fast_chain_is_not_lag():
     assert not list(broken_properties([observe_and_judge(world, view, (agreement,))]))
 
 
+def assert_correct(script, visibility, expectation):
+    run = observe_and_judge(World(script), visibility, (expectation,))
+    assert not [f"{name}: {result}" for name, result in broken_properties([run])]
+
+
 def test_other_nodes_cannot_vouch_for_a_node_that_rewrote_blocks():
-    assert_clean(run_seeds([159043]))
+    fault, defect = Episode("partition", ("n3",), 14, 24), Episode("rewrite", NODES, 14, 37)
+    script = Script(
+        "chain", NODES, 12, 36, fault, (defect,), burst=3, empty_every=7, followers=("n2",), catch_up=3
+    )
+    view = Visibility(Queries("chain", "by height"), (Episode("no history", NODES, 14, 37),))
+    assert_correct(script, view, Expectation("always", {}, (Check("never_back", {"fact": "finalized"}),)))
 
 
 def test_a_truncation_long_after_a_restart_is_a_gap_in_the_log():
-    assert_clean(run_seeds([158157, 209850]))
+    fault, defect = Episode("kill", ("n3",), 6, 22), Episode("flood", ("n3",), 25, 35)
+    outages = Episode("copytruncate", ("n3",), 25, 35), Episode("backlog", ("n2",), 15, 29)
+    expectation = Expectation("always", {}, (Check("log", {"text": "ERR wrong app hash"}),))
+    script = Script("log", NODES, 4, 34, fault, (defect,), startup=1)
+    assert_correct(script, Visibility(Queries("log"), outages), expectation)
 
 
 def test_every_predicate_and_counted_fact_has_a_generator():
@@ -175,8 +190,24 @@ def test_disabling_progress_inside_the_hold_breaks_a_property(monkeypatch):
     assert broken() == [FALSE_HELD]
 
 
+@pytest.mark.parametrize("first", [0, 32])
+def test_a_planted_defect_that_an_expectation_excludes_is_never_held(first):
+    tally = plant_seeds(range(first, first + 32))
+    assert_clean(tally)
+    assert tally.planted.total() > 150
+    assert tally.planted_in_recorded
+
+
+def test_a_planted_defect_exposes_a_judge_that_ignores_relapses(monkeypatch, capsys):
+    monkeypatch.setattr(*DISABLED_RULES["recovery lasts: relapse"][:3])
+    assert main(["--planted", "1", "--first-seed", "16"]) == 1
+    seed = capsys.readouterr().out.split("--replay-planted ")[1].split()[0]
+    assert main(["--replay-planted", seed, "--journal"]) == 1
+    assert '"event": "sample"' in capsys.readouterr().out
+
+
 def test_the_reference_imports_no_product_code():
-    code = "import sys, tests.truth.reference.windows; assert not {'runner', 'faults'} & sys.modules.keys()"
+    code = "import sys, tests.truth.reference.windows, tests.truth.planted.exposure; assert not {'runner', 'faults'} & sys.modules.keys()"
     subprocess.run([sys.executable, "-c", code], cwd=Path(__file__).parents[2], check=True)
 
 
@@ -212,4 +243,9 @@ def test_propagation_has_not_recovered_while_a_restarted_node_receives_nothing()
 
 
 def test_udp_edges_that_form_during_a_sampling_gap_do_not_miss_the_deadline():
-    assert_clean(run_seeds([108502, 207456]))
+    nodes = (*NODES, "n4", "n5")
+    script = Script("graph", nodes, 4, 24, Episode("pause", ("n5",), 6, 12), udp=True)
+    view = Visibility(Queries("graph"), (Episode("no samples", nodes, 8, 16),))
+    assert_correct(
+        script, view, Expectation("after", {"within": "2s"}, (Check("diameter", {"is": "diameter <= 2"}),))
+    )

@@ -37,10 +37,8 @@ class Defect:
 
 def has_room(claim: Claim, defect: Defect) -> bool:
     """Return whether the defect begins early enough to be claimed. This needs no planted journal."""
-    return (
-        (claim.check in COUNTEREXAMPLES
-        and defect.kind != "silence")
-        or any(_exposures(claim, defect, defect.at))
+    return (claim.check in COUNTEREXAMPLES and defect.kind != "silence") or any(
+        _exposures(claim, defect, defect.at)
     )
 
 

@@ -45,7 +45,8 @@ def generated(rng: Random) -> Subject:
     """Simulate a network without a defect, with expectations that exclude some."""
     while (script := random_script(rng)).topic in ("log", "facts") or script.stall:
         pass
-    script = replace(script, defects=())
+    # A halt shows only after the stall time, so chains run for longer.
+    script = replace(script, defects=(), last=script.last + 8 * (script.topic == "chain"))
     visibility = random_visibility(rng, script)
     if rng.random() < 0.5:
         visibility = Visibility(visibility.queries)

@@ -16,9 +16,11 @@ from tests.truth.planted.record import Record
 from tests.truth.planted.subjects import Subject, generated, recorded, recorded_names, result_of
 from tests.truth.properties import results_of
 
-RECORDED_EVERY = 12
+RECORDED_EVERY = 16
 """Every so many seeds use a recorded run, which takes several times as long to judge."""
-PER_SEED, ATTEMPTS = 10, 20
+PER_SEED, ATTEMPTS = 20, 60
+WEIGHTS = {"halt": 4, "stuck_node": 3, "fork": 2, "rollback": 2, "lost_connections": 2}
+"""Defects that need a long period are often not claimed, so they get more attempts."""
 
 
 @dataclass(frozen=True)
@@ -51,18 +53,21 @@ def trials_of(seed: int) -> list[Trial]:
         subject = recorded(names[seed // RECORDED_EVERY % len(names)])
     else:
         subject = generated(rng)
-    return [_judged(subject, *one) for one in islice(_claimed_defects(rng, subject), PER_SEED)]
+    limit = PER_SEED // 2 if subject.scenario.workload else PER_SEED
+    return [_judged(subject, *one) for one in islice(_claimed_defects(rng, subject), limit)]
 
 
 def _claimed_defects(rng: Random, subject: Subject) -> Iterator[tuple[Claim, Defect]]:
     record = subject.record
+    kinds = sorted({kind for claim in subject.claims for kind in EXCLUDED[claim.check]})
     for _ in range(ATTEMPTS if subject.claims else 0):
-        claim = rng.choice(subject.claims)
-        kind, node = rng.choice(EXCLUDED[claim.check]), rng.choice(claim.nodes)
+        (kind,) = rng.choices(kinds, [WEIGHTS.get(kind, 1) for kind in kinds])
+        claim = rng.choice([claim for claim in subject.claims if kind in EXCLUDED[claim.check]])
+        node = rng.choice(claim.nodes)
         opens, closes = claim.whole
         # The edges of a period are the hardest cases, and a lasting defect may begin before the period.
         times = (opens + 0.15, closes - 0.15, rng.uniform(opens, closes), rng.uniform(record.span[0], closes))
-        (at,) = rng.choices(times, (3, 3, 3, 1) if claim.check == "no_crash" else (1, 0, 3, 2))
+        (at,) = rng.choices(times, (3, 3, 3, 1) if claim.check == "no_crash" else (2, 0, 3, 2))
         if not has_room(claim, Defect(kind, node, at, frozenset(), record, record)):
             continue
         planted = plant(

@@ -66,20 +66,19 @@ def agree(scope: Scope, check: Check, tick: int) -> Truth:
     def among(names: list[str], share: str | int) -> Truth:
         heights = {name: scope.states[tick][name].height(fact) for name in names}
 
-        def holds(forks_at: int) -> bool:
+        def holds(forks_at: int, highest_tip: bool) -> bool:
             chains = {name: _chain(scope, name, fact, forks_at) for name in names}
-            groups = (
-                [
-                    n
-                    for n in names
-                    if 0 <= heights[tip] - heights[n] <= lag and not divergence(chains[tip], chains[n])
-                ]
-                for tip in names
-            )
-            return meets_share(share, max(map(len, groups)), len(names))
+            sizes = []
+            for tip in names:
+                behind = [heights[tip] - heights[n] for n in names if not divergence(chains[tip], chains[n])]
+                if not highest_tip or min(behind) >= 0:
+                    sizes.append(sum(0 <= blocks <= lag for blocks in behind))
+            return meets_share(share, max(sizes), len(names))
 
+        # Enough nodes may agree with each other while another is ahead of them on the same chain.
         level = len(set(heights.values())) == 1
-        return unanimous(holds(k) for k in range(tick if level else tick - _delay(scope), tick + 1))
+        recent = range(tick if level else tick - _delay(scope), tick + 1)
+        return unanimous(holds(k, highest) for k in recent for highest in {True, share == "all"})
 
     return scope.relation(check, tick, among)
 
@@ -88,10 +87,18 @@ def no_conflict(scope: Scope, check: Check, tick: int) -> Truth:
     fact, names = check.fields["fact"], scope.selected(check, tick)
     if not names:
         return None
+    if len(names) == 1:
+        together = _no_conflict_among(scope, fact, scope.compared(check), tick)
+        at_fault = all(defect.nodes == tuple(names) for defect in scope.script.defects)
+        return together if together == TRUE or at_fault else BORDERLINE
+    return _no_conflict_among(scope, fact, names, tick)
+
+
+def _no_conflict_among(scope: Scope, fact: str, names: list[str], tick: int) -> Truth:
     ever = {_chain(scope, name, fact, k) for name in names for k in range(tick + 2)}
     longest_chain = max(ever, key=len)
     if not any(divergence(chain, longest_chain) for chain in ever):
-        return TRUE if any(scope.is_live(name, tick) for name in names) else BORDERLINE
+        return TRUE if sum(scope.is_live(name, tick) for name in names) > 1 else BORDERLINE
 
     def conflict(k: int) -> bool:
         chains = [_chain(scope, name, fact, k) for name in names if scope.is_live(name, k)]
@@ -133,7 +140,7 @@ def fresh_final(scope: Scope, check: Check, tick: int) -> Truth:
 
 
 def prefix_intact(scope: Scope, check: Check, tick: int) -> Truth:
-    starts = [one.whole.start - 1 for one in scope.script.occurrences if one.whole.start <= tick]
+    starts = sorted(one.whole.start - 1 for one in scope.script.occurrences if one.whole.start <= tick)
     anchors = [scope.script.steady, *starts] if scope.phase == "always" else [scope.fault.start - 1]
     delay = LOOKUP if scope.is_fully_observed else CONFIRMATION
     # Nothing shows an intact prefix before the window's first lookup has returned.
@@ -145,7 +152,10 @@ def prefix_intact(scope: Scope, check: Check, tick: int) -> Truth:
         return unanimous(chain[: len(old)] == old for chain in recent)
 
     def one(name: str) -> Truth:
-        return conjoin([since(name, begun) for begun in anchors])
+        intact = conjoin([since(name, begun) for begun in anchors])
+        # The prefix may also reach to a later fault that began before the window.
+        later = [k for k in starts if anchors[-1] < k < scope.first]
+        return intact if intact != TRUE or all(since(name, k) == TRUE for k in later) else BORDERLINE
 
     return scope.each(check, tick, one)
 

@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-from collections import Counter
 from itertools import combinations
 
 from tests.truth.expectations import Check
-from tests.truth.reference.logic import BORDERLINE, Truth, compare, meets_share
+from tests.truth.reference.logic import BORDERLINE, Truth, compare, meets_share, unanimous
 from tests.truth.reference.scope import Scope
 
 Peers = dict[str, set[str]]
@@ -61,14 +60,21 @@ def isolated(scope: Scope, check: Check, tick: int) -> Truth:
 
 def matches_model(scope: Scope, check: Check, tick: int) -> Truth:
     peers = _peers(scope, check, tick, "reach")
-    return _parts(peers) == _parts(_graph(scope, "reach", tick)) if peers else None
+    return _parts(peers) == _parts(_graph(scope, "reach", tick)) if len(peers) > 1 else None
 
 
 def degree_recovers(scope: Scope, check: Check, tick: int) -> Truth:
-    now, links = _peers(scope, check, tick), scope.world.links(check.fields.get("graph", "overlay"), 0)
-    before = Counter(name for link in links for name in link)
+    now, graph = _peers(scope, check, tick), check.fields.get("graph", "overlay")
     percent = int(check.fields.get("to", "75%")[:-1])
-    return scope.each(check, tick, lambda n: len(now[n]) >= max(1, before[n] * percent / 100))
+    # After an earlier fault, the baseline is either the degree before that fault or the one after it.
+    is_later = scope.phase != "always" and any(p.start < scope.fault.start for p in scope.other_periods)
+    baselines = (0, *range(scope.fault.start - 4, scope.fault.start)) if is_later else (0,)
+
+    def one(name: str) -> Truth:
+        degrees = (sum(name in link for link in scope.world.links(graph, k)) for k in baselines)
+        return unanimous(len(now[name]) >= max(1, degree * percent / 100) for degree in degrees)
+
+    return scope.each(check, tick, one)
 
 
 def no_cut_vertex(scope: Scope, check: Check, tick: int) -> Truth:
@@ -91,11 +97,12 @@ def degree(scope: Scope, check: Check, tick: int) -> Truth:
 def components(scope: Scope, check: Check, tick: int) -> Truth:
     targets = set(scope.targets(check, tick))
     parts = _parts(_peers(scope, check, tick, "reach" if scope.phase == "during" else "overlay"))
-    return compare(check.fields["is"], sum(bool(part & targets) for part in parts)) if targets else None
+    holds = compare(check.fields["is"], sum(bool(part & targets) for part in parts))
+    return holds if len(targets) > holds else None  # that one node is one component shows nothing
 
 
 def diameter(scope: Scope, check: Check, tick: int) -> Truth:
-    if not (peers := _peers(scope, check, tick)):
+    if len(peers := _peers(scope, check, tick)) < 2:
         return None
     longest_path = max(max(_distances(peers, name).values()) for name in peers)
     return len(_parts(peers)) == 1 and compare(check.fields["is"], longest_path)

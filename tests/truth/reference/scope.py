@@ -237,17 +237,21 @@ class Scope:
         """Evaluate the running targets one by one, and apply the check's ``share``."""
         return over_share(check.fields.get("share", "all"), map(truth_of, self.targets(check, tick)))
 
+    def compared(self, check: Check) -> list[str]:
+        """Return the nodes that a single target is compared with, and the target itself."""
+        return self.named(replace(check, fields={"but": check.fields.get("but", ())}))
+
     def relation(self, check: Check, tick: int, among: Callable[[list[str], Any], Truth | bool]) -> Truth:
         """Evaluate a relation among the running targets. A single target is compared with the other nodes."""
         targets, share = self.targets(check, tick), check.fields.get("share", "all")
         if len(targets) != 1:
             return among(targets, share) if targets else None
-        others = [name for name in self.running(tick) if name not in targets]
+        others = [name for name in self.compared(check) if name in self.running(tick) and name not in targets]
         if not others or share != "all":
             return BORDERLINE
         is_single = len(self.named(check)) == 1
         alone = all(among([*targets, other], "all") == FALSE for other in others)
-        return graded(true=is_single and among(self.running(tick), "all") == TRUE, false=is_single and alone)
+        return graded(true=is_single and among([*targets, *others], "all") == TRUE, false=is_single and alone)
 
     def never(self, possibly: Iterable[object], clearly: Iterable[object], delay: int = 0) -> float:
         """Return the truth of "this never happened", from two flags for each tick.

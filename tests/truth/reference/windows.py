@@ -64,12 +64,24 @@ def _truth_of(scope: Scope) -> Truth:
     truth = _recovers(scope, values) if scope.phase == "after" else _throughout(scope, values)
     if truth != FALSE and (unseen := {_coverage(scope, check) for check in checks} - {TRUE}):
         return None if None in unseen and truth == TRUE else BORDERLINE
+    # A counterexample stands, whenever in the window it occurs and whichever faults overlap it.
+    refuted = (
+        m[scope.last - scope.first] == FALSE for c, m in zip(checks, members, strict=True) if _forbids(c)
+    )
+    if scope.phase == "after" and any(refuted):
+        return FALSE
     checked = [member for member in members if any(value is not None for value in member)]
     if len(checked) == len(members):
         return truth
     if all(value in (TRUE, None) for member in checked for value in member):
         return None
     return FALSE if truth == FALSE else BORDERLINE
+
+
+def _forbids(check: Check) -> bool:
+    """Return whether a check forbids an event at every target."""
+    is_plain = check.name in ("no_crash", "no_conflict", "never_back") and not check.negated
+    return "share" not in check.fields and (is_plain or (check.name == "log" and check.negated))
 
 
 def _coverage(scope: Scope, check: Check) -> Truth:
