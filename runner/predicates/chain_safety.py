@@ -18,7 +18,7 @@ from runner.predicates.evidence import Coverage, Evidence, Gap, NodeEvidence, Ob
 from runner.predicates.hashes import canonical, contrast, describe_values, short
 from runner.predicates.node_predicate import FactField, NodePredicate
 from runner.predicates.share import names, parse_share
-from runner.predicates.snapshot import Point
+from runner.predicates.snapshot import EMPTY, Point
 from runner.records.cause import Cause
 
 if TYPE_CHECKING:
@@ -320,13 +320,14 @@ class FreshFinal(NodePredicate, name="fresh_final"):
             return Evidence(
                 gaps=(Gap("no height was known when the window opened", "map height in 'observe'"),)
             )
-        behind = 0.0
+        behind, ahead = 0.0, self._in_head_units(view, base)
 
         def one(node: str) -> NodeEvidence:
             nonlocal behind
             own = view.memory.number(self.fact, node, view.now.t)
             if own is None:
                 return view.lacks(node, self.fact)
+            own = max(own, ahead.get(node, own))
             behind = max(behind, base + 1 - own)
             text = f"{self.fact} is at {own:g}, newer than {base:g} wanted"
             return (Observed.MATCH if own > base else Observed.MISMATCH), text
@@ -334,3 +335,18 @@ class FreshFinal(NodePredicate, name="fresh_final"):
         nodes = {n: one(n) for n in self.judged(view)}
         summary = f"{self.fact} is newer than height {base:g}"
         return Evidence(summary=summary, nodes=nodes, share=self.share, distance=behind, unit="heights")
+
+    def _in_head_units(self, view: View, base: float) -> dict[str, int]:
+        """Return the ``head`` height above ``base`` that each node finalized, if ``fact`` has another unit.
+
+        A beacon chain numbers its checkpoints by epoch and its blocks by slot, so only the hash links them.
+        """
+        heads, final = (view.memory.ledgers.get(fact, Ledger()).said for fact in ("head", self.fact))
+        heights = {
+            digest: h for h, hashes in heads.items() if h > base for digest in hashes if digest != EMPTY
+        }
+        found: dict[str, int] = {}
+        for number in sorted(number for number in final if number <= base):
+            for digest in final[number].keys() & heights.keys():
+                found |= dict.fromkeys(final[number][digest], heights[digest])
+        return found

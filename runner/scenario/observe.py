@@ -77,7 +77,24 @@ def read_observe(
             "derives them from earlier queries"
         )
         context.report.add((*loc, 0) if isinstance(raw, list) else loc, text)
+    _check_one_chain(ensure_list(raw), loc, context)
     return None if None in made or not made else asked
+
+
+def _check_one_chain(items: Iterable[Any], loc: Loc, context: Context) -> None:
+    """Report presets for different programs that would mix their blocks in one node's ``head``."""
+    first = ""
+    for index, item in enumerate(items):
+        use = item.get("use") if isinstance(item, dict) else item
+        if use not in presets() or "head" not in points_in(preset(use).asks):
+            continue
+        first = first or use
+        if use.partition("-")[0] != first.partition("-")[0]:  # a suffix names another API of one program
+            text = (
+                f"the presets '{first}' and '{use}' both report 'height' and 'head', for different chains: "
+                "give each program its own node group, or write queries with other fact names"
+            )
+            context.report.add((*loc, index), text)
 
 
 def _read_one(raw: Any, loc: Loc, ports: Mapping[str, int], context: Context) -> tuple[Observe, ...] | None:

@@ -143,3 +143,14 @@ def test_a_rollback_at_a_restart_counts_although_the_window_opens_later():
 
     journal = Journal(World(names(3), facts), 20).kill(10, 12, ["n1"])
     assert found(journal, {"never_back": "finalized"}, phase="after", since=14, begun=10).answer is VIOLATED
+
+
+@pytest.mark.parametrize(("halts_at", "expected"), [(30, HELD), (15, VIOLATED)])
+def test_a_checkpoint_numbered_by_epoch_is_compared_with_slots_by_its_hash(halts_at, expected):
+    def facts(t, node):
+        slot, epoch = 100 + int(t), 23 + int(min(t, halts_at)) // 4
+        return {"head": [slot, f"root{slot}"], "finalized": [epoch, f"root{4 * epoch}"]}
+
+    assert (
+        found(Journal(World(names(3), facts), 30), "fresh_final", phase="after", since=12).answer is expected
+    )

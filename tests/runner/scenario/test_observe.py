@@ -141,3 +141,11 @@ def test_what_the_guide_shows_is_accepted(example):
         nodes = "  driver: local\n  nodes: {run: [x]}\n"
         example = "seatrial: 1\nnetwork:\n" + nodes + textwrap.indent(example, "  ")
     assert load(example).problems == []
+
+
+@pytest.mark.parametrize(
+    ("observe", "valid"), [(["beacon", {"use": "geth"}], False), (["geth", "etcd"], True)]
+)
+def test_two_presets_cannot_report_different_chains_of_one_node(observe, valid):
+    network = {"driver": "local", "nodes": {"run": ["x"]}, "observe": observe}
+    assert (load({"seatrial": 1, "network": network}).scenario is not None) is valid
