@@ -89,6 +89,8 @@ def no_conflict(scope: Scope, check: Check, tick: int) -> Truth:
         return None
     if len(names) == 1:
         together = _no_conflict_among(scope, fact, scope.compared(check), tick)
+        if not any(scope.is_live(names[0], k) for k in range(scope.first, tick + 1)):
+            return BORDERLINE
         at_fault = all(defect.nodes == tuple(names) for defect in scope.script.defects)
         return together if together == TRUE or at_fault else BORDERLINE
     return _no_conflict_among(scope, fact, names, tick)

@@ -132,6 +132,8 @@ def stalled(scope: Scope, check: Check, tick: int) -> Truth:
     look, allowed = longest_look_back(scope), check.fields.get("gain", 0)
 
     def one(name: str) -> Truth:
+        if scope.phase == "during" and _was_stopped(scope, name, scope.first, tick):
+            return BORDERLINE  # it catches up after its restart
         if scope.phase == "after":
             earliest, latest = tick - look, max(scope.first, tick - LOOK_BACK + 1)
         elif not is_plain(scope, check):  # a stall is the defect, wherever in the window it is

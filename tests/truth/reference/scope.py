@@ -154,8 +154,11 @@ class Scope:
     def is_decidable(self) -> bool:
         """Whether the judge must reach a verdict. Depths need lists of recent blocks that overlap."""
         names = {check.name for check in self.expectation.checks}
-        if (self.script.stall and not names <= SAFETY) or self.script.pace:
+        is_negated = self.expectation.negated or any(check.negated for check in self.expectation.checks)
+        if (self.script.stall and (is_negated or not names <= SAFETY)) or self.script.pace:
             return False
+        if is_negated and "prefix_intact" in names and "tolerate" in self.expectation.options and self.script.other:
+            return False  # each new prefix takes a lookup, which interrupts the failure
         if "progress" in names and self.last - self.first < HOLD and self.phase == "during":
             return False  # the window is shorter than the stall time
         if self.visibility.queries.blocks == "recent" and names & {"fork_depth", "reorg_depth"}:

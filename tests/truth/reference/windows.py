@@ -43,6 +43,8 @@ def truth_of(scope: Scope) -> Truth:
 
     The network is not to blame for a host stall, so liveness is true if it would be true without the stall.
     """
+    if scope.first > scope.last:  # 'within' leaves only the edge of the fault
+        return BORDERLINE
     actual = _truth_of(scope)
     if scope.script.stall is None:
         return actual
