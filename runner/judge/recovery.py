@@ -37,12 +37,15 @@ _RESULTS = {answer: Finding(answer, "") for answer in Answer}
 def stage_windows(window: Window) -> dict[str, Window]:
     """Create one window per recovery stage for an ``after`` window."""
     frame = replace(window.frame, hold_s=STAYS_S, limit=window.end)
-    return {
-        stage: Window(
-            Expectation(stage, "after", Named(predicate), window.expectation.of), frame, timing_only=True
+    stages = {}
+    for stage, predicate in STAGES.items():
+        expectation = Expectation(stage, "after", Named(predicate), window.expectation.of)
+        stages[stage] = Window(expectation, frame, timing_only=True)
+        same = (
+            one for one in window.members if isinstance(one.that, Named) and one.that.predicate == predicate
         )
-        for stage, predicate in STAGES.items()
-    }
+        stages[stage].joint.source = next(same, None)
+    return stages
 
 
 def since_planned_s(start: float | None, frame: Frame, account: JournalIndex) -> float | None:

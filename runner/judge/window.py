@@ -52,6 +52,8 @@ class Track:
     """The first failure of a custom predicate in the window."""
     since: float | None = None
     """The time from which forbidden events count, if the window's samples begin later."""
+    source: Track | None = None
+    """A track with the same expression and window, whose latest result need not be computed again."""
 
     @property
     def awaits_witness(self) -> bool:
@@ -64,7 +66,8 @@ class Track:
         return is_irreversible(self.that)
 
     @cached_property
-    def _has_where(self) -> bool:
+    def has_where(self) -> bool:
+        """Whether the expression selects nodes by their facts."""
         return has_where(self.that)
 
     def needs_sample(self, view: View) -> bool:
@@ -72,11 +75,15 @@ class Track:
 
         That is needed to date a violation, or to follow the nodes that ``where`` selects.
         """
-        return self._has_where or (self.first_violated is None and not is_clean(self.that, view))
+        return self.has_where or (self.first_violated is None and not is_clean(self.that, view))
 
     def evaluate(self, view: View) -> Finding:
         """Evaluate the expression and record the result."""
-        self.last = evaluate(self.that, view if self.since is None else replace(view, since=self.since))
+        source = self.source
+        if source and source.last and source.marks[-1].t == view.now.t:
+            self.last = source.last
+        else:
+            self.last = evaluate(self.that, view if self.since is None else replace(view, since=self.since))
         self.error = self.error or self.last.error
         if not self.cumulative:
             rules.append(self.marks, view.now.t, self.last)
@@ -184,7 +191,11 @@ class Window:
             return
         parts = applicable([track.evaluate(view) for track in self._sampled])
         recovery = self.phase == "after" and not self._timing_only
-        found = conjunction([_per_node(part, view) for part in parts] if recovery else parts)
+        if recovery:
+            # While a 'where' is undecided, it is not known which nodes the result is about.
+            undecided = () if any(track.has_where for track in self._sampled) else view.running()
+            parts = [_per_node(part, view, undecided) for part in parts]
+        found = conjunction(parts)
         if len(self._sampled) > 1:
             rules.append(self.joint.marks, t, found)
         if self.phase == "after":
@@ -272,8 +283,12 @@ def _feed_known(hold: Hold, t: float, found: Finding) -> None:
         hold.feed(t, found)
 
 
-def _per_node(found: Finding, view: View) -> Finding:
-    """Give every target the result of a collective condition, such as "exactly one leader"."""
+def _per_node(found: Finding, view: View, undecided: tuple[str, ...]) -> Finding:
+    """Give every target the result of a collective condition, such as "exactly one leader".
+
+    An unknown result that names no node goes to the nodes in ``undecided``.
+    """
     if found.per_node or found.overall or (found.neutral and not found.early):
         return found
-    return found._replace(nodes=dict.fromkeys(found.nodes or view.running(), (found.answer, found.reason)))
+    nodes = found.nodes or (undecided if found.answer is Answer.UNKNOWN else view.running())
+    return found._replace(nodes=dict.fromkeys(nodes, (found.answer, found.reason)))

@@ -78,7 +78,8 @@ def _outcomes(targets: Targets, view: View, *, cumulative: bool) -> Iterator[tup
         seen = lacking[node][0] if running and node in lacking else examine_fact(view, node, where)[0][0]
         if cumulative:
             seen = _ever(view, node, where, seen)
-        if running or seen is Observed.MATCH or cumulative:
+        may_be_selected = seen is not Observed.MISMATCH and bool(view.node(node).facts)
+        if running or seen is Observed.MATCH or may_be_selected or cumulative:
             yield (where, node), seen
 
 

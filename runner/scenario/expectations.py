@@ -58,7 +58,9 @@ class ExpectationFields(Values):
     name: NameField | None = None
     """Name shown in the verdict. Default: the phase and step."""
     despite: NamesField | None = None
-    """Steps that may start during the recovery window of an ``after`` expectation."""
+    """Steps that may be active during the recovery window of an ``after`` expectation. A relapse does not
+    count once such a step has begun.
+    """
 
 
 _KEYS = keys_of(ExpectationFields)

@@ -29,7 +29,7 @@ def warned(that, place="l"):
     [
         ("{no_conflict: height}", "no node is queried for the height and hash of 'height'"),
         ("prefix_intact", "no node is queried for the height and hash of 'finalized'"),
-        ("[connected, {not: fresh_final}]", "no node is queried for 'finalized'"),
+        ("[connected, {not: {fresh_final: {share: any}}}]", "no node is queried for 'finalized'"),
         ("finality_age < 5s", "no node is queried for 'finality_age'"),
         ("{agree: leader}", "the nodes of b are not queried for 'leader'"),
         ("{agree: {fact: height, per: hash}}", "the nodes of b are not queried for 'hash'"),
