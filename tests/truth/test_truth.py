@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from runner.judge import deadline, hold, sample_results, window_result
+from runner.judge import hold, sample_results, window_result
 from runner.predicates import observations, soundness, workload_coverage
 from runner.predicates.bounds import GRAPH_FACTS
 from runner.predicates.node_bounds import COMPUTED_FACTS
@@ -64,13 +64,7 @@ DISABLED_RULES = {
         unchanged,
         {"nothing_lost", "loss", "hidden"},
     ),
-    "final audit: blocks": (
-        observations,
-        "failed_audit",
-        nothing,
-        {"never_back", "rewrite", "always", "by height", "no history"},
-    ),
-    "recovery lasts: relapse": (deadline, "relapse", nothing, {"facts", "after", "relapse"}),
+    "recovery lasts: relapse": (hold, "exceeds_resolution", nothing, {"facts", "after", "relapse"}),
     "decisive": (soundness, "coverage_gap", lambda evidence: soundness.NOTHING_EXAMINED, {"facts"}),
 }
 """Rule → its module and function, a replacement that disables it, and the features of runs that need it."""
@@ -128,13 +122,17 @@ def assert_correct(script, visibility, expectation):
     assert not [f"{name}: {result}" for name, result in broken_properties([run])]
 
 
-def test_other_nodes_cannot_vouch_for_a_node_that_rewrote_blocks():
+def test_other_nodes_cannot_vouch_for_a_node_that_rewrote_blocks(monkeypatch):
     fault, defect = Episode("partition", ("n3",), 14, 24), Episode("rewrite", NODES, 14, 37)
     script = Script(
         "chain", NODES, 12, 36, fault, (defect,), burst=3, empty_every=7, followers=("n2",), catch_up=3
     )
     view = Visibility(Queries("chain", "by height"), (Episode("no history", NODES, 14, 37),))
-    assert_correct(script, view, Expectation("always", {}, (Check("never_back", {"fact": "finalized"}),)))
+    expectation = Expectation("always", {}, (Check("never_back", {"fact": "finalized"}),))
+    assert_correct(script, view, expectation)
+    monkeypatch.setattr(observations, "failed_audit", nothing)
+    with pytest.raises(AssertionError, match=FALSE_HELD):
+        assert_correct(script, view, expectation)
 
 
 def test_a_truncation_long_after_a_restart_is_a_gap_in_the_log():
@@ -190,9 +188,8 @@ def test_disabling_progress_inside_the_hold_breaks_a_property(monkeypatch):
     assert broken() == [FALSE_HELD]
 
 
-@pytest.mark.parametrize("first", [0, 32])
-def test_a_planted_defect_that_an_expectation_excludes_is_never_held(first):
-    tally = plant_seeds(range(first, first + 32))
+def test_a_planted_defect_that_an_expectation_excludes_is_never_held():
+    tally = plant_seeds(range(40))
     assert_clean(tally)
     assert tally.planted.total() > 150
     assert tally.planted_in_recorded

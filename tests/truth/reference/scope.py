@@ -12,7 +12,7 @@ from functools import cached_property
 from itertools import pairwise
 from typing import Any
 
-from tests.truth.expectations import Check, Expectation
+from tests.truth.expectations import Check, Expectation, is_cumulative
 from tests.truth.monitor import RECENT_BLOCKS
 from tests.truth.reference.logic import BORDERLINE, FALSE, TRUE, Truth, compare, graded, longest, over_share
 from tests.truth.store import Store
@@ -26,6 +26,8 @@ GRACE = 20
 """The longest start-up grace."""
 HOLD = 6
 """The default ``hold``."""
+EFFECTS = {"stalled", "isolated", "degree", "components", "diameter", "edge_connectivity"}
+"""The checks that usually describe what a fault does, instead of what it must not do."""
 SAFETY = {"no_conflict", "never_back", "prefix_intact", "no_crash"}
 """The checks whose counterexamples a host stall cannot explain."""
 
@@ -37,13 +39,20 @@ def judged_occurrences(script: Script, expectation: Expectation) -> list[Occurre
     return [Occurrence("faults", "faults", tuple(sorted(script.periods, key=lambda period: period.start)))]
 
 
-def _active(occurrence: Occurrence) -> tuple[Episode, ...]:
-    """Return the periods of ``during``: each flap, or the whole step without the ramps of a partition."""
+def _active(occurrence: Occurrence, expectation: Expectation, *, ramps: bool) -> tuple[Episode, ...]:
+    """Return the periods of ``during``: each flap, or the whole step.
+
+    The ramps of a staggered fault are left out if it is a partition, or if the condition describes its effect.
+    """
     periods, whole = occurrence.periods, occurrence.whole
     if occurrence.flaps:
         return periods
+    sampled = [check for check in expectation.checks if not is_cumulative(check)]
+    describes = expectation.negated or any(check.negated or check.name in EFFECTS for check in sampled)
     full = replace(whole, start=periods[-1].start, end=periods[0].end)
-    return (full if whole.kind == "partition" and full.start < full.end else whole,)
+    return (
+        full if (whole.kind == "partition" or describes) and full.start < full.end and not ramps else whole,
+    )
 
 
 class Scope:
@@ -56,12 +65,14 @@ class Scope:
         visibility: Visibility,
         expectation: Expectation,
         occurrence: Occurrence,
+        *,
+        ramps: bool = False,
     ) -> None:
         self.world, self.script, self.states, self.store = world, world.script, world.states, store
         self.visibility, self.expectation, self.phase = visibility, expectation, expectation.phase
         options, script = expectation.options, world.script
         self.occurrence, self.fault = occurrence, occurrence.whole
-        self.periods = _active(occurrence) if self.phase == "during" else ()
+        self.periods = _active(occurrence, expectation, ramps=ramps) if self.phase == "during" else ()
         if self.periods:
             self.fault = replace(self.fault, start=self.periods[0].start, end=self.periods[-1].end)
         self.within = ticks(options.get("within", "0s"))
@@ -81,6 +92,10 @@ class Scope:
     def in_world(self, world: World) -> Scope:
         """Return the same window in another world."""
         return Scope(world, self.store, self.visibility, self.expectation, self.occurrence)
+
+    def with_ramps(self) -> Scope:
+        """Return the window that covers the whole of a staggered fault."""
+        return Scope(self.world, self.store, self.visibility, self.expectation, self.occurrence, ramps=True)
 
     def is_inside(self, tick: int, margin: int = 0) -> bool:
         """Return whether a tick is not between two flaps. ``margin`` includes the tick just before a heal."""
@@ -157,10 +172,17 @@ class Scope:
         is_negated = self.expectation.negated or any(check.negated for check in self.expectation.checks)
         if (self.script.stall and (is_negated or not names <= SAFETY)) or self.script.pace:
             return False
-        if is_negated and "prefix_intact" in names and "tolerate" in self.expectation.options and self.script.other:
+        if (
+            is_negated
+            and "prefix_intact" in names
+            and "tolerate" in self.expectation.options
+            and self.script.other
+        ):
             return False  # each new prefix takes a lookup, which interrupts the failure
         if "progress" in names and self.last - self.first < HOLD and self.phase == "during":
             return False  # the window is shorter than the stall time
+        if is_negated and "fork_depth" in names and self.phase == "after":
+            return False  # the depth of a new fork is known only after some lookups
         if self.visibility.queries.blocks == "recent" and names & {"fork_depth", "reorg_depth"}:
             rises = (new[n].height() - old[n].height() for old, new in pairwise(self.states) for n in new)
             if max(rises) >= RECENT_BLOCKS - bool(self.script.empty_every):  # an empty slot links nothing

@@ -116,7 +116,8 @@ def timeline(scope: Scope, check: Check, last: int) -> list[Truth]:
     function: Callable[..., Truth] = next(getattr(m, check.name) for m in modules if hasattr(m, check.name))
     span = range(scope.first, last + 1)
     if is_cumulative(check) and scope.phase in ("during", "always"):
-        values = [function(scope, check, scope.last)] * len(span)
+        scopes = (scope, scope.with_ramps()) if scope.periods and scope.occurrence.is_staggered else (scope,)
+        values = [unanimous(function(one, check, one.last) for one in scopes)] * len(span)
     else:
         values = [
             unanimous(_readings(scope, function, check, tick)) if scope.is_inside(tick, 1) else None
