@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 from runner.cli.main import main
+from runner.judge.blind_spots import analysis
 from runner.scenario.json_schema import schema
 from tests.released.corrections import CORRECTIONS, Correction
 from tests.released.widening import Widening
@@ -42,7 +43,8 @@ def test_there_are_runs():
 
 
 @pytest.mark.parametrize(("release", "name"), RUNS)
-def test_a_stored_run_is_judged_as_it_was(stored, release, name, capsys):
+def test_a_stored_run_is_judged_as_it_was(stored, release, name, capsys, monkeypatch):
+    monkeypatch.setattr(analysis, "BUDGET", 0)  # Blind spots change no verdict, and would take minutes.
     run = stored / release / "runs" / name
     before = json.loads((run / "verdict.json").read_text())
     code = called("judge", str(run), "--json")
@@ -51,6 +53,12 @@ def test_a_stored_run_is_judged_as_it_was(stored, release, name, capsys):
     assert now["verdict"] == expected.verdict, now["reasons"]
     assert code == now["exit_code"]
     assert answers(now) == answers(before) | expected.expectations
+
+
+def test_the_released_first_scenario_misses_a_crash_and_a_halt(stored, capsys):
+    assert called("judge", str(stored / "7b6cc70a/runs/devnet-first"), "--json") == 0
+    spots = json.loads(capsys.readouterr().out)["blind_spots"]
+    assert {spot["defect"] for spot in spots} == {"crash", "halt", "lost_write"}
 
 
 def called(*words):
