@@ -27,7 +27,7 @@ def _crashes(index: JournalIndex) -> Iterator[Incident]:
         at_s = first.t - index.start
         when = f"at {at_s:.1f} s" if at_s >= 0 and index.zero is not None else "before the steady state"
         count = f" {len(later) + 1} times, first" if later else ""
-        yield Incident("crash", at_s, (node,), f"{node} crashed{count} {when} ({first.how}){first.quote}")
+        yield Incident("crash", at_s, (node,), f"{node} crashed{count} {when} ({first.how})", first.text)
 
 
 def _conflict(index: JournalIndex, history: History) -> Iterator[Incident]:

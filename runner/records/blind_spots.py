@@ -48,6 +48,8 @@ class Incident:
     at_s: float
     nodes: tuple[str, ...]
     text: str
+    log_line: str = ""
+    """The panic or other fatal line in a crashed node's log."""
 
 
 def covered(caught: Iterable[CaughtDefect]) -> tuple[str, ...]:

@@ -39,7 +39,12 @@ class Section(NamedTuple):
 
 def incident_lines(verdict: Entry) -> list[str]:
     """Describe the first crashes and conflicts of a run, and count the others."""
-    texts = [clean(incident["text"]) for incident in verdict.get("incidents", ())]
+    texts, quoted = [], list(verdict.get("reasons", ()))
+    for incident in verdict.get("incidents", ()):
+        line = incident.get("log_line", "")
+        is_new = line and not any(line in text for text in quoted)
+        texts.append(clean(f"{incident['text']}: {line}" if is_new else incident["text"]))
+        quoted.append(line)
     more = len(texts) - MAX_INCIDENTS
     return texts[:MAX_INCIDENTS] + (
         [f"{count(more, 'more node')} crashed (verdict.json)"] if more > 0 else []
