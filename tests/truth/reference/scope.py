@@ -42,7 +42,7 @@ def judged_occurrences(script: Script, expectation: Expectation) -> list[Occurre
 def _active(occurrence: Occurrence, expectation: Expectation, *, ramps: bool) -> tuple[Episode, ...]:
     """Return the periods of ``during``: each flap, or the whole step.
 
-    The ramps of a staggered fault are left out if it is a partition, or if the condition describes its effect.
+    The ramps of a staggered fault are left out for a partition, or if the condition describes the effect.
     """
     periods, whole = occurrence.periods, occurrence.whole
     if occurrence.flaps:
@@ -181,6 +181,8 @@ class Scope:
             return False  # each new prefix takes a lookup, which interrupts the failure
         if "progress" in names and self.last - self.first < HOLD and self.phase == "during":
             return False  # the window is shorter than the stall time
+        if len(self.periods) > 1 and any("rate" in check.fields for check in self.expectation.checks):
+            return False  # no flap is long enough to measure a rate
         if is_negated and "fork_depth" in names and self.phase == "after":
             return False  # the depth of a new fork is known only after some lookups
         if self.visibility.queries.blocks == "recent" and names & {"fork_depth", "reorg_depth"}:
