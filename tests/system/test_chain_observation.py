@@ -20,6 +20,7 @@ expect:
 """
 DEVNET = """timeline: [{at: 1s, for: 2s, kill: {of: n4, wipe: true}, name: hit}]
 expect:
+  - {before: faults, hold: 500ms, that: finalized >= 1}
   - {after: hit, within: 10s, hold: 3s, that: prefix_intact}
   - {always: [reorg_depth <= 3, {no_conflict: finalized}]}
 """

@@ -245,7 +245,8 @@ def test_a_run_that_held_is_not_kept_on_violation(trial, scenario):
 def test_two_networks_at_once_do_not_see_each_other(trial, scenario):
     rest = (
         "timeline:\n  - {at: 500ms, for: 2s, partition: halves, name: split}\n"
-        "expect:\n  - {always: {no_conflict: finalized}}\n"
+        "expect:\n  - {before: faults, hold: 500ms, that: finalized >= 1}\n"
+        "  - {always: {no_conflict: finalized}}\n"
     )
     both = [trial(scenario(rest, name=name), "--json") for name in ("one", "two")]
     for live in both:
