@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, ClassVar
 
 from runner.predicates.evidence import Coverage, Evidence, Gap, Needs, NodeEvidence, Observed
 from runner.predicates.node_predicate import NodePredicate
+from runner.records.cause import Cause
 
 if TYPE_CHECKING:
     from runner.predicates.view import View
@@ -58,6 +59,7 @@ class NoCrash(NodePredicate, name="no_crash"):
             caveats=() if index.records_coverage or crashes else (_OLD_JOURNAL,),
             distance=float(len(crashes)),
             unit="crashes",
+            causes=tuple(Cause(output=crash.text) for crash in crashes[:1]),
         )
 
 

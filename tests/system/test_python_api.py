@@ -42,6 +42,8 @@ def test_the_documented_examples_run_in_an_event_loop_outside_the_main_thread():
     assert list(names["heights"]) == ["n1", "n2", "n3", "n4"]
     run = names["net"].run
     assert [e.phase for e in run.result.expectations] == ["before", "always", "during", "after"]
+    checks = [e for e in Reader(run.folder / "journal.jsonl") if e["event"] == "check"]
+    assert [e["origin"] for e in checks] == ["call", "fault"]
     assert (run.folder / "report.html").is_file()
     scenario, journal = load(run.folder / "scenario.yaml").scenario, Reader(run.folder / "journal.jsonl")
     again = with_blind_spots(judge(scenario, journal), scenario, journal)

@@ -340,6 +340,16 @@ def test_symptoms_follow_the_cause_and_not_the_victim_or_the_time():
     assert failure("n1", 15, halt) == failure("n2", 20, halt)
 
 
+def test_different_panics_are_different_symptoms():
+    def crash(node, text):
+        journal = journals.Journal(journals.World(journals.names(3)), 30.0)
+        journal.add("exited", 20.0, node=node, pid=1, code=2, expected=False, text=text)
+        verdict = judge(journals.scenario(journals.expect("always", "no_crash")), journal.events())
+        return symptom_of(verdict.expectations[0])
+
+    assert crash("n1", "panic: index 3") == crash("n2", "panic: index 17") != crash("n2", "panic: nil map")
+
+
 def test_symptoms_of_released_verdicts_ignore_victims_and_times():
     nodes = {"alpha", "beta"}
     first = symptom("always: at 3.5 s alpha does not respond", nodes)
