@@ -89,6 +89,7 @@ _MEASURES = ({"rate": "10%"}, {"rate": "50%"}, {"rate": "90%"}, {"gain": 2}, {"g
 
 GENERATORS = (
     Generator("agree", "chain", _pick(fact=("head", "finalized"), lag=(None, None, 4))),
+    Generator("agree", "chain", _pick(fact=("head",), share=("most",)), False, False),
     Generator("no_conflict", "chain", _pick(fact=("finalized", "finalized", "head")), share=False),
     Generator("never_back", "chain", _pick(fact=("finalized", *_HEIGHTS))),
     Generator("fresh_final", "chain", _pick(), phases=("after",)),
@@ -106,6 +107,7 @@ GENERATORS = (
     Generator("leader", "facts", _pick({"is": "leader"}, share=("exactly 1", "at most 1")), share=False),
     Generator("leads", "facts", _pick({"is": "leads"}, share=("exactly 1", "at most 1", "any")), share=False),
     _bound("synced", "facts", ""),
+    Generator("synced", "facts", _pick({"is": "synced", "where": "leads"}), False, False),
     _bound("root", "facts", "== good", "!= bad"),
     _bound("term", "facts", "<= 7"),
     Generator("connected", "graph", _pick(graph=_GRAPHS)),

@@ -17,6 +17,7 @@ DEFECTS = {
         "no_finality": ("progress", "finality_age", "fresh_final"),
         "hang": ("progress", "stalled"),
         "fork": ("agree", "fork_depth", "reorg_depth"),
+        "runaway": ("agree",),
         "final_fork": ("no_conflict", "never_back"),
         "alternating_fork": ("no_conflict", "agree"),
         "rewrite": ("prefix_intact", "never_back"),
@@ -28,7 +29,7 @@ DEFECTS = {
         "wrong_root": ("agree", "root", "unchanged"),
         "new_term": ("term", "unchanged"),
         "second_leader": ("leader", "leads"),
-        "stale_leader": ("leader", "leads"),
+        "stale_leader": ("leader", "leads", "synced"),
         "hang": (),
     },
     "graph": {"no_peers": (), "eclipse": ()},
@@ -58,7 +59,16 @@ NETWORK_WIDE = {
     "total_loss",
     "sluggish",
 }
-PERMANENT = {"crash", "rewrite", "shallow_rewrite", "alternating_fork", "loss", "total_loss", "corruption"}
+PERMANENT = {
+    "crash",
+    "runaway",
+    "rewrite",
+    "shallow_rewrite",
+    "alternating_fork",
+    "loss",
+    "total_loss",
+    "corruption",
+}
 RECOVERY_TICKS = (8, 12, 12, 20)
 """How long a run may go on after the fault."""
 SHAPE_WEIGHTS = {"single": 9, "background": 2, "overlap": 3, "repeat": 2, "flap": 2, "stagger": 2}
@@ -175,6 +185,8 @@ def _other_fault(rng: Random, script: Script, shape: str) -> Episode | None:
 def _defect(rng: Random, script: Script) -> Episode:
     kinds = ("halt", "stuck", "final_fork") if script.pace else list(DEFECTS[script.topic])
     kind, forever = rng.choice(kinds), script.last + 1
+    if script.topic == "chain" and (script.hiccup or script.occurrences[0].flaps) and rng.random() < 0.5:
+        kind = "halt"  # an outlier or short flaps can hide it
     fault = rng.choice([one.whole for one in script.occurrences if one.step == STEP])
     everywhere = kind in NETWORK_WIDE or (kind in ("rewrite", "new_term") and rng.random() < 0.5)
     nodes = script.nodes if everywhere else (rng.choice((fault.nodes[-1], rng.choice(script.nodes))),)

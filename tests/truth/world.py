@@ -10,6 +10,8 @@ from tests.truth.timeline import OTHER, STEP, STOPS, Episode, Occurrence
 
 FIRST_HEIGHT = 12
 FINALITY_LAG = 2
+RUNAWAY_BLOCKS = 8
+"""How far a ``runaway`` node is ahead, on a chain of its own."""
 
 Link = tuple[str, str]
 Blocks = tuple[str | None, ...]
@@ -227,12 +229,13 @@ class World:
 
     def _grow_chain(self, node: Node, name: str, tick: int, active: dict[str, Episode]) -> None:
         script = self.script
-        fork = active.get("fork") or active.get("final_fork")
+        fork = active.get("fork") or active.get("final_fork") or active.get("runaway")
         if (not fork and ("stuck" in active or self._is_away(name, tick))) or node.stopped:
             before = self.states[-1][name]
             node.blocks, node.final = before.blocks, before.final
             return
         slot = self._slots[max(0, tick - (name in script.followers))]
+        slot += RUNAWAY_BLOCKS * ("runaway" in active)
         if "rollback" in active:
             slot = self._slots[script.steady] - 5
         branch, since = "a", 0
@@ -247,7 +250,7 @@ class World:
             since = self._slots[active["alternating_fork"].start - 1] + 1
         node.blocks = _blocks(slot, branch, since, script.empty_every)
         final = slot - FINALITY_LAG
-        if active.keys() & {"fork", "alternating_fork", "no_finality"}:
+        if active.keys() & {"fork", "runaway", "alternating_fork", "no_finality"}:
             final = min(final, self.states[-1][name].final)
         node.final = len(_blocks(final, branch, since, script.empty_every)) - 1
 

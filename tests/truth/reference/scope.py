@@ -193,7 +193,7 @@ class Scope:
 
     def _forks_unseen(self) -> bool:
         """Return whether a fork begins at a stopped node, so that its first blocks are never sampled."""
-        forks = (d for d in self.script.defects if d.kind in ("fork", "final_fork"))
+        forks = (d for d in self.script.defects if d.kind in ("fork", "final_fork", "runaway"))
         return any(state[n].stopped for d in forks for state in self.states[d.start :][:1] for n in d.nodes)
 
     def is_silent(self, name: str, tick: int) -> bool:
