@@ -179,6 +179,8 @@ def _other_fault(rng: Random, script: Script, shape: str) -> Episode | None:
     end = min(latest, start + rng.choice((4, 8, 40)))
     if kind == "link" or not free:
         return Episode("link", script.nodes, start, end)
+    if kind == fault.kind == "partition":  # heartbeats cannot verify one that another encloses
+        end = max(end, fault.end)
     return Episode(kind, (rng.choice((free[-1], rng.choice(free))),), start, end)
 
 

@@ -11,6 +11,8 @@ from tests.truth.planted.record import Record, Span, height_of
 
 COUNTEREXAMPLES = ("no_crash", "never_back", "nothing_lost")
 """The checks that a single observation refutes."""
+DATING_S = 0.1
+"""An event this close to a heal may be a reaction to it."""
 GRACE_S = 10.0
 """The longest start-up grace."""
 TAKES_EFFECT_S = {"always": 0.0, "during": 0.1, "after": 1.0}
@@ -49,7 +51,7 @@ def is_claimed(claim: Claim, defect: Defect) -> bool:
     if claim.check == "nothing_lost":
         return claim.phase == "always"
     if claim.check == "no_crash":
-        return opens < defect.at < closes
+        return opens < defect.at < closes - DATING_S
     if defect.kind in UNRESPONSIVE or defect.kind == "lost_connections":
         return any(_exposures(claim, defect, defect.at))
     if claim.fact not in defect.facts:

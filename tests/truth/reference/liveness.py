@@ -134,6 +134,13 @@ def stalled(scope: Scope, check: Check, tick: int) -> Truth:
     def one(name: str) -> Truth:
         if scope.phase == "during" and _was_stopped(scope, name, scope.first, tick):
             return BORDERLINE  # it catches up after its restart
+        if len(scope.periods) > 1:  # blocks between two flaps do not count
+            began = max(p.start for p in scope.periods if p.start <= tick) + scope.within
+            heights = _heights(scope, check, name, began, tick)
+            rose = (
+                heights == sorted(heights) and heights[-1] - heights[0] > allowed and is_plain(scope, check)
+            )
+            return FALSE if rose else BORDERLINE
         if scope.phase == "after":
             earliest, latest = tick - look, max(scope.first, tick - LOOK_BACK + 1)
         elif not is_plain(scope, check):  # a stall is the defect, wherever in the window it is

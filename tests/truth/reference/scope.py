@@ -181,7 +181,9 @@ class Scope:
             return False  # each new prefix takes a lookup, which interrupts the failure
         if "progress" in names and self.last - self.first < HOLD and self.phase == "during":
             return False  # the window is shorter than the stall time
-        if len(self.periods) > 1 and any("rate" in check.fields for check in self.expectation.checks):
+        if len(self.periods) > 1 and (
+            "serves" in names or any("rate" in c.fields for c in self.expectation.checks)
+        ):
             return False  # no flap is long enough to measure a rate
         if is_negated and "fork_depth" in names and self.phase == "after":
             return False  # the depth of a new fork is known only after some lookups
