@@ -14,7 +14,7 @@ from typing import Any, NamedTuple
 
 from faults.agent.conditions.limits.cgroup_hierarchies import read
 from faults.agent.monitor.event_loop import MonitorLoop
-from faults.agent.monitor.kernel_delays import HostDelays, KernelDelays, NodeDelays, run_queue_delay_s
+from faults.agent.monitor.kernel_delays import HostDelays, KernelDelays, NodeDelays, thread_times
 from faults.agent.monitor.node_registry import WatchedNodes
 from faults.agent.monitor.process_state import known_processes
 
@@ -24,8 +24,10 @@ FREEZE_S = 0.25
 """The least lateness that is reported."""
 STARVED = 0.5
 """The least fraction of a period that must be lost to be reported."""
+WORKERS_WAIT = 0.3
+"""The least fraction of a period that a starved node's threads wait, as a mean weighted by their work."""
 BLOCKED = 0.9
-"""The same for I/O and memory pressure, of which a node's own writes can cause much."""
+"""The least fraction that I/O or memory pressure must take, of which a node's writes can cause much."""
 SAMPLED_NODES = 7
 MAX_PROCESSES = 8
 """The most processes of one node that are read."""
@@ -53,12 +55,11 @@ def lost_time(
     elapsed_s = after.at - before.at
     host = HostDelays(*(b - a for a, b in zip(before.host, after.host)))
     pairs = [(before.nodes[name], now) for name, now in after.nodes.items() if name in before.nodes]
-    unlimited = [(a.waited_s, b.waited_s) for a, b in pairs if b.limited_s <= a.limited_s]
-    waits = [max(_increases(a, b), default=0.0) for a, b in unlimited]  # threads wait at the same time
+    waits = [_waited_s(a, b, elapsed_s) for a, b in pairs if b.limited_s <= a.limited_s]
     waits = [wait_s for wait_s in waits if wait_s]  # a paused node does not wait
     waited_s = sorted(waits)[len(waits) // 2] if waits else 0.0
     # Delays that the nodes cause themselves, by using the CPUs, are not the host's.
-    used_s = sum(sum(_increases(a.cpu_s, b.cpu_s)) for a, b in pairs) * node_count / max(1, len(pairs))
+    used_s = sum(_used_s(a, b) for a, b in pairs) * node_count / max(1, len(pairs))
     withheld_s = elapsed_s - used_s / capacity
     delays = {"cpu": waited_s, "throttled": host.throttled, "steal": host.steal}
     if host.throttled >= waited_s / 4:  # throttled tasks wait on the run queue
@@ -73,8 +74,22 @@ def lost_time(
     return lost_s, cause
 
 
-def _increases(before: Mapping[Any, float], after: Mapping[Any, float]) -> list[float]:
-    return [max(0.0, value - before[key]) for key, value in after.items() if key in before]
+def _used_s(before: NodeDelays, after: NodeDelays) -> float:
+    return sum(max(0.0, cpu_s - before.cpu_s.get(pid, cpu_s)) for pid, cpu_s in after.cpu_s.items())
+
+
+def _waited_s(before: NodeDelays, after: NodeDelays, elapsed_s: float) -> float:
+    """Return how long a node waited for a CPU: the longest run-queue delay of its threads.
+
+    A runtime's housekeeping thread wakes so often that it always waits on a busy host. So the longest delay
+    counts only if the threads that did the work waited too.
+    """
+    pairs = [(before.threads[name], now) for name, now in after.threads.items() if name in before.threads]
+    times = [(b.ran_s - a.ran_s, b.waited_s - a.waited_s) for a, b in pairs if b.ran_s > a.ran_s]
+    if not times:
+        return 0.0
+    mean_s = sum(ran * waited for ran, waited in times) / sum(ran for ran, _ in times)
+    return max(waited for _, waited in times) if mean_s >= WORKERS_WAIT * elapsed_s else mean_s
 
 
 def _with_descendants(pids: Sequence[int]) -> list[int]:
@@ -145,4 +160,4 @@ class HostStallDetector:
 
     def _read(self) -> Reading:
         nodes = {name: self._kernel.node(pids) for name, pids in self._sampled.items()}
-        return Reading(monotonic(), self._kernel.host(), nodes, run_queue_delay_s(str(os.getpid())))
+        return Reading(monotonic(), self._kernel.host(), nodes, thread_times(str(os.getpid())).waited_s)

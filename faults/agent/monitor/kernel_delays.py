@@ -34,13 +34,20 @@ class HostDelays(NamedTuple):
     memory: float
 
 
+class ThreadTimes(NamedTuple):
+    """A thread's time on a CPU, and its time on the run queue."""
+
+    ran_s: float
+    waited_s: float
+
+
 class NodeDelays(NamedTuple):
     """The scheduling counters of a node's processes."""
 
     cpu_s: dict[int, float]
     """PID → CPU time."""
-    waited_s: dict[str, float]
-    """Thread ID → run-queue delay."""
+    threads: dict[str, ThreadTimes]
+    """By thread ID."""
     limited_s: float
     """Throttling by cgroups that do not contain the agent, such as those of ``starve`` or a container."""
 
@@ -68,7 +75,7 @@ class KernelDelays:
     def node(self, pids: Iterable[int]) -> NodeDelays:
         """Read the counters of a node's processes. Processes that have exited are left out."""
         cpu_s: dict[int, float] = {}
-        waited_s: dict[str, float] = {}
+        times: dict[str, ThreadTimes] = {}
         for pid in pids:
             try:
                 with open(f"/proc/{pid}/stat", "rb", buffering=0) as file:
@@ -77,10 +84,10 @@ class KernelDelays:
                 threads = os.listdir(f"/proc/{pid}/task")
             except OSError:
                 continue
-            for thread in threads[: MAX_THREADS - len(waited_s)]:
-                waited_s[thread] = run_queue_delay_s(f"{pid}/task/{thread}")
+            for thread in threads[: MAX_THREADS - len(times)]:
+                times[thread] = thread_times(f"{pid}/task/{thread}")
         limits = {group for pid in list(cpu_s)[:1] for group in self._cgroups(pid)} - set(self._own)
-        return NodeDelays(cpu_s, waited_s, sum(map(_throttled_s, limits)))
+        return NodeDelays(cpu_s, times, sum(map(_throttled_s, limits)))
 
     def _cgroups(self, pid: int) -> list[str]:
         """Return the folders of a process's CPU cgroup and of its ancestors."""
@@ -92,16 +99,17 @@ class KernelDelays:
         return folders
 
 
-def run_queue_delay_s(task: str) -> float:
-    """Return the time that the task at ``/proc/TASK`` has waited for a CPU."""
+def thread_times(task: str) -> ThreadTimes:
+    """Read ``/proc/TASK/schedstat``."""
     try:
         file = os.open(f"/proc/{task}/schedstat", os.O_RDONLY | os.O_CLOEXEC)
         try:
-            return int(os.read(file, 128).split()[1]) / 1e9
+            fields = os.read(file, 128).split()
+            return ThreadTimes(int(fields[0]) / 1e9, int(fields[1]) / 1e9)
         finally:
             os.close(file)
     except (OSError, IndexError):
-        return 0.0
+        return ThreadTimes(0.0, 0.0)
 
 
 def _throttled_s(cgroup: str) -> float:

@@ -8,14 +8,15 @@ import pytest
 
 from faults.agent.monitor import kernel_delays
 from faults.agent.monitor.host_stalls import Reading, lost_time
-from faults.agent.monitor.kernel_delays import HostDelays, KernelDelays, NodeDelays
+from faults.agent.monitor.kernel_delays import HostDelays, KernelDelays, NodeDelays, ThreadTimes
 from tests.builders.monitor_lab import Lab, possible
 
 IDLE = HostDelays(0.0, 0.0, 0.0, 0.0)
 
 
-def node(cpu_s=0.0, waits=(0.0, 0.0), limited_s=0.0):
-    return NodeDelays({7: cpu_s}, {str(thread): s for thread, s in enumerate(waits)}, limited_s)
+def node(cpu_s=0.0, wait_s=0.0, housekeeping_wait_s=None, limited_s=0.0):
+    housekeeping = ThreadTimes(0.1 * cpu_s, wait_s if housekeeping_wait_s is None else housekeeping_wait_s)
+    return NodeDelays({7: cpu_s}, {"7": ThreadTimes(0.9 * cpu_s, wait_s), "8": housekeeping}, limited_s)
 
 
 def lost_in_one_second(nodes, late_s=0.0, **host):
@@ -27,8 +28,9 @@ def lost_in_one_second(nodes, late_s=0.0, **host):
 @pytest.mark.parametrize(
     ("nodes", "host", "cause"),
     [
-        ([node(0.01, (0.9, 0.2))] * 3, {}, "cpu"),
-        ([node(0.01, (0.9, 0.2))] * 3, {"throttled": 0.8}, "throttled"),
+        ([node(0.01, 0.9)] * 3, {}, "cpu"),
+        ([node(0.01, 0.9)] * 3, {"throttled": 0.8}, "throttled"),
+        ([node(0.01, 0.4, housekeeping_wait_s=0.9)] * 3, {}, "cpu"),
         ([node()] * 3, {"steal": 0.9}, "steal"),
         ([node()] * 3, {"io": 0.9}, "io"),
         ([node()] * 3, {"memory": 0.9}, "memory"),
@@ -42,10 +44,10 @@ def test_a_stall_is_reported_with_its_cause(nodes, host, cause):
 @pytest.mark.parametrize(
     ("nodes", "host"),
     [
-        pytest.param([node(0.05, (0.3, 0.3))] * 3, {}, id="contention"),
-        pytest.param([node(0.05, (0.9, 0.0), limited_s=0.9)] * 3, {}, id="injected limit"),
-        pytest.param([node(1.9, (0.9, 0.9)), *[node(0.02, (0.8, 0.0))] * 2], {"late_s": 0.6}, id="own load"),
-        pytest.param([node(0.2, (0.8, 0.0)), *[node(0.02, (0.05, 0.0))] * 2], {}, id="one node"),
+        pytest.param([node(0.05, 0.2, housekeeping_wait_s=1.0)] * 3, {}, id="contention"),
+        pytest.param([node(0.05, 0.9, limited_s=0.9)] * 3, {}, id="injected limit"),
+        pytest.param([node(1.9, 0.9), *[node(0.02, 0.8)] * 2], {"late_s": 0.6}, id="own load"),
+        pytest.param([node(0.2, 0.8), *[node(0.02, 0.05)] * 2], {}, id="one node"),
         pytest.param([node()] * 3, {"io": 0.7}, id="own writes"),
     ],
 )
@@ -70,7 +72,7 @@ def test_both_cgroup_versions_are_read(tmp_path, files):
 def test_the_counters_of_a_live_process_are_read_and_an_exited_one_is_left_out():
     found = KernelDelays().node([os.getpid(), 2**22 + 1])
     assert list(found.cpu_s) == [os.getpid()]
-    assert str(os.getpid()) in found.waited_s
+    assert str(os.getpid()) in found.threads
 
 
 @pytest.fixture
