@@ -11,8 +11,15 @@ from math import inf
 
 from runner.judge import recovery
 from runner.judge.deadline import late_recovery
-from runner.judge.expressions import facts_needing_interval, progress_fact, random_facts, required_facts
+from runner.judge.expressions import (
+    conjuncts,
+    facts_needing_interval,
+    progress_fact,
+    random_facts,
+    required_facts,
+)
 from runner.judge.fault_verification import Proof, prove
+from runner.judge.frame import Frame
 from runner.judge.hints import wall_clock_hint
 from runner.judge.host_stalls import HostStalls, StallReview, extended_window
 from runner.judge.incidents import incidents
@@ -28,12 +35,13 @@ from runner.judge.window import Window
 from runner.judge.window_bounds import as_checked, frames_of, overlaps
 from runner.judge.window_result import resolve
 from runner.judge.workload_stats import workload_stats
+from runner.predicates.logic import SEVERITY
 from runner.predicates.predicate import Answer
 from runner.predicates.snapshot import Snapshot
 from runner.predicates.view import View
 from runner.records.journal import JournalError, Reader
 from runner.records.verdict import BoundDistance, CoverageCount, ExpectationVerdict, Verdict
-from runner.scenario.model import Expectation, Scenario
+from runner.scenario.model import All, Expectation, Scenario
 
 
 @dataclass
@@ -45,10 +53,12 @@ class Case:
     stages: dict[str, Window] = field(default_factory=dict)
     extended: Window | None = None
     """The window with its deadline extended by host stalls, if there were any."""
+    ramps: Window | None = None
+    """The conditions of a list that cover the whole of a staggered fault, although others do not."""
 
     def windows(self) -> list[Window]:
         """Return all windows that need samples."""
-        return [self.window, *self.stages.values(), *([self.extended] if self.extended else [])]
+        return [self.window, *self.stages.values(), *filter(None, (self.extended, self.ramps))]
 
 
 @contextmanager
@@ -173,12 +183,24 @@ def _cases(
 ) -> list[Case]:
     expectation = as_checked(expectation, account)
     frames = list(frames_of(expectation, account, proofs, units, rolling))
+
+    def ramp_window(frame: Frame) -> Window | None:
+        """Return a window for the conditions that would skip no ramp by themselves."""
+        wider = [
+            (part, own)
+            for part in conjuncts(expectation.that)
+            for own in frames_of(replace(expectation, that=part), account, proofs, units, rolling)
+            if own.trial == frame.trial and not own.caveats
+        ]
+        parts = All(tuple(part for part, _ in wider))
+        return Window(replace(expectation, that=parts), wider[0][1]) if wider else None
+
     cases = []
     for frame in frames:
         window = Window(expectation, frame)
         name = f"{expectation.name} ({frame.trial})" if len(frames) > 1 else expectation.name
         stages = recovery.stage_windows(window) if expectation.phase == "after" and frame.spans else {}
-        cases.append(Case(window, name, stages))
+        cases.append(Case(window, name, stages, ramps=ramp_window(frame) if frame.caveats else None))
     return cases
 
 
@@ -287,8 +309,13 @@ def _verdict(
     units: Mapping[str, float],
     stalls: StallReview,
 ) -> ExpectationVerdict:
-    window, expectation, frame = case.window, case.window.expectation, case.window.frame
+    window = case.window
     found = stalls.review(resolve(window), window, case.extended)
+    if case.ramps:
+        in_ramps = stalls.review(resolve(case.ramps), case.ramps, None)
+        if SEVERITY[in_ramps.answer] < SEVERITY[found.answer]:
+            window, found = case.ramps, in_ramps
+    expectation, frame = window.expectation, window.frame
     if found.answer is Answer.VIOLATED:
         found = _only_with_evidence(found, window, account, proofs)
     nodes = recovery.node_verdicts(window, found)

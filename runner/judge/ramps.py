@@ -40,7 +40,7 @@ def ramp_caveats(occurrence: Occurrence, whole: Span, common: Span) -> tuple[str
     """Describe a window that covers only the period ``common``, in which all parts are active."""
     skipped_s = (whole[1] - whole[0]) - (common[1] - common[0])
     text = (
-        f"sampled conditions were checked only while all of '{occurrence.name}' was active, "
+        f"some conditions were checked only while all of '{occurrence.name}' was active, "
         f"not in the {skipped_s:.1f} s of its onset and heal"
     )
     return (text,) if skipped_s > 2 * EDGE_S else ()

@@ -237,7 +237,9 @@ class Window:
             self.progress_limits = progress_limits(self.expectation.that, view, self.frame.tolerate_s)
             self._note_unseen_nodes(view)
         for track in self._sampled:
-            if track.last and (
+            if self.phase == "after" and track.is_irreversible:
+                self._count_last_events(track, view)
+            elif track.last and (
                 track.last.early or (self.phase == "during" and track.last.answer is Answer.HELD)
             ):
                 found = evaluate(track.that, view)
@@ -249,6 +251,16 @@ class Window:
         if len(self._sampled) > 1 and self.joint.marks and self.joint.marks[-1].finding.early:
             found = conjunction(applicable([track.marks[-1].finding for track in self._sampled]))
             self.joint.marks[-1] = SampleResult(self.joint.marks[-1].t, found)
+
+    def _count_last_events(self, track: Track, view: View) -> None:
+        """Record a forbidden event that came after the last sample, but before the window closed."""
+        if track.last is None or track.last.answer is not Answer.VIOLATED:
+            until = min(view.until, self.frame.closes)
+            found = evaluate(track.that, replace(view, since=track.since or view.since, until=until))
+            if found.answer is Answer.VIOLATED and found.silent_since is None:
+                track.last = found
+                rules.append(track.marks, max(until, view.now.t), found)
+                self._record_nodes(until, found)
 
     def _note_unseen_nodes(self, view: View) -> None:
         """Record the nodes that had to recover, but that another fault kept from ever complying."""

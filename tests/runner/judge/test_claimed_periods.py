@@ -40,6 +40,14 @@ def test_a_rollback_in_the_first_sample_of_a_fault_counts():
     assert verdict(journal.split(9.9, 20, SIDES), {"never_back": "height"}) == "violated"
 
 
+def test_a_crash_after_the_last_sample_of_a_recovery_window_counts():
+    journal = crash(split(), 27.5)
+    journal.world.missed = lambda t: t > 27
+    events = [event for event in journal.events() if event["event"] != "missed"]
+    found = judge(scenario(expect("after", "no_crash", of="split", within="5s")), events)
+    assert found.verdict == "violated"
+
+
 def test_events_outside_the_fault_do_not_count():
     assert verdict(crash(split(), 20.1), "no_crash") == "held"
     logged = split().add("log", 9.9, node="n2", pattern="panic", text="panic")
@@ -82,6 +90,11 @@ STAGGERED = [(10, 20, "n4"), (16, 26, "n5")]
 def test_during_a_staggered_kill_covers_the_whole_step():
     journal = kills(lambda t, node: {**chain(t), "synced": not 11 < t < 15}, STAGGERED)
     assert verdict(journal, "synced", of="crash") == "violated"
+
+
+def test_a_list_member_covers_the_ramps_whatever_the_other_members_need():
+    journal = kills(lambda t, node: {**chain(t), "synced": not 11 < t < 15}, STAGGERED)
+    assert verdict(journal, "synced", {"not": "height < 0"}, of="crash") == "violated"
 
 
 def test_a_stall_is_expected_only_while_all_targets_are_down():
