@@ -76,6 +76,8 @@ def _rises(scope: Scope, check: Check, name: str, tick: int) -> Truth:
     if _was_stopped(scope, name, start, tick):
         return BORDERLINE
     widest = _heights(scope, check, name, start, tick)
+    if len(scope.periods) > 1 and name in scope.fault.nodes and len(set(widest)) > 1:
+        return BORDERLINE  # it rises only between the flaps
     tolerated = scope.phase == "during" and "tolerate" in scope.expectation.options
     awaited = tolerated and tick < onset + look and len(set(widest[scope.first - start :])) == 1
     if awaited and not is_plain(scope, check):
