@@ -67,10 +67,10 @@ def no_crash(scope: Scope, check: Check, tick: int) -> Truth:
     def one(name: str) -> Truth:
         crash = scope.script.defect("crash", name, scope.script.last)
         during = scope.phase == "during"
-        # A crash counts up to the heal. One in a partition's ramp or in 'within' may be excused.
+        # A crash counts up to the heal. After an earlier one, the node is down and shows nothing.
         widest = scope.occurrence.whole if during else Episode("", (), scope.first, tick + 1)
         return graded(
-            true=not crash or not widest.start - 1 <= crash.start <= widest.end,
+            true=not crash or crash.start > widest.end,
             false=crash and scope.first <= crash.start <= tick + during,
         )
 

@@ -45,12 +45,27 @@ def truth_of(scope: Scope) -> Truth:
     """
     if scope.first > scope.last:  # 'within' leaves only the edge of the fault
         return BORDERLINE
+    is_list = len(scope.expectation.checks) > 1 and not scope.expectation.negated
+    if is_list and scope.periods and scope.occurrence.is_staggered:
+        return _of_members(scope)
     actual = _truth_of(scope)
     if scope.script.stall is None:
         return actual
     unstalled = _truth_of(scope.in_world(World(scope.script, stalls=False)))
     is_liveness = all(c.name in LIVENESS and liveness.is_plain(scope, c) for c in scope.expectation.checks)
     return TRUE if is_liveness and unstalled == TRUE else unanimous((actual, unstalled))
+
+
+def _of_members(scope: Scope) -> Truth:
+    """Evaluate a list whose members may have different windows, because only some skip a fault's ramps."""
+    scopes = (
+        Scope(scope.world, scope.store, scope.visibility, one, scope.occurrence)
+        for one in scope.expectation.members()
+    )
+    truths = {truth_of(one) for one in scopes}
+    if truths == {TRUE} and "tolerate" not in scope.expectation.options:
+        return TRUE
+    return FALSE if FALSE in truths else BORDERLINE
 
 
 def _truth_of(scope: Scope) -> Truth:
