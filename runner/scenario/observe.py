@@ -77,7 +77,8 @@ def read_observe(
             "derives them from earlier queries"
         )
         context.report.add((*loc, 0) if isinstance(raw, list) else loc, text)
-    _check_one_chain(ensure_list(raw), loc, context)
+    if not context.plugins.is_resolved:
+        _check_one_chain(ensure_list(raw), loc, context)
     return None if None in made or not made else asked
 
 

@@ -27,6 +27,8 @@ class PluginUsage:
         }
         self._used: dict[Plugin, str | None] = {}
         self.warnings: list[str] = []
+        self.is_resolved = bool(origin)
+        """Whether the scenario is a run's stored copy, which must open with the presets that it names."""
 
     def stored_plugins(self) -> list[Plugin]:
         """Return the plug-ins that the resolved scenario lists."""

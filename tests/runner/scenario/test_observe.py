@@ -149,3 +149,8 @@ def test_what_the_guide_shows_is_accepted(example):
 def test_two_presets_cannot_report_different_chains_of_one_node(observe, valid):
     network = {"driver": "local", "nodes": {"run": ["x"]}, "observe": observe}
     assert (load({"seatrial": 1, "network": network}).scenario is not None) is valid
+
+
+def test_a_stored_run_with_two_chain_presets_still_opens():
+    network = {"driver": "local", "nodes": {"run": ["x"]}, "observe": ["beacon", "geth"]}
+    assert load({"seatrial": 1, "network": network, "resolved": {"file": "old.yaml"}}).problems == []
