@@ -31,6 +31,7 @@ def resolve_deadline(window: Window, track: Track) -> Resolution:
     if hold.complete and hold.start is not None:
         return (
             _not_seen_to_last(frame, counted, hold.start)
+            or _events_missed(frame, track)
             or _masked(window, hold.start)
             or _recovered(window, counted, hold)
         )
@@ -56,6 +57,13 @@ def _forbidden_event(track: Track, marks: Sequence[SampleResult]) -> SampleResul
     """Return the first report of a crash, conflict or the like. Neither time nor a fault excuses it."""
     tail = _tail(marks) if track.is_irreversible else []
     return next((m for m in tail if m.answer is Answer.VIOLATED and m.finding.silent_since is None), None)
+
+
+def _events_missed(frame: Frame, track: Track) -> Resolution | None:
+    """Return unknown if a forbidden event could have been missed. The last result covers the whole window."""
+    if track.is_irreversible and track.marks[-1].is_gap and not frame.cut_short:
+        return unknown(track.marks[-1].finding.reason, track.marks[-1].finding.remedy)
+    return None
 
 
 def _not_seen_to_last(frame: Frame, marks: Sequence[SampleResult], start: float) -> Resolution | None:

@@ -108,6 +108,7 @@ class Window:
         self.stopped_unrecovered: dict[str, float] = {}
         """Node → when another fault stopped it, if it was not seen to comply before or since."""
         self._failing: set[str] = set()
+        self._never_sampled: list[str] = []
         self.last_snapshot: Snapshot | None = None
         self.progress_limits: tuple[ProgressLimit, ...] = ()
         self.finished = False
@@ -227,6 +228,7 @@ class Window:
         else:
             tracks = [one for one in self.members if one.cumulative and one.since is None]
             self._finish_sampled(closing)
+            self._never_sampled = self.unchecked_nodes()
         self.finished = True
         for track in tracks:
             if self.last_snapshot is not None or track.first_violated is not None:
@@ -275,6 +277,11 @@ class Window:
             if marks is None:
                 marks = self.nodes[node] = NodeResults()
             marks.feed(t, answer, reason, found.measured_from)
+
+    def unchecked_nodes(self) -> list[str]:
+        """Return the nodes with only unknown results. A cumulative member cannot vouch for sampled ones."""
+        unchecked = (node for node, own in self.nodes.items() if own.first.keys() == {Answer.UNKNOWN})
+        return list(dict.fromkeys([*self._never_sampled, *unchecked]))
 
     def incomplete(self) -> Resolution:
         """Return the result of a window that the end of the run cut short."""

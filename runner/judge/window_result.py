@@ -35,7 +35,7 @@ def resolve(window: Window) -> Resolution:
         found = found._replace(reason="; ".join(reasons) or found.reason)
     sampled = [samples(window.joint.marks)] if window.joint.marks else []
     caveats = [*(text for part in members for text in part.caveats), *(frame.caveats if sampled else ())]
-    unchecked = [node for node, own in window.nodes.items() if own.first.keys() == {Answer.UNKNOWN}]
+    unchecked = window.unchecked_nodes()
     if unchecked and found.answer is Answer.HELD:
         text = f"no result in this window for {names(unchecked)}"
         if not window.expectation.missing and _starts_with_gap(window):

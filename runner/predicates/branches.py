@@ -6,11 +6,12 @@ exclude a fork. Only a block that both sides report does, up to its height.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections import Counter
+from collections.abc import Collection, Iterator, Sequence
 from math import inf
 from typing import NamedTuple
 
-from runner.predicates.block_ledger import Ledger
+from runner.predicates.block_ledger import FORKS, Ledger
 from runner.predicates.reorgs import Depth
 from runner.predicates.snapshot import EMPTY
 
@@ -137,3 +138,27 @@ def _parallel(heights: Sequence[tuple[int, int]], longest: int) -> tuple[_Run, .
                 return run, other
         runs.append(run)
     return ()
+
+
+def rejoined_forks(ledger: Ledger, since: float, fallen: Collection[str]) -> Iterator[tuple[str, int]]:
+    """Yield the nodes that last reported different blocks at a height, and share a later block.
+
+    Equal hashes imply equal ancestors, so some of them replaced that block, although none was read again.
+    Conflicts that were known before ``since`` are ignored. The nodes in ``fallen`` are known to have replaced
+    blocks, so only their replacements are compared.
+    """
+    if ledger.unchained or not ledger.forked:
+        return
+    ledger.flush()
+    for height in ledger.forked[-FORKS:]:
+        said = ledger.said[height]
+        reports = Counter(node for reporters in said.values() for node in reporters)
+        latest = {n: ledger.latest.get(n, {}).get(height, EMPTY) for n in reports}
+        blocks = {n: d for n, d in latest.items() if d != EMPTY and (n not in fallen or reports[n] > 1)}
+        if all(said[digest][node] < since for node, digest in blocks.items()):
+            continue
+        for later in range(max(height, ledger.top - FORKS) + 1, ledger.top + 1):
+            for digest, reporters in ledger.said.get(later, {}).items():
+                joined = [node for node in reporters if node in blocks]
+                if digest != EMPTY and len({blocks[node] for node in joined}) > 1:
+                    yield from ((node, height) for node in joined)

@@ -12,7 +12,7 @@ from pydantic import Field
 from faults.bounds import is_point
 from runner.predicates import observations, relations, time_alignment
 from runner.predicates.block_ledger import Ledger
-from runner.predicates.branches import parallel_runs, unlinked_branches
+from runner.predicates.branches import parallel_runs, rejoined_forks, unlinked_branches
 from runner.predicates.chain_comparison import ChainComparison, Disagreement
 from runner.predicates.evidence import Coverage, Evidence, Gap, NodeEvidence, Observed
 from runner.predicates.hashes import canonical, contrast, describe_values, short
@@ -292,6 +292,11 @@ class NeverBack(NodePredicate, name="never_back", short="fact"):
             for node in view.ran(self)
         }
         falls = [f for f in view.memory.falls.get(self.fact, ()) if f.node in nodes and _counts(view, f)]
+        fallen = {fall.node for fall in view.memory.falls.get(self.fact, ())}
+        for node, height in rejoined_forks(ledger, view.begun, fallen) if ledger else ():
+            if node in nodes:
+                text = f"may have replaced its block at height {height}, where nodes on its chain had another"
+                nodes[node] = (Observed.GAP, text)
         for fall in reversed(falls):
             nodes[fall.node] = (Observed.MISMATCH, f"{self.fact} {fall.text} at {view.at(fall.t)}")
         return Evidence(

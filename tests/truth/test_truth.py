@@ -123,11 +123,9 @@ def assert_correct(script, visibility, expectation):
 
 
 def test_other_nodes_cannot_vouch_for_a_node_that_rewrote_blocks(monkeypatch):
-    fault, defect = Episode("partition", ("n3",), 14, 24), Episode("rewrite", NODES, 14, 37)
-    script = Script(
-        "chain", NODES, 12, 36, fault, (defect,), burst=3, empty_every=7, followers=("n2",), catch_up=3
-    )
-    view = Visibility(Queries("chain", "by height"), (Episode("no history", NODES, 14, 37),))
+    fault, defect = Episode("partition", ("n3",), 9, 15), Episode("rewrite", NODES, 20, 31)
+    script = Script("chain", NODES, 7, 30, fault, (defect,), block_ticks=1)
+    view = Visibility(Queries("chain", "by height"), (Episode("no history", NODES, 9, 31),))
     expectation = Expectation("always", {}, (Check("never_back", {"fact": "finalized"}),))
     assert_correct(script, view, expectation)
     monkeypatch.setattr(observations, "failed_audit", nothing)

@@ -179,3 +179,27 @@ def test_waiting_for_a_confirmation_does_not_hide_an_intact_prefix():
     script = Script("chain", tuple(N), 7, 23, fault, (defect,), block_ticks=1)
     broken = Generated("always", {}, (Check("prefix_intact", {}, negated=True),))
     assert simulated(script, Visibility(Queries("chain", "tip")), broken) == ["unknown"]
+
+
+def test_a_log_that_is_truncated_at_the_end_of_a_recovery_window_is_a_gap():
+    defect, truncation = Episode("error_line", ("n2",), 16, 25), Episode("copytruncate", ("n2",), 16, 25)
+    script = Script("log", tuple(N), 4, 24, Episode("partition", ("n3",), 6, 12), (defect,))
+    quiet = Generated("after", {"within": "2s", "hold": "1s"}, (Check("log", {"text": "ERR"}, negated=True),))
+    assert simulated(script, Visibility(Queries("log"), (truncation,)), quiet) == ["unknown"]
+
+
+def test_never_back_does_not_hold_if_nodes_with_conflicting_blocks_join_one_chain():
+    def facts(t, node):
+        height = int(2 * t)
+        return {"finalized": [height, f"{'own' if node == 'n3' and 15 <= t < 16 else 'main'}{height}"]}
+
+    assert verdict(split(facts), expect("always", {"never_back": "finalized"})) == "unknown"
+
+
+def test_a_member_of_a_list_does_not_supply_the_results_that_another_lacks():
+    first, *later = (Episode("partition", ("n3",), start, start + 3) for start in (9, 17, 25))
+    slow, chain = Episode("slow", tuple(N), 10, 14), {"block_ticks": 1, "burst": 3, "empty_every": 7}
+    script = Script("chain", tuple(N), 7, 40, first, (slow,), catch_up=2, later=tuple(later), **chain)
+    view = Visibility(Queries("chain", "tip"), (Episode("status 429", ("n2",), 8, 12),))
+    checks = Check("progress", {"fact": "head", "gain": 8}), Check("stalled", {"fact": "head"}, negated=True)
+    assert simulated(script, view, Generated("during", {"within": "1s"}, checks)) == ["unknown"]

@@ -123,6 +123,11 @@ def _rate(scope: Scope, check: Check, name: str, tick: int) -> Truth:
     longest_span = max(3 * look, math.ceil(4 / wanted))
     heights = _heights(scope, check, name, max(onset - 1, tick - longest_span), tick)
     gains = [(heights[-1] - heights[-1 - span], span) for span in range(LOOK_BACK - 1, len(heights))]
+    # Under a fault, a pause that ends inside the window may be twice as long, or as long as two blocks take.
+    patience = max(2 * look, math.ceil(2 / wanted))
+    is_paused = len(set(heights)) == 1 and len(heights) <= patience and scope.phase == "during"
+    if is_paused and len(set(_heights(scope, check, name, tick, min(scope.last, onset + patience)))) > 1:
+        return BORDERLINE
     # The usual speed is measured over a few blocks, so it is only known to about a quarter.
     return graded(
         true=all(gain >= 1.25 * wanted * span for gain, span in gains),

@@ -185,6 +185,8 @@ class Scope:
             "serves" in names or any("rate" in c.fields for c in self.expectation.checks)
         ):
             return False  # no flap is long enough to measure a rate
+        if "never_back" in names and self._replaces_few_blocks():
+            return False  # its blocks may never be read again, so it is not known which node replaced one
         if is_negated and "fork_depth" in names and self.phase == "after":
             return False  # the depth of a new fork is known only after some lookups
         if self.visibility.queries.blocks == "recent" and names & {"fork_depth", "reorg_depth"}:
@@ -192,6 +194,14 @@ class Scope:
             if max(rises) >= RECENT_BLOCKS - bool(self.script.empty_every):  # an empty slot links nothing
                 return False
         return self.is_fully_observed and not (names & {"fork_depth", "reorg_depth"} and self._forks_unseen())
+
+    def _replaces_few_blocks(self) -> bool:
+        if any(d.kind == "shallow_rewrite" for d in self.script.defects):
+            return True
+        forks = (
+            d for d in self.script.defects if d.kind in ("fork", "final_fork") and d.end <= self.script.last
+        )
+        return any(sum(self.is_live(d.nodes[0], k) for k in range(d.start, d.end)) <= GAP for d in forks)
 
     def _forks_unseen(self) -> bool:
         """Return whether a fork begins at a stopped node, so that its first blocks are never sampled."""
