@@ -25,7 +25,7 @@ def runs(tmp_path_factory):
     ("name", "reason"),
     [
         # Both pairs have signed too recently to go on, and their chains weigh the same (go-ethereum 18402).
-        ("geth-never-agrees", r"differs at height 6: g1, g2 have 0x9fa6\w+…; g3, g4 have 0x62b7"),
+        ("geth-never-agrees", r"differs at height 6: g1, g2 have 9fa6\w+…; g3, g4 have 62b7"),
         ("cometbft-two-geneses", r"conflict in finalized at height 1: v1, v2 have \w+…; w1, w2 have"),
         ("cometbft-rolled-back", r"v3 finalized fell from 8 to 5"),
         ("cometbft-halted", r"during crash: .*v1, v4: finalized did not rise"),
