@@ -249,6 +249,8 @@ def parse_bound(value: Any) -> Bound:
 
 
 def _bound_value(text: str) -> int | float | str | Duration:
+    if quoted := re.fullmatch(r"""(['"])(.+)\1""", text):
+        text = quoted[2]
     if re.fullmatch(r"[-+]?\d+", text):
         return int(text)
     if re.fullmatch(r"[-+]?\d+\.\d+", text):

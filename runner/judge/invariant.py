@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 
 from runner.judge import sample_results as rules
 from runner.judge.expressions import conjuncts, leaves, progress_fact
@@ -88,7 +88,18 @@ def _untolerated(window: Window, marks: Sequence[SampleResult]) -> list[SampleRe
                 found.append(_unbounded(run[0], "poll more often ('every' in 'observe')"))
             elif window.phase == "always" and run[-1] is inside[-1]:
                 found.append(_unbounded(run[0], "lengthen the run with an 'after' expectation"))
-    return found
+    return found + list(_failures_across_flaps(window, marks))
+
+
+def _failures_across_flaps(window: Window, marks: Sequence[SampleResult]) -> Iterator[SampleResult]:
+    """Yield the failures that go on from flap to flap for longer than tolerated, unless they end between."""
+    frame = window.frame
+    decided = [mark for mark in marks if not mark.finding.neutral] if len(frame.spans) > 1 else []
+    for run in rules.runs(decided, _fails):
+        first, last = run[0].t, run[-1].t
+        parts = [min(last, b) - max(first, a) for a, b in frame.spans if a <= last and b >= first]
+        if len(parts) > 1 and sum(parts) > frame.tolerate_s + EPSILON:
+            yield _unbounded(run[0], "lengthen the flaps, or check the condition with 'always'")
 
 
 def _fails(mark: SampleResult) -> bool:

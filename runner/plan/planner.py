@@ -48,7 +48,7 @@ def make(
     problems += errors.plan_errors(plan)
     if problems:
         raise PlanError(sorted(problems, key=lambda p: (p.line, p.step)))
-    return replace(plan, warnings=tuple(warnings.plan_warnings(plan)))
+    return replace(plan, warnings=tuple(warnings.plan_warnings(plan, activate)))
 
 
 def activate(
@@ -153,7 +153,7 @@ def again(
     problems += errors.plan_errors(made)
     if problems:
         raise PlanError(problems)
-    late = tuple(w for w in warnings.plan_warnings(made) if w not in plan.warnings)
+    late = tuple(w for w in warnings.plan_warnings(made, activate) if w not in plan.warnings)
     return replace(made, warnings=plan.warnings + late)
 
 

@@ -2,21 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from typing import TYPE_CHECKING, NamedTuple
-
-if TYPE_CHECKING:
-    from runner.predicates.instant import Instant
-
-
-class GraphBaseline(NamedTuple):
-    """The graphs in the steady state, or just before a fault that starts at ``t``."""
-
-    t: float
-    degrees: Mapping[str, Mapping[str, float]]
-    """Graph → node → its median degree, or its last one above zero."""
-    mutual: frozenset[str]
-    """The reported graphs in which peers have been seen to list each other."""
+from runner.predicates.instant import Instant
+from runner.predicates.snapshot import GraphBaseline
 
 
 def graph_baseline(view: Instant) -> GraphBaseline | None:

@@ -13,7 +13,6 @@ from math import inf
 from typing import Any, TypeVar
 
 from faults.fields import Bound
-from runner.predicates.baselines import GraphBaseline
 from runner.predicates.block_interval import Interval, IntervalEstimator
 from runner.predicates.block_ledger import Ledger, point_of
 from runner.predicates.confirmations import Confirmations
@@ -22,7 +21,7 @@ from runner.predicates.log_index import LogIndex
 from runner.predicates.process_index import ProcessIndex
 from runner.predicates.reorgs import Reorgs
 from runner.predicates.sample_changes import Change, PointGroup, SampleChanges
-from runner.predicates.snapshot import Point
+from runner.predicates.snapshot import GraphBaseline, Point
 from runner.predicates.time_series import Column, Series
 from runner.predicates.visibility import Visibility
 from runner.workload.history import WorkloadHistories

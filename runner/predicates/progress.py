@@ -183,6 +183,8 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
             if view.phase not in ("after", "before") and view.memory.was_down(
                 node, max(start, now - patience_s)
             ):
+                if self.gain is None and (stall := self._stall_across_stops(view, node, patience_s)):
+                    found[node] = stall
                 continue
             if view.phase == "during" or (self.gain and not view.memory.was_down(node, start)):
                 start = view.memory.visibility.first_current(node, self.fact, start)
@@ -197,6 +199,21 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
             if view.reopened is not None and self.gain is None:
                 found[node] = self._stall_across_flaps(view, node, patience_s) or found[node]
         return found
+
+    def _stall_across_stops(self, view: View, node: str, patience_s: float) -> Rise | None:
+        """Return a pause that several stops of a node interrupted, if the node ran for long enough in it.
+
+        The time for which the node was stopped is granted once more to catch up, up to ``patience_s``.
+        """
+        series, now = view.memory.series(self.fact).get(node), view.now.t
+        if series is None or series.at(now) is None:
+            return None
+        base = max(series.unchanged_since(), view.effect(first=True))
+        stops = [(max(a, base), b or now) for a, b in view.memory.down.get(node, ()) if (b or now) > base]
+        stopped_s = sum(end - start for start, end in stops)
+        if len(stops) < 2 or now - base - stopped_s < patience_s + min(patience_s, stopped_s):
+            return None
+        return rise(series, now, base)
 
     def _stall_across_flaps(self, view: View, node: str, patience_s: float) -> Rise | None:
         """Return a pause that began in an earlier flap, and has lasted longer than allowed."""

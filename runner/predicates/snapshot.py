@@ -36,6 +36,16 @@ class NodeView(NamedTuple):
     """What the node sent instead of a usable response: ``none``, an ``error`` status or ``invalid`` data."""
 
 
+class GraphBaseline(NamedTuple):
+    """The graphs in the steady state, or just before a fault that starts at ``t``."""
+
+    t: float
+    degrees: Mapping[str, Mapping[str, float]]
+    """Graph → node → its median degree, or its last one above zero."""
+    mutual: frozenset[str]
+    """The reported graphs in which peers have been seen to list each other."""
+
+
 @dataclass(frozen=True)
 class ReportedGraph:
     """The peers that each running node lists, or the reason why its list is ``unknown``."""

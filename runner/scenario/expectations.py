@@ -161,12 +161,8 @@ def read_abort(raw: Any, loc: Loc, context: Context) -> Abort | None:
     if not isinstance(raw, dict):
         context.report.add(loc, "an abort condition must be a mapping, such as {when: height < 3, hold: 30s}")
         return None
-    when = raw.get("when")
-    read = (
-        raw
-        if when is None
-        else {**raw, "when": read_condition(when, (*loc, "when"), context) or INVALID_CONDITION}
-    )
+    when = None if raw.get("when") is None else read_condition(raw["when"], (*loc, "when"), context)
+    read = {**raw, "when": when or INVALID_CONDITION} if "when" in raw else raw
     made = validate_model(Abort, read, loc, context.report, what="'abort'")
     if made is not None:
         collect(made, raw, loc, context)

@@ -12,6 +12,8 @@ UNITS = {"layer": 15.0}
     ("bound", "value", "holds"),
     [
         ("leader", True, True),
+        ("role == 'primary'", "primary", True),
+        ('role != "primary"', "primary", False),
         ("leader", 1, True),
         ("leader", 0.0, False),
         ({"not": "leader"}, 0, True),

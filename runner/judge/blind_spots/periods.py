@@ -11,6 +11,7 @@ from runner.judge.judge import view_of
 from runner.judge.planting.defects import Events
 from runner.judge.state.history import History
 from runner.judge.state.index import JournalIndex
+from runner.judge.state.step_targets import targets_of
 from runner.predicates.progress import MIN_STALL_S, Progress
 from runner.predicates.targets import Roster
 from runner.records.blind_spots import ALWAYS
@@ -99,10 +100,12 @@ def node_classes(scenario: Scenario, index: JournalIndex) -> list[tuple[str, ...
     faulted: dict[str, set[str]] = {}
     for one in index.trials.values():
         faulted.setdefault("" if one.kind in LEAVE_RUNNING else one.step, set()).update(one.targets)
-        for name in (one.step, one.name):
-            hits |= {name: one.targets} | {f"{name}.{side}": nodes for side, nodes in one.sides.items()}
+        hits |= targets_of(one)
     roster = Roster(index.nodes, hits)
     selections = [*faulted.values(), *_selections(scenario, roster), set(lasting_nodes(index))]
+    for one in index.trials.values():  # A repeated step selects other nodes in each of its occurrences.
+        if any(hits[name] != nodes for name, nodes in targets_of(one).items()):
+            selections += _selections(scenario, Roster(index.nodes, hits | targets_of(one)))
     for load in index.loads.values():
         selections += [set(load.readers), set(load.streams)]
     classes: dict[Hashable, list[str]] = {}

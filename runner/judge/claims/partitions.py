@@ -49,7 +49,8 @@ def cut_claim(account: JournalIndex, trial: Occurrence, interval: Interval) -> C
     swept, disproved = _scan_evidence(account, trial, interval.start, end)
     moved, streams = traffic_across(account, trial, interval.start, end)
     evidence += passed + disproved + moved
-    begun = [t for w in usable if (t := w.first(False, interval.start, end)) is not None]
+    first_cut = _cut_at_once(account, interval, usable)
+    begun = [t for w in first_cut if (t := w.first(False, interval.start, end)) is not None]
     silent = [w for w in usable if w.state(middle) is False]
     if silent:
         text = f"heartbeats stopped on {len(silent)} of {len(usable)} monitored node pairs"
@@ -90,6 +91,12 @@ def cut_claim(account: JournalIndex, trial: Occurrence, interval: Interval) -> C
         else unproved or "the partition was too short to verify with heartbeats",
         why_left=left,
     )
+
+
+def _cut_at_once(account: JournalIndex, interval: Interval, pairs: list[Heartbeats]) -> list[Heartbeats]:
+    """Leave out the pairs that only a later part of a gradual fault cuts."""
+    change = account.line.near(interval.start) if interval.units is not None else None
+    return [w for w in pairs if change and account.line.is_cut(change.done, *w.pair)] or pairs
 
 
 def active_midpoint(account: JournalIndex, trial: Occurrence, interval: Interval, end: float) -> float:

@@ -10,9 +10,8 @@ from itertools import chain
 
 from runner.observers.peer_lists import OBSERVED_GRAPHS
 from runner.predicates import graph_algorithms
-from runner.predicates.baselines import GraphBaseline
 from runner.predicates.fact_history import FactHistory
-from runner.predicates.snapshot import Snapshot
+from runner.predicates.snapshot import GraphBaseline, Snapshot
 
 FAULT_SAMPLES = 3
 """Samples before a fault whose median is its baseline: the fewest that are robust to one outlier."""

@@ -2,20 +2,22 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import suppress
 
-from runner.plan import planner
 from runner.plan.changes import model_at
 from runner.plan.model import Plan, PlanError, PlannedTrial
 
+Activate = Callable[[Plan, str, float], Plan]
+"""Schedules an open step at a timeline time, as ``planner.activate`` does."""
 
-def relaying_helpers(plan: Plan) -> Iterator[str]:
+
+def relaying_helpers(plan: Plan, activate: Activate | None) -> Iterator[str]:
     """Warn about each step whose sides are joined only through helpers, which predictions leave out."""
     if not any(node.helper for node in plan.nodes):
         return
     warned = set()
-    for within, trial in _occurrences(plan):
+    for within, trial in _occurrences(plan, activate):
         if trial.step not in warned and "cut" in trial.fault.claims() and (found := _relays(within, trial)):
             warned.add(trial.step)
             listed = ", ".join(found[:3]) + (f" and {len(found) - 3} more" if len(found) > 3 else "")
@@ -26,13 +28,13 @@ def relaying_helpers(plan: Plan) -> Iterator[str]:
             )
 
 
-def _occurrences(plan: Plan) -> Iterator[tuple[Plan, PlannedTrial]]:
+def _occurrences(plan: Plan, activate: Activate | None) -> Iterator[tuple[Plan, PlannedTrial]]:
     """Yield the planned occurrences, and a tentative one for each partition without a start time."""
     yield from ((plan, trial) for trial in plan.trials)
     for name in plan.open_steps:
-        if "cut" in plan.steps[name].fault.claims():
+        if activate and "cut" in plan.steps[name].fault.claims():
             with suppress(PlanError):
-                tentative = planner.activate(plan, name, 0.0)
+                tentative = activate(plan, name, 0.0)
                 yield from ((tentative, trial) for trial in tentative.trials if trial.step == name)
 
 

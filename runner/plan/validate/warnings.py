@@ -26,7 +26,7 @@ from runner.plan.membership import healthy_model, waiting_nodes
 from runner.plan.model import Plan, PlannedPhase, PlannedTrial
 from runner.plan.step_targets import StepTargets
 from runner.plan.validate.negations import negation_warnings
-from runner.plan.validate.relay_warnings import relaying_helpers
+from runner.plan.validate.relay_warnings import Activate, relaying_helpers
 from runner.plan.validate.unobserved_facts import unobserved_fact_warnings
 from runner.plan.validate.wipe_warnings import unknown_disks
 from runner.plan.windows import PlannedWindow, trial_windows
@@ -39,8 +39,11 @@ QUORUM_PREDICATES = frozenset({"progress", "fresh_final"})
 _START = attrgetter("start_s")
 
 
-def plan_warnings(plan: Plan) -> list[str]:
-    """Return the plan's warnings, grouped by kind and without duplicates."""
+def plan_warnings(plan: Plan, activate: Activate | None = None) -> list[str]:
+    """Return the plan's warnings, grouped by kind and without duplicates.
+
+    With ``activate``, steps without a start time are scheduled tentatively and examined too.
+    """
     if plan.scenario.undisturbed:
         return []
     predicted = phases(plan)
@@ -55,7 +58,7 @@ def plan_warnings(plan: Plan) -> list[str]:
         negation_warnings(plan),
         unobserved_fact_warnings(plan),
         unknown_disks(plan),
-        relaying_helpers(plan),
+        relaying_helpers(plan, activate),
         _missing_backups(plan),
     )
     return list(dict.fromkeys(warning for kind in found for warning in kind))

@@ -4,7 +4,9 @@ from dataclasses import replace
 
 import pytest
 
-from runner.judge.judge import judge
+from faults.fields import parse_duration
+from runner.judge.blind_spots.periods import node_classes
+from runner.judge.judge import index_of, judge
 from runner.scenario.model import Roll
 from tests.builders.journals import Journal, World, chain, expect, names, scenario
 
@@ -129,6 +131,39 @@ def test_one_good_flap_does_not_vouch_for_flaps_without_a_rise():
         return chain(2 * next((start for start, end, _ in FLAPS[1:] if start <= t <= end), t))
 
     assert verdict(kills(facts, FLAPS, whole=True), {"progress": "height"}, of="crash") == "unknown"
+
+
+@pytest.mark.parametrize(("halted_from", "expected"), [(10, "violated"), (99, "held")])
+def test_repeated_stops_do_not_hide_that_a_node_is_stuck(halted_from, expected):
+    stops = [(start, start + 1, "n5") for start in range(10, 39, 4)]
+    journal = kills(lambda t, node: chain(min(t, halted_from) if node == "n5" else t), stops, whole=True)
+    assert verdict(journal, {"progress": "height"}, phase="always", of="") == expected
+
+
+@pytest.mark.parametrize(("until", "expected"), [(25, "unknown"), (15, "held")])
+def test_tolerate_does_not_start_anew_with_each_flap(until, expected):
+    journal = kills(lambda t, node: {**chain(t), "synced": not 11 < t < until}, FLAPS, whole=True)
+    assert verdict(journal, "synced", of="crash", tolerate=parse_duration("2s")) == expected
+
+
+def test_each_part_of_a_gradual_cut_takes_effect_at_its_own_time():
+    journal = Journal(World(list(N)), until=40)
+    journal.step("apart", "isolate", 10, 30, targets=["n4", "n5"], spans=[[10, 30, ["n4"]], [16, 30, ["n5"]]])
+    journal.model(10, {"cuts": {"blocks": [["n1", "n2", "n3", "n5"], ["n4"]], "cut": [[0, 1], [1, 0]]}})
+    apart = [[a, b] for a in range(3) for b in range(3) if a != b]
+    journal.model(16, {"cuts": {"blocks": [["n1", "n2", "n3"], ["n4"], ["n5"]], "cut": apart}}).model(30, {})
+    journal.beats([("n1", "n4"), ("n4", "n1"), ("n4", "n5"), ("n5", "n4")], (10.04, False), (30.06, True))
+    journal.beats([("n1", "n5"), ("n5", "n1")], (16.04, False), (30.06, True))
+    (fault,) = judge(scenario(), journal.events()).faults
+    assert [round(one.effective_s) for one in fault.intervals] == [5, 11]
+
+
+def test_blind_spots_tell_the_targets_of_each_occurrence_apart():
+    base = expect("always", {"no_crash": {"of": ["crash"]}})
+    journal = redrawn().step("wan", "link", 6, 35)
+    events = [{**event, "kind": "link"} if event["event"] == "step" else event for event in journal.events()]
+    classes = node_classes(scenario(base), index_of(events)[0])
+    assert ("n4",) in classes
 
 
 @pytest.mark.parametrize(("leaderless_s", "expected"), [(1, "held"), (9, "unknown")])

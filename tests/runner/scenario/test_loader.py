@@ -344,3 +344,8 @@ def test_the_hash_is_the_files():
 def test_a_step_keeps_its_line():
     made = load(COMMANDS).scenario
     assert made.timeline[0].line == 6
+
+
+def test_an_abort_condition_without_a_value_is_one_problem():
+    network = {"driver": "local", "nodes": {"count": 3, "use": "devnet"}}
+    assert len(load({"seatrial": 1, "network": network, "abort": [{"when": None}]}).problems) == 1
