@@ -33,7 +33,7 @@ def resolve_deadline(window: Window, track: Track) -> Resolution:
             _not_seen_to_last(frame, counted, hold.start)
             or _events_missed(frame, track)
             or _masked(window, hold.start)
-            or _recovered(window, counted, hold)
+            or _recovered(window, track, counted, hold)
         )
     bad = [mark for mark in marks if mark.answer is Answer.VIOLATED]
     possible = follow(frame.new_hold(), _optimistic(marks, frame))
@@ -159,10 +159,17 @@ def _last_sampled_failure(marks: Sequence[SampleResult]) -> float:
     return max(failures, default=0.0)
 
 
-def _recovered(window: Window, marks: Sequence[SampleResult], hold: Hold) -> Resolution:
-    frame, start = window.frame, hold.start or 0.0
+def _recovered(window: Window, track: Track, marks: Sequence[SampleResult], hold: Hold) -> Resolution:
     found = next(mark.finding for mark in reversed(marks) if mark.answer is Answer.HELD)
-    caveats = found.caveats
+    # The times of a list's recovery are those of its conjunction.
+    caveats = found.caveats + (_timing_caveats(window, marks, hold) if track is window.joint else ())
+    text = f"holds from {_at(window.frame, hold.start or 0.0)}"
+    return Resolution(Answer.HELD, text, hold.start, 0.0, coverage=found.coverage, caveats=caveats)
+
+
+def _timing_caveats(window: Window, marks: Sequence[SampleResult], hold: Hold) -> tuple[str, ...]:
+    frame, start = window.frame, hold.start or 0.0
+    caveats: tuple[str, ...] = ()
     if hold.relapse:
         caveats += (f"the condition was first met {_at(frame, hold.relapse.met_at)}, but did not last",)
     again = [m.t for m in marks if m.answer is Answer.VIOLATED and m.t > start]
@@ -177,8 +184,7 @@ def _recovered(window: Window, marks: Sequence[SampleResult], hold: Hold) -> Res
     if frame.cut_short:
         watched = f"{window.end - frame.opens:.0f} of {frame.closes - frame.opens:.0f} s"
         caveats += (f"the run ended early, so the recovery was watched for {watched}",)
-    text = f"holds from {_at(frame, start)}"
-    return Resolution(Answer.HELD, text, start, 0.0, coverage=found.coverage, caveats=caveats)
+    return caveats
 
 
 def _missed(window: Window, marks: Sequence[SampleResult]) -> Resolution:

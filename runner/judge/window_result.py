@@ -34,7 +34,8 @@ def resolve(window: Window) -> Resolution:
         )
         found = found._replace(reason="; ".join(reasons) or found.reason)
     sampled = [samples(window.joint.marks)] if window.joint.marks else []
-    caveats = [*(text for part in members for text in part.caveats), *(frame.caveats if sampled else ())]
+    noted = results if window.phase == "after" else members
+    caveats = [*(text for part in noted for text in part.caveats), *(frame.caveats if sampled else ())]
     unchecked = window.unchecked_nodes()
     if unchecked and found.answer is Answer.HELD:
         text = f"no result in this window for {names(unchecked)}"

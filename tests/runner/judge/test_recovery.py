@@ -58,6 +58,14 @@ def test_a_relapse_before_the_deadline_restarts_the_recovery_time():
     assert found.nodes["n1"].recovery_s == pytest.approx(0.5, abs=0.1)
 
 
+def test_a_list_has_no_caveat_about_a_relapse_of_a_member_before_the_list_was_met():
+    def facts(t, node):
+        return {**unsynced((2.5, 7))(t, node), "ready": t >= HEAL + 7}
+
+    found = after(journal(facts), "synced", "ready", hold="1s")
+    assert (found.verdict, found.caveats) == ("held", ())
+
+
 def test_a_failure_shorter_than_the_resolution_is_no_relapse():
     found = after(journal(unsynced((8, 9.5))), "synced")
     assert (found.verdict, round(found.recovery_s, 1)) == ("held", 0.5)

@@ -4,7 +4,6 @@ import pytest
 
 from runner.networks.base import describe_nodes
 from runner.plan.planner import make
-from runner.plan.validate.warnings import plan_warnings
 from runner.scenario import load
 
 TEXT = """seatrial: 1
@@ -31,5 +30,5 @@ timeline: [STEP]
 )
 def test_a_helper_that_joins_the_sides_is_reported(step, warns):
     scenario = load(TEXT.replace("STEP", step), file="x.yaml").scenario
-    warnings = plan_warnings(make(scenario, describe_nodes(scenario.network), 1))
+    warnings = make(scenario, describe_nodes(scenario.network), 1).warnings
     assert any("helper proxy" in warning for warning in warnings) == warns
