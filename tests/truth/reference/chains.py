@@ -138,6 +138,11 @@ def never_back(scope: Scope, check: Check, tick: int) -> Truth:
 def fresh_final(scope: Scope, check: Check, tick: int) -> Truth:
     around = range(max(0, scope.first - 1 - scope.resolution), scope.first + 1)
     tops = {max(node.height() for node in scope.states[k].values()) for k in around}
+    # Only reported heights count.
+    seen = (
+        [s.height() for n, s in scope.states[k].items() if not scope.visibility.outage(n, k)] for k in around
+    )
+    tops |= {max(heights) for heights in seen if heights}
     return scope.each(check, tick, lambda n: unanimous(scope.states[tick][n].final > top for top in tops))
 
 

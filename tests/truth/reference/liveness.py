@@ -86,6 +86,8 @@ def _rises(scope: Scope, check: Check, name: str, tick: int) -> Truth:
         return _rises(scope, check, name, min(scope.last, onset + LOOK_BACK - 1))
     # Under a fault, a pause counts once it reaches the doubled look-back or the end of the window.
     until = max(tick, min(scope.last, start + 2 * look)) if scope.phase == "during" else tick
+    if _was_stopped(scope, name, tick, until) and until < start + 2 * look:
+        return BORDERLINE  # it was stopped before its pause reached the resolution
     pause = _heights(scope, check, name, start, until)
     if scope.phase == "always" and not is_plain(scope, check):
         onset = scope.first  # a block from before the window does not refute "no progress" in it

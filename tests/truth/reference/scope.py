@@ -187,6 +187,10 @@ class Scope:
             return False  # no flap is long enough to measure a rate
         if "never_back" in names and self._replaces_few_blocks():
             return False  # its blocks may never be read again, so it is not known which node replaced one
+        if self.phase == "after" and any(
+            p in self.script.stops and p.end >= self.first for p in self.other_periods
+        ):
+            return False  # the restart of another fault's nodes may explain a relapse
         if is_negated and "fork_depth" in names and self.phase == "after":
             return False  # the depth of a new fork is known only after some lookups
         if self.visibility.queries.blocks == "recent" and names & {"fork_depth", "reorg_depth"}:
