@@ -59,7 +59,7 @@ def _still_starting(window: Window) -> list[str]:
 
 def _starts_with_gap(window: Window) -> bool:
     """Return whether the first result needed a node that was unknown, which a ``share`` may not."""
-    return any(mark.is_gap for mark in window.joint.marks[:1])
+    return any(mark.is_gap for track in window.tracks() for mark in track.marks[:1])
 
 
 def worst(results: Sequence[Resolution]) -> Resolution:

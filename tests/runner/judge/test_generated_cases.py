@@ -203,3 +203,14 @@ def test_a_member_of_a_list_does_not_supply_the_results_that_another_lacks():
     view = Visibility(Queries("chain", "tip"), (Episode("status 429", ("n2",), 8, 12),))
     checks = Check("progress", {"fact": "head", "gain": 8}), Check("stalled", {"fact": "head"}, negated=True)
     assert simulated(script, view, Generated("during", {"within": "1s"}, checks)) == ["unknown"]
+
+
+def test_a_pending_member_of_a_list_does_not_hide_the_first_gap_of_another():
+    script = Script("chain", tuple(N), 12, 32, Episode("kill", ("n3",), 14, 20), startup=1, catch_up=2)
+    view = Visibility(Queries("chain", "tip"), (Episode("too large", ("n2",), 20, 33),))
+    rises, most = (
+        Check("progress", {"fact": "finalized", "of": ["n3"]}),
+        Check("agree", {"fact": "head", "lag": 4, "share": "most"}),
+    )
+    both, alone = (Generated("after", {"within": "2s", "hold": "1s"}, of) for of in ((rises, most), (most,)))
+    assert simulated(script, view, both) == simulated(script, view, alone)
