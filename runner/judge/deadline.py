@@ -163,8 +163,14 @@ def _recovered(window: Window, track: Track, marks: Sequence[SampleResult], hold
     found = next(mark.finding for mark in reversed(marks) if mark.answer is Answer.HELD)
     # The times of a list's recovery are those of its conjunction.
     caveats = found.caveats + (_timing_caveats(window, marks, hold) if track is window.joint else ())
-    text = f"holds from {_at(window.frame, hold.start or 0.0)}"
-    return Resolution(Answer.HELD, text, hold.start, 0.0, coverage=found.coverage, caveats=caveats)
+    start = hold.start or 0.0
+    # A gap postpones the proof of a recovery, but is no failure of the network.
+    observed = follow(window.frame.new_hold(), (mark for mark in marks if not mark.is_gap))
+    if observed.complete and observed.start is not None and observed.start < start:
+        caveats += (f"there was a gap in the observations until {_at(window.frame, start)}",)
+        start = observed.start
+    text = f"holds from {_at(window.frame, start)}"
+    return Resolution(Answer.HELD, text, start, 0.0, coverage=found.coverage, caveats=caveats)
 
 
 def _timing_caveats(window: Window, marks: Sequence[SampleResult], hold: Hold) -> tuple[str, ...]:

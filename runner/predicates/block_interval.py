@@ -131,7 +131,12 @@ def _longest_gap_s(gaps: Sequence[Gap], sample_s: float, *, least: int) -> float
     if len(gaps) < MIN_GAPS_FOR_SPREAD:
         return 0.0
     mean_s, step = _mean_s(gaps), median_low(rose for _, rose in gaps)
-    early = sum(length + sample_s <= 0.7 * mean_s * min(rose / step, 4) for length, rose in gaps)
+    early, behind = 0, 0.0
+    for length, rose in gaps:  # After a halt, blocks come early until the chain has caught up.
+        is_early = length + sample_s <= 0.7 * mean_s * min(rose / step, 4)
+        early += is_early and behind <= 0
+        missed = length / mean_s - rose / step
+        behind = missed if missed > INTERVALS else behind + missed if is_early and behind > 0 else 0.0
     late = sum(length - sample_s >= 1.3 * mean_s * rose / step for length, rose in gaps)
     if early < max(least, 0.03 * len(gaps)) or late < max(2, 0.03 * len(gaps)):
         return 0.0

@@ -113,6 +113,8 @@ class NodeTracker:
         self._renewed: set[str] = set()
         """Nodes restarted around the time of the latest sample."""
         self._out: set[str] = set()
+        self._grace_used_s: dict[str, float] = {}
+        """The start-up grace that each node has used without responding."""
         self._away: set[str] = set()
         """Nodes that were down, paused or still starting at the latest sample."""
         self._wiped: dict[str, float] = {}
@@ -336,6 +338,7 @@ class NodeTracker:
         self._told[node] = answers
         if answers:
             self._answered.add(node)
+            self._grace_used_s.pop(node, None)
             if self._is_back(node, t):
                 self._starting.pop(node, None)
 
@@ -365,11 +368,11 @@ class NodeTracker:
 
     def _status(self, node: str, t: float, wanted: str, view: NodeView | None) -> str:
         if wanted != "running":
-            self._out.add(node)
+            self._note_stop(node, t, wanted)
             return wanted
         if node in self._out:
             self._out.discard(node)
-            self._starting[node] = t
+            self._starting[node] = t - self._grace_used_s.setdefault(node, 0.0)
         if node in self._renewed and view is not None and not view.answers:
             return "starting"
         begun = self._started.get(node)
@@ -383,10 +386,20 @@ class NodeTracker:
             answers_again = view is not None and view.answers and self._is_back(node, t)
             if t - self._starting[node] <= STARTUP_GRACE_S and not answers_again:
                 return "starting"
+            if answers_again:
+                self._grace_used_s.pop(node, None)
             self._starting.pop(node, None)
             self._ending.discard(node)
         self._settled.add(node)
         return "running"
+
+    def _note_stop(self, node: str, t: float, status: str) -> None:
+        """Record a stop. A paused process that has not responded since its last stop gets no new grace."""
+        if status != "paused":
+            self._grace_used_s.pop(node, None)
+        elif node not in self._out and node in self._grace_used_s:
+            self._grace_used_s[node] = t + BEFORE_S + AFTERWARDS_S - self._starting.get(node, -inf)
+        self._out.add(node)
 
     def _is_back(self, node: str, t: float) -> bool:
         """Check whether a response at ``t`` is from the node after its restart.

@@ -140,6 +140,18 @@ def test_repeated_stops_do_not_hide_that_a_node_is_stuck(halted_from, expected):
     assert verdict(journal, {"progress": "height"}, phase="always", of="") == expected
 
 
+@pytest.mark.parametrize(("silent_from", "expected"), [(10, "violated"), (99, "held")])
+def test_repeated_pauses_do_not_renew_the_grace_of_a_silent_node(silent_from, expected):
+    def facts(t, node):
+        is_paused = 10 <= t < 38 and (t - 10) % 4 <= 1
+        return "timeout" if node == "n5" and (is_paused or t >= silent_from) else chain(t)
+
+    journal = Journal(World(list(N), facts), until=38)
+    for start in range(10, 38, 4):
+        journal.model(start, {"status": {"n5": {"is": "paused"}}}).model(start + 1, {})
+    assert verdict(journal, "up", phase="always", of="") == expected
+
+
 @pytest.mark.parametrize(("until", "expected"), [(25, "unknown"), (15, "held")])
 def test_tolerate_does_not_start_anew_with_each_flap(until, expected):
     journal = kills(lambda t, node: {**chain(t), "synced": not 11 < t < until}, FLAPS, whole=True)

@@ -53,6 +53,11 @@ def test_repeated_halts_do_not_make_a_regular_chain_irregular():
     assert always(journal(times, 120), interval="1s").verdict == "violated"
 
 
+def test_catching_up_after_halts_does_not_make_a_regular_chain_irregular():
+    times = [t if t % 15 < 8 else t - t % 15 + 14 + (t % 15 - 8) / 7 for t in range(1, 60)]
+    assert always(journal(times, 60), interval="1s").verdict == "violated"
+
+
 def test_one_hiccup_does_not_become_the_block_interval():
     times = [*(n / 2 for n in range(1, 10)), *(14 + n / 2 for n in range(12)), *range(32, 40)]
     assert always(journal(times, 40, zero=17.0)).verdict == "violated"

@@ -84,6 +84,13 @@ def test_a_gap_that_could_hide_a_relapse_past_the_deadline_is_unknown():
     assert after(events, "synced").verdict == "held"
 
 
+def test_a_gap_in_the_hold_does_not_lengthen_the_recovery_time():
+    events = journal(unsynced())
+    events.world.missed = lambda t: 2 <= t - HEAL < 5
+    found = after(events, "synced")
+    assert (found.verdict, found.recovery_s, len(found.caveats)) == ("held", found.nodes["n1"].recovery_s, 1)
+
+
 def test_an_earlier_background_fault_excuses_no_relapse(monkeypatch):
     verified(monkeypatch)
     events = background(journal(unsynced((7, 99))))
