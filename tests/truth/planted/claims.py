@@ -135,6 +135,8 @@ def _windows(
 
 def _active(occurrence: Event) -> list[Span]:
     """Return each flap, or the whole step. A staggered partition is active once all its parts are."""
+    if occurrence["end"] is not None and any(end is None for _, end, _ in occurrence["spans"]):
+        return [(occurrence["start"], occurrence["end"])]  # the effect outlasts the step, as in an upgrade
     spans = [(start, inf if end is None else end) for start, end, _ in occurrence["spans"]]
     if all(units is None for _, _, units in occurrence["spans"]):
         return spans
