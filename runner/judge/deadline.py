@@ -95,7 +95,7 @@ def _fails_at_the_end(frame: Frame, marks: Sequence[SampleResult]) -> bool:
     """Return whether the window ends with a failure that is too long to be a transient."""
     tail = _tail(marks)
     bad = [mark for mark in tail if mark.answer is Answer.VIOLATED]
-    if not bad or tail[-1].is_gap:
+    if not bad or tail[-1].is_gap or bad[-1].t < frame.limit:
         return False
     return exceeds_resolution(min(bad[-1].t, frame.disturbed) - bad[0].t, frame.sample_s)
 
@@ -133,7 +133,7 @@ def _optimistic(marks: Sequence[SampleResult], frame: Frame) -> list[SampleResul
     previous = SampleResult(frame.opens, _ASSUMED)
     waited = False
     for mark in marks:
-        if mark.answer is Answer.UNKNOWN and (mark.is_gap or mark.finding.early):
+        if mark.answer is Answer.UNKNOWN:
             waited = True
             continue
         waited |= mark.t - previous.t > 1.5 * frame.sample_s  # a sample is missing
@@ -164,11 +164,11 @@ def _recovered(window: Window, track: Track, marks: Sequence[SampleResult], hold
     # The times of a list's recovery are those of its conjunction.
     caveats = found.caveats + (_timing_caveats(window, marks, hold) if track is window.joint else ())
     start = hold.start or 0.0
-    # A gap postpones the proof of a recovery, but is no failure of the network.
     observed = follow(window.frame.new_hold(), (mark for mark in marks if not mark.is_gap))
-    if observed.complete and observed.start is not None and observed.start < start:
-        caveats += (f"there was a gap in the observations until {_at(window.frame, start)}",)
-        start = observed.start
+    if track is window.joint and observed.start is not None and observed.start < start:
+        caveats += (
+            f"it may have recovered {_at(window.frame, observed.start)}, before a gap in the samples",
+        )
     text = f"holds from {_at(window.frame, start)}"
     return Resolution(Answer.HELD, text, start, 0.0, coverage=found.coverage, caveats=caveats)
 

@@ -99,7 +99,7 @@ def _recovery(window: Window, node: str, marks: NodeResults, result: Resolution)
     frame, hold = window.frame, window.frame.new_hold()
     periods = _known_periods(marks, frame.sample_s)
     for before, (start, end, answer) in zip([None, *periods], periods, strict=False):
-        if before and before[2] is answer and result.start is None:
+        if before and before[2] is answer and not (result.start and window.expectation.missing):
             hold.feed(start, _RESULTS[Answer.UNKNOWN])
         hold.feed(start, _RESULTS[answer])
         hold.feed(end, _RESULTS[answer])

@@ -12,6 +12,7 @@ from runner.observers.peer_lists import OBSERVED_GRAPHS
 from runner.predicates import graph_algorithms
 from runner.predicates.fact_history import FactHistory
 from runner.predicates.snapshot import GraphBaseline, Snapshot
+from runner.predicates.visibility import resolution_s
 
 FAULT_SAMPLES = 3
 """Samples before a fault whose median is its baseline: the fewest that are robust to one outlier."""
@@ -29,7 +30,10 @@ class GraphBaselines:
         baselines = self._memory.graph_baselines
         for start, _ in self._memory.faults if baselines else ():
             if baselines[-1].t < start < seen.t:
-                self._measure(start, [one for one in self._recent if one.t <= start][-FAULT_SAMPLES:], nodes)
+                # A sample from before a gap in the observations may show an earlier fault.
+                oldest = start - resolution_s(self._memory.sample_s)
+                before = [one for one in self._recent if oldest <= one.t <= start]
+                self._measure(start, before[-FAULT_SAMPLES:], nodes)
         self._recent.append(replace(seen, nodes={}))
 
     def add_steady_state(self, t: float, hold_s: float, nodes: tuple[str, ...]) -> None:

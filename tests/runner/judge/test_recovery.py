@@ -1,5 +1,7 @@
 """A recovery is the start of the last unbroken period in which its condition holds, for every figure."""
 
+from dataclasses import replace
+
 import pytest
 
 from runner.judge.judge import judge
@@ -84,7 +86,7 @@ def test_a_gap_that_could_hide_a_relapse_past_the_deadline_is_unknown():
     assert after(events, "synced").verdict == "held"
 
 
-def test_a_gap_in_the_hold_does_not_lengthen_the_recovery_time():
+def test_a_gap_in_the_hold_postpones_all_recovery_times_with_a_caveat():
     events = journal(unsynced())
     events.world.missed = lambda t: 2 <= t - HEAL < 5
     found = after(events, "synced")
@@ -132,6 +134,17 @@ def test_a_node_that_another_fault_keeps_stopped_has_not_recovered(start, condit
         if event["event"] == "model" and start < event["asked"] < 45:
             event["state"] = {**event["state"], **down}
     assert after(events, condition).verdict == verdict
+
+
+@pytest.mark.parametrize("failing_s", [1, 4])
+def test_a_deadline_is_not_missed_by_a_target_that_was_stopped_before_it(failing_s):
+    def facts(t, node):
+        return "refused" if node == "n3" and t > HEAL + failing_s else {**chain(t), "synced": t < 10}
+
+    events = journal(facts).kill(HEAL + failing_s + 0.6, 45, ["n3"])
+    base = expect("after", "synced", of="split", within="10s")
+    expectation = replace(base, that=base.that.model_copy(update={"of": ("n3",)}))
+    assert judge(scenario(expectation), events.events()).expectations[0].verdict == "unknown"
 
 
 def test_the_reason_describes_the_deadline_and_the_later_recovery():

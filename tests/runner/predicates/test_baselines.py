@@ -46,6 +46,12 @@ def test_a_fault_that_is_over_does_not_lower_the_baseline(other_ends, expected):
     assert after_hit(star({0: 4, 10.2: 2}).step("other", "link", 10, other_ends), RECOVERS) is expected
 
 
+def test_samples_from_before_a_gap_are_no_baseline():
+    journal = star({0: 4, 6.2: 2, 12: 4, 15.2: 2}).step("other", "link", 6, 9)
+    journal.world.missed = lambda t: 8 < t <= 15
+    assert after_hit(journal, RECOVERS) is VIOLATED
+
+
 def mesh(lists, outbound=False):
     def facts(t, node):
         peers = [n for n in names(4) if n > node or (n < node and not outbound)]

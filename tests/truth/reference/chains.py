@@ -148,7 +148,9 @@ def fresh_final(scope: Scope, check: Check, tick: int) -> Truth:
 
 def prefix_intact(scope: Scope, check: Check, tick: int) -> Truth:
     starts = sorted(one.whole.start - 1 for one in scope.script.occurrences if one.whole.start <= tick)
-    anchors = [scope.script.steady, *starts] if scope.phase == "always" else [scope.fault.start - 1]
+    anchors = (
+        [scope.script.steady, *starts] if scope.phase == "always" else [scope.occurrence.whole.start - 1]
+    )
     delay = LOOKUP if scope.is_fully_observed else CONFIRMATION
     # Nothing shows an intact prefix before the window's first lookup has returned.
     until = min(scope.script.last, max(tick, scope.first + LOOKUP))

@@ -143,6 +143,12 @@ def stalled(scope: Scope, check: Check, tick: int) -> Truth:
     def one(name: str) -> Truth:
         if scope.phase == "during" and _was_stopped(scope, name, scope.first, tick):
             return BORDERLINE  # it catches up after its restart
+        if (
+            scope.phase == "always"
+            and not is_plain(scope, check)
+            and _was_stopped(scope, name, tick - look, tick)
+        ):
+            return BORDERLINE  # the time in which it was stopped is no stall
         if len(scope.periods) > 1:  # blocks between two flaps do not count
             began = max(p.start for p in scope.periods if p.start <= tick) + scope.within
             heights = _heights(scope, check, name, began, tick)
