@@ -260,6 +260,8 @@ class WorkloadHistory:
     """Stream → when each write's block was first seen, in ms after ``at``; 0 if never."""
     came_after: dict[int, array[int]] = field(default_factory=dict)
     """Stream → the last time at which that block was known not to exist."""
+    first_seen: dict[int, array[int]] = field(default_factory=dict, kw_only=True)
+    """When any node first had the write in a block, whether or not that block is in the final chain."""
     within: float = 0.0
     """The time that the final read-back allowed for missing writes to appear."""
     waits: Counter[int] = field(default_factory=Counter)

@@ -99,6 +99,25 @@ def _note_waits(load: WorkloadHistory, reading: NodeReadBack, event: FoundEvent)
             load.waits[reading.heights[-1] - reading.height(stream.due(last))] += last - first + 1
         if not load.audits:
             _note_inclusion(load, stream, range(first, last + 1), t - SEEN_S, t)
+        else:
+            _note_sighting(load, stream, range(first, last + 1), t)
+
+
+def _note_sighting(load: WorkloadHistory, stream: Stream, numbers: range, t: float) -> None:
+    seen = load.first_seen.setdefault(stream.number, array("I"))
+    seen.frombytes(bytes(4 * max(numbers.stop - len(seen), 0)))
+    if not all(seen[numbers.start : numbers.stop]):
+        seen_ms = max(1, round((t - load.at) * 1000))
+        for number in numbers:
+            seen[number] = seen[number] or seen_ms
+
+
+def _allow_for_unaudited_nodes(load: WorkloadHistory) -> None:
+    """Widen the inclusion times: a node without a final read-back may have had the final block first."""
+    for number, after in load.came_after.items():
+        for index, seen_ms in enumerate(load.first_seen.get(number, array("I"))[: len(after)]):
+            if 0 < seen_ms < after[index]:
+                after[index] = max(1, seen_ms - round(1000 * SEEN_S))
 
 
 def _note_inclusion(
@@ -126,6 +145,8 @@ def record_read_back_end(loads: WorkloadHistories, event: SoughtEvent, line: Mod
     unstarted = {node for node, joined in line.joins().items() if joined > t}
     load.away = frozenset(n for n in load.readers if n in unstarted or line.status(t, n) != "running")
     load.wiped = {node: at for node, at in wiped(line, load.at, t).items() if node in load.readers}
+    if any(reading.heights and load.sought.get(node) is not True for node, reading in load.read.items()):
+        _allow_for_unaudited_nodes(load)
     controls = load.controls["find"]
     controls.failure = controls.failure or next((w for w in load.sought.values() if isinstance(w, str)), "")
 

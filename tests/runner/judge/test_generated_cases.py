@@ -214,3 +214,11 @@ def test_a_pending_member_of_a_list_does_not_hide_the_first_gap_of_another():
     )
     both, alone = (Generated("after", {"within": "2s", "hold": "1s"}, of) for of in ((rises, most), (most,)))
     assert simulated(script, view, both) == simulated(script, view, alone)
+
+
+def test_a_write_is_not_late_if_a_node_without_a_final_read_back_had_it_in_time():
+    world = HiddenWorld(Script("ledger", ("n1", "n2", "n3"), 4, 24, Episode("partition", ("n3",), 6, 16), ()))
+    outages = Episode("timeout", ("n1",), 12, 26), Episode("status 503", ("n2",), 22, 36)
+    view = Visibility(Queries("ledger", lookup="blocks"), outages)
+    included = Generated("always", {}, (Check("included", {"share": "99%", "latency": "4s"}),))
+    assert observe_and_judge(world, view, (included,)).results[0].verdict == "unknown"
