@@ -48,9 +48,11 @@ class TargetNetwork:
         """Return a copy of the scenario for attempts that must hold.
 
         Attaching to the runner suspends it, and it cannot verify a fault that ends in the meantime.
+        Nor is a memory limit verified that the idle nodes never reach.
         """
         path = self.scenario.with_stem("long-faults")
         text = re.sub(r"for: \w+", "for: 9s", self.scenario.read_text())
+        text = re.sub(r".*starve:.*\n", "", text)
         path.write_text(text.replace("within: 2s", "within: 15s"))
         return path
 
