@@ -168,7 +168,7 @@ class NoConflict(NodePredicate, name="no_conflict", short="fact"):
     """Checks safety: no two targets reported different hashes for the same height at any time in the run.
 
     ``share`` has no effect; exclude nodes with ``but``. A single target is compared with the other nodes. The
-    result is unknown if the chain never grew.
+    result is unknown if the chain stayed at height 0.
     """
 
     cumulative: ClassVar[bool] = True
@@ -247,13 +247,14 @@ class NoConflict(NodePredicate, name="no_conflict", short="fact"):
                 nodes[node], remedy = (Observed.GAP, text.format(self.fact, *parallel[node])), BY_HEIGHT
             else:
                 nodes[node] = Observed.MATCH, "has no conflicting hash"
+        standstill = no_growth(self.fact, ledger)
         heights = sum(any(len(by) > 1 for by in hashes.values()) for hashes in ledger.said.values())
         return Evidence(
             summary=f"one hash at each of {len(ledger.said)} heights",
             nodes=nodes,
             coverage=(Coverage(f"{self.fact} heights compared between nodes", heights, minimum=0),),
-            gaps=() if ledger.has_grown else (no_growth(self.fact, ledger),),
-            caveats=audit_caveats(view, self.fact),
+            gaps=() if ledger.top > 0 else (standstill,),
+            caveats=audit_caveats(view, self.fact) + (() if ledger.has_grown else (standstill.text,)),
             remedy=remedy,
             distance=0.0,
             unit="heights",

@@ -232,6 +232,12 @@ def test_a_steady_state_without_a_hold_is_judged_on_its_last_sample():
     assert verdict(journal, "up", phase="before", of="faults", hold="0s") == "held"
 
 
+@pytest.mark.parametrize(("height", "expected"), [(0, "unknown"), (1, "held")])
+def test_a_chain_that_stands_still_is_compared_unless_it_is_at_genesis(height, expected):
+    journal = split(lambda t, node: {"finalized": [height, "same"]})
+    assert verdict(journal, {"no_conflict": "finalized"}, phase="always", of="") == expected
+
+
 def test_share_none_forbids_a_condition_at_every_node():
     world = World(list(N))
     world.edges = lambda t: [edge for edge in world.mesh(t) if "n5" not in edge]

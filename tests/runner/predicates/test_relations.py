@@ -115,7 +115,7 @@ def test_other_encodings_keep_their_case():
     )
 
 
-@pytest.mark.parametrize(("name", "height"), [("no_conflict", 0), ("no_conflict", 64), ("never_back", 0)])
+@pytest.mark.parametrize(("name", "height"), [("no_conflict", 0), ("never_back", 0)])
 def test_a_chain_that_finalized_nothing_proves_no_safety(name, height):
     assert result(lambda t, n: {"finalized": [height, "g"]}, {name: "finalized"}).answer is UNKNOWN
 
