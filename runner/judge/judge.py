@@ -112,12 +112,12 @@ def judge(
         _replay(islice(journal, count), history, peers, cases, waited_for, units)
         # If the steady state was too short to show the block gaps, judge again with those of the whole run.
         late = history.learned_late(facts_needing_interval(scenario))
-        stalls_s = history.irregular_in_hindsight(_stalled_facts(cases))
-        if history.memory.hindsight or history.memory.possible_gaps_s or not (late or stalls_s):
+        possible_gaps_s = history.irregular_in_hindsight(_stalled_facts(cases))
+        if history.memory.hindsight or history.memory.possible_gaps_s or not (late or possible_gaps_s):
             break
         history = History(account, required_facts(scenario))
         history.memory.random_facts = random_facts(scenario)
-        history.memory.hindsight, history.memory.possible_gaps_s = late, stalls_s
+        history.memory.hindsight, history.memory.possible_gaps_s = late, possible_gaps_s
     review = StallReview(stalls, account, history.memory, units)
     expectations = tuple(_verdict(case, account, proofs, units, review) for case in cases)
     done = [p for p in proofs.values() if not account.header.get("undisturbed")]

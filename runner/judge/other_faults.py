@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Iterator, Mapping
-from dataclasses import dataclass, field
+from collections.abc import Collection, Iterable, Iterator
+from dataclasses import dataclass
 from math import inf
 from typing import NamedTuple
 
@@ -38,8 +38,8 @@ class OtherFaults:
     excused_from: float = inf
     """The time from which the fault ``excusing`` excuses a relapse."""
     disturbances: tuple[Disturbance, ...] = ()
-    stopped: Mapping[str, str] = field(default_factory=dict)
-    """Node whose recovery must be seen → the fault that stopped it after the window's own fault began."""
+    stopped: frozenset[str] = frozenset()
+    """The nodes whose recovery must be seen, and that were stopped after the window's own fault began."""
 
 
 def other_faults(
@@ -60,7 +60,7 @@ def other_faults(
         excusing,
         excused_from - EDGE_S,
         tuple(found for one in others for found in _disturbances(one, ended)),
-        dict(_stopped(judged, others, opens)),
+        frozenset(_stopped(judged, others, opens)),
     )
 
 
@@ -82,7 +82,7 @@ def _disturbances(one: Occurrence, ended: float) -> Iterator[Disturbance]:
             yield Disturbance(one.name, interval.end, interval.end)
 
 
-def _stopped(judged: list[Occurrence], others: list[Occurrence], opens: float) -> Iterator[tuple[str, str]]:
+def _stopped(judged: list[Occurrence], others: list[Occurrence], opens: float) -> Iterator[str]:
     """Yield the nodes that other faults stop. One that is stopped for good only counts as the sole target."""
     begun = min((one.start for one in judged), default=inf)
     targets = {node for one in judged for node in one.targets}
@@ -92,4 +92,4 @@ def _stopped(judged: list[Occurrence], others: list[Occurrence], opens: float) -
             if interval.start < begun or (interval.end is not None and interval.end < opens):
                 continue
             if interval.end is not None or (targets and targets <= nodes):
-                yield from ((node, one.name) for node in nodes)
+                yield from nodes

@@ -267,7 +267,7 @@ class Window:
     def _note_unseen_nodes(self, view: View) -> None:
         """Record the nodes that had to recover, but that another fault kept from ever complying."""
         stopped = self.frame.others.stopped
-        for node in stopped.keys() & required_nodes(self.expectation.that, view) if stopped else ():
+        for node in stopped & required_nodes(self.expectation.that, view) if stopped else ():
             if node not in self.nodes or Answer.HELD not in self.nodes[node].first:
                 self.stopped_unrecovered.setdefault(node, -inf)
 

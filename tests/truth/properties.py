@@ -5,9 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from random import Random
-from unittest.mock import patch
 
-from runner.judge import recovery
 from runner.judge.judge import judge
 from runner.records.verdict import ExpectationVerdict
 from runner.scenario.model import Scenario
@@ -93,9 +91,7 @@ def observe_and_judge(world: World, visibility: Visibility, expectations: tuple[
 
 def results_of(scenario: Scenario, journal: Sequence[Event]) -> tuple[ExpectationVerdict, ...]:
     """Return the judge's results for the expectations."""
-    # Recovery stages are figures that no result depends on, and they would double the cost of "after".
-    with patch.object(recovery, "stage_windows", lambda *_: {}):
-        return judge(scenario, journal).expectations
+    return judge(scenario, journal, stages=False).expectations
 
 
 def broken_properties(runs: list[Run]) -> Iterator[tuple[str, Result]]:

@@ -262,9 +262,9 @@ def fact_errors(queries: Sequence[QueryState], facts: Mapping[str, Any]) -> dict
     return errors
 
 
-def by_precedence(said: Sequence[QueryState]) -> list[QueryState]:
+def by_precedence(queries: Sequence[QueryState]) -> list[QueryState]:
     """Sort queries so that the first to report a fact provides it."""
-    return sorted(said, key=lambda one: (one.question.ask.is_derived, one.question.about is not None))
+    return sorted(queries, key=lambda one: (one.question.ask.is_derived, one.question.about is not None))
 
 
 def event_times(said: Sequence[QueryState]) -> dict[str, float]:
