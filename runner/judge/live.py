@@ -119,6 +119,11 @@ class LiveJudge:
             self._cache[key] = that, self._evaluate(that, "trigger", since_run, since_run)
         return self._cache[key][1]
 
+    def evaluate_recovery(self, that: That, began_s: float, ended_s: float) -> Finding:
+        """Evaluate an ``after`` condition on the latest sample, for faults between these timeline times."""
+        zero = self.history.zero or 0.0
+        return self._evaluate(that, "after", zero + ended_s, zero + began_s)
+
     def follow_recovery(self, expectation: Expectation, began_s: float, ended_s: float) -> LiveRecovery:
         """Follow an ``after`` expectation from the next sample on, for faults between two timeline times."""
         begun, opens = ((self.history.zero or 0.0) + t for t in (began_s, ended_s))
