@@ -40,7 +40,7 @@ class Ledger:
     tip: dict[str, Point] = field(default_factory=dict)
     disputed: set[Point] = field(default_factory=set)
     """Blocks whose reporters disagreed on an ancestor, so some of them must have switched forks."""
-    unchained: dict[int, int] = field(default_factory=dict)
+    unchained: dict[int, int] = field(default_factory=dict, kw_only=True)
     """A height at which lists of recent blocks differed below a common block → the heights in a list."""
     top: int = -1
     """The greatest height for which any node reported a hash."""
@@ -62,6 +62,8 @@ class Ledger:
     The ids are computed on demand and invalidated when a chain changes.
     """
     _known_sides: dict[tuple[int, int, str], int] = field(default_factory=dict)
+    rewrites: dict[str, list[tuple[int, int]]] = field(default_factory=dict, kw_only=True)
+    """Node → the lowest replaced or abandoned height of each of its reorgs, and its tip afterwards."""
 
     @property
     def has_grown(self) -> bool:
@@ -92,6 +94,7 @@ class Ledger:
         back = bool(before and tip and tip[0] < before[0])
         self._follow(t, node, points, tip, before, reorganised=lowest is not None or back)
         if tip and (lowest is not None or back):
+            self.rewrites.setdefault(node, []).append((tip[0] + 1 if lowest is None else lowest, tip[0]))
             own = self.latest[node]
             for height in [h for h in own if h > tip[0]]:
                 del own[height]
@@ -389,7 +392,7 @@ class Ledger:
     def forget(self, node: str) -> None:
         """Discard a wiped node's chain, so that new reports do not count as replacing blocks."""
         self.flush()
-        for known in (self.latest, self.chain, self.tip, self.before, self._sides):
+        for known in (self.latest, self.chain, self.tip, self.before, self._sides, self.rewrites):
             known.pop(node, None)
         self._parted.discard(node)
         self._again[node] = set()

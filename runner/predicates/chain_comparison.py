@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Literal
 
 from runner.predicates import time_alignment
 from runner.predicates.block_ledger import Ledger
@@ -130,23 +130,39 @@ class ChainComparison:
         """Mark nodes that differ below a common tip, which hashes that omit their ancestors allow."""
         if self.ledger.unchained:
             self.ledger.flush()
+        unsure: dict[str, NodeEvidence] = {}
         for height in sorted(self.ledger.unchained, reverse=True):
             known = ((n, self.ledger.latest.get(n, {}).get(height)) for n in tips if n not in found.nodes)
-            hashes = {node: digest for node, digest in known if digest and self._still_has(node, height)}
-            if len(counts := Counter(hashes.values())) > 1:
+            hashes = {node: digest for node, digest in known if digest}
+            if len(set(hashes.values())) < 2:
+                continue
+            states = {node: self._retention(node, height) for node in hashes}
+            kept = {node: digest for node, digest in hashes.items() if states[node] == "kept"}
+            if len(counts := Counter(kept.values())) > 1:
                 common = counts.most_common(1)[0][0]
-                differing = [node for node, digest in hashes.items() if digest != common]
-                self._add_fork(found, height, differing, hashes, common)
+                differing = [node for node, digest in kept.items() if digest != common]
+                self._add_fork(found, height, differing, kept, common)
                 found.distance += len(differing) * (found.unit == "nodes")
+            elif len({digest for node, digest in hashes.items() if states[node] != "replaced"}) > 1:
+                why = f"differed in {self.fact} at height {height}, which it no longer listed at a reorg"
+                unsure |= {node: (Observed.GAP, why) for node in hashes if states[node] == "unknown"}
+        found.nodes = unsure | found.nodes
 
-    def _still_has(self, node: str, height: int) -> bool:
-        """Check that the node still lists a height, or has replaced no block since it last did."""
-        tip, last_listed = self.ledger.tip.get(node, (-1, ""))[0], height + self.ledger.unchained[height] - 1
-        if tip <= last_listed:
-            return height <= tip
-        memory = self.view.memory
-        falls = (fall.t for fall in memory.falls.get(self.fact, ()) if fall.node == node)
-        return all((memory.number(self.fact, node, t) or 0) <= last_listed for t in falls)
+    def _retention(self, node: str, height: int) -> Literal["kept", "replaced", "unknown"]:
+        """Determine whether a node still has the hash that it last listed for a height.
+
+        A reorg after the height left the list replaced it only if the reorg reached the end of the list.
+        """
+        ledger, listed = self.ledger, self.ledger.unchained[height]
+        if height > ledger.tip.get(node, (-1, ""))[0]:
+            return "replaced"
+        depths: list[int] = []
+        for lowest, tip in ledger.rewrites.get(node, ()):
+            if tip - height < listed:  # the height was read after this reorg
+                depths.clear()
+            else:
+                depths.append(tip - lowest + 1)
+        return "kept" if not depths else "replaced" if max(depths) >= listed else "unknown"
 
     def _add_fork(
         self,

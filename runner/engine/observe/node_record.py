@@ -39,6 +39,7 @@ class NodeRecord:
         self.facts: dict[str, Any] = {}
         self.hashes: dict[str, dict[int, str]] = {}
         """Fact → height → the hash last written in ``points``."""
+        self._tips: dict[str, int] = {}
         self.restarted_at = math.inf
         """When the node restarted, until the first sample after that."""
         self._status: tuple[bool | None, str] | None = None
@@ -116,10 +117,19 @@ class NodeRecord:
         known, self.facts = self.facts, facts
         everything, self._repeat_facts = key or self._repeat_facts, False
         changed = {name: value for name, value in facts.items() if everything or known.get(name) != value}
-        for name, hashes in self.hashes.items():
-            if isinstance(tip := changed.get(name), list) and hashes.get(tip[0], tip[1]) != tip[1]:
-                del hashes[tip[0]]  # the old hash is news again if it comes back
+        for name, tip in changed.items():
+            if isinstance(tip, list) and isinstance(tip[0], int):
+                self._forget_abandoned(name, tip[0], tip[1])
         return changed | dict.fromkeys(known.keys() - facts.keys())
+
+    def _forget_abandoned(self, fact: str, height: int, digest: str) -> None:
+        """Forget the hashes that a new tip makes the judge discard: they are news again if they come back."""
+        hashes = self.hashes.get(fact, {})
+        if hashes.get(height, digest) != digest:
+            del hashes[height]
+        if height < self._tips.get(fact, height):
+            self.hashes[fact] = {h: known for h, known in hashes.items() if h <= height}
+        self._tips[fact] = height
 
     def _changed_times(self, key: bool) -> dict[str, float | None]:
         """Return the event times that changed; None for a fact that is observed at every sample again."""

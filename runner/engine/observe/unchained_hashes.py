@@ -5,32 +5,57 @@ Nodes with such hashes can have the same tip and yet differ at a lower height.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from itertools import pairwise
-from typing import Any
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass, field
+from typing import Any, NamedTuple
 
 from runner.predicates.hashes import canonical
 
-LINKS_KEPT = 4096
+HEIGHTS_KEPT = 1024
+
+
+class _BlockList(NamedTuple):
+    top: int
+    hashes: Mapping[int, str]
+
+    def shares_block_above(self, other: _BlockList, height: int) -> bool:
+        return any(h > height and other.hashes.get(h) == digest for h, digest in self.hashes.items())
+
+
+@dataclass
+class _Height:
+    lists: dict[str, _BlockList] = field(default_factory=dict)
+    """Hash → the highest list that has it at this height."""
+    span: int = 0
+    """The length of the longest list that was reported to differ at this height."""
 
 
 class UnchainedHashes:
-    """Compares the block that each list has below a given block, for one fact at all nodes."""
+    """Compares the lists of recent blocks that all nodes report for one fact."""
 
     def __init__(self) -> None:
-        self._parents: dict[tuple[int, int, str], str | None] = {}
-        """A height and the next listed block → the hash at that height; None once it was found to differ."""
+        self._heights: dict[int, _Height] = {}
         self._previous: Sequence[Sequence[Any]] = ()
 
     def check(self, points: Sequence[Sequence[Any]]) -> list[list[int]]:
-        """Take one response's blocks, lowest first. Return [height, heights listed] for new differences."""
+        """Take one response's blocks, lowest first. Return [height, heights listed] for new differences.
+
+        A difference is returned again when the lists grow, as they do on a young chain.
+        """
         if points == self._previous:
             return []
         self._previous, found = points, []
-        for (height, digest), (above, child) in pairwise((p[0], canonical(str(p[1]))) for p in points):
-            if self._parents.setdefault((height, above, child), digest) not in (digest, None):
-                self._parents[height, above, child] = None
-                found.append([height, points[-1][0] - points[0][0] + 1])
-        while len(self._parents) > LINKS_KEPT:
-            del self._parents[next(iter(self._parents))]
+        own = _BlockList(points[-1][0], {p[0]: canonical(str(p[1])) for p in points})
+        span = own.top - points[0][0] + 1
+        for height, digest in own.hashes.items():
+            known = self._heights.get(height) or self._heights.setdefault(height, _Height())
+            if known.lists.get(digest, own).top <= own.top:
+                known.lists[digest] = own
+            if len(known.lists) > 1 and span > known.span:
+                rivals = (other for rival, other in known.lists.items() if rival != digest)
+                if any(own.shares_block_above(other, height) for other in rivals):
+                    known.span = span
+                    found.append([height, span])
+        while len(self._heights) > max(HEIGHTS_KEPT, 2 * len(points)):
+            del self._heights[next(iter(self._heights))]
         return found

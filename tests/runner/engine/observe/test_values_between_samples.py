@@ -115,3 +115,49 @@ def test_equal_tips_do_not_hide_a_difference_at_a_lower_height(differs, expected
     for tip in range(1, 11):
         run.sample({node: {"all": layers(node, tip)} for node in run.names})
     assert run.result({"agree": "state"}) == expected
+
+
+def compared(tips, hash_of, listed=8):
+    """Return the result of ``agree`` after three nodes listed their last blocks at each of the tips."""
+    run = Run(
+        {"http": "/", "ports": {"api": 80}, "facts": {"state": {"each": "all", "point": ["n", "hash"]}}}, 3
+    )
+    for now, tip in enumerate(tips):
+        heights = range(max(0, tip - listed + 1), tip + 1)
+        hashes = {node: {h: hash_of(node, h, now) for h in heights} for node in run.names}
+        run.sample({n: {"all": [{"n": h, "hash": d} for h, d in hashes[n].items() if d]} for n in run.names})
+    return run.result({"agree": "state"})
+
+
+def state(differs, rewritten=lambda height, now: False):
+    return lambda node, h, now: f"{node == 'n2' and differs(h, now)}-{rewritten(h, now)}-{h}"
+
+
+def test_a_node_that_rewrites_an_old_hash_by_itself_disagrees():
+    assert compared(range(12), state(lambda h, now: h == 6 and now >= 10)) == "violated"
+
+
+def test_nodes_that_all_rewrite_an_old_hash_agree():
+    assert compared(range(12), state(lambda h, now: False, lambda h, now: h == 6 and now >= 10)) == "held"
+
+
+def test_a_difference_counts_although_the_node_omits_the_next_height():
+    differing = state(lambda h, now: h == 4)
+    assert compared(range(10), lambda n, h, now: (n, h) != ("n2", 5) and differing(n, h, now)) == "violated"
+
+
+def test_a_difference_on_a_young_chain_survives_a_reorg_while_it_is_listed():
+    assert compared(range(9), state(lambda h, now: h == 1, lambda h, now: h == 6 and now >= 7)) == "violated"
+
+
+def test_a_difference_survives_a_replay_that_repeats_it():
+    assert compared([*range(8), 2, 8], state(lambda h, now: h == 4)) == "violated"
+
+
+def test_a_replay_that_repairs_a_difference_agrees():
+    assert compared([*range(8), 2, 8], state(lambda h, now: h == 4 and now < 8)) == "held"
+
+
+def test_a_shallow_reorg_does_not_repair_a_difference_that_is_no_longer_listed():
+    hashes = state(lambda h, now: h == 2, lambda h, now: h == 14 and now >= 15)
+    assert compared(range(17), hashes) == "unknown"
