@@ -84,7 +84,8 @@ def topics_page(title: str, about: str, *kinds: str) -> str:
 
 def observers() -> str:
     """Build the page of observer presets."""
-    from runner.scenario.observe import TEST_LEVELS, all_presets
+    from runner.scenario.observe import all_presets
+    from runner.scenario.preset_files import describe_testing
 
     about = (
         "`observe: NAME` polls every node with the queries of a preset. Presets use scenario syntax, so "
@@ -95,7 +96,7 @@ def observers() -> str:
     for name, preset in all_presets().items():
         parts += [
             f"## {name}",
-            f"{TEST_LEVELS[preset.tried].capitalize()}.",
+            describe_testing(preset.tried, preset.ran_against),
             f"```yaml\n{preset.text.strip()}\n```",
         ]
     return "\n\n".join(parts) + "\n"
@@ -103,7 +104,7 @@ def observers() -> str:
 
 def workloads() -> str:
     """Build the page of workload presets."""
-    from runner.scenario.observe import TEST_LEVELS
+    from runner.scenario.preset_files import describe_testing
     from runner.scenario.workload import load_preset, presets
 
     about = (
@@ -115,7 +116,7 @@ def workloads() -> str:
     for preset in map(load_preset, presets()):
         parts += [
             f"## {preset.name}",
-            f"{TEST_LEVELS[preset.tried].capitalize()}.",
+            describe_testing(preset.tried, preset.ran_against),
             f"```yaml\n{preset.text.strip()}\n```",
         ]
     return "\n\n".join(parts) + "\n"

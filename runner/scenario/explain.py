@@ -145,8 +145,8 @@ def explain(topic: str) -> dict[str, Any]:
     """Describe ``topic`` and its fields as plain data. Raises UnknownTopic.
 
     The result is ``{"topic", "kind", "about", "short", "fields", "example"}``; ``field_rows`` defines the
-    fields. Value types have ``examples``. Presets have ``source``, ``tried``, ``facts`` and ``text``
-    (the preset file). Region sets have ``regions`` (name, place, and rtt_ms to the preceding regions).
+    fields. Value types have ``examples``. Presets have ``source``, ``tried``, ``ran_against``, ``facts`` and
+    ``text`` (the preset file). Region sets have ``regions`` (name, place, rtt_ms to the preceding regions).
     ``devnet`` has ``bugs`` (name, about, caught_by, expectation, reason_has).
     """
     kinds = faults.fault.catalogue()
@@ -217,6 +217,7 @@ def _preset(name: str) -> dict[str, Any]:
         "about": told.about,
         "source": told.source,
         "tried": told.tried,
+        "ran_against": told.ran_against,
         "facts": sorted(facts_of(told.asks)),
         "text": told.text,
     }

@@ -53,6 +53,8 @@ class Preset:
     tried: str
     asks: tuple[Observe, ...]
     text: str
+    ran_against: str = ""
+    """The real programs and versions that the preset has queried; empty if none."""
 
 
 def read_observe(
@@ -271,7 +273,9 @@ def preset(name: str) -> Preset:
 def parse_preset(file: PresetFile) -> Preset | None:
     """Parse the ``observe`` section of a preset file, which collects any problems."""
     asks = read_observe(file.data["observe"], ("observe",), {}, file.context) if file.has("observe") else None
-    return Preset(file.name, file.about, file.source, file.tried, asks, file.text) if asks else None
+    if not asks:
+        return None
+    return Preset(file.name, file.about, file.source, file.tried, asks, file.text, file.ran_against)
 
 
 def all_presets() -> dict[str, Preset]:

@@ -24,7 +24,13 @@ TEST_LEVELS = {
 }
 """The levels to which a preset can have been tested."""
 _KINDS = {"network": "observer preset", "workload": "workload preset"}
-_KEYS = ("about", "source", "tried", "observe", "send", "find", "read")
+_KEYS = ("about", "source", "tried", "ran_against", "observe", "send", "find", "read")
+
+
+def describe_testing(tried: str, ran_against: str) -> str:
+    """Describe how a preset was tested, with the real programs that it ran against."""
+    programs = f"Ran against {ran_against}" if ran_against else "Has not run against a real program"
+    return f"{TEST_LEVELS[tried].capitalize()}. {programs}."
 
 
 def _path(name: str, value: object) -> Path:
@@ -49,6 +55,7 @@ class PresetFile:
         self.tried = str(self.data.get("tried", "documented"))
         if self.tried not in TEST_LEVELS:
             self.report.add(("tried",), f"'tried' must be one of {', '.join(TEST_LEVELS)}")
+        self.ran_against = str(self.data.get("ran_against") or "")
         for key in (key for key in self.data if key not in _KEYS):
             self.report.add((key,), f"unknown key '{key}' in a preset{nearest_or_all(key, _KEYS)}", key=True)
 

@@ -75,6 +75,8 @@ class WorkloadPreset:
     find: RequestTemplate
     read: RequestTemplate | None
     text: str
+    ran_against: str = ""
+    """The real programs and versions that the preset has written to; empty if none."""
 
 
 def read_workload(raw: Any, loc: Loc, context: Context, known: Collection[str] = ()) -> tuple[Workload, ...]:
@@ -346,4 +348,6 @@ def _parse_preset(file: PresetFile) -> WorkloadPreset | None:
     if send is None or find is None:
         return None
     name = Path(file.name).stem
-    return WorkloadPreset(name, file.about, file.source, file.tried, send, find, made["read"], file.text)
+    return WorkloadPreset(
+        name, file.about, file.source, file.tried, send, find, made["read"], file.text, file.ran_against
+    )

@@ -3,6 +3,7 @@ about: >-
   {file: $data/regtest/.cookie}}'. 'forks' counts the chain tips that a node knows besides its active chain.
 source: https://developer.bitcoin.org/reference/rpc/
 tried: live
+ran_against: Litecoin Core 0.21.2.1, but not Bitcoin Core
 observe:
   - rpc: getblockchaininfo
     ports: {rpc: 8332}

@@ -4,6 +4,7 @@ about: >-
   enabled, etcd 3.6 refuses the status request without credentials.
 source: https://etcd.io/docs/v3.4/dev-guide/api_reference_v3/ (StatusResponse), https://etcd.io/docs/v3.4/metrics/
 tried: live
+ran_against: etcd 3.4.23, 3.5.4, 3.5.16 and 3.5.30
 observe:
   - http: /v3/maintenance/status
     post: {}

@@ -4,6 +4,7 @@ about: >-
   indexes transactions.
 source: https://ethereum.github.io/execution-apis
 tried: live
+ran_against: go-ethereum 1.13.15
 observe:
   - rpc: eth_getBlockByNumber
     params: [latest, false]

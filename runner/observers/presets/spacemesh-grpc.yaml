@@ -2,7 +2,8 @@ about: >-
   go-spacemesh 1.7, through gRPC, for nodes without a JSON gateway. It has the facts of the 'spacemesh' preset, and
   reads the graph 'peers' from the private listener.
 source: https://docs.spacemesh.io and the definitions in https://github.com/spacemeshos/api (spacemesh.v2alpha1 and v1)
-tried: recorded
+tried: live
+ran_against: go-spacemesh 1.7.6
 observe:
   - grpc: spacemesh.v2alpha1.NodeService/Status
     ports: {public: 9092}

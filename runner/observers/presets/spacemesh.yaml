@@ -3,7 +3,8 @@ about: >-
   is the current layer by the node's clock. 'head' (also named 'verified') has the consensus hash and 'state' the state
   hash, both in hexadecimal; neither is final. Until the first real layer, 'synced' is false and there is no 'height'.
 source: https://docs.spacemesh.io and the definitions in https://github.com/spacemeshos/api (spacemesh.v2alpha1)
-tried: recorded
+tried: live
+ran_against: go-spacemesh 1.7.6
 observe:
   - http: /spacemesh.v2alpha1.NodeService/Status
     post: {}

@@ -4,6 +4,7 @@ about: >-
   node, raise 'rpc.max_subscription_clients'.
 source: https://docs.cometbft.com/v0.38/rpc
 tried: live
+ran_against: CometBFT 0.38.26
 send:
   http: '/broadcast_tx_commit?tx="$key=$number"'
   ports: {rpc: 26657}

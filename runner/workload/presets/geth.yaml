@@ -4,5 +4,6 @@ about: >-
   go-ethereum 1.15 removed '--unlock', so newer versions need signed raw transactions: see the example 'geth'.
 source: https://ethereum.github.io/execution-apis, https://geth.ethereum.org/docs/interacting-with-geth/rpc
 tried: live
+ran_against: go-ethereum 1.13.15
 send: {rpc: eth_sendTransaction, params: [{from: $account, to: $account, data: 0x$key_hex}], ports: {http: 8545}, ok: result != null}
 find: {rpc: eth_getBlockByNumber, params: [0x$height, true], ports: {http: 8545}, coded: hex, behind: 6, value: $key}

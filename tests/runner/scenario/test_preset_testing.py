@@ -1,0 +1,30 @@
+"""Every bundled preset names the real program that it ran against, or its reference entry says otherwise."""
+
+import re
+from pathlib import Path
+
+import pytest
+
+from runner.scenario import observe, workload
+
+REFERENCE = Path(__file__).parents[3] / "docs" / "reference"
+PRESETS = {
+    **{f"observers/{name}": observe.preset(name) for name in observe.presets()},
+    **{f"workloads/{name}": workload.load_preset(name) for name in workload.presets()},
+}
+
+
+@pytest.mark.parametrize("name", PRESETS)
+def test_exactly_the_live_presets_name_a_program_and_its_version(name):
+    preset = PRESETS[name]
+    if preset.tried == "live":
+        assert re.search(r"[A-Za-z] v?\d+\.\d+", preset.ran_against), "add 'ran_against: PROGRAM VERSION'"
+    else:
+        assert not preset.ran_against, "a preset that ran against a real program has 'tried: live'"
+
+
+@pytest.mark.parametrize("name", PRESETS)
+def test_the_reference_entry_states_what_the_preset_ran_against(name):
+    page, _, title = name.partition("/")
+    entry = (REFERENCE / f"{page}.md").read_text().partition(f"\n## {title}\n")[2].partition("```")[0]
+    assert (PRESETS[name].ran_against or "not run against a real program") in entry
