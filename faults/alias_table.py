@@ -700,6 +700,7 @@ NAMES = {
         "told": "describe_activity",
         "within_s": "activity_timeout_s",
     },
+    "runner.campaigns.explore.findings": {"symptom": "runner.records.earlier_wording:symptom"},
     "runner.chaostoolkit.actions": {"BY_UNITS": "ROLLOUT_FIELDS", "LASTING": "DURATION_FIELDS"},
     "runner.chaostoolkit.activities.__main__": {"Program": "ActivityServer", "Then": "ResultCallback"},
     "runner.chaostoolkit.activities.causes": {"innermost": "root_cause"},
@@ -1205,6 +1206,7 @@ NAMES = {
         "TRAIN_MOST_S": "TRAIN_MAX_S",
         "patience": "link_tolerances",
     },
+    "runner.judge.state.nodes": {"OWN_LIMITS": "runner.records.earlier_wording:_OWN_LIMITS"},
     "runner.judge.suffered": {
         "ASIDE": "NOISE_FRACTION",
         "CHANCES": "PROBABILITIES",
@@ -1498,6 +1500,10 @@ NAMES = {
         "time": "format_time",
         "what": "describe_fault",
         "whom": "describe_targets",
+    },
+    "runner.predicates.chain_safety": {
+        "SHOWN_CHARS": "runner.predicates.hashes:SHOWN_CHARS",
+        "SLOT_SAMPLES": "runner.predicates.chain_comparison:SLOT_SAMPLES",
     },
     "runner.predicates.comparing": {"ToldChain": "ReportedChain"},
     "runner.predicates.graph": {"UNSEEN": "GRAPH_UNOBSERVED", "joined": "adjacency"},

@@ -53,6 +53,16 @@ def resolve_deadline(window: Window, track: Track) -> Resolution:
     return rules.nothing_examined(gaps)
 
 
+def relapse(window: Window, track: Track, marks: Sequence[SampleResult], start: float) -> Resolution | None:
+    """Check a recovery that began at ``start`` for a relapse; return None if there is none."""
+    hold = follow(window.frame.new_hold(), (mark for mark in marks if mark.t >= start))
+    if hold.complete or hold.relapse is None:
+        return _not_seen_to_last(window.frame, marks, start)
+    if window.frame.cut_short and not track.is_irreversible:
+        return window.incomplete()
+    return _relapsed(window, marks, hold.relapse)
+
+
 def _forbidden_event(track: Track, marks: Sequence[SampleResult]) -> SampleResult | None:
     """Return the first report of a crash, conflict or the like. Neither time nor a fault excuses it."""
     tail = _tail(marks) if track.is_irreversible else []
@@ -177,7 +187,7 @@ def _timing_caveats(window: Window, marks: Sequence[SampleResult], hold: Hold) -
     frame, start = window.frame, hold.start or 0.0
     caveats: tuple[str, ...] = ()
     if hold.relapse:
-        caveats += (f"the condition was first met {_at(frame, hold.relapse.met_at)}, but did not last",)
+        caveats += (f"the condition was first met {_at(frame, hold.lost.met_at)}, but did not last",)
     again = [m.t for m in marks if m.answer is Answer.VIOLATED and m.t > start]
     if brief := [t for t in again if t < frame.disturbed]:
         caveats += (f"the condition failed again in {len(brief)} samples, first {_at(frame, brief[0])}",)
@@ -205,19 +215,19 @@ def _missed(window: Window, marks: Sequence[SampleResult]) -> Resolution:
     return _violated(f"{text}: {failure.finding.reason}{_later(window)}", failure)
 
 
-def _relapsed(window: Window, marks: Sequence[SampleResult], relapse: Relapse) -> Resolution:
+def _relapsed(window: Window, marks: Sequence[SampleResult], lost: Relapse) -> Resolution:
     """Describe a recovery that did not last, and was not repeated by the deadline."""
     frame = window.frame
-    since = [mark for mark in marks if mark.t >= relapse.lost_at]
+    since = [mark for mark in marks if mark.t >= lost.lost_at]
     failure = _at_deadline(frame, since)
     until = next((mark.t for mark in since if mark.answer is Answer.HELD), None)
     end = "the end of the window" if until is None else f"{until - frame.opens:.1f} s"
     text = (
-        f"met {_at(frame, relapse.met_at)}, but lost from {relapse.lost_at - frame.opens:.1f} s to {end}: "
+        f"met {_at(frame, lost.met_at)}, but lost from {lost.lost_at - frame.opens:.1f} s to {end}: "
         f"{failure.finding.reason}"
     )
     last = max(mark.t for mark in since if mark.answer is Answer.VIOLATED)
-    if cause := next((d.fault for d in frame.others.disturbances if d.explains(relapse.lost_at, last)), ""):
+    if cause := next((d.fault for d in frame.others.disturbances if d.explains(lost.lost_at, last)), ""):
         return unknown(f"{text}; '{cause}' may have caused that", f"add '{cause}' to 'despite'")
     return _violated(text + _later(window), failure)
 

@@ -9,6 +9,9 @@ from runner.judge.state.occurrences import Event
 from runner.records.verdict import FaultVerdict, Verdict
 from runner.scenario.model import Scenario
 
+SPARE_S = 1.5
+"""Extra hold time in earlier releases, kept for programs that import it."""
+
 
 def held_early(scenario: Scenario, events: Iterable[Event]) -> Verdict | None:
     """Return the verdict on the scenario's only expectation once its hold is complete, else None.

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from math import inf
 
 from runner.judge.hold import Hold
@@ -30,7 +30,8 @@ class Frame:
     remedy: str = ""
     onsets: tuple[float, ...] = ()
     """When the fault took effect, for each span."""
-    others: OtherFaults = field(default_factory=OtherFaults)
+    disturbed: float = inf
+    """The time from which another fault excuses a relapse."""
     origin: str = ""
     """What a deadline counts from, if not from the end of the fault."""
     tolerate_s: float = 0.0
@@ -48,11 +49,11 @@ class Frame:
     """How the window is narrower than the expectation reads."""
     stall_s: float = 3.0
     """Three block intervals, and at least 3 s: the time after which a check on progress has a result."""
+    others: OtherFaults = field(default_factory=OtherFaults)
 
-    @property
-    def disturbed(self) -> float:
-        """The time from which another fault excuses a relapse."""
-        return self.others.excused_from
+    def among(self, others: OtherFaults) -> Frame:
+        """Return this window with the other faults that act in or after it."""
+        return replace(self, others=others, disturbed=others.excused_from)
 
     def new_hold(self) -> Hold:
         """Return the state of a recovery in this window before its first sample."""

@@ -30,7 +30,7 @@ class CheckStatus:
     result: ExpectationVerdict
     remaining_s: float
     is_final: bool
-    has_recovered: bool
+    has_recovered: bool = False
     """Whether a recovery held, and was watched for ``hold`` after the call."""
 
 

@@ -108,7 +108,7 @@ def _check_frames(
         watched = _deadline(expectation, account, trial, begun, max(called, opens), units)
         spans = ((opens, watched.spans[0][1]),)
         others = other_faults(account.trials.values(), earlier, opens, expectation.despite)
-        return replace(watched, opens=opens, limit=opens + within, spans=spans, others=others, origin=origin)
+        return replace(watched.among(others), opens=opens, limit=opens + within, spans=spans, origin=origin)
 
     if not expectation.of:
         yield deadline("", called, called, CALL)
@@ -232,7 +232,7 @@ def _after(
     frame = _deadline(expectation, account, trial, begun, max(e for e in ends if e is not None), units)
     own = {p.trial.name for p in lasting}
     others = other_faults(account.trials.values(), own, frame.opens, expectation.despite)
-    return replace(frame, others=others, claimed=(_healed_at(account, lasting, frame.opens), frame.closes))
+    return replace(frame.among(others), claimed=(_healed_at(account, lasting, frame.opens), frame.closes))
 
 
 def _healed_at(account: JournalIndex, proofs: Sequence[Proof], opens: float) -> float:

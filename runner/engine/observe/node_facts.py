@@ -63,7 +63,7 @@ class QueryState:
     """When the request behind ``facts`` was sent, on the run's clock."""
     dated: bool = False
     """Whether the journal must state ``sent``."""
-    response: Literal["none", "error", "invalid"] = "none"
+    response: Literal["none", "error", "invalid"] = field(default="none", kw_only=True)
     """What the node sent instead of a usable response."""
     _absent: bool = False
     """Whether a block that the latest response lacks does not exist, according to the node."""

@@ -30,7 +30,7 @@ class ReportedGraphTracker:
         self._resolved.clear()
 
     def update(
-        self, nodes: Mapping[str, NodeView], facts: Iterable[str], t: float
+        self, nodes: Mapping[str, NodeView], facts: Iterable[str], t: float = 0.0
     ) -> Mapping[str, ReportedGraph]:
         """Return the graphs of the sample at ``t``. ``facts`` names all facts that any node has reported."""
         names = sorted({f.partition(":")[2] for f in facts if f.startswith((PREFIX, ERROR_PREFIX))})

@@ -52,7 +52,7 @@ class Violation:
     at_s: float
     nodes: dict[str, str]
     """Each failing node and its deviation."""
-    causes: Sequence[Cause] = ()
+    causes: Sequence[Cause] = field(default=(), kw_only=True)
     charts: list[Chart] = field(default_factory=list)
     matches: set[tuple[str, str]] = field(default_factory=set)
     """The forbidden log lines, as (node, start of the line)."""
@@ -119,7 +119,8 @@ class Explainer:
         conditions = list(_conditions(self.scenario, row))
         prefixes = {name: load.prefix for name, load in self.index.loads.items()}
         causes = violation_causes(row, [subject(leaf) for leaf, _ in conditions], prefixes)
-        found = Violation(row["name"], row["reason"], failure_time(row, max(start, end)), nodes, causes)
+        at_s = failure_time(row, max(start, end))
+        found = Violation(row["name"], row["reason"], at_s, nodes, causes=causes)
         for leaf, negated in sorted(conditions, key=lambda condition: found.rank(condition[0])):
             found.charts += self._charts(leaf, negated, found, start)
         is_unavailable = any(c.kind == "unresponsive" or c.condition in _AVAILABILITY for c in causes)
