@@ -186,7 +186,10 @@ class CampaignScheduler:
     def _begin(self, trial: GateTrial, processes: TrialProcesses) -> None:
         series, attempt = self._series[trial.series], self._record(trial)
         words = [*self._words, *early_end_options(self._gate, series, trial)]
-        words += ["--undisturbed"] if trial.undisturbed else []
+        if trial.undisturbed:
+            words.append("--undisturbed")
+        elif self._gate.rules.covers:
+            words.append("--blind-spots")
         self._running[trial] = attempt
         try:
             processes.begin(trial, series, out=self._folder.trials, words=words, run=attempt.run)

@@ -144,6 +144,9 @@ def run(
         bool, typer.Option("--verbose", "-v", help="Write logs/diagnostic.log in the run directory.")
     ] = False,
     no_color: NoColor = False,
+    blind_spots: Annotated[
+        bool, typer.Option("--blind-spots", help="Find a held run's blind spots even if the run is large.")
+    ] = False,
 ) -> None:
     """Run trials: start the network, inject the timeline's faults, heal them and report a verdict.
 
@@ -167,6 +170,7 @@ def run(
         name=Path(run_name).name,
         allow_exec=allow_exec,
         keep_failed=keep_failed,
+        blind_spots=blind_spots,
     )
     manifest.validate_key(sign)
     validate_targets(export, json=json)
@@ -177,6 +181,7 @@ def run(
         _print_dry_run(zip(files, scenarios, strict=True), seed)
         return
     also = {"--brief": brief, "--fail-early": fail_early, "--undisturbed": undisturbed, "--verbose": verbose}
+    also["--blind-spots"] = blind_spots
     if in_cluster:
         from runner.cli.shared import cluster_trial
 

@@ -78,6 +78,8 @@ class RunOptions:
     """Whether the scenario may run observer commands, workload clients and Chaos Toolkit code."""
     keep_failed: bool = False
     """Whether a deployed network outlives a run that did not hold, until ``seatrial heal``."""
+    blind_spots: bool = False
+    """Whether a held run is analysed for blind spots even if it is large."""
 
 
 def plan_of(scenario: Scenario, options: RunOptions) -> Plan:
@@ -157,7 +159,7 @@ def run_scenario(
         verdict = judge(live.judged, live.record)
         _write(live, scenario, directory, verdict)  # Being killed during the analysis must not lose it.
         if verdict.verdict == "held":
-            verdict = with_blind_spots(verdict, live.judged, live.record)
+            verdict = with_blind_spots(verdict, live.judged, live.record, requested=options.blind_spots)
             _write(live, live.judged, directory, verdict)
         if kept:
             live.write("kept", verdict=verdict.verdict, reasons=list(verdict.reasons))

@@ -1,7 +1,10 @@
 """Every shipped scenario holds on the healthy built-in network."""
 
+import sys
+
 import pytest
 
+from tests.system import conftest
 from tests.system.conftest import SCENARIOS
 
 pytestmark = [pytest.mark.system, pytest.mark.lab]
@@ -19,3 +22,12 @@ def test_holds_as_it_stands(run, name):
     assert all(f["effective"] is True and f["healed"] is True for f in ended.verdict["faults"])
     if not to_the_end:
         assert [spot["defect"] for spot in ended.verdict["blind_spots"]] == ["lost_write"]
+
+
+def test_a_large_run_is_analysed_on_request(run, scenario, monkeypatch):
+    without_budget = "from runner.judge.blind_spots import analysis; analysis.BUDGET = 0"
+    main = "import sys; from runner.cli.main import main; main(sys.argv[1:])"
+    monkeypatch.setattr(conftest, "COMMAND", [sys.executable, "-c", f"{without_budget}; {main}"])
+    file = scenario("timeline: [{at: 1s, for: 1s, kill: n1}]\nexpect: [{always: no_crash}]\n")
+    assert run(file).verdict["blind_spot_analysis"] == "skipped"
+    assert run(file, "--blind-spots").verdict["blind_spot_analysis"] == "complete"

@@ -177,7 +177,7 @@ def _verify_coverage(
     try:
         scenario = stored_scenario(read_bounded(gate / run / "scenario.yaml") or b"", allow_exec=allow_exec)
         journal = Reader(gate / run / "journal.jsonl")
-        now = with_blind_spots(judge(scenario, journal), scenario, journal)
+        now = with_blind_spots(judge(scenario, journal), scenario, journal, requested=True)
     except (ManifestError, JournalError, ValueError, TypeError, RecursionError):
         return  # The comparison of the trial's verdict has reported this.
     if missed := [defect for defect in claimed if defect not in covered(now.would_have_caught)]:

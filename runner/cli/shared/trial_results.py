@@ -43,6 +43,7 @@ class TrialOptions:
     several: bool = False
     """Whether more than one trial was requested, regardless of how many ran."""
     verbose: bool = False
+    blind_spots: bool = False
 
 
 def finish(done: list[TrialResult], options: TrialOptions, *, interrupted: bool = False) -> NoReturn:

@@ -36,6 +36,7 @@ def engine(scenario: Scenario, options: TrialOptions, listener: Listener) -> Out
         name=options.name,
         keep_failed=options.keep_failed,
         allow_exec=options.allow_exec,
+        blind_spots=options.blind_spots,
     )
     return run_scenario(scenario, out=options.out, options=how, listener=listener)
 

@@ -46,6 +46,7 @@ class Started:
     inputs: frozenset
     after_reset: bool
     stored: bool = False
+    options: tuple = ()
 
 
 class Project:
@@ -90,7 +91,7 @@ class ScriptedTrials(TrialProcesses):
 
     def begin(self, trial, series, *, out, words, run=""):
         project, kind = self._project, self._project.script()
-        truth = Started(series.name, kind, project.edited, self._was_reset)
+        truth = Started(series.name, kind, project.edited, self._was_reset, options=tuple(words))
         project.started.append(truth)
         self._was_reset = False
         scenario = project.scenario()

@@ -144,6 +144,13 @@ def test_a_running_gate_cannot_be_resumed(user):
         assert (user("gate", user.folder), "another process" in user.output) == (4, True)
 
 
+@pytest.mark.parametrize(("rule", "requested"), [("covers: [crash]", True), ("held: 100%", False)])
+def test_only_a_covers_rule_requests_the_analysis_of_large_trials(user, rule, requested):
+    user.define(1, rule)
+    user("gate", "g.yaml")
+    assert ["--blind-spots" in trial.options for trial in user.project.started] == [requested]
+
+
 def test_the_evidence_covers_every_file(user):
     user.define(1, "held: 100%")
     user("gate", "g.yaml")

@@ -12,6 +12,7 @@ from runner.campaigns.gate.gate_file import read_gate
 from runner.campaigns.model import GateTrial
 from runner.campaigns.trial_results import read_result
 from runner.cli.main import main
+from runner.judge.blind_spots import analysis
 from runner.records.blind_spots import BlindSpot, Incident
 from runner.reports.gate import markdown, render_text
 from runner.reports.html.campaign import render_gate_report
@@ -70,7 +71,7 @@ def test_a_gate_file_names_known_defects(tmp_path):
 
 
 @pytest.mark.parametrize(("defect", "code"), [("fork", 0), ("crash", 1)])
-def test_verify_repeats_the_analysis_that_a_launch_relied_on(folder, verify, capsys, defect, code):
+def test_verify_repeats_the_analysis_that_a_launch_relied_on(folder, verify, capsys, monkeypatch, defect, code):
     shutil.rmtree(folder / BAD)
     with pytest.raises(SystemExit):
         main(["judge", str(folder / GOOD), "--json"])
@@ -81,6 +82,7 @@ def test_verify_repeats_the_analysis_that_a_launch_relied_on(folder, verify, cap
     asked, found = gate("good", covers=(defect,)), [read_result(GateTrial("good", 1), folder / GOOD)]
     gates.GateFolder(folder).write(asked, decide(asked, found), found, is_over=True)
     manifest.write_manifest(folder)
+    monkeypatch.setattr(analysis, "BUDGET", 0)  # The gate analysed the trial whatever its size.
     ended, lines = verify(folder)
     assert ended == code, lines
     assert lines[0].startswith("verified: launch") or lines[0].endswith("does not cover: crash")
