@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from math import inf
+
 from runner.judge.state.index import JournalIndex
 from runner.judge.state.occurrences import Occurrence
 from runner.records.verdict import Evidence
@@ -12,7 +14,7 @@ EMPTY_DISK_SUFFICES = frozenset({"churn"})
 
 def wipe_evidence(account: JournalIndex, trial: Occurrence) -> tuple[Evidence, ...]:
     """Return the disk observations for a fault occurrence. Journals that predate this check have none."""
-    end = float("inf") if trial.end is None else trial.end + account.every() + 5.0
+    end = inf if trial.end is None else trial.end + account.every() + 5.0
     return tuple(
         Evidence(
             f"disk of {event['node']}",
@@ -22,10 +24,19 @@ def wipe_evidence(account: JournalIndex, trial: Occurrence) -> tuple[Evidence, .
             event.get("gone"),
         )
         for event in account.wipes
-        if event["node"] in trial.touched
-        and trial.claims & {"down", "restarted", "started"}
-        and trial.start <= event["t"] <= end
+        if _restarts(trial, event["node"])
+        and trial.start <= event["t"] <= min(end, _next_restart(account, trial, event["node"]))
     )
+
+
+def _restarts(trial: Occurrence, node: str) -> bool:
+    return node in trial.touched and bool(trial.claims & {"down", "restarted", "started"})
+
+
+def _next_restart(account: JournalIndex, trial: Occurrence, node: str) -> float:
+    """Return the start of the next fault that restarts the node, to which any later wipe belongs."""
+    later = (one for one in account.trials.values() if trial.end is not None and one.start > trial.end)
+    return min((one.start for one in later if _restarts(one, node)), default=inf)
 
 
 def unverified_wipe(trial: Occurrence, evidence: tuple[Evidence, ...]) -> str:

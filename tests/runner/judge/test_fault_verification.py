@@ -547,3 +547,9 @@ def test_a_disk_that_was_to_be_wiped_is_looked_at(gone, kind, effective):
     found, verdict = fault(journal, "crash")
     assert (found.effective, verdict.exit_code) == (effective, 0 if effective else 3)
     assert effective or "~/.chain still has 3 files" in found.reason
+
+
+def test_a_failed_wipe_is_not_blamed_on_the_previous_fault():
+    journal = Journal(World(list(N)), until=30).kill(10, 12, ["n1"], name="first")
+    journal.kill(14, 16, ["n1"], name="second", wipe=True).add("wiped", 15.9, node="n1", gone=False)
+    assert [fault(journal, name)[0].effective for name in ("first", "second")] == [True, False]
