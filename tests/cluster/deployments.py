@@ -21,7 +21,7 @@ from runner.networks.deploy.backend import LABEL
 from runner.networks.kubernetes import api_client as api
 from runner.networks.kubernetes import kubeconfig, rbac
 from runner.scenario import bundled_examples
-from tests.cluster import images, layout, lifecycle
+from tests.cluster import images, lifecycle
 
 if TYPE_CHECKING:
     from tests.cluster.client import Cluster
@@ -39,12 +39,8 @@ runpy.run_module("runner.cli.main", run_name="__main__")
 
 def load_image(content: bytes) -> None:
     """Load an image archive on all nodes."""
-    archive = layout.IMAGES / f"deploy-{os.getpid()}.tar"
-    try:
-        archive.write_bytes(content)
-        lifecycle.take_in(archive)
-    finally:
-        archive.unlink()
+    with lifecycle.image_for_running_nodes() as file:
+        file.write(content)
 
 
 @dataclass(frozen=True)

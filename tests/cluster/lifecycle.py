@@ -14,9 +14,11 @@ import shutil
 import ssl
 import subprocess
 import sys
+import tempfile
 import time
 import urllib.request
 from collections.abc import Iterator, Sequence
+from contextlib import contextmanager
 from pathlib import Path
 from typing import IO, Any
 
@@ -184,6 +186,18 @@ def take_in(archive: Path) -> None:
         shutil.copy(archive, kept)
     for machine in filter(has_power, layout.MACHINES):
         enter(machine.name, ["ctr", "--namespace", "k8s.io", "images", "import", str(kept)])
+
+
+@contextmanager
+def image_for_running_nodes() -> Iterator[IO[bytes]]:
+    """Yield a file for an image archive, then load the image on the running nodes and delete the file.
+
+    Parallel tests get different files. Starting nodes read only ``*.tar``, so they never wait for this one.
+    """
+    with tempfile.NamedTemporaryFile(dir=layout.IMAGES, suffix=".image") as file:
+        yield file
+        file.flush()
+        take_in(Path(file.name))
 
 
 def enter(where: str, argv: Sequence[str]) -> str:

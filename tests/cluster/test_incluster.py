@@ -21,7 +21,7 @@ from runner.campaigns.cluster import image
 from runner.devnet.image import write_image
 from runner.networks.kubernetes import api_client as api
 from runner.networks.kubernetes import rbac
-from tests.cluster import layout, lifecycle, test_scenarios
+from tests.cluster import lifecycle, test_scenarios
 
 if TYPE_CHECKING:
     from tests.cluster.client import Cluster
@@ -43,14 +43,8 @@ def runner_image(running_cluster: Cluster) -> None:
     """The nodes have Seatrial's own image."""
     if not running_cluster.own:
         pytest.skip("somebody else's cluster gets no image from us")
-    # Made where nodes find it, and then gone: 200 MB that are not copied, nor read by nodes that start later.
-    archive = layout.IMAGES / "runner.tar"
-    try:
-        with open(archive, "wb") as file:
-            write_image(file, image.NAME, fill=image.write_layer)
-        lifecycle.take_in(archive)
-    finally:
-        archive.unlink()
+    with lifecycle.image_for_running_nodes() as file:
+        write_image(file, image.NAME, fill=image.write_layer)
 
 
 @contextmanager
