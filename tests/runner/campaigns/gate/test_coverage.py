@@ -71,7 +71,9 @@ def test_a_gate_file_names_known_defects(tmp_path):
 
 
 @pytest.mark.parametrize(("defect", "code"), [("fork", 0), ("crash", 1)])
-def test_verify_repeats_the_analysis_that_a_launch_relied_on(folder, verify, capsys, monkeypatch, defect, code):
+def test_verify_repeats_the_analysis_that_a_launch_relied_on(
+    folder, verify, capsys, monkeypatch, defect, code
+):
     shutil.rmtree(folder / BAD)
     with pytest.raises(SystemExit):
         main(["judge", str(folder / GOOD), "--json"])
