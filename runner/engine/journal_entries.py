@@ -11,15 +11,17 @@ from faults.fault import NodeInfo
 from runner.engine.clock import RunClock
 from runner.judge.state.desired_state import AppliedState
 from runner.judge.state.occurrences import Occurrence as Hit
+from runner.networks.description import Network
 from runner.plan.membership import waiting_nodes
 from runner.plan.model import Plan, PlannedTrial
+from runner.predicates.visibility import STARTUP_GRACE_S
 from runner.records.events.run import Node, RunEvent, StepEvent
 
 
 def header(plan: Plan, nodes: Iterable[NodeInfo], run: str) -> RunEvent:
     """Return the fields of ``run``, the first event; ``run`` is the run directory's name."""
     scenario = plan.scenario
-    checked = {name for g in scenario.network.groups if g.ready is not None for name in g.members}
+    graces = startup_graces(scenario.network)
     waiting = waiting_nodes(scenario)
     fields: RunEvent = {
         "schema": 0,
@@ -29,7 +31,7 @@ def header(plan: Plan, nodes: Iterable[NodeInfo], run: str) -> RunEvent:
         "seed": plan.seed,
         "audits": True,
         "records_effects": True,
-        "nodes": [_node(n, ready=n.name in checked, waits=n.name in waiting) for n in nodes],
+        "nodes": [_node(n, grace_s=graces.get(n.name), waits=n.name in waiting) for n in nodes],
         "quorum": scenario.network.quorum,
         "units": dict(scenario.network.units),
         "versions": {"seatrial": runner.__version__},
@@ -37,6 +39,19 @@ def header(plan: Plan, nodes: Iterable[NodeInfo], run: str) -> RunEvent:
     if scenario.plugins:
         fields["plugins"] = [plugin._asdict() for plugin in scenario.plugins]
     return {**fields, "undisturbed": True} if scenario.undisturbed else fields
+
+
+def startup_graces(network: Network) -> dict[str, float]:
+    """Return the longest start-up grace of each node that has a readiness check, in seconds.
+
+    Only a ``within`` that the scenario sets extends the grace; its default is just a timeout.
+    """
+    return {
+        name: max(STARTUP_GRACE_S, g.ready.within.seconds() if "within" in g.ready.model_fields_set else 0.0)
+        for g in network.groups
+        if g.ready is not None
+        for name in g.members
+    }
 
 
 def step(trial: PlannedTrial, zero: float) -> StepEvent:
@@ -84,8 +99,8 @@ def lease_expired_message(lease_s: float) -> str:
     )
 
 
-def _node(node: NodeInfo, *, ready: bool, waits: bool) -> Node:
-    """Return a node's journal entry, with whether it has a readiness check and waits for a step."""
+def _node(node: NodeInfo, *, grace_s: float | None, waits: bool) -> Node:
+    """Return a node's journal entry. ``grace_s`` is None for a node without a readiness check."""
     fields: Node = {
         "name": node.name,
         "group": node.group,
@@ -100,7 +115,7 @@ def _node(node: NodeInfo, *, ready: bool, waits: bool) -> Node:
         fields["helper"] = True
     if waits:
         fields["waits"] = True
-    return {**fields, "ready": True} if ready else fields
+    return fields if grace_s is None else {**fields, "ready": True, "grace_s": grace_s}
 
 
 def _units(units: Any) -> Any:

@@ -57,7 +57,7 @@ from runner.scenario.model import Expectation
 
 TICK_S = 0.05
 MAX_START_WAIT_S = 60.0
-"""The longest extension of a run for nodes that are still starting."""
+"""The longest extension of a run for nodes that are still starting, beyond their start-up grace."""
 NO_SAMPLES_TIMEOUT_S = 60.0
 SLICE_S = 0.25
 """How long the event loop works on a backlog before it runs its timers."""
@@ -84,6 +84,8 @@ class LiveRun:
         clock: RunClock | None = None,
     ) -> None:
         self._scenario = plan.scenario
+        graces = journal_entries.startup_graces(plan.scenario.network).values()
+        self._start_wait_s = MAX_START_WAIT_S + max(graces, default=0.0)
         self._directory = directory
         self._listener = listener
         self.write: Write = self._write
@@ -333,7 +335,7 @@ class LiveRun:
             if self.is_abandoned:
                 return
             overdue_s -= self._extension.seconds(self.clock.now())
-        is_over = overdue_s >= 0 and not (overdue_s < MAX_START_WAIT_S and self.watch.awaits_start)
+        is_over = overdue_s >= 0 and not (overdue_s < self._start_wait_s and self.watch.awaits_start)
         if is_over and not self.run_control.led and not self.watch.awaits_progress:
             self.process_events()
             self.end("plan", "")

@@ -306,18 +306,20 @@ class LiveJudge:
 
     @property
     def awaits_start(self) -> bool:
-        """Whether the run must continue because ``always`` has no result yet for a restarted node.
+        """Whether the run must continue because a result depends on whether a restarted node comes back.
 
         A node that is still unresponsive when its start-up grace ends is observed for another resolution.
         """
         now, memory = self.history.snapshot, self.history.memory
-        if now is None or not any(e.phase == "always" for e in self._scenario.expect):
-            return False
+        phases = {e.phase for e in self._scenario.expect}
+        if now is None or "always" not in phases:
+            slow = (spans[-1][1] for spans in memory.slow_starts.values())
+            return now is not None and "during" in phases and any(until >= now.t for until in slow)
         for name, spans in memory.down.items():
             node, back = now.nodes.get(name), spans[-1][1] if spans else None
             if node is None:
                 continue
-            if node.status == "starting":
+            if node.status == "starting" or node.grace != "none":
                 return True
             is_up = node.answers and node.unready is None
             if not (is_up or back is None or exceeds_resolution(now.t - back, memory.sample_s)):

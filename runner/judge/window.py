@@ -110,6 +110,8 @@ class Window:
         self._failing: set[str] = set()
         self._never_sampled: list[str] = []
         self.last_snapshot: Snapshot | None = None
+        self.slow_starts: dict[str, float] = {}
+        """Node → the longest extended start-up grace that it had used in this window, in seconds."""
         self.progress_limits: tuple[ProgressLimit, ...] = ()
         self.finished = False
         self.end = max((end for _, end in frame.spans), default=frame.opens)
@@ -185,6 +187,9 @@ class Window:
         t = view.now.t
         if not view.now.is_blind:
             self.last_snapshot = view.now
+        for node, spans in () if view.has_deadline else view.memory.slow_starts.items():
+            if spans[-1][1] >= t:
+                self.slow_starts[node] = max(self.slow_starts.get(node, 0.0), t - spans[-1][0])
         for track in self.members:
             if track.cumulative and track.needs_sample(view):
                 track.evaluate(view)

@@ -44,6 +44,11 @@ def resolve(window: Window) -> Resolution:
         caveats.append(text)
     if window.phase == "always" and found.answer is Answer.HELD and (starting := _still_starting(window)):
         caveats.append(f"the run ended during the start-up grace of {names(starting)}")
+    if window.slow_starts and found.answer is Answer.HELD:
+        caveats.append(
+            f"'ready.within' excused missing responses of {names(list(window.slow_starts))} for up to "
+            f"{max(window.slow_starts.values()):.0f} s after a start"
+        )
     return found._replace(
         coverage=tuple(dict.fromkeys([*(item for part in members for item in part.coverage), *sampled])),
         caveats=tuple(dict.fromkeys(caveats)),
@@ -52,9 +57,9 @@ def resolve(window: Window) -> Resolution:
 
 
 def _still_starting(window: Window) -> list[str]:
-    """Return the nodes that were exempt from the last sample because they had not responded yet."""
+    """Return the nodes that were exempt from the last sample because they were not up yet."""
     nodes = window.last_snapshot.nodes.values() if window.last_snapshot else ()
-    return [node.name for node in nodes if node.status == "starting"]
+    return [node.name for node in nodes if node.status == "starting" or node.grace == "granted"]
 
 
 def _starts_with_gap(window: Window) -> bool:

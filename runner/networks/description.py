@@ -40,7 +40,8 @@ class Ready(Values):
     within: DurationField = Duration(60)
     """Start-up timeout. Before the first fault, the run ends if a node of the group is not ready by then.
 
-    After a late start or a restart, the run continues and the node violates ``up``.
+    After a late start or a restart, the run continues and the node violates ``up``. A value that you set
+    also extends the node's start-up grace beyond 10 s.
     """
     tls: TlsField = None
     """CA and client certificate for an ``https://`` URL."""

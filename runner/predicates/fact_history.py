@@ -148,6 +148,8 @@ class FactHistory:
         self.reorgs = Reorgs(self.restarts)
         self.down: dict[str, list[tuple[float, float | None]]] = {}
         """Node → the intervals in which it was commanded down or paused, or was still starting."""
+        self.slow_starts: dict[str, list[tuple[float, float]]] = {}
+        """Node → the start-up graces that ``ready.within`` extended, each up to its latest sample."""
         self.faults: list[tuple[float, float]] = []
         """The start and end of each scheduled fault occurrence, in order."""
         self.graph_baselines: list[GraphBaseline] = []

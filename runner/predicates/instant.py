@@ -54,13 +54,18 @@ class Instant:
         """When the present, uninterrupted part of the window opened."""
         return self.since if self.reopened is None else self.reopened
 
+    @property
+    def has_deadline(self) -> bool:
+        """Whether the window has its own time limit, which replaces the start-up grace."""
+        return self.phase in ("after", "before")
+
     def is_running(self, node: str) -> bool:
         """Return whether a node should be running. The start-up grace applies only without a deadline."""
         seen = self.now.nodes.get(node)
         if seen is None:
             return True
         if seen.status == "starting":
-            return self.phase in ("after", "before")
+            return self.has_deadline
         return seen.status == "running"
 
     def at(self, t: float) -> str:

@@ -79,7 +79,8 @@ def _excused(view: Instant, node: str, interrupted: float) -> Iterator[Span]:
         if end is None:
             yield start, inf
         elif interrupted < end:  # a later interruption follows the first response
-            yield start, max(end, _started(view, node, start, end) + STARTUP_GRACE_S)
+            slow = (until for began, until in view.memory.slow_starts.get(node, ()) if began <= end)
+            yield start, max(end, _started(view, node, start, end) + STARTUP_GRACE_S, *slow)
 
 
 def _started(view: Instant, node: str, start: float, end: float) -> float:

@@ -6,13 +6,14 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from functools import cached_property
 from types import MappingProxyType
-from typing import Any, NamedTuple
+from typing import Any, Literal, NamedTuple
 
 from runner.predicates.graph_algorithms import Edges, Reach
 
 EMPTY = "empty"
 """The hash of an empty slot. Two chains that both lack a block may still differ."""
 Point = tuple[int, str]
+Grace = Literal["none", "granted", "unconfirmed"]
 
 
 class NodeView(NamedTuple):
@@ -22,7 +23,7 @@ class NodeView(NamedTuple):
     response.
 
     ``status`` comes from the model: running, paused, down or ``starting``. A node is starting if a fault or
-    restart has just ended and it has not yet responded or become ready.
+    restart has just ended and it has not yet responded.
     """
 
     name: str
@@ -34,6 +35,8 @@ class NodeView(NamedTuple):
     """The reason why the readiness check has not passed since the start; None if passed or absent."""
     response: str = "none"
     """What the node sent instead of a usable response: ``none``, an ``error`` status or ``invalid`` data."""
+    grace: Grace = "none"
+    """Whether a running node still has time to become ready; ``unconfirmed`` if it was never seen to."""
 
 
 class GraphBaseline(NamedTuple):
@@ -98,6 +101,11 @@ class Snapshot:
     def away(self) -> bool:
         """Whether any node is paused, down or starting."""
         return any(seen.status != "running" for seen in self.nodes.values())
+
+    @cached_property
+    def in_grace(self) -> tuple[NodeView, ...]:
+        """The running nodes that still have time to become ready."""
+        return tuple(seen for seen in self.nodes.values() if seen.grace != "none")
 
     @cached_property
     def unresponsive(self) -> tuple[NodeView, ...]:

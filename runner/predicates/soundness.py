@@ -85,7 +85,21 @@ def _admissible(nodes: Mapping[str, NodeEvidence], view: View, needs: Needs) -> 
     if needs.kind != "current":
         certain = Observed.MATCH if needs.kind == "witness" else Observed.MISMATCH
         lacking = {n: why for n, why in lacking.items() if nodes[n][0] is not certain}
-    return {**nodes, **lacking} if lacking else nodes
+    return _allowing_for_grace({**nodes, **lacking} if lacking else nodes, view)
+
+
+def _allowing_for_grace(nodes: Mapping[str, NodeEvidence], view: View) -> Mapping[str, NodeEvidence]:
+    """Excuse what a node cannot report yet while it has time to become ready. What it does report counts."""
+    if view.has_deadline or not view.memory.down or not view.now.in_grace:
+        return nodes
+    found = dict(nodes)
+    for node in (node for node in view.now.in_grace if node.name in nodes):
+        seen, text = nodes[node.name]
+        if node.grace == "unconfirmed" and seen in (Observed.SILENT, Observed.GAP):
+            found[node.name] = Observed.GAP, f"{text}, and did not become ready before the run ended"
+        elif seen is Observed.GAP and node.answers:
+            del found[node.name]
+    return found
 
 
 def _uncovered(view: View, node: str, needs: Needs, lacking: NodeEvidence | None) -> NodeEvidence | None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
+from faults.fields import has_selector
 from runner.predicates.evidence import Evidence, Needs, NodeEvidence, Observed
 from runner.predicates.node_predicate import NodePredicate
 
@@ -30,7 +31,9 @@ class Up(NodePredicate, name="up"):
             if not view.is_running(name):
                 return Observed.MISMATCH, f"is {node.status}"
             if node.unready is not None and node.answers:
-                return Observed.MISMATCH, "is not ready" + (f" ({node.unready})" if node.unready else "")
+                has_time = node.grace != "none" and not (view.has_deadline or has_selector(self))
+                seen = Observed.GAP if has_time else Observed.MISMATCH
+                return seen, "is not ready" + (f" ({node.unready})" if node.unready else "")
             return Observed.MATCH, "answers"
 
         nodes = {n: one(n) for n in view.chosen(self)}

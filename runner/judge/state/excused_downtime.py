@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from math import inf
 
 from runner.judge.state.desired_state import AppliedState, ModelTimeline
+from runner.judge.state.startup_grace import grace_limits
 from runner.predicates.graph_algorithms import as_reach, block_of
 from runner.predicates.visibility import STARTUP_GRACE_S, Span
+from runner.records.events.nodes import LifeEvent
 from runner.records.events.run import RunEvent
 
 
@@ -26,6 +28,24 @@ def excused_intervals(line: ModelTimeline, header: RunEvent) -> dict[str, list[S
             for node in members.keys() - _with_quorum(change, members, needed):
                 found.setdefault(node, []).append((change.at, end + STARTUP_GRACE_S))
     return found
+
+
+def slow_starts(
+    header: RunEvent, life: Iterable[LifeEvent], ready_times: Mapping[str, Sequence[float]]
+) -> Iterator[tuple[str, Span]]:
+    """Yield each node's times from a start to its readiness, where that was within its start-up grace."""
+    limits = grace_limits(header)
+    crashed: set[str] = set()
+    for event in life:
+        node, t = event["node"], float(event["t"])
+        if event["event"] == "started" and node in limits and node not in crashed:
+            ready = min((at for at in ready_times.get(node, ()) if at >= t), default=inf)
+            if STARTUP_GRACE_S < ready - t <= limits[node]:
+                yield node, (t, ready)
+        elif event["event"] == "exited" and not event.get("expected"):
+            crashed.add(node)
+        elif event["event"] == "down":
+            crashed.discard(node)
 
 
 def _stopped(change: AppliedState) -> set[str]:

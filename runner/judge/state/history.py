@@ -69,7 +69,8 @@ class History(Timeline):
         self.snapshot: Snapshot | None = None
         self.first_sample: float | None = None
         self._unfollowed = UnlocatedNodes()
-        self._nodes = NodeTracker(self.line, self.memory, self._account.start)
+        ready_times = None if ahead is None else ahead.ready_times
+        self._nodes = NodeTracker(self.line, self.memory, self._account.start, ready_times)
         self._paced: set[str] = set()
         """The facts whose interval the steady state showed."""
         self._hidden: set[str] = set()

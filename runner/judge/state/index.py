@@ -45,6 +45,7 @@ from runner.records.events.nodes import (
     LinkEvent,
     PlaceEvent,
     ProblemEvent,
+    ReadyEvent,
     ReplaceEvent,
     StorageEvent,
     WipedEvent,
@@ -81,7 +82,7 @@ HANDLED = {
     *("usage_check", "dns_check", "reset", "reset_check", "activity", "probe", "workload"),
     *("load", "found", "read", "sought", "load_control", "place", "replace", "wiped", "storage"),
     *("lapsed", "link", "blind", "host_stall", "problem", "trigger", "lease", "heal"),
-    *("check", "healed", "end"),
+    *("check", "ready", "healed", "end"),
 }
 MAX_NODES_SCANNED_PER_SAMPLE = 16
 """The largest network that gets a reachability scan with every sample.
@@ -162,6 +163,8 @@ class JournalIndex(Timeline):
     _looked: dict[str, list[float]] = field(default_factory=dict)
     """Per host, the times at which its processes were sampled."""
     _between: dict[str, list[ProcessSample]] = field(default_factory=dict)
+    ready_times: dict[str, list[float]] = field(default_factory=dict)
+    """Node → the times at which its readiness check passed."""
 
     def process_samples(self, node: str) -> list[ProcessSample]:
         """Return a node's process samples in time order, including those between regular samples."""
@@ -192,7 +195,7 @@ class JournalIndex(Timeline):
         for replies in self.replies.values():
             replies.until = self.closed
         workload_writes.finalize(self.loads, self.trials.values(), self.begun, self.closed)
-        workload_writes.excuse(self.loads, self.line, self.header)
+        workload_writes.excuse(self.loads, self.line, self.header, self.life, self.ready_times)
 
     def waits_for_no_node(self) -> bool:
         """Check that no restarted node still has to confirm its version.
@@ -222,6 +225,10 @@ class JournalIndex(Timeline):
         self.nodes = tuple(map(node_of, event.get("nodes", ())))
         for node in self.nodes:
             self._looked.setdefault(node.host, [])
+
+    def _ready(self, event: ReadyEvent) -> None:
+        if event.get("up"):
+            self.ready_times.setdefault(event["node"], []).append(float(event["t"]))
 
     def _check(self, event: CheckEvent) -> None:
         self.checks[event["name"]] = float(event["t"])

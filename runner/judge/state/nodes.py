@@ -10,6 +10,7 @@ from typing import Any, NamedTuple
 from faults.bounds import is_point
 from faults.model import ClockCondition
 from runner.judge.state.desired_state import AppliedState, ModelTimeline
+from runner.judge.state.startup_grace import StartupGrace
 from runner.predicates.fact_history import FactHistory
 from runner.predicates.sample_changes import Change
 from runner.predicates.snapshot import NodeView
@@ -100,7 +101,14 @@ def _with_height(facts: Mapping[str, Any]) -> Mapping[str, Any]:
 class NodeTracker:
     """The state of all nodes. ``History`` supplies the events, the commanded states and the memory."""
 
-    def __init__(self, line: ModelTimeline, memory: FactHistory, zero: float = -inf) -> None:
+    def __init__(
+        self,
+        line: ModelTimeline,
+        memory: FactHistory,
+        zero: float = -inf,
+        ready_times: Mapping[str, Sequence[float]] | None = None,
+    ) -> None:
+        self._grace = StartupGrace(memory, ready_times)
         self._zero = zero
         """The end of the steady state, if known ahead. No fault can show in a sample up to then."""
         self._reported: set[tuple[str, str]] = set()
@@ -139,17 +147,21 @@ class NodeTracker:
     def record_header(self, event: RunEvent) -> None:
         """Record which nodes of a ``run`` event have a readiness check."""
         self._checked = frozenset(n["name"] for n in event.get("nodes", ()) if n.get("ready"))
+        self._grace.record_header(event)
 
     def ready(self, event: ReadyEvent) -> None:
         """Record that a node's readiness check started or stopped passing."""
         if event.get("up"):
             self._unready.pop(event["node"], None)
+            self._grace.ready(event["node"], float(event["t"]))
         else:
             self._unready[event["node"]] = str(event.get("why") or "")
 
     def down(self, event: DownEvent | ExitedEvent) -> None:
         """Record that a node's process ended."""
         self._ending.discard(event["node"])
+        expected = event.get("event") == "down" or bool(event.get("expected"))
+        self._grace.stopped(event["node"], float(event["t"]), expected=expected)
         if event["node"] in self._checked:
             self._unready[event["node"]] = "its readiness check has not passed since it exited"
 
@@ -210,6 +222,7 @@ class NodeTracker:
         clocks = [state.get("clocks") or {} for state in states]
         clocks = clocks if any(clocks) else []
         busy = bool(wanted or self._renewed or self._out or self._starting or self._unready or self._away)
+        busy = busy or bool(self._grace.judged)
         found: dict[str, NodeView] = {}
         changes: list[Change] = []
         alike: dict[tuple[int, int], ParsedEntry] = {}  # Many nodes share their entry and previous facts.
@@ -226,7 +239,8 @@ class NodeTracker:
                     # Nearly every entry only updates values; this is '_take' without its calls.
                     changes.append((name, said.changed, said.points))
                     view = tuple.__new__(
-                        NodeView, (name, view.status, True, said.facts, view.why, view.unready, "none")
+                        NodeView,
+                        (name, view.status, True, said.facts, view.why, view.unready, "none", "none"),
                     )
                 else:
                     view = self._take(t, view, said, clocks, changes)
@@ -249,9 +263,10 @@ class NodeTracker:
         if status != "running" or name in self._away:
             self._note_down(name, t, status)
         unready = self._unready.get(name)
-        if view.status == status and view.unready == unready:
+        grace = self._grace.state(name, t) if status == "running" else "none"
+        if view.status == status and view.unready == unready and view.grace == grace:
             return view
-        return view._replace(status=status, unready=unready)
+        return view._replace(status=status, unready=unready, grace=grace)
 
     def _take(
         self, t: float, old: NodeView, said: ParsedEntry, clocks: Clocks, changes: list[Change]
@@ -339,8 +354,8 @@ class NodeTracker:
         if answers:
             self._answered.add(node)
             self._grace_used_s.pop(node, None)
-            if self._is_back(node, t):
-                self._starting.pop(node, None)
+            if node in self._starting and self._is_back(node, t):
+                self._grace.begin_judging(node, self._starting.pop(node))
 
     def _age(self, t: float, node: str, shown: float, clocks: Clocks) -> float:
         """Return the age of a response in seconds, estimated from the clock offset that it shows."""
@@ -384,11 +399,11 @@ class NodeTracker:
             return "starting"
         if node in self._starting:
             answers_again = view is not None and view.answers and self._is_back(node, t)
-            if t - self._starting[node] <= STARTUP_GRACE_S and not answers_again:
+            if not answers_again and self._grace.excuses(node, self._starting[node], t):
                 return "starting"
             if answers_again:
                 self._grace_used_s.pop(node, None)
-            self._starting.pop(node, None)
+            self._grace.begin_judging(node, self._starting.pop(node))
             self._ending.discard(node)
         self._settled.add(node)
         return "running"
@@ -404,9 +419,10 @@ class NodeTracker:
     def _is_back(self, node: str, t: float) -> bool:
         """Check whether a response at ``t`` is from the node after its restart.
 
-        Samples are journaled later than they are taken.
+        Samples are journaled later than they are taken. In earlier journals, only a ready node counts.
         """
-        return not (node in self._unready or node in self._ending) and t >= self._starting.get(node, t)
+        is_exempt = node in self._unready and node not in self._grace.limits
+        return not (is_exempt or node in self._ending) and t >= self._starting.get(node, t)
 
     def _note_down(self, node: str, t: float, status: str) -> None:
         spans = self._memory.down.setdefault(node, [])

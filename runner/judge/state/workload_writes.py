@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from math import inf
 
 from runner.judge.state.desired_state import ModelTimeline
-from runner.judge.state.excused_downtime import excused_intervals
+from runner.judge.state.excused_downtime import excused_intervals, slow_starts
 from runner.judge.state.occurrences import Occurrence
 from runner.records.earlier_wording import request_causes
+from runner.records.events.nodes import LifeEvent
 from runner.records.events.run import RunEvent
 from runner.records.events.workloads import LoadEvent, Outcomes, WorkloadEvent
 from runner.workload.bitset import parse_ranges
@@ -149,10 +150,19 @@ def finalize(
         }
 
 
-def excuse(loads: WorkloadHistories, line: ModelTimeline, header: RunEvent) -> None:
+def excuse(
+    loads: WorkloadHistories,
+    line: ModelTimeline,
+    header: RunEvent,
+    life: Iterable[LifeEvent] = (),
+    ready_times: Mapping[str, Sequence[float]] | None = None,
+) -> None:
     """Record the intervals in which nodes need not serve reads."""
     if any(load.reads.readers for load in loads.values()):
-        loads.excused = excused_intervals(line, header)
+        excused = excused_intervals(line, header)
+        for node, span in slow_starts(header, life, ready_times or {}):
+            excused[node] = sorted([*excused.get(node, ()), span])
+        loads.excused = excused
 
 
 def record_baseline_period(

@@ -20,6 +20,7 @@ class Node(TypedDict):
     ready: NotRequired[bool]
     helper: NotRequired[bool]
     waits: NotRequired[bool]
+    grace_s: NotRequired[float]
 
 
 class Program(TypedDict):

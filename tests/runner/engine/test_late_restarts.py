@@ -2,6 +2,10 @@
 
 import pytest
 
+from runner.engine.journal_entries import header
+from runner.networks.base import describe_nodes
+from runner.plan.planner import make
+from runner.scenario import load
 from tests.builders.simulated_engine import simulated_run
 
 KILL = {"name": "crash", "at": "5s", "for": "20s", "kill": "n1"}
@@ -52,3 +56,20 @@ def test_a_run_waits_for_the_start_up_grace_of_a_node(monkeypatch, tmp_path, bac
         run.clock.at(11.0, lambda: run.clock.at(run.when("steady")[0] + 25 + back_after_s, silence))
         assert run.end()[0] == "plan"
         assert run.when("heal") == [pytest.approx(run.when("steady")[0] + 25 + ends_after_s, abs=0.7)]
+
+
+@pytest.mark.parametrize(
+    ("within", "grace_s"), [({}, 10.0), ({"within": "3s"}, 10.0), ({"within": "8m"}, 480.0)]
+)
+def test_only_a_written_readiness_timeout_extends_the_grace(within, grace_s):
+    nodes = {"count": 2, "run": ["node"], "ready": {"port": 80, **within}}
+    document = {
+        "seatrial": 1,
+        "name": "s",
+        "network": {"driver": "local", "nodes": nodes},
+        "timeline": [KILL],
+    }
+    scenario = load(document | {"limits": {"lose_quorum": True}, "expect": [RECOVERS]}, file="s").scenario
+    described = describe_nodes(scenario.network)
+    written = header(make(scenario, described, 7), described, "r")["nodes"]
+    assert [node["grace_s"] for node in written] == [grace_s, grace_s]

@@ -1,0 +1,90 @@
+"""The start-up grace of nodes with a readiness check. Times are seconds on the run's clock.
+
+Every restarted node has ``STARTUP_GRACE_S`` to respond. A longer ``ready.within`` extends that until the
+check passes. The extension excuses nothing unless the journal shows that the node did become ready.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from math import inf
+
+from runner.predicates.fact_history import FactHistory
+from runner.predicates.snapshot import Grace
+from runner.predicates.visibility import STARTUP_GRACE_S, resolution_s
+from runner.records.events.run import RunEvent
+
+
+def grace_limits(header: RunEvent) -> dict[str, float]:
+    """Return the longest grace of each node with a readiness check. Earlier journals record none."""
+    return {node["name"]: float(node["grace_s"]) for node in header.get("nodes", ()) if "grace_s" in node}
+
+
+class StartupGrace:
+    """Follows each start of a node until its readiness check passes or its grace expires.
+
+    ``ready_times`` has the times at which each node became ready in the whole journal. It is None in a live
+    run, where a node may always still become ready.
+    """
+
+    def __init__(self, memory: FactHistory, ready_times: Mapping[str, Sequence[float]] | None) -> None:
+        self._memory, self._ready_times = memory, ready_times
+        self.limits: dict[str, float] = {}
+        self._unready_since: dict[str, float] = {}
+        """Node → when a fault stopped it, if it has not been ready since."""
+        self._ready_at: dict[str, float] = {}
+        self.judged: dict[str, float] = {}
+        """Node → when its grace began, if it is judged already but may still become ready."""
+
+    def record_header(self, event: RunEvent) -> None:
+        """Record the nodes' limits, and the nodes that a step will start."""
+        self.limits = grace_limits(event)
+        waiting = (node["name"] for node in event.get("nodes", ()) if node.get("waits"))
+        self._unready_since = {node: -inf for node in waiting if node in self.limits}
+
+    def stopped(self, node: str, t: float, *, expected: bool) -> None:
+        """Record that a node's process ended. A crash ends the wait for its readiness."""
+        self.judged.pop(node, None)
+        if expected and node in self.limits:
+            self._unready_since[node] = t
+        else:
+            self._unready_since.pop(node, None)
+
+    def ready(self, node: str, t: float) -> None:
+        """Record that a node's readiness check passed."""
+        self.judged.pop(node, None)
+        if self._unready_since.pop(node, None) is not None:
+            self._ready_at[node] = t
+
+    def begin_judging(self, node: str, began: float) -> None:
+        """Record that a node whose grace ``began`` then has responded, or is no longer exempt."""
+        if node in self._unready_since:
+            self.judged[node] = began
+
+    def excuses(self, node: str, began: float, t: float) -> bool:
+        """Return whether a grace that ``began`` then covers ``t``, and record it if it is a long one."""
+        if t - began <= STARTUP_GRACE_S:
+            return True
+        if t - began > self.limits.get(node, 0.0) or not self._needs_longer(node, t):
+            return False
+        spans = self._memory.slow_starts.setdefault(node, [])
+        if spans and spans[-1][0] == began:
+            spans.pop()
+        spans.append((began, t))
+        return True
+
+    def _needs_longer(self, node: str, t: float) -> bool:
+        since = self._unready_since.get(node)
+        if since is None:  # The first response can follow the check by a few samples.
+            return t <= self._ready_at.get(node, -inf) + resolution_s(self._memory.sample_s)
+        return self._ready_times is None or any(at > since for at in self._ready_times.get(node, ()))
+
+    def state(self, node: str, t: float) -> Grace:
+        """Return the grace that a running node has left to become ready."""
+        began = self.judged.get(node)
+        if began is None:
+            return "none"
+        if t - began > self.limits[node]:
+            del self.judged[node]
+            return "none"
+        return "granted" if self.excuses(node, began, t) else "unconfirmed"

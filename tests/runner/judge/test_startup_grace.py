@@ -1,0 +1,157 @@
+"""The start-up grace follows ``ready.within``, and excuses only what a starting node cannot report."""
+
+from dataclasses import dataclass
+
+import pytest
+
+from runner.judge.judge import judge
+from runner.judge.live import LiveJudge
+from runner.judge.state.excused_downtime import slow_starts
+from tests.builders.journals import Journal, World, chain, expect, names, scenario
+
+N = names(4)
+STARTED = 12.1
+NEVER = 1e9
+NO_CONFLICT = {"no_conflict": {"fact": "finalized"}}
+AGREE = {"agree": {"fact": "head"}}
+
+
+@dataclass
+class Checked(Journal):
+    """Nodes with a readiness check. Without ``grace_s``, the journal is one of an earlier version."""
+
+    grace_s: float | None = 80.0
+
+    def events(self):
+        made = super().events()
+        fields = {"ready": True} | ({} if self.grace_s is None else {"grace_s": self.grace_s})
+        made[0] |= {"nodes": [node | fields for node in made[0]["nodes"]]}
+        return made
+
+
+def healthy(t):
+    return chain(t) | {"clean": True}
+
+
+def restart(*, responds=69.0, ready=69.0, until=110, unready=healthy, grace_s=80.0):
+    """Kill n1 from 10 s to 12 s. It reports ``unready`` from its first response until it is ready."""
+
+    def facts(t, node):
+        if node != "n1" or t <= 10:
+            return healthy(t)
+        return "refused" if t < responds else unready(t) if t < ready else healthy(t)
+
+    journal = Checked(World(N, facts), until=until, grace_s=grace_s).kill(10, 12, ["n1"])
+    for node in N:
+        journal.add("ready", 0.9, node=node, up=True, why="")
+    return journal.add("ready", ready, node="n1", up=True, why="") if ready < until else journal
+
+
+def result(journal, condition, phase="always", **options):
+    return judge(scenario(expect(phase, condition, **options)), journal.events()).expectations[0]
+
+
+@pytest.mark.parametrize("condition", ["up", NO_CONFLICT, AGREE, "clean"])
+def test_a_slow_start_within_the_limit_holds_with_a_caveat(condition):
+    found = result(restart(), condition)
+    assert found.verdict == "held"
+    assert any("n1 for up to 56 s" in caveat for caveat in found.caveats)
+
+
+def test_a_quick_start_needs_no_caveat():
+    assert not result(restart(responds=15, ready=15), "up").caveats
+
+
+def test_the_first_response_may_follow_the_check_by_the_resolution():
+    assert result(restart(ready=68), "up").verdict == "held"
+
+
+@pytest.mark.parametrize(
+    "journal",
+    [restart(grace_s=None), restart(grace_s=30.0), restart(ready=20)],
+    ids=["earlier journal", "slower than the limit", "ready but silent"],
+)
+def test_silence_beyond_the_grace_counts(journal):
+    assert result(journal, "up").verdict == "violated"
+    assert result(journal, NO_CONFLICT).verdict == "unknown"
+
+
+def test_the_grace_is_no_recovery_deadline():
+    assert result(restart(), "up", "after", of="crash", within="30s", hold="1s").verdict == "violated"
+
+
+@pytest.mark.parametrize("ready", [18.0, 69.0, NEVER])
+@pytest.mark.parametrize(
+    ("condition", "unready"),
+    [("clean", lambda t: chain(t) | {"clean": False}), (AGREE, lambda t: chain(t, "x", 1))],
+)
+def test_what_a_node_reports_before_it_is_ready_counts(condition, unready, ready):
+    assert result(restart(responds=14, ready=ready, unready=unready), condition).verdict == "violated"
+
+
+def test_an_earlier_journal_keeps_its_exemption_of_an_unready_node():
+    journal = restart(responds=14, ready=18, unready=lambda t: chain(t) | {"clean": False}, grace_s=None)
+    assert result(journal, "clean").verdict == "held"
+
+
+@pytest.mark.parametrize("condition", ["up", NO_CONFLICT, "clean"])
+def test_a_responding_node_may_lack_facts_until_it_is_ready(condition):
+    def bare(t):
+        return {"version": "1"}
+
+    found = result(restart(responds=14, unready=bare), condition)
+    assert (found.verdict, any("n1 for up to" in c for c in found.caveats)) == ("held", True)
+    assert result(restart(responds=14, ready=NEVER, unready=bare, until=60), condition).verdict == "unknown"
+
+
+def test_a_node_that_falls_silent_after_its_first_response_is_not_up():
+    journal = restart(responds=14, unready=lambda t: healthy(t) if t < 16 else "timeout")
+    assert result(journal, "up").verdict == "violated"
+
+
+@pytest.mark.parametrize("condition", ["up", NO_CONFLICT, AGREE])
+def test_a_run_that_ends_in_a_long_grace_does_not_hold(condition):
+    assert result(restart(responds=NEVER, ready=NEVER, until=60), condition).verdict == "unknown"
+
+
+@pytest.mark.parametrize("responds", [14.0, NEVER])
+def test_a_node_that_is_not_ready_in_time_is_not_up(responds):
+    assert result(restart(responds=responds, ready=NEVER), "up").verdict == "violated"
+
+
+def test_a_node_that_never_comes_back_leaves_checks_of_other_nodes_alone():
+    journal = restart(responds=NEVER, ready=NEVER, until=60)
+    assert result(journal, {"up": {"of": ["n2"]}}).verdict == "held"
+
+
+def test_a_second_fault_does_not_hide_a_node_that_never_came_back():
+    journal = restart(responds=NEVER, ready=NEVER, until=60).kill(50, 59.5, ["n1"], "again")
+    assert result(journal, "up").verdict == "unknown"
+
+
+@pytest.mark.parametrize(("back", "verdict"), [(69.0, "held"), (NEVER, "unknown")])
+def test_a_window_inside_a_long_grace_holds_only_if_the_node_comes_back(back, verdict):
+    journal = restart(responds=back, ready=back).split(30, 40, [["n1", "n2"], ["n3", "n4"]])
+    assert result(journal, "up", "during", of="split").verdict == verdict
+
+
+def test_a_crash_ends_the_long_grace():
+    journal = restart().add("exited", 15.0, node="n1", pid=8, code=1, expected=False)
+    assert result(journal, "up").verdict == "violated"
+
+
+@pytest.mark.parametrize("responds", [14.0, 69.0])
+@pytest.mark.parametrize("expectation", [expect("always", "up"), expect("during", "up", of="crash")])
+def test_a_live_run_waits_until_a_slow_node_is_ready(expectation, responds):
+    watch, waits = LiveJudge(scenario(expectation)), {}
+    for event in restart(responds=responds).events():
+        watch.feed(event)
+        waits[event["t"]] = watch.awaits_start
+    assert (waits[30.0], waits[68.0], waits[70.0]) == (True, True, False)
+
+
+@pytest.mark.parametrize(("ready", "expected"), [(69.0, [("n1", (STARTED, 69.0))]), (100.0, [])])
+def test_a_slow_start_within_the_limit_need_not_serve_reads(ready, expected):
+    header, *events = restart(ready=ready).events()
+    life = [event for event in events if event["event"] in ("exited", "down", "started")]
+    assert list(slow_starts(header, life, {"n1": [0.9, ready]})) == expected
