@@ -187,7 +187,7 @@ def _timing_caveats(window: Window, marks: Sequence[SampleResult], hold: Hold) -
     frame, start = window.frame, hold.start or 0.0
     caveats: tuple[str, ...] = ()
     if hold.relapse:
-        caveats += (f"the condition was first met {_at(frame, hold.lost.met_at)}, but did not last",)
+        caveats += (f"the condition was first met {_at(frame, hold.relapse.met_at)}, but did not last",)
     again = [m.t for m in marks if m.answer is Answer.VIOLATED and m.t > start]
     if brief := [t for t in again if t < frame.disturbed]:
         caveats += (f"the condition failed again in {len(brief)} samples, first {_at(frame, brief[0])}",)
