@@ -127,7 +127,9 @@ class Churn(Fault, Targets, kind="churn", short="leave", timed=True):
         ``draws`` holds each node's event times in seconds from the step's start, under ``leave`` and
         ``join``. Repeated events use ``leave 2``, ``join 2`` and so on.
         """
-        members = select(self, replace(pool, absent=frozenset()))
+        selected = select(self, replace(pool, absent=frozenset()))
+        clients = {names[0]: names for names in pool.participants.split(selected)}
+        members = list(clients)
         left = pool.left or frozenset()
         waiting = [n for n in members if n in pool.absent - left]
         present = [n for n in members if n not in pool.absent]
@@ -137,7 +139,11 @@ class Churn(Fault, Targets, kind="churn", short="leave", timed=True):
         self._check_capacity(leaves, joins, len(present), len(gone) + len(waiting), pool)
         drawing = _ScheduleBuilder(pool, present, gone, waiting)
         drawing.run(self._waves(leaves, joins, pool), self._rates(leaves, joins, pool))
-        return Chosen(in_order(drawing.touched(), pool), draws=drawing.draws)
+        draws = {
+            event: {client: at for name, at in times.items() for client in clients[name]}
+            for event, times in drawing.draws.items()
+        }
+        return Chosen(in_order((n for name in drawing.touched() for n in clients[name]), pool), draws=draws)
 
     def _check_capacity(self, leaves: int, joins: int, present: int, free: int, pool: Pool) -> None:
         """Reject counts that exceed the available nodes. ``free`` counts departed and waiting nodes."""
@@ -230,7 +236,8 @@ class _ScheduleBuilder:
     def __post_init__(self) -> None:
         self._stake = {n.name: Fraction(str(n.stake)) for n in self.pool.nodes}
         left = self.pool.left or frozenset()
-        there = [n for n in self._stake if n not in self.pool.absent or n in left]
+        participants, left = self.pool.participants, frozenset(self.pool.participants.whole(left))
+        there = participants.representatives(n for n in self._stake if n not in self.pool.absent or n in left)
         self._total = sum((self._stake[n] for n in there), Fraction(0))
         self._run = sum((self._stake[n] for n in there if n not in left), Fraction(0))
         self._quorum = Fraction(self.pool.quorum).limit_denominator(1000)

@@ -12,7 +12,8 @@ class Eclipse(Fault, Targets, kind="eclipse"):
     """Simulates an eclipse attack: each target can reach only the nodes in ``peers``.
 
     Links between other nodes are not affected. Two targets reach each other only if both are in ``peers``.
-    The step's sides are named ``peers`` and ``rest`` (all other nodes).
+    The step's sides are named ``peers`` and ``rest`` (all other nodes). A client keeps the links to its
+    partners in a participant.
     """
 
     peers: SetField
@@ -21,7 +22,7 @@ class Eclipse(Fault, Targets, kind="eclipse"):
     def choose(self, pool: Pool) -> Chosen:
         """Select the targets and the sides ``peers`` and ``rest``."""
         targets = select(self, pool)
-        hit = set(targets)
+        hit = set(pool.participants.whole(targets))
         peers = select(self.peers, pool, avoid_busy=False)
         rest = tuple(n for n in pool.members if n not in hit and n not in peers)
         if set(peers) == set(pool.names):
@@ -35,7 +36,7 @@ class Eclipse(Fault, Targets, kind="eclipse"):
         """Cut all links between the targets and the nodes outside ``peers``."""
         peers = set(hit.chosen.sides["peers"])
         hidden = [n for n in model.nodes if n not in peers]
-        return model.with_cut(hit.targets(), hidden).with_cut(hidden, hit.targets())
+        return hit.cut_off(model, hidden)
 
     def side_names(self) -> frozenset[str]:
         """Return the names of the fault's node sets: the attacker's ``peers``, and the ``rest``."""

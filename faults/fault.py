@@ -18,6 +18,7 @@ from faults.fields import Targets, Values
 from faults.graph_targets import selector_graphs
 from faults.model import NetworkModel
 from faults.node_pool import ChoiceError, NodeInfo, Pool, Undecided, in_order
+from faults.participants import Participants
 from faults.plugins import PluginError
 from faults.registry import LazyRegistry, Registry
 from faults.select import select
@@ -52,6 +53,8 @@ class Chosen:
     targets: tuple[str, ...]
     sides: Mapping[str, tuple[str, ...]] = field(default_factory=dict)
     draws: Mapping[str, Mapping[str, float]] = field(default_factory=dict)
+    participants: Participants = field(default_factory=Participants, kw_only=True, compare=False, repr=False)
+    """The network's participants; set by the planner. Use ``external_links`` to spare their own links."""
 
 
 @dataclass(frozen=True)
@@ -69,6 +72,13 @@ class Hit:
     def targets(self) -> tuple[str, ...]:
         """Return the target nodes to which the fault currently applies, for faults that act on nodes."""
         return tuple(t for t in self.chosen.targets if self.includes(t))
+
+    def cut_off(self, model: NetworkModel, others: Sequence[str]) -> NetworkModel:
+        """Cut the active targets from ``others`` in both directions, but not from their own partners."""
+        targets, links = self.targets(), self.chosen.participants.external_links
+        for sources, receivers in (*links(targets, others), *links(others, targets)):
+            model = model.with_cut(sources, receivers)
+        return model
 
 
 class Fault(Values):

@@ -397,6 +397,20 @@ NamesField = Annotated[
 ]
 
 
+def participant_name(value: Any) -> Any:
+    """Return the canonical name of a participant: ``2`` and ``"02"`` are both ``"2"``."""
+    text = str(value) if type(value) is int else value
+    return text.lstrip("0") or "0" if isinstance(text, str) and text.isdecimal() else text
+
+
+_PARTICIPANT = {"type": ["integer", "string"]}
+ParticipantsField = Annotated[
+    tuple[str, ...],
+    BeforeValidator(lambda v: tuple(map(participant_name, as_list(v)))),
+    WithJsonSchema({"anyOf": [_PARTICIPANT, {"type": "array", "items": _PARTICIPANT}]}),
+]
+
+
 class Values(BaseModel):
     """Base of all scenario models. Instances are frozen, and unknown keys are rejected."""
 
@@ -447,8 +461,9 @@ CriterionField = Annotated[
 class Targets(Values):
     """Selects the nodes that a fault or predicate applies to.
 
-    The filters apply in this order: ``of``, ``zone``, ``host``, ``label``, ``where``, ``but``, ``pick``. A
-    field that takes a node selector accepts a mapping of these fields, or just the value of ``of``.
+    The filters apply in this order: ``of``, ``zone``, ``host``, ``label``, ``participant``, ``where``,
+    ``but``, ``pick``. A field that takes a node selector accepts a mapping of these fields, or just the value
+    of ``of``.
     """
 
     of: NamesField | None = None
@@ -461,12 +476,16 @@ class Targets(Values):
     """Keeps only nodes on these hosts."""
     label: dict[str, str] | None = None
     """Keeps only nodes that have all these labels."""
+    participant: ParticipantsField | None = None
+    """Keeps only the clients of these participants: ``2`` or ``[1, 2]``."""
     where: BoundField | None = None
     """Keeps only nodes whose fact satisfies this comparison at the time of selection."""
     but: NamesField | None = None
     """Excludes these nodes. It accepts the same names as ``of``."""
     pick: AmountField | None = None
-    """Number of matching nodes to choose at random, determined by the seed. Default: all."""
+    """Number of matching nodes to choose at random, determined by the seed. If the network declares
+    ``participants``, it counts participants and takes all their matching clients. Default: all.
+    """
     by: CriterionField | None = None
     """With ``stake``, measures percentages and keywords such as ``minority`` by stake, not by node count.
     With ``degree`` or ``betweenness``, ``pick`` takes the most central nodes of the live peer graph.

@@ -11,19 +11,18 @@ from faults.select import select
 class Isolate(Fault, Targets, kind="isolate", short="of"):
     """Cuts each target off from all other nodes, including other targets, in both directions.
 
-    The remaining nodes form the side ``STEP.rest``.
+    The remaining nodes form the side ``STEP.rest``. The clients of a participant stay linked to each other.
     """
 
     def choose(self, pool: Pool) -> Chosen:
         """Select the targets. All other nodes form the side ``rest``."""
         targets = select(self, pool)
-        hit = set(targets)
+        hit = set(pool.participants.whole(targets))
         return Chosen(targets, {"rest": tuple(n for n in pool.members if n not in hit)})
 
     def effect(self, model: NetworkModel, hit: Hit) -> NetworkModel:
         """Cut all links from and to the targets."""
-        targets = hit.targets()
-        return model.with_cut(targets, model.nodes).with_cut(model.nodes, targets)
+        return hit.cut_off(model, model.nodes)
 
     def side_names(self) -> frozenset[str]:
         """Return ``rest``, the name of the partition side that holds all nodes that are not isolated."""

@@ -19,6 +19,7 @@ class Link(Shape, LinkSetFault, Targets, kind="link"):
 
     Select links with ``from`` and ``to``, with ``between``, or with target fields, which select all links to
     and from the targets. For the links within one set, write ``between: [X, X]``. The default is all links.
+    Links inside a participant are affected only if the two sets have no layer in common.
 
     All values apply per direction: ``delay: 50ms`` in both directions adds 100 ms to a round trip. The fault
     combines with ``network.links`` and with other faults: delays and jitters add up, probabilities are
@@ -69,7 +70,8 @@ class Link(Shape, LinkSetFault, Targets, kind="link"):
         """Return the links of the active targets. A link between two targets follows its sender."""
         inside = frozenset(hit.targets())
         others = frozenset(model.nodes) - frozenset(hit.chosen.targets)
-        return [(inside, frozenset(model.nodes)), (others, inside)]
+        links = hit.chosen.participants.external_links
+        return [*links(inside, model.nodes), *links(others, inside)]
 
     def harmed(self, chosen: Chosen) -> tuple[str, ...]:
         """Return the nodes that count towards the blast radius: the targets, or the smaller node set."""

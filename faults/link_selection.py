@@ -12,16 +12,16 @@ from pydantic import Field
 
 from faults.fault import ChoiceError, Chosen, Fault, Hit, Pool, Unit
 from faults.fields import SetField
+from faults.participants import Links as Links
+from faults.participants import Participants
 from faults.select import describe, select
-
-Links = tuple[frozenset[str], frozenset[str]]
-"""Every directed link from a node of the first set to another node of the second."""
 
 
 class LinkSetFault(Fault):
     """Base of faults on the links from one set of nodes to another, or between two in both directions.
 
     Each set is a name, a list or a mapping of target fields. Sides: ``from`` and ``to``, or ``a`` and ``b``.
+    Links inside a participant are affected only if the two sets have no layer in common.
     """
 
     undated: ClassVar[bool] = True
@@ -54,9 +54,10 @@ class LinkSetFault(Fault):
         """Return the links as (from, to). With ``between``, each pair appears once."""
         one, two = chosen.sides.values()
         links: dict[Unit, None] = {}
+        key = chosen.participants.key if chosen.participants.spares_internal_links(one, two) else str
         for a in one:
             for b in two:
-                if a != b and not (self.between is not None and (b, a) in links):
+                if key(a) != key(b) and not (self.between is not None and (b, a) in links):
                     links[(a, b)] = None
         return tuple(links)
 
@@ -64,7 +65,7 @@ class LinkSetFault(Fault):
         """Return the currently faulted links as non-overlapping entries."""
         one, two = (frozenset(side) for side in hit.chosen.sides.values())
         if hit.units is None:
-            return bidirectional_links(one, two) if self.between is not None else [(one, two)]
+            return links_between(one, two, hit.chosen.participants, both_ways=self.between is not None)
         by_source: dict[str, set[str]] = {}
         for a, b in (u for u in hit.units if isinstance(u, tuple)):
             by_source.setdefault(a, set()).add(b)
@@ -74,11 +75,22 @@ class LinkSetFault(Fault):
 
     def harmed(self, chosen: Chosen) -> tuple[str, ...]:
         """Return the nodes that count towards the blast radius: the smaller of the two node sets."""
-        return min(chosen.sides.values(), key=len)
+        return min(chosen.sides.values(), key=chosen.participants.count)
 
     def side_names(self) -> frozenset[str]:
         """Return the names by which other steps refer to the fault's two node sets."""
         return frozenset({"a", "b"} if self.between is not None else {"from", "to"})
+
+
+def links_between(
+    one: Iterable[str], two: Iterable[str], participants: Participants, *, both_ways: bool
+) -> list[Links]:
+    """Return the links between two sets. Those inside a participant are included only if the sets ask."""
+    a, b = frozenset(one), frozenset(two)
+    links = bidirectional_links(a, b) if both_ways else [(a, b)]
+    if not participants.spares_internal_links(a, b):
+        return links
+    return [external for pair in links for external in participants.external_links(*pair)]
 
 
 def bidirectional_links(one: Iterable[str], two: Iterable[str]) -> list[Links]:

@@ -5,7 +5,10 @@ from __future__ import annotations
 import random
 from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field
+from functools import cached_property
 from typing import Any
+
+from faults.participants import Participants
 
 Adjacency = Mapping[str, frozenset[str]]
 """The neighbors of each running node."""
@@ -29,6 +32,12 @@ class NodeInfo:
     """Whether Seatrial or the node's supervisor can restart it."""
     helper: bool = False
     """Whether it belongs to a helper group, which is selected only by name."""
+    participant: str = field(default="", kw_only=True)
+    """The participant of which it is a client, if any. Every client carries the participant's ``stake``."""
+    consensus: bool = field(default=False, kw_only=True)
+    """Whether its layer is declared to carry the votes."""
+    partners: Mapping[str, str] = field(default_factory=dict, kw_only=True, compare=False, repr=False)
+    """Group → the participant's only node in that group, for ``$GROUP.VARIABLE``."""
 
 
 @dataclass(frozen=True)
@@ -62,6 +71,11 @@ class Pool:
     def names(self) -> tuple[str, ...]:
         """All nodes' names, in the network's order."""
         return tuple(n.name for n in self.nodes)
+
+    @cached_property
+    def participants(self) -> Participants:
+        """The nodes by participant."""
+        return Participants(self.nodes)
 
     @property
     def members(self) -> tuple[str, ...]:

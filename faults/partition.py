@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from fractions import Fraction
+from itertools import chain
 from typing import TYPE_CHECKING, Annotated, Any, Literal
 
 from pydantic import (
@@ -33,7 +34,7 @@ from faults.fields import (
 )
 from faults.graph_targets import minimum_cut
 from faults.model import NetworkModel
-from faults.select import amount_to_count, by_stake, describe, select, split_proportionally
+from faults.select import amount_to_count, by_stake, describe, select, selected_layers, split_proportionally
 
 Shape = Literal["halves", "thirds", "minority", "bridge", "majorities_ring", "random", "zones", "min_cut"]
 LETTERS = "abcdefghijklmnopqrstuvwxyz"
@@ -104,6 +105,9 @@ class Partition(Fault, Targets, kind="partition", short="shape"):
     after the zone. ``bridge`` has ``a``, ``b``, and the side ``bridge``, which reaches both. In
     ``majorities_ring``, every node reaches a different majority. ``min_cut`` has ``small`` and ``big``, and
     cuts the fewest edges that split the live peer graph.
+
+    Sides consist of whole participants: a client follows its partners, unless ``sides`` or its zone places it
+    elsewhere. If ``of`` covers only some layers, the clients of the other layers reach every side.
     """
 
     shape: Shape | None = None
@@ -144,26 +148,40 @@ class Partition(Fault, Targets, kind="partition", short="shape"):
 
     def choose(self, pool: Pool) -> Chosen:
         """Select the sides, whose members are the targets. Partitions may overlap."""
-        base = select(self, pool, avoid_busy=self.pick is not None)
+        participants = pool.participants
+        base = participants.representatives(select(self, pool, avoid_busy=self.pick is not None))
+        layers = selected_layers(self, pool) or frozenset(participants.layers)
+        spared = {n for n in pool.members if participants.layer(n) not in {"", *layers}}
+
+        def clients(names: Iterable[str]) -> list[str]:
+            return [n for n in participants.whole(names) if n not in spared]
+
         if self.shape == "majorities_ring":
-            return self._ring(base, pool)
+            return self._ring(base, clients, pool)
         bridge: tuple[str, ...] = ()
         if self.shape == "bridge":
             bridge = self._bridge(base, pool)
-            base = tuple(n for n in base if n not in bridge)
+            base = [n for n in base if n not in participants.whole(bridge)]
+        if self.shape == "zones":
+            base = clients(base)
         sides = (
             self._explicit_sides(base, pool) if self.sides is not None else self._sides_from_shape(base, pool)
         )
         for name, members in sides.items():
             if not members:
-                raise ChoiceError(f"side '{name}' would be empty ({len(base)} nodes to partition)")
-        placed = {n for members in sides.values() for n in members} | set(bridge)
-        outside = [n for n in pool.members if n not in placed]
-        bridge += tuple(n.name for n in pool.nodes if n.helper and n.name not in placed)
-        bridge += self._assign_others(outside, sides, pool)
-        ordered = {name: in_order(members, pool) for name, members in sides.items()}
-        if bridge:
-            ordered[BRIDGE] = in_order(bridge, pool)
+                raise ChoiceError(
+                    f"side '{name}' would be empty ({len(base)} {participants.noun} to partition)"
+                )
+        placed = {*participants.whole(chain(bridge, *sides.values())), *spared}
+        outside = participants.representatives(n for n in pool.members if n not in placed)
+        self._assign_others(outside, sides, pool)
+        placed = set(chain(bridge, *sides.values()))
+        ordered = {}
+        for name, members in sides.items():
+            ordered[name] = in_order([*members, *(n for n in clients(members) if n not in placed)], pool)
+            placed.update(ordered[name])
+        if unplaced := in_order([*bridge, *(n for n in pool.names if n not in placed)], pool):
+            ordered[BRIDGE] = unplaced
         return Chosen(in_order((n for name in sides for n in ordered[name]), pool), ordered)
 
     def graphs_needed(self) -> frozenset[str]:
@@ -211,7 +229,8 @@ class Partition(Fault, Targets, kind="partition", short="shape"):
                 taken[node] = name
         amounts = {name: a for name, a in self.sides.items() if isinstance(a, Amount) and a.kind != "rest"}
         shares = [Fraction(str(a.value)) / 100 for a in amounts.values() if a.kind == "percent"]
-        left = [n for n in base if n not in taken]
+        named = set(pool.participants.whole(taken))
+        left = [n for n in base if n not in named]
         if not sets and len(shares) == len(self.sides) and sum(shares) == 1:
             return dict(
                 zip(
@@ -224,7 +243,8 @@ class Partition(Fault, Targets, kind="partition", short="shape"):
             left = [n for n in left if n not in drawn[name]]
         rest = next((name for name in self.sides if name not in sets and name not in amounts), None)
         if rest is None and left and amounts:
-            raise ChoiceError(f"{len(left)} of {len(base)} nodes would be on no side: make one side 'rest'")
+            noun = pool.participants.noun
+            raise ChoiceError(f"{len(left)} of {len(base)} {noun} would be on no side: make one side 'rest'")
         return {
             name: sets.get(name) or drawn.get(name) or (left if name == rest else []) for name in self.sides
         }
@@ -238,43 +258,43 @@ class Partition(Fault, Targets, kind="partition", short="shape"):
         count = amount_to_count(amount, len(base), pool.quorum)
         if count > len(order):
             raise ChoiceError(
-                f"a side of {amount} needs {count} nodes, and only {len(order)} of {describe(self)} are left"
+                f"a side of {amount} needs {count} {pool.participants.noun}, and only {len(order)} of "
+                f"{describe(self)} are left"
             )
         return order[:count]
 
-    def _assign_others(
-        self, outside: Sequence[str], sides: dict[str, list[str]], pool: Pool
-    ) -> tuple[str, ...]:
-        """Assign the nodes outside ``of`` according to ``others``, and return the bridge nodes."""
+    def _assign_others(self, outside: Sequence[str], sides: dict[str, list[str]], pool: Pool) -> None:
+        """Add the nodes outside ``of`` to the sides, according to ``others``."""
         if self.others == "bridge" or not outside:
-            return tuple(outside)
+            return
         if self.others == "rest":
             sides[list(sides)[-1]] = [*sides[list(sides)[-1]], *outside]
-            return ()
-        whole = sum(len(members) for members in sides.values())
-        parts = [Fraction(len(members), whole) for members in sides.values()]
+            return
+        sizes = [pool.participants.count(members) for members in sides.values()]
+        parts = [Fraction(size, sum(sizes)) for size in sizes]
         for name, more in zip(list(sides), split_proportionally(outside, parts, pool.rng), strict=True):
             sides[name] = [*sides[name], *more]
-        return ()
 
     def _weights(self, pool: Pool) -> Mapping[str, float] | None:
         return {n.name: n.stake for n in pool.nodes} if self.by == "stake" else None
 
-    def _ring(self, base: Sequence[str], pool: Pool) -> Chosen:
+    def _ring(self, base: Sequence[str], clients: Callable[[Iterable[str]], list[str]], pool: Pool) -> Chosen:
         """Shuffle the nodes into side ``ring``, where each node and its neighbours form a majority."""
         if len(base) < 4:
-            raise ChoiceError(f"a ring of majorities needs at least 4 nodes, not {len(base)}")
+            raise ChoiceError(
+                f"a ring of majorities needs at least 4 {pool.participants.noun}, not {len(base)}"
+            )
         order = list(base)
         pool.rng.shuffle(order)
-        sides = {RING: tuple(order)}
-        outside = tuple(n for n in pool.names if n not in set(base))
-        return Chosen(in_order(base, pool), sides | ({BRIDGE: outside} if outside else {}))
+        ring = tuple(clients(order))
+        outside = in_order(set(pool.names).difference(ring), pool)
+        return Chosen(in_order(ring, pool), {RING: ring} | ({BRIDGE: outside} if outside else {}))
 
     def effect(self, model: NetworkModel, hit: Hit) -> NetworkModel:
         """Cut the active nodes from all nodes on other sides, whether active or not."""
         sides = hit.chosen.sides
         if RING in sides:
-            return _cut_ring(model, sides[RING], hit)
+            return _cut_ring(model, hit.chosen.participants.split(sides[RING]), hit)
         placed = {name: members for name, members in sides.items() if name != BRIDGE}
         for name, members in placed.items():
             mine = [n for n in members if hit.includes(n)]
@@ -289,7 +309,7 @@ class Partition(Fault, Targets, kind="partition", short="shape"):
         if RING in chosen.sides:
             return chosen.targets
         sides = [members for name, members in chosen.sides.items() if name != BRIDGE]
-        largest = max(sides, key=len)
+        largest = max(sides, key=chosen.participants.count)
         return tuple(n for n in chosen.targets if n not in set(largest))
 
     def side_names(self) -> frozenset[str] | None:
@@ -323,13 +343,13 @@ def _zones(base: Sequence[str], pool: Pool) -> dict[str, list[str]]:
     return sides
 
 
-def _cut_ring(model: NetworkModel, order: Sequence[str], hit: Hit) -> NetworkModel:
+def _cut_ring(model: NetworkModel, order: Sequence[Sequence[str]], hit: Hit) -> NetworkModel:
     size = len(order)
     reach = (size // 2 + 1) // 2  # neighbours on each side: 2 * reach + 1 is the least odd majority
-    for i, node in enumerate(order):
-        if hit.includes(node):
-            far = [order[(i + d) % size] for d in range(reach + 1, size - reach)]
-            model = model.with_cut([node], far)
+    for i, clients in enumerate(order):
+        if active := [n for n in clients if hit.includes(n)]:
+            far = [n for d in range(reach + 1, size - reach) for n in order[(i + d) % size]]
+            model = model.with_cut(active, far)
             if hit.units is not None:
-                model = model.with_cut(far, [node])
+                model = model.with_cut(far, active)
     return model

@@ -1,7 +1,8 @@
 """Target selection for all faults: target fields, a node pool and a seeded generator give names.
 
-The fields filter in this order: of, zone, host, label, where, but, pick. Unstarted nodes and the targets of
-an overlapping step of the same kind are excluded, unless they are selected by node name or by step name.
+The fields filter in this order: of, zone, host, label, participant, where, but, pick. Unstarted nodes and the
+targets of an overlapping step of the same kind are excluded, unless they are selected by node name or by step
+name. Amounts count participants.
 """
 
 from __future__ import annotations
@@ -59,13 +60,18 @@ def select(wanted: Targets, pool: Pool, *, avoid_busy: bool = True) -> tuple[str
 def _pick(
     wanted: Targets, nodes: Sequence[NodeInfo], named: frozenset[str], busy: frozenset[str], pool: Pool
 ) -> tuple[str, ...]:
-    """Pick nodes at random: free nodes first, then busy nodes that were named explicitly.
+    """Pick participants at random: free ones first, then busy ones that were named explicitly.
 
     The amount is relative to all of ``nodes``.
     """
     assert wanted.pick is not None
-    free = [n for n in nodes if n.name not in busy]
-    taken = [n for n in nodes if n.name in busy and n.name in named]
+    participants, noun = pool.participants, pool.participants.noun
+    matching = {n.name: n for n in nodes}
+    clients = {participants.representatives(names)[0]: names for names in participants.split(matching)}
+    nodes = [matching[name] for name in clients]
+    occupied = {name: busy.intersection(names) for name, names in clients.items()}
+    free = [n for n in nodes if not occupied[n.name]]
+    taken = [n for n in nodes if occupied[n.name] and occupied[n.name] <= named]
     pool.rng.shuffle(free)
     pool.rng.shuffle(taken)
     candidates = free + taken
@@ -74,23 +80,23 @@ def _pick(
     else:
         count = amount_to_count(wanted.pick, len(nodes), pool.quorum)
         if count > len(nodes):
-            raise ChoiceError(f"{describe(wanted)}: there are only {len(nodes)} nodes to pick from")
+            raise ChoiceError(f"{describe(wanted)}: there are only {len(nodes)} {noun} to pick from")
         if count > len(candidates):
             raise ChoiceError(
-                f"{describe(wanted)}: only {len(candidates)} of {len(nodes)} nodes are not already targeted "
-                "by an overlapping step of the same kind"
+                f"{describe(wanted)}: only {len(candidates)} of {len(nodes)} {noun} are not already "
+                "targeted by an overlapping step of the same kind"
             )
         # An invalid count is reported below, without waiting for a graph.
         invalid = count == 0 or count == len(nodes) > 1
         chosen = [n.name for n in candidates[:count]] if invalid else _take(wanted, candidates, count, pool)
     if not chosen:
-        raise ChoiceError(f"{describe(wanted)}: {wanted.pick} of {len(nodes)} nodes rounds to zero nodes")
+        raise ChoiceError(f"{describe(wanted)}: {wanted.pick} of {len(nodes)} {noun} rounds to zero {noun}")
     if len(chosen) == len(nodes) > 1:
         raise ChoiceError(
-            f"{describe(wanted)}: 'pick' selects all {len(nodes)} nodes: omit 'pick' to target all nodes"
+            f"{describe(wanted)}: 'pick' selects all {len(nodes)} {noun}: omit 'pick' to target all nodes"
         )
-    kept = set(chosen)
-    return tuple(n.name for n in nodes if n.name in kept)
+    kept = {client for name in chosen for client in clients[name]}
+    return tuple(name for name in matching if name in kept)
 
 
 def _take(wanted: Targets, candidates: Sequence[NodeInfo], count: int | None, pool: Pool) -> list[str]:
@@ -234,6 +240,11 @@ def _format_names(names: Iterable[str]) -> str:
     return names[0] if len(names) == 1 else f"[{', '.join(names)}]"
 
 
+def selected_layers(wanted: Targets, pool: Pool) -> frozenset[str]:
+    """Return the layers that the field ``of`` covers. Raises ChoiceError."""
+    return frozenset(map(pool.participants.layer, _resolve_names(wanted.of or ("nodes",), pool)[1])) - {""}
+
+
 def _resolve_names(words: Sequence[str], pool: Pool) -> tuple[frozenset[str], frozenset[str]]:
     """Resolve selectors to (nodes given by node name or step name, all matching nodes)."""
     groups: dict[str, list[str]] = {}
@@ -267,6 +278,7 @@ def _matches(node: NodeInfo, wanted: Targets) -> bool:
     return (
         (wanted.zone is None or node.zone in wanted.zone)
         and (wanted.host is None or node.host in wanted.host)
+        and (wanted.participant is None or node.participant in wanted.participant)
         and (wanted.label is None or all(node.labels.get(k) == v for k, v in wanted.label.items()))
     )
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Sequence
+from itertools import chain
 from typing import Any
 
 from faults.fault import ChoiceError, Chosen, Fault, Hit, NodeInfo, Pool, Unit, in_order
@@ -45,14 +46,18 @@ class Twins(Fault, kind="twins", timed=True):
     def choose(self, pool: Pool) -> Chosen:
         """Split the other nodes at random. The targets are the originals, followed by their twins."""
         twins = tuple(self.pairs(pool.nodes))
-        others = [name for name in pool.members if name not in {*self.of, *twins, *pool.absent}]
+        originals = [
+            name for name in pool.participants.whole(self.of) if name in self.of or name not in pool.absent
+        ]
+        placed = {*originals, *twins, *pool.absent}
+        others = pool.participants.split(name for name in pool.members if name not in placed)
         if len(others) < 2:
             raise ChoiceError("twins need at least two other nodes, one for each side: shorten 'of'")
         pool.rng.shuffle(others)
         half = len(others) // 2
         sides = {
-            "a": in_order([*self.of, *others[:half]], pool),
-            "b": in_order([*twins, *others[half:]], pool),
+            "a": in_order(chain(originals, *others[:half]), pool),
+            "b": in_order(chain(twins, *others[half:]), pool),
         }
         return Chosen((*self.of, *twins), sides)
 

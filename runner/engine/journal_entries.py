@@ -113,6 +113,10 @@ def _node(node: NodeInfo, *, grace_s: float | None, waits: bool) -> Node:
     }
     if node.helper:
         fields["helper"] = True
+    if node.participant:
+        fields["participant"] = node.participant
+    if node.consensus:
+        fields["consensus"] = True
     if waits:
         fields["waits"] = True
     return fields if grace_s is None else {**fields, "ready": True, "grace_s": grace_s}

@@ -44,6 +44,7 @@ each part.
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, ClassVar, Protocol, Self
@@ -151,6 +152,7 @@ class Driver(Protocol):
 def describe_nodes(network: Network) -> tuple[NodeInfo, ...]:
     """Return the nodes of a network description in order, without addresses."""
     out: list[NodeInfo] = []
+    partners = _partners(network)
     for group in network.groups:
         for i, name in enumerate(group.members):
             one = NodeInfo(
@@ -163,9 +165,22 @@ def describe_nodes(network: Network) -> tuple[NodeInfo, ...]:
                 labels=group.labels[i] if group.labels else {},
                 comes_back=name not in group.stay_down,
                 helper=group.helper,
+                participant=group.participants[i] if group.participants else "",
+                consensus=group.consensus,
+                partners=partners[group.participants[i]] if group.participants else {},
             )
             out.append(one)
     return tuple(out)
+
+
+def _partners(network: Network) -> dict[str, dict[str, str]]:
+    """Return each participant's node in every group in which it has exactly one."""
+    found: dict[str, dict[str, str]] = {}
+    for group in network.groups:
+        sizes = Counter(group.participants)
+        for number, name in zip(group.participants, group.members, strict=False):
+            found.setdefault(number, {}).update({group.name: name} if sizes[number] == 1 else {})
+    return found
 
 
 def group_of(network: Network, name: str) -> Group:

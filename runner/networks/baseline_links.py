@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from random import Random
 
 from faults.fault import ChoiceError, NodeInfo, Pool
-from faults.link_selection import bidirectional_links
+from faults.link_selection import links_between
 from faults.model import LinkCondition, LinkRule
 from faults.select import select
 from runner.networks.description import Links
@@ -45,7 +45,8 @@ def _of_item(item: Links, nodes: Sequence[NodeInfo]) -> list[LinkRule]:
     pool = Pool(tuple(nodes), Random(0))
     one, two = (select(side, pool) for side in item.between)
     condition = item.condition()
-    return [LinkRule(sources, targets, condition) for sources, targets in bidirectional_links(one, two)]
+    links = links_between(one, two, pool.participants, both_ways=True)
+    return [LinkRule(sources, targets, condition) for sources, targets in links]
 
 
 def _of_regions(known: RegionSet, nodes: Sequence[NodeInfo]) -> list[LinkRule]:

@@ -1,20 +1,23 @@
 """Variables in node commands: ``$name $address $index $offset $zone $stake $data $run``.
 
 Commands can also use ``$port_NAME``, values stored by ``save``, a group's ``lists``, and another node's
-variables, such as ``$boot.id``. ``$$`` is a literal dollar sign. The module is pure.
+variables, such as ``$boot.id``. A client has ``$participant``, and its partners' variables, such as
+``$el.address``. ``$(…)`` is arithmetic, and ``$$`` is a literal dollar sign. The module is pure.
 """
 
 from __future__ import annotations
 
 import difflib
 import re
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 
-from faults.fault import NodeInfo
-from faults.fields import Targets
-from runner.networks.description import Group
+from faults.fault import ChoiceError, NodeInfo
+from faults.fields import Targets, participant_name
+from runner.networks import arithmetic
+from runner.networks.description import Group, NodeList
 
-_REFERENCE = re.compile(r"\$(?:\$|([a-z][a-z0-9_-]*)(?:\.([a-z][a-z0-9_]*))?)")
+_REFERENCE = re.compile(r"\$(?:\$|([a-z][a-z0-9_-]*)(?:\.([a-z][a-z0-9_]*))?)|" + arithmetic.EXPRESSION)
+_SELECTOR_FIELDS = ("of", "but", "zone", "participant")
 
 
 class UnknownVariable(ValueError):
@@ -24,7 +27,10 @@ class UnknownVariable(ValueError):
 def node_variables(
     node: NodeInfo, *, run: str, data: str, ports: Mapping[str, int], saved: Mapping[str, str]
 ) -> dict[str, str]:
-    """Return a node's variables: its attributes, its ports and the values stored by ``save``."""
+    """Return a node's variables: its attributes, its ports and the values stored by ``save``.
+
+    The key ``GROUP.`` holds the name of the node's partner in that group.
+    """
     own = {
         "name": node.name,
         "address": node.address,
@@ -35,6 +41,8 @@ def node_variables(
         "data": data,
         "run": run,
     }
+    if node.participant:
+        own |= {"participant": node.participant, **{f"{g}.": name for g, name in node.partners.items()}}
     return {**own, **{f"port_{k}": str(v) for k, v in ports.items()}, **saved}
 
 
@@ -46,8 +54,16 @@ def substitute(text: str, values: Mapping[str, str], others: Mapping[str, Mappin
 
     def put(match: re.Match[str]) -> str:
         name, part = match[1], match[2]
+        if match["arithmetic"] is not None:
+            return _compute(match["arithmetic"], values, others)
         if name is None:
             return "$"
+        if part is not None and values.get(f"{name}.") in others:
+            partner = others[values[f"{name}."]]
+            if part in partner:
+                return partner[part]
+            if name not in values:
+                raise UnknownVariable(f"unknown variable '${name}.{part}'{_suggestion(part, partner)}")
         if part is not None and name in others:
             if part in others[name]:
                 return others[name][part]
@@ -57,6 +73,17 @@ def substitute(text: str, values: Mapping[str, str], others: Mapping[str, Mappin
         raise UnknownVariable(f"unknown variable '${name}'{_suggestion(name, [*values, *others])}")
 
     return _REFERENCE.sub(put, text)
+
+
+def _compute(text: str, values: Mapping[str, str], others: Mapping[str, Mapping[str, str]]) -> str:
+    """Expand ``$(text)``. Anything but arithmetic over the node's variables is left for a shell."""
+    tree = arithmetic.parse(text)
+    if tree is None or not all(name in values for name in arithmetic.variables(tree)):
+        return f"$({substitute(text, values, others)})"
+    try:
+        return str(arithmetic.evaluate(tree, values))
+    except ValueError as error:
+        raise UnknownVariable(f"cannot compute '$({text})': {error}") from None
 
 
 def substitute_all(
@@ -71,12 +98,75 @@ def expand_lists(
 ) -> dict[str, str]:
     """Expand the group's ``lists`` into comma-separated strings, one item per selected node.
 
-    ``choose`` resolves target fields to node names.
+    ``choose`` resolves target fields to node names. Lists that differ by node are left to ``NodeLists``.
     """
     return {
         name: ",".join(substitute(one.each, everyone[n], everyone) for n in choose(one))
         for name, one in group.lists.items()
+        if not differs_by_node(one)
     }
+
+
+def differs_by_node(one: NodeList) -> bool:
+    """Return whether a list's selector uses the variables of the node that receives the list."""
+    return any("$" in word for key in _SELECTOR_FIELDS for word in getattr(one, key) or ())
+
+
+def listed_nodes(
+    one: NodeList,
+    node: str,
+    everyone: Mapping[str, Mapping[str, str]],
+    choose: Callable[[Targets], Sequence[str]],
+) -> Sequence[str]:
+    """Return the nodes in a list for ``node``. Only ``but`` may leave the list empty.
+
+    Raises UnknownVariable and ChoiceError.
+    """
+    fields = {
+        key: tuple(substitute_all(words, everyone[node], everyone))
+        for key in _SELECTOR_FIELDS
+        if (words := getattr(one, key))
+    }
+    if "participant" in fields:
+        fields["participant"] = tuple(map(participant_name, fields["participant"]))
+    own = one.model_copy(update=fields)
+    try:
+        return choose(own)
+    except ChoiceError:
+        if own.but and set(choose(own.model_copy(update={"but": None}))) <= set(choose(Targets(of=own.but))):
+            return ()
+        raise
+
+
+class NodeLists(Mapping[str, str]):
+    """The lists that differ by node, for one node. They are expanded on use, because each takes O(nodes)."""
+
+    def __init__(
+        self,
+        group: Group,
+        node: str,
+        everyone: Mapping[str, Mapping[str, str]],
+        choose: Callable[[Targets], Sequence[str]],
+    ) -> None:
+        self._lists = {name: one for name, one in group.lists.items() if differs_by_node(one)}
+        self._node, self._everyone, self._choose = node, everyone, choose
+
+    def __getitem__(self, name: str) -> str:
+        one, everyone = self._lists[name], self._everyone
+        try:
+            nodes = listed_nodes(one, self._node, everyone, self._choose)
+        except ChoiceError as error:
+            raise UnknownVariable(f"list '${name}' of {self._node}: {error}") from None
+        return ",".join(substitute(one.each, everyone[n], everyone) for n in nodes)
+
+    def __contains__(self, name: object) -> bool:
+        return name in self._lists
+
+    def __iter__(self) -> Iterator[str]:
+        return iter(self._lists)
+
+    def __len__(self) -> int:
+        return len(self._lists)
 
 
 def expand_neighbours(
@@ -88,5 +178,5 @@ def expand_neighbours(
 
 
 def _suggestion(word: str, known: Sequence[str] | Mapping[str, str]) -> str:
-    hit = difflib.get_close_matches(word, list(known), 1, 0.6)
+    hit = difflib.get_close_matches(word, [name for name in known if not name.endswith(".")], 1, 0.6)
     return f"; did you mean '${hit[0]}'?" if hit else ""

@@ -71,7 +71,9 @@ class Version(Values):
 class NodeList(Targets):
     """A comma-separated list for use in commands, with one item per selected node.
 
-    ``lists: {peers: {of: nodes, each: $address:7000}}`` defines the variable ``$peers``.
+    ``lists: {peers: {of: nodes, each: $address:7000}}`` defines the variable ``$peers``. The fields ``of``,
+    ``but``, ``zone`` and ``participant`` may use the variables of the node that receives the list:
+    ``but: $name`` leaves out the node itself.
     """
 
     each: Annotated[Argument, Field(min_length=1)]
@@ -156,6 +158,10 @@ class Group:
     images: Mapping[str, str] = field(default_factory=dict, kw_only=True)
     """Version name → its image, for the ``versions`` of deployed containers and pods."""
     helper: bool = field(default=False, kw_only=True)
+    participants: tuple[str, ...] = field(default=(), kw_only=True)
+    """The participant of each member; empty unless the group is a layer of ``network.participants``."""
+    consensus: bool = field(default=False, kw_only=True)
+    """Whether the group is the layer that carries the votes."""
     waits: bool = False
     options: Mapping[str, Any] = field(default_factory=dict)
     """Settings of the built-in network (``use: devnet``), such as its layer time."""

@@ -12,6 +12,7 @@ import random
 import signal
 import subprocess
 import sys
+from collections import ChainMap
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
@@ -138,7 +139,7 @@ class LocalDriver:
                     self._start_group(group, report)
             fingerprints.emit_programs(self._programs(), self._on_event)
             self._setting_up.after_start(report, meanwhile)
-        except command_variables.UnknownVariable as error:
+        except (command_variables.UnknownVariable, ChoiceError) as error:
             raise NetworkError(str(error)) from None
         except LinkError as error:
             raise NetworkError(f"agent request failed: {error}") from None
@@ -207,7 +208,7 @@ class LocalDriver:
     def _select(self, targets: Targets) -> Sequence[str]:
         return select(targets, Pool(tuple(self.nodes), random.Random(0)))
 
-    def _variables(self, *, early: bool = False) -> dict[str, dict[str, str]]:
+    def _variables(self, *, early: bool = False) -> dict[str, Mapping[str, str]]:
         """Return the command variables of every node.
 
         Pass ``early`` during set-up, when ``lists`` may refer to values that have not been saved yet.
@@ -243,7 +244,14 @@ class LocalDriver:
             except command_variables.UnknownVariable:
                 if not early:
                     raise
-        return everyone
+        found: dict[str, Mapping[str, str]] = dict(everyone)
+        for group in self.network.groups:
+            for name in (
+                group.members if any(map(command_variables.differs_by_node, group.lists.values())) else ()
+            ):
+                own: Any = command_variables.NodeLists(group, name, everyone, self._select)
+                found[name] = ChainMap(own, everyone[name])
+        return found
 
     def _argv(self, node: NodeInfo) -> list[str]:
         group = group_of(self.network, node.name)

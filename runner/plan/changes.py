@@ -6,8 +6,9 @@ from bisect import bisect_right
 from collections.abc import Iterable
 from functools import lru_cache
 
+from faults import voting
 from faults.fault import Hit, Unit
-from faults.model import NetworkModel
+from faults.model import NetworkModel, Status
 from faults.twins import Twins
 from runner.plan.membership import event_of, healthy_model
 from runner.plan.model import Plan, PlannedChange, PlannedPhase, PlannedTrial, Span
@@ -101,29 +102,43 @@ def phases(plan: Plan) -> list[PlannedPhase]:
     """Predict the network state between consecutive changes, starting at the steady state.
 
     Components contain only running nodes, and no helpers. A component is ``quorate`` if it holds more than
-    the quorum fraction of the stake of all started nodes. A twin votes with its original's stake.
+    the quorum fraction of the stake of all started participants. A twin votes with its original's stake.
     """
     starts = [0.0, *(at for at in change_times(plan) if at > 0)]
-    stake = {n.name: n.stake for n in plan.nodes}
-    original = twin_originals(plan)
+    participants, original = plan.participants, twin_originals(plan)
     helpers = {n.name for n in plan.nodes if n.helper and n.name not in original}
-
-    def votes(component: frozenset[str]) -> float:
-        return sum(stake[n] for n in ({original.get(n, n) for n in component} if original else component))
-
     found: list[PlannedPhase] = []
-    parts: dict[object, tuple[frozenset[str], ...]] = {}
-    """Components cached by running nodes and link rules, which many phases have in common."""
+    parts: dict[object, dict[frozenset[str], float]] = {}
+    """Components and their votes, cached by running nodes and link rules, which many phases share."""
     for start, end in zip(starts, [*starts[1:], None], strict=True):
         model = model_at(plan, start)
         running = tuple(n for n in model.running() if n not in helpers)
         if (key := (running, model.rules)) not in parts:
-            parts[key] = tuple(model.components(running))
-        components = parts[key]
-        total = sum(stake[n] for n in model.nodes)
-        quorate = tuple(c for c in components if holds_quorum(votes(c), total, plan))
-        found.append(PlannedPhase(start, end, model, active_trials(plan, start), components, quorate))
+            voters = voting.voters(participants, model, running)
+            parts[key] = {
+                part: participants.stake(original.get(n, n) for n in part & voters)
+                for part in voting.components(participants, model, running)
+            }
+        total = participants.stake(model.nodes)
+        quorate = {part: votes for part, votes in parts[key].items() if holds_quorum(votes, total, plan)}
+        active, components = active_trials(plan, start), tuple(parts[key])
+        votes = tuple(quorate.values())
+        found.append(PlannedPhase(start, end, model, active, components, tuple(quorate), votes=votes))
     return found
+
+
+def surviving_stake(plan: Plan, model: NetworkModel) -> float:
+    """Return the stake of the participants that have lost no layer to a kill."""
+    alive = (n for n in model.nodes if model.status_of(n).status is not Status.DOWN)
+    return voting.running_stake(plan.participants, alive)
+
+
+def honest_quorum(plan: Plan) -> bool:
+    """Return whether the participants that have no twin hold a quorum."""
+    participants = plan.participants
+    duplicated = set(participants.whole(twin_originals(plan).values()))
+    honest = participants.stake(name for name in participants.nodes if name not in duplicated)
+    return holds_quorum(honest, participants.stake(participants.nodes), plan)
 
 
 def twin_originals(plan: Plan) -> dict[str, str]:

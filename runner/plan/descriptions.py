@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 
 from pydantic import BaseModel
 
@@ -16,7 +16,7 @@ from faults.quantities import FORMATTERS
 from faults.request import Request
 from faults.select import describe
 from faults.twins import Twins
-from runner.plan.changes import holds_quorum, twin_originals
+from runner.plan.changes import honest_quorum
 from runner.plan.model import Plan, PlannedTrial
 from runner.scenario.model import Step
 
@@ -138,13 +138,15 @@ def describe_targets(trial: PlannedTrial, plan: Plan) -> list[str]:
     """Describe a fault occurrence's partition sides if it has any, otherwise its target nodes."""
     if isinstance(trial.fault, Activity):
         return []
-    nodes = len(plan.nodes)
+    count = plan.participants.count
+    members = count(node.name for node in plan.nodes if not node.helper)
+    nodes = f"{members} participants" if plan.participants.declared else len(plan.nodes)
     lines = [
-        f"{side} ({len(members)}): {format_names(members)}" for side, members in trial.chosen.sides.items()
+        f"{side} ({count(names)}): {format_names(names)}" for side, names in trial.chosen.sides.items()
     ]
     if not lines or "rest" in trial.chosen.sides:
         lines.insert(
-            0, f"targets {len(trial.chosen.targets)} of {nodes}: {format_names(trial.chosen.targets)}"
+            0, f"targets {count(trial.chosen.targets)} of {nodes}: {format_names(trial.chosen.targets)}"
         )
     if isinstance(trial.fault, Twins):
         return lines + _describe_twins(trial.fault, plan)
@@ -153,12 +155,9 @@ def describe_targets(trial: PlannedTrial, plan: Plan) -> list[str]:
 
 def _describe_twins(twins: Twins, plan: Plan) -> list[str]:
     """Name the pairs, and report whether the twins of all steps together exceed f."""
-    duplicated = set(twin_originals(plan).values())
-    total = sum(node.stake for node in plan.nodes)
-    honest = sum(node.stake for node in plan.nodes if node.name not in duplicated)
     if plan.scenario.network.quorum <= 1 / 2:
         bound = "exceed f: a majority quorum tolerates no double signing"
-    elif holds_quorum(honest, total, plan):
+    elif honest_quorum(plan):
         bound = "do not exceed f: safety must hold"
     else:
         bound = "exceed f: safety is not guaranteed"
@@ -223,12 +222,12 @@ def describe_modifiers(step: Step) -> list[str]:
     return told
 
 
-def format_sizes(members: Sequence[frozenset[str]]) -> str:
+def format_sizes(members: Sequence[frozenset[str]], size_of: Callable[[frozenset[str]], int] = len) -> str:
     """Format component sizes, collapsing repeats: ``5, 4`` or ``96, 4×1`` (four single nodes)."""
     told: list[list[int]] = []
     for one in members:
-        if told and told[-1][0] == len(one):
+        if told and told[-1][0] == size_of(one):
             told[-1][1] += 1
         else:
-            told.append([len(one), 1])
+            told.append([size_of(one), 1])
     return ", ".join(f"{n}×{size}" if n > 2 else ", ".join([str(size)] * n) for size, n in told) or "none"

@@ -14,6 +14,7 @@ from typing import Any
 
 from faults.fault import Chosen, Fault, NodeInfo, Unit
 from faults.model import LinkRule, NetworkModel
+from faults.participants import Participants
 from runner.plan.interval_index import IntervalIndex
 from runner.scenario.model import Scenario, Step
 
@@ -128,6 +129,8 @@ class PlannedPhase:
     active: tuple[str, ...]
     components: tuple[frozenset[str], ...]
     quorate: tuple[frozenset[str], ...]
+    votes: tuple[float, ...] = field(default=(), kw_only=True)
+    """The voting stake of each quorate component."""
 
 
 @dataclass(frozen=True)
@@ -162,6 +165,11 @@ class Plan:
     def steps(self) -> Mapping[str, Step]:
         """The steps of the timeline by name."""
         return {step.name: step for step in self.scenario.timeline}
+
+    @cached_property
+    def participants(self) -> Participants:
+        """The nodes by participant."""
+        return Participants(self.nodes)
 
     @cached_property
     def index(self) -> TrialIndex:

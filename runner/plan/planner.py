@@ -327,7 +327,10 @@ def _schedule_trial(
     units, plan = book.units, book.plan
     stays = step.fault.stays and step.lasting is None
     lasting = None if stays else _duration_s(step, units)
-    hit = step.fault.units(chosen) if step.onset or step.heal or step.roll else ()
+    chosen = replace(chosen, participants=plan.participants)
+    staggered = step.fault.units(chosen) if step.onset or step.heal or step.roll else ()
+    together = spans.group_units(staggered, plan.participants)
+    hit = tuple(together)
 
     def spread(way: str, wanted: Spread | None) -> spans.UnitSpread | None:
         if wanted is None:
@@ -355,7 +358,7 @@ def _schedule_trial(
     if step.fault.timed:
         laid = spans.schedule_own_spans(timing, step.fault.moments(chosen))
     else:
-        laid = spans.schedule_spans(timing, hit)
+        laid = spans.expand_units(spans.schedule_spans(timing, hit), together)
     over = plan.finished.get(name) if step.fault.beside else laid.end_s
     return PlannedTrial(
         step=step.name,

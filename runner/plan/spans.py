@@ -6,10 +6,11 @@ Targets are selected elsewhere.
 from __future__ import annotations
 
 import random
-from collections.abc import Sequence
-from dataclasses import dataclass
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, replace
 
 from faults.fault import Unit
+from faults.participants import Participants
 from runner.plan.model import Span
 
 MAX_INCREMENTS = 200
@@ -74,6 +75,27 @@ def order_units(units: Sequence[Unit], order: str, rng: random.Random) -> tuple[
     elif order == "reverse":
         listed.reverse()
     return tuple(listed)
+
+
+def group_units(units: Sequence[Unit], participants: Participants) -> dict[Unit, list[Unit]]:
+    """Group the nodes of one participant, or the links between two, under the first of them."""
+    found: dict[Unit, list[Unit]] = {}
+    for unit in units:
+        key = participants.key
+        found.setdefault(key(unit) if isinstance(unit, str) else (key(unit[0]), key(unit[1])), []).append(
+            unit
+        )
+    return {together[0]: together for together in found.values()}
+
+
+def expand_units(laid: SpanSchedule, together: Mapping[Unit, Sequence[Unit]]) -> SpanSchedule:
+    """Extend a schedule from the first unit of each group to the whole group."""
+
+    def whole(units: Iterable[Unit]) -> tuple[Unit, ...]:
+        return tuple(unit for first in units for unit in together[first])
+
+    spans = (s if s.units is None else replace(s, units=frozenset(whole(s.units))) for s in laid.spans)
+    return replace(laid, spans=tuple(spans), pending=tuple(map(whole, laid.pending)))
 
 
 def schedule_spans(timing: Timing, units: Sequence[Unit]) -> SpanSchedule:

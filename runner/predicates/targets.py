@@ -9,6 +9,7 @@ from functools import cached_property
 
 from faults.fault import NodeInfo
 from faults.fields import Bound, Targets, problem
+from faults.participants import Participants
 
 
 @dataclass(frozen=True)
@@ -36,6 +37,11 @@ class Roster:
         """All nodes except helpers: the default targets, and the vertices of every graph."""
         return tuple(n.name for n in self.nodes if not n.helper)
 
+    @cached_property
+    def participants(self) -> Participants:
+        """The nodes by participant."""
+        return Participants(self.nodes)
+
     def named(self, name: str) -> frozenset[str]:
         """Resolve a step, a step's side, a group, ``nodes``, a glob or a node name to nodes."""
         if name in ("nodes", "*"):
@@ -60,6 +66,7 @@ class Roster:
             wrong = (
                 (targets.zone is not None and info.zone not in targets.zone)
                 or (targets.host is not None and info.host not in targets.host)
+                or (targets.participant is not None and info.participant not in targets.participant)
                 or any(info.labels.get(k) != v for k, v in (targets.label or {}).items())
                 or (targets.where is not None and not (complies and complies(info.name, targets.where)))
             )

@@ -52,6 +52,7 @@ from runner.scenario.model import (
 from runner.scenario.network_fields import DISCOVERED_GROUPS, NetworkFields
 from runner.scenario.observe import TEST_LEVELS, all_presets, facts_of, preset, presets
 from runner.scenario.observe_fields import FactFields, ObserveFields
+from runner.scenario.participants import ParticipantFields
 from runner.scenario.preset_files import INSTALLED, PresetFile
 from runner.scenario.problems import nearest_or_all
 from runner.scenario.pydantic_errors import keys_of
@@ -77,6 +78,7 @@ _ALL: Mapping[str, type[BaseModel]] = {
     "observe": ObserveFields,
     **DISCOVERED_GROUPS,
     "onset": Spread,
+    "participants": ParticipantFields,
     "ready": Ready,
     "repeat": Repeat,
     "roll": Roll,

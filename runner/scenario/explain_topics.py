@@ -21,7 +21,7 @@ VALUES: Mapping[str, tuple[str, tuple[str, ...]]] = {
         "A number of nodes: a count, a percentage (rounded to the nearest node) or a keyword. ``minority`` "
         "is the largest number below half, and ``majority`` the smallest above half. ``f`` is the most "
         "nodes that can fail without losing the quorum, and ``f+1`` is one more. A side of a partition can "
-        "also be ``rest``.",
+        "also be ``rest``. If the network declares ``participants``, amounts count participants.",
         ("3", "30%", "minority", "majority", "f", "f+1"),
     ),
     "bound": (
@@ -52,11 +52,15 @@ VALUES: Mapping[str, tuple[str, tuple[str, ...]]] = {
         "Variables that are expanded for each node in ``run``, ``env``, ``files``, ``lists``, ``ready`` "
         "and ``setup``. They give the node's name, address, index (from 1), offset (from 0), zone, stake, "
         "data folder and named ports, the run directory, values stored by ``save``, and the group's "
-        "``lists``. ``$NODE.VARIABLE`` is another node's value. Write ``$$`` for a literal dollar sign.",
+        "``lists``. ``$NODE.VARIABLE`` is another node's value. With ``participants``, ``$participant`` is "
+        "the number of the node's participant, and ``$GROUP.VARIABLE`` is the value of its partner in that "
+        "group. ``$(…)`` is integer arithmetic with ``+ - * / %``. Write ``$$`` for a literal dollar sign.",
         (
             "$name $address $index $offset $zone $stake $data $run $port_rpc",
             "run: [mynode, --listen, $address:7000, --data, $data, --peers, $peers]",
             "$n1.address",
+            "http://$el.address:8551",
+            "$(4*(participant-1))",
         ),
     ),
     "facts": (

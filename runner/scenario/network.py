@@ -24,8 +24,10 @@ from runner.scenario.groups import ParsedGroup, read_group, read_groups
 from runner.scenario.hosts import read_hosts
 from runner.scenario.links import read_links
 from runner.scenario.model import Group, Links, Network, Observe
+from runner.scenario.node_variables import check_node_variables
 from runner.scenario.observe import DEVNET, facts_of, read_observe
 from runner.scenario.parse_context import Context
+from runner.scenario.participants import read_participants
 from runner.scenario.problems import Loc, closest_name, misspelt, nearest_or_all, spelling_hint
 from runner.scenario.pydantic_errors import validate_model
 from runner.scenario.setup_steps import read_setup
@@ -34,6 +36,7 @@ from runner.scenario.topology import read_topology
 NETWORK_KEYS = (
     "driver",
     "nodes",
+    "participants",
     "deploy",
     "setup",
     "observe",
@@ -91,6 +94,7 @@ def read_network(raw: Any, loc: Loc, context: Context) -> ParsedNetwork:
         return read_group(one, where, driver, context)
 
     groups, all_read = read_groups(raw.get("nodes"), (*loc, "nodes"), read, context)
+    groups = read_participants(raw, loc, groups, context)
     units = _units(raw.get("units"), (*loc, "units"), groups, context)
     observe, facts = _observe(raw.get("observe"), (*loc, "observe"), groups, driver, context)
     setup = read_setup(raw.get("setup"), (*loc, "setup"), context)
@@ -127,6 +131,8 @@ def read_network(raw: Any, loc: Loc, context: Context) -> ParsedNetwork:
             file=os.path.realpath(context.report.where((*loc, "driver"), True).file),
             deploy=deploy,
         )
+    if network is not None and complete:
+        check_node_variables(network, groups, context)
     if (topology := read_topology(raw, loc, network, context)) and network:
         network = replace(network, topology=topology)
     return ParsedNetwork(

@@ -22,6 +22,7 @@ from runner.scenario.docstrings import field_descriptions
 from runner.scenario.groups import GroupFields
 from runner.scenario.model import Links, Setup
 from runner.scenario.observe import ObserveField
+from runner.scenario.participants import ParticipantFields
 
 
 def _with_observe(group: type[DiscoveredGroup]) -> type[BaseModel]:
@@ -52,6 +53,8 @@ class _Common(Values):
         Field(min_length=1),
     ]
     """One node group or a list of groups."""
+    participants: list[str] | ParticipantFields | None = None
+    """Groups whose n-th nodes are the clients of participant n, such as ``[el, cl, vc]``."""
     deploy: Deploy | None = None
     """Files or commands that deploy a fresh network for each trial."""
     setup: (

@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from runner.limits import MAX_NODES
-from runner.networks import topology
+from runner.networks import arithmetic, topology
 from runner.networks.deploy.config import VARIABLE as DEPLOYMENT
 from runner.scenario.chaostoolkit_settings import is_toolkit_syntax, variables
 from runner.scenario.problems import Loc, Report, nearest_or_all
@@ -20,6 +20,7 @@ from runner.yaml_size import MAX_EXPANDED_BYTES
 
 NODE_VARIABLES = ("name", "address", "index", "offset", "zone", "stake", "data", "run")
 _REFERENCE = re.compile(r"\$(?:(\$)|(\{)|([a-z][a-z0-9_-]*)(?:\.[a-z][a-z0-9_]*)?)?")
+_TOKEN = re.compile(f"{arithmetic.EXPRESSION}|{_REFERENCE.pattern}")
 _COMMANDS = frozenset(
     {"run", "env", "files", "lists", "ready", "versions", "setup", "observe", "each"}
     | {"find", "addresses", "data", "log", "send", "read", "genesis", "deploy"}
@@ -100,7 +101,9 @@ class Substitution:
             return self._source_text(whole[3]).replace("$", "$$") if command else value
 
         def put(match: re.Match[str]) -> str:
-            dollar, brace, name = match[1], match[2], match[3]
+            inner, dollar, brace, name = match.groups()
+            if inner is not None:
+                return self._arithmetic(inner, loc, network, command)
             if dollar:
                 return "$$" if command else "$"
             if brace:
@@ -113,7 +116,27 @@ class Substitution:
                 return match[0]
             return self._expand_reference(match[0], name, loc, network, command)
 
-        return _REFERENCE.sub(put, text)
+        return _TOKEN.sub(put, text)
+
+    def _arithmetic(self, inner: str, loc: Loc, network: bool, command: bool) -> str:
+        """Substitute the parameters in ``$(inner)``, and check the expression, which each node computes."""
+
+        def put(match: re.Match[str]) -> str:
+            if match[1] not in self.values:
+                return match[1]
+            self.used.add(match[1])
+            return self._source_text(match[1]) if self._fits(match[1], loc) else "1"
+
+        text = re.sub(r"\$?\b([a-z][a-z0-9_]*)", put, inner)
+        tree = arithmetic.parse(text) if network and command else None
+        if tree is None:
+            message = "'$' is not followed by a name: write $$ for a literal dollar sign"
+            hint = ", or integer arithmetic such as $(4*(index-1))" if network and command else ""
+            self.report.add(loc, message + hint, settle=True)
+            return f"$({inner})"
+        for name in arithmetic.variables(tree):
+            self._expand_reference(f"${name}", name, loc, network, command)
+        return f"$({text})"
 
     def _fits(self, name: str, loc: Loc) -> bool:
         """Count one parameter substitution toward the expansion limit; report the one that exceeds it."""
@@ -181,6 +204,9 @@ def names_in_commands(network: Any) -> set[str]:
         names.add(DEPLOYMENT)
     if network.get("topology") is not None:
         names.add(topology.VARIABLE)
+    if (layers := network.get("participants")) is not None:
+        listed = ensure_list(layers.get("of") if isinstance(layers, dict) else layers)
+        names.update(["participant", *(name for name in listed if isinstance(name, str))])
     for step in ensure_list(network.get("setup")):
         if isinstance(step, dict) and isinstance(step.get("save"), str):
             names.add(step["save"])

@@ -130,7 +130,8 @@ def collect(model: BaseModel, raw: Any, loc: Loc, context: Context) -> None:
 
 def _names(value: tuple[str, ...], written: Any, loc: Loc, context: Context) -> None:
     for index, one in enumerate(value):
-        context.mention("target", one, (*loc, index) if isinstance(written, list) else loc)
+        if not ("lists" in loc and "$" in str(one)):  # ``node_variables`` checks these for each node
+            context.mention("target", one, (*loc, index) if isinstance(written, list) else loc)
 
 
 def _value(value: Any, written: Any, loc: Loc, context: Context) -> None:

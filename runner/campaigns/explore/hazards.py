@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterable, Mapping
 from typing import Any
 
 from runner.campaigns.explore.search_space import SearchSpace, kind_of
-from runner.plan.changes import holds_quorum, twin_originals
+from runner.plan.changes import honest_quorum, twin_originals
 from runner.plan.model import Plan
 
 
@@ -33,10 +33,9 @@ def power_loss_defaults(space: SearchSpace) -> set[int]:
 
 def twin_hazards(plan: Plan | None) -> tuple[str, ...]:
     """Return a label if a plan has more twins than its quorum tolerates. A majority quorum tolerates none."""
-    if plan is None or not (duplicated := set(twin_originals(plan).values())):
+    if plan is None or not twin_originals(plan):
         return ()
-    honest = sum(node.stake for node in plan.nodes if node.name not in duplicated)
-    is_quorum = holds_quorum(honest, sum(node.stake for node in plan.nodes), plan)
+    is_quorum = honest_quorum(plan)
     return () if is_quorum and plan.scenario.network.quorum > 1 / 2 else ("more than f twins",)
 
 

@@ -163,7 +163,7 @@ class SearchSpace:
         fault = written[self.kind(step)]
         if "when" in written or not isinstance(fault, Mapping) or "pick" not in fault:
             return False
-        return not fault.keys() & {"of", "zone", "host", "label", "where", "but", "by"}
+        return not fault.keys() & {"of", "zone", "host", "label", "participant", "where", "but", "by"}
 
     def _seconds(self, duration: Any) -> float:
         return 0.0 if duration in (None, "rest") else parse_duration(duration).seconds(self.units)

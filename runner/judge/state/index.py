@@ -467,6 +467,8 @@ def node_of(data: Node) -> NodeInfo:
         data.get("labels") or {},
         data.get("address") or "",
         helper=bool(data.get("helper")),
+        participant=data.get("participant") or "",
+        consensus=bool(data.get("consensus")),
     )
 
 

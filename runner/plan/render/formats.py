@@ -11,7 +11,7 @@ from typing import Any
 from faults.conditions.condition import node_condition_kinds
 from faults.select import describe
 from runner.plan import descriptions, planner, ports, shaping
-from runner.plan.changes import changes, phases, twin_originals
+from runner.plan.changes import changes, phases
 from runner.plan.model import Plan, PlannedPhase, PlannedTrial
 from runner.plan.render.svg_timeline import svg
 from runner.plan.render.worst_case import WORST_CASE_NOTE, worst_case_plan
@@ -221,7 +221,7 @@ def _phases(plan: Plan, width: int) -> Iterator[str]:
         end = "end" if phase.end_s is None else descriptions.format_time(phase.end_s)
         head = (
             f"  {descriptions.format_time(phase.start_s):>9} {end:>9}  {len(phase.components):<12}"
-            f"{_truncate(descriptions.format_sizes(phase.components), 11):<12}"
+            f"{_truncate(descriptions.format_sizes(phase.components, plan.participants.count), 11):<12}"
             f"{_truncate(_quorum(phase, plan), 13):<14}"
         )
         said = "; ".join([*unwell, ", ".join(phase.active)] if phase.active else unwell)
@@ -256,17 +256,14 @@ def _merge_phases(found: Sequence[PlannedPhase], plan: Plan) -> Iterator[tuple[P
 
 
 def _display_key(phase: PlannedPhase, unwell: list[str]) -> tuple[object, ...]:
-    return phase.active, phase.components, unwell
+    return phase.active, phase.components, phase.votes, unwell
 
 
 def _quorum(phase: PlannedPhase, plan: Plan) -> str:
-    stake = {n.name: n.stake for n in plan.nodes}
-    total = sum(stake[n] for n in phase.model.nodes)
+    total = plan.participants.stake(phase.model.nodes)
     if not phase.quorate:
         return "no quorum"
-    original = twin_originals(plan) if any(n.helper for n in plan.nodes) else {}
-    votes = (sum(stake[n] for n in {original.get(n, n) for n in part}) for part in phase.quorate)
-    return " and ".join(f"{one:g}" for one in votes) + f" of {total:g}"
+    return " and ".join(f"{one:g}" for one in phase.votes) + f" of {total:g}"
 
 
 def _condition_counts(phase: PlannedPhase, plan: Plan) -> list[str]:

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator
 from html import escape
 
 from runner.plan import descriptions
 from runner.plan.changes import phases
-from runner.plan.model import Plan, PlannedPhase, PlannedTrial
+from runner.plan.model import Plan, PlannedTrial
 from runner.plan.render.worst_case import worst_case_plan
 from runner.plan.windows import trial_windows
 
@@ -80,7 +80,7 @@ def svg(plan: Plan) -> str:
             parts.append(f'<path class="window" d="{bracket}"/>')
         y += LANE
     parts.append(_label("network components", y, soft=True))
-    parts += _component_lane(phases(plan), y, horizon, x)
+    parts += _component_lane(plan, y, horizon, x)
     return "\n".join([*parts, "</svg>"]) + "\n"
 
 
@@ -120,11 +120,11 @@ def _bars(trial: PlannedTrial, y: int, horizon: float, x: Columns) -> Iterator[s
     yield "</g>"
 
 
-def _component_lane(found: Sequence[PlannedPhase], y: int, horizon: float, x: Columns) -> Iterator[str]:
-    for phase in found:
+def _component_lane(plan: Plan, y: int, horizon: float, x: Columns) -> Iterator[str]:
+    for phase in phases(plan):
         left, right = x(phase.start_s), x(horizon if phase.end_s is None else phase.end_s)
         kind = "none" if not phase.quorate else "whole" if len(phase.components) == 1 else "part"
-        sizes = escape(descriptions.format_sizes(phase.components))
+        sizes = escape(descriptions.format_sizes(phase.components, plan.participants.count))
         quorum = "a quorum" if phase.quorate else "no quorum"
         yield (
             f'<g><title>{sizes}; {quorum}</title><rect class="{kind}" x="{left}" y="{y}" '

@@ -9,11 +9,10 @@ from collections.abc import Iterator
 
 from faults.conditions.versions import Version
 from faults.fault import Hit
-from faults.model import Status
 from faults.traffic_shaping import Shape
 from runner.networks.drivers import unable
 from runner.plan import times
-from runner.plan.changes import active_units, change_times, model_at
+from runner.plan.changes import active_units, change_times, model_at, surviving_stake
 from runner.plan.membership import healthy_model
 from runner.plan.model import Plan, PlannedTrial, PlanProblem, TrialIndex
 from runner.plan.ports import port_errors
@@ -179,13 +178,14 @@ def _blast_radius_exceeded(plan: Plan) -> Iterator[PlanProblem]:
             nodes = _disrupted_nodes(trial, at) & members
             hit |= nodes
             trials += [trial] if nodes else []
-        if len(hit) > worst[0]:
-            worst = (len(hit), at, trials)
-    count, at, trials = worst
-    if count > limit * len(members) + 1e-9:
+        if plan.participants.count(hit) > worst[0]:
+            worst = (plan.participants.count(hit), at, trials)
+    (count, at, trials), size = worst, plan.participants.count(members)
+    if count > limit * size + 1e-9:
         together = " together with " + ", ".join(t.name for t in trials[:-1]) if len(trials) > 1 else ""
-        share = 100 * count / len(members)
-        text = f"at {at:g}s this step{together} affects {count} of {len(members)} nodes ({share:.3g}%)"
+        share = 100 * count / size
+        noun = plan.participants.noun
+        text = f"at {at:g}s this step{together} affects {count} of {size} {noun} ({share:.3g}%)"
         yield _problem(
             plan, trials[-1], f"{text}, which exceeds the blast radius limit (limits: hit: {100 * limit:g}%)"
         )
@@ -223,12 +223,11 @@ def _no_quorum(plan: Plan) -> Iterator[PlanProblem]:
         if not killers or killers[-1].name in told:
             continue
         model = model_at(plan, at)
-        total = sum(stake[n] for n in healthy_model(plan, at).nodes)
-        left = sum(stake[n] for n in model.nodes if model.status_of(n).status is not Status.DOWN)
+        total, left = plan.participants.stake(model.nodes), surviving_stake(plan, model)
         if 2 * left <= total:
             told.add(killers[-1].name)
             together = " together with " + ", ".join(t.name for t in killers[:-1]) if len(killers) > 1 else ""
-            counted = "stake" if set(stake.values()) != {1.0} else "nodes"
+            counted = "stake" if set(stake.values()) != {1.0} else plan.participants.noun
             yield _problem(
                 plan,
                 killers[-1],

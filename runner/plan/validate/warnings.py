@@ -12,6 +12,7 @@ from itertools import pairwise
 from operator import attrgetter
 from random import Random
 
+from faults import voting
 from faults.activity import Activity
 from faults.bounds import compare
 from faults.conditions.condition import node_condition_kinds
@@ -21,7 +22,7 @@ from faults.fields import Targets, has_selector
 from faults.model import ClockCondition, NetworkModel, NodeStatus, Status
 from faults.select import select
 from runner.plan import shaping, times
-from runner.plan.changes import active_units, change_times, holds_quorum, model_at, phases
+from runner.plan.changes import active_units, change_times, holds_quorum, model_at, phases, surviving_stake
 from runner.plan.membership import healthy_model, waiting_nodes
 from runner.plan.model import Plan, PlannedPhase, PlannedTrial
 from runner.plan.step_targets import StepTargets
@@ -52,6 +53,7 @@ def plan_warnings(plan: Plan, activate: Activate | None = None) -> list[str]:
         _too_short(plan),
         shaping.shaping_warnings(plan, predicted),
         _quorum_killed(plan, predicted),
+        _undecided_quorums(plan, predicted),
         _empty_windows(plan),
         _disturbed_recovery_windows(plan),
         _unsatisfiable(plan, predicted),
@@ -240,16 +242,26 @@ def _quorum_killed(plan: Plan, predicted: Sequence[PlannedPhase]) -> Iterator[st
     """Warn about kills that leave no quorum running."""
     if plan.scenario.limits.lose_quorum:
         return
-    stake = {n.name: n.stake for n in plan.nodes}
     for phase in predicted:
         down = {n for n, s in phase.model.on_nodes(NodeStatus).items() if s.status is Status.DOWN}
-        total = sum(stake[n] for n in phase.model.nodes)
-        left = sum(stake[n] for n in phase.model.nodes if n not in down)
+        total, left = plan.participants.stake(phase.model.nodes), surviving_stake(plan, phase.model)
         killers = [n for n in phase.active if "down" in plan.index.by_name(n)[0].fault.claims()]
         if down and killers and not holds_quorum(left, total, plan):
             yield (
                 f"{', '.join(killers)}: the running nodes have no quorum during this fault (stake: {left:g}"
                 f" of {total:g})"
+            )
+
+
+def _undecided_quorums(plan: Plan, predicted: Sequence[PlannedPhase]) -> Iterator[str]:
+    """Warn about cuts of only some layers if the network does not name the layer that carries the votes."""
+    participants = plan.participants
+    for phase in predicted if participants.declared and not participants.consensus else ():
+        running = [n for n in phase.model.nodes if any(n in part for part in phase.components)]
+        if len(voting.components(participants, phase.model, running, lenient=True)) < len(phase.components):
+            yield (
+                f"{', '.join(phase.active)}: only some layers are cut, so the predicted quorum may be wrong: "
+                f"write 'participants: {{of: [{', '.join(participants.layers)}], consensus: GROUP}}'"
             )
 
 

@@ -21,6 +21,8 @@ class Node(TypedDict):
     helper: NotRequired[bool]
     waits: NotRequired[bool]
     grace_s: NotRequired[float]
+    participant: NotRequired[str]
+    consensus: NotRequired[bool]
 
 
 class Program(TypedDict):

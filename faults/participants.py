@@ -1,0 +1,127 @@
+"""Participants: the clients that fail together or separately, such as an execution client and a beacon node.
+
+A node that belongs to no declared participant is a participant by itself, so the same code serves every
+network. ``faults.voting`` derives which participants can vote.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from typing import Protocol
+
+Links = tuple[frozenset[str], frozenset[str]]
+"""Every directed link from a node of the first set to another node of the second."""
+
+
+class Client(Protocol):
+    """The attributes of a node that place it in a participant."""
+
+    @property
+    def name(self) -> str:
+        """The node's name."""
+
+    @property
+    def group(self) -> str:
+        """The node's group, which is its layer."""
+
+    @property
+    def stake(self) -> float:
+        """The participant's stake."""
+
+    @property
+    def participant(self) -> str:
+        """The participant's number or name."""
+
+    @property
+    def consensus(self) -> bool:
+        """Whether the layer carries the votes."""
+
+
+class Participants:
+    """An index of a network's nodes by participant. Results keep the order of their arguments."""
+
+    def __init__(self, nodes: Iterable[Client] = ()) -> None:
+        self.nodes: Mapping[str, Client] = {node.name: node for node in nodes}
+        clients: dict[str, list[str]] = {}
+        for node in self.nodes.values():
+            if node.participant:
+                clients.setdefault(node.participant, []).append(node.name)
+        self.members = {number: tuple(names) for number, names in clients.items()}
+        """The clients of each declared participant."""
+        self._clients = {name: names for names in self.members.values() for name in names}
+        self.layers = tuple(dict.fromkeys(n.group for n in self.nodes.values() if n.participant))
+        """The groups whose nodes are clients of participants."""
+        self.consensus = next((n.group for n in self.nodes.values() if n.consensus), "")
+        """The layer whose links carry the votes; empty if the network does not name it."""
+
+    @property
+    def declared(self) -> bool:
+        """Whether the network declares participants."""
+        return bool(self.members)
+
+    @property
+    def noun(self) -> str:
+        """The plural for what amounts and quorums count."""
+        return "participants" if self.declared else "nodes"
+
+    def clients(self, node: str) -> tuple[str, ...]:
+        """Return the nodes of this node's participant, including the node."""
+        return self._clients.get(node) or (node,)
+
+    def key(self, node: str) -> str:
+        """Return the first client of the node's participant, which identifies the participant."""
+        return self.clients(node)[0]
+
+    def layer(self, node: str) -> str:
+        """Return the node's layer, or an empty string if it is not a client of a declared participant."""
+        return self.nodes[node].group if node in self._clients else ""
+
+    def title(self, node: str) -> str:
+        """Return ``participant 2``, or the name of a node that stands alone."""
+        return f"participant {self.nodes[node].participant}" if node in self._clients else node
+
+    def split(self, names: Iterable[str]) -> list[tuple[str, ...]]:
+        """Group the names by participant."""
+        found: dict[str, list[str]] = {}
+        for name in names:
+            found.setdefault(self.key(name), []).append(name)
+        return [tuple(clients) for clients in found.values()]
+
+    def representatives(self, names: Iterable[str]) -> list[str]:
+        """Return one of the names for each participant, from the consensus layer if possible."""
+        return [
+            next((name for name in clients if self.layer(name) == self.consensus), clients[0])
+            for clients in self.split(names)
+        ]
+
+    def whole(self, names: Iterable[str]) -> list[str]:
+        """Return all clients of the participants that the names belong to."""
+        return [client for key in dict.fromkeys(map(self.key, names)) for client in self.clients(key)]
+
+    def count(self, names: Iterable[str]) -> int:
+        """Count the participants that the names belong to."""
+        return len(set(map(self.key, names)))
+
+    def stake(self, names: Iterable[str]) -> float:
+        """Sum the stake of the participants that the names belong to."""
+        return sum(self.nodes[key].stake for key in dict.fromkeys(map(self.key, names)))
+
+    def external_links(self, sources: Iterable[str], targets: Iterable[str]) -> list[Links]:
+        """Return the links from ``sources`` to ``targets``, except those inside a participant."""
+        near, far = frozenset(sources), frozenset(targets)
+        found: list[Links] = []
+        for clients in self.members.values():
+            mine, partners = near.intersection(clients), far.intersection(clients)
+            if mine and partners and len(mine | partners) > 1:
+                found.append((mine, far - partners))
+                near -= mine
+        return [(a, b) for a, b in (*found, (near, far)) if a and b]
+
+    def spares_internal_links(self, one: Iterable[str], two: Iterable[str]) -> bool:
+        """Return whether a condition between two sets leaves the links inside participants alone.
+
+        Sets ask for those links if they have no layer in common, or lie within a single participant.
+        """
+        a, b = frozenset(one), frozenset(two)
+        shared = set(map(self.layer, a)) & set(map(self.layer, b)) - {""}
+        return bool(shared) and self.count(a | b) > 1

@@ -1,0 +1,78 @@
+"""Static checks of the variables that depend on the node: selectors of ``lists``, partners and arithmetic."""
+
+from __future__ import annotations
+
+import random
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from functools import partial
+
+from faults.fault import ChoiceError, Pool, Undecided
+from faults.select import select
+from runner.networks import arithmetic
+from runner.networks.base import describe_nodes
+from runner.networks.command_variables import UnknownVariable, differs_by_node, listed_nodes, node_variables
+from runner.scenario.groups import ParsedGroup
+from runner.scenario.model import Group, Network
+from runner.scenario.parse_context import Context
+from runner.scenario.problems import Loc
+
+_TOKEN = re.compile(rf"\$\$|{arithmetic.EXPRESSION}|\$(?P<name>[a-z][a-z0-9_-]*)(?P<part>\.[a-z])?")
+
+
+def check_node_variables(network: Network, groups: Sequence[ParsedGroup], context: Context) -> None:
+    """Report the first node of each group for which a list, a partner or an expression is undefined."""
+    pool = Pool(describe_nodes(network), random.Random(0))
+    made = {name: group for group in network.groups for name in group.members}
+    saved = {step.save: "1" for step in network.setup if step.save}
+    everyone = {
+        node.name: node_variables(node, run="", data="", ports=made[node.name].ports, saved=saved)
+        for node in pool.nodes
+    }
+    for parsed, group in zip(groups, network.groups, strict=True):
+        for key, text in _texts(group):
+            problems = (_problem(text, group, everyone[name], pool) for name in group.members)
+            if problem := next(filter(None, problems), None):
+                context.report.add((*parsed.loc, *key), problem)
+        for key, problem in _list_problems(group, everyone, pool):
+            context.report.add((*parsed.loc, *key), problem, key=True)
+
+
+def _texts(group: Group) -> Iterator[tuple[Loc, str]]:
+    yield from ((("run", index), word) for index, word in enumerate(group.run) if "$" in word)
+    yield from ((("env", name), text) for name, text in group.env.items() if "$" in text)
+
+
+def _problem(text: str, group: Group, values: Mapping[str, str], pool: Pool) -> str | None:
+    for match in _TOKEN.finditer(text):
+        tree, name = arithmetic.parse(match["arithmetic"] or ""), match["name"]
+        if tree is not None:
+            try:
+                arithmetic.evaluate(tree, values)
+            except (ValueError, KeyError) as error:
+                reason = f"it has no numeric variable {error}" if isinstance(error, KeyError) else error
+                return f"cannot compute '{match[0]}' for {values['name']}: {reason}"
+        elif name in values or name in group.lists or name in pool.participants.nodes:
+            continue
+        elif name in pool.participants.layers and not match["part"]:
+            return f"'${name}' is a group: name a variable of the partner, such as ${name}.address"
+        elif name in pool.participants.layers and f"{name}." not in values:
+            return f"{values['name']} has no single partner in '{name}': use 'lists', or a node's name"
+        elif name == "participant" and pool.participants.declared:
+            return f"{values['name']} belongs to no participant: add '{group.name}' to 'participants'"
+    return None
+
+
+def _list_problems(
+    group: Group, everyone: Mapping[str, Mapping[str, str]], pool: Pool
+) -> Iterator[tuple[Loc, str]]:
+    choose = partial(select, pool=pool)
+    for key, one in group.lists.items():
+        for name in group.members if differs_by_node(one) else ():
+            try:
+                listed_nodes(one, name, everyone, choose)
+            except (ChoiceError, UnknownVariable) as error:
+                yield ("lists", key), f"list '{key}' of {name}: {error}"
+                break
+            except Undecided:
+                break

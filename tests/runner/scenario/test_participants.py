@@ -1,0 +1,106 @@
+"""The declaration of participants, and the variables that wire their clients."""
+
+import random
+from functools import partial
+
+import pytest
+
+from faults.fault import Pool
+from faults.select import select
+from runner.networks.base import describe_nodes
+from runner.networks.command_variables import NodeLists, UnknownVariable, node_variables, substitute
+from runner.scenario import load
+from tests.builders.participants import planned, text
+
+DISCOVERED = """seatrial: 1
+network:
+  driver: docker
+  participants: {of: [el, cl], label: number}
+  nodes:
+    - group: el
+      find: {labels: {type: el}}
+      found: [{name: geth, labels: {number: "02"}}, {name: reth, labels: {number: "01"}}]
+    - group: cl
+      find: {labels: {type: cl}}
+      found: [{name: prysm, labels: {number: "1"}}, {name: teku, labels: {number: "2"}}]
+"""
+
+
+def variables(plan):
+    return {
+        node.name: node_variables(node, run="", data="", ports={}, saved={"id": f"id-{node.name}"})
+        for node in plan.nodes
+    }
+
+
+def test_labels_pair_discovered_nodes():
+    nodes = describe_nodes(load(DISCOVERED, file="x.yaml").scenario.network)
+    assert {n.name: n.participant for n in nodes} == {"geth": "2", "reth": "1", "prysm": "1", "teku": "2"}
+    (problem,) = load(DISCOVERED.replace('number: "2"', "other: x"), file="x.yaml").problems
+    assert problem.line == 4
+
+
+@pytest.mark.parametrize(
+    ("fields", "line"),
+    [
+        ({"declared": "[el, beacon]"}, 4),
+        ({"declared": "[el]"}, 4),
+        ({"declared": "[]"}, 4),
+        ({"declared": "7"}, 4),
+        ({"declared": "[el, cl, cl]"}, 4),
+        ({"declared": "{of: [el, cl], consensus: vc}"}, 4),
+        ({"declared": "{of: [el, cl], label: number}"}, 4),
+        ({"el": "stake: 2", "vc": "stake: 3"}, 4),
+        ({"el": "helper: true"}, 4),
+        ({"cl": "env: {A: $el}"}, 7),
+        ({"cl": "env: {A: $(4/(participant-1))}"}, 7),
+        ({"cl": "env: {A: $(4*name)}"}, 7),
+        ({"cl": "env: {A: $(4*participnat)}"}, 7),
+        ({"cl": "env: {A: $(2**participant)}"}, 7),
+        ({"cl": "lists: {a: {of: el, zone: $name, each: $name}}"}, 7),
+        ({"declared": "[el, cl]", "vc": "env: {A: $el.address}"}, 8),
+        ({"declared": "[el, cl]", "vc": "env: {A: $participant}"}, 8),
+    ],
+)
+def test_mistakes_get_one_error_at_their_line(fields, line):
+    assert [problem.line for problem in load(text(**fields), file="x.yaml").problems] == [line]
+
+
+@pytest.mark.parametrize(
+    ("written", "expanded"),
+    [
+        ("$participant", "3"),
+        ("http://$el.name:8551", "http://el3:8551"),
+        ("--start=$($keys*(participant-1))", "--start=8"),
+        ("$((participant+keys)/2)-$($participant%2)", "3-1"),
+        ("$$(date)", "$(date)"),
+    ],
+)
+def test_commands_use_partners_and_arithmetic(written, expanded):
+    plan = planned(cl=f"env: {{A: '{written}', B: $keys}}", more="parameters: {keys: 4}")
+    everyone = variables(plan)
+    assert substitute(plan.scenario.network.groups[1].env["A"], everyone["cl3"], everyone) == expanded
+
+
+def test_shell_syntax_in_templates_is_left_alone():
+    everyone = variables(planned())
+    script = "$(date +%s) $((index + 1)) $(( $index * 2 )) $(cat $name) $(head -1)"
+    expected = "$(date +%s) $((index + 1)) $(( 1 * 2 )) $(cat el1) $(head -1)"
+    assert substitute(script, everyone["el1"], everyone) == expected
+    with pytest.raises(UnknownVariable):
+        substitute("$cl.nothing", everyone["el1"], everyone)
+
+
+@pytest.mark.parametrize(
+    ("selector", "expanded"),
+    [
+        ("of: cl, but: $name, each: $id@$el.name", "id-cl1@el1,id-cl2@el2,id-cl4@el4"),
+        ("of: el, zone: $zone, each: $name", "el1,el3"),
+        ("participant: $participant, but: $name, each: $name", "el3,vc3"),
+        ("of: cl3, but: $name, each: $name", ""),
+    ],
+)
+def test_lists_depend_on_the_node_that_receives_them(selector, expanded):
+    plan = planned(cl=f"zones: [eu, us], lists: {{a: {{{selector}}}}}", more="  setup: {run: [a], save: id}")
+    choose = partial(select, pool=Pool(plan.nodes, random.Random(0)))
+    assert NodeLists(plan.scenario.network.groups[1], "cl3", variables(plan), choose)["a"] == expanded
