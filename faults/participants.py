@@ -76,6 +76,10 @@ class Participants:
         """Return the node's layer, or an empty string if it is not a client of a declared participant."""
         return self.nodes[node].group if node in self._clients else ""
 
+    def carries_votes(self, node: str) -> bool:
+        """Return whether the node's links to other participants may carry votes."""
+        return not self.consensus or self.layer(node) in ("", self.consensus)
+
     def title(self, node: str) -> str:
         """Return ``participant 2``, or the name of a node that stands alone."""
         return f"participant {self.nodes[node].participant}" if node in self._clients else node

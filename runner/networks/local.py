@@ -186,8 +186,8 @@ class LocalDriver:
         return self._run / "data" / name
 
     def saved(self, name: str) -> Mapping[str, str]:
-        """Return the values that set-up steps stored for a node with ``save``."""
-        return self._setting_up.saved(name)
+        """Return the values that set-up steps stored for a node with ``save``, and ``$run``."""
+        return {"run": str(self._run), **self._setting_up.saved(name)}
 
     def log_of(self, name: str) -> Path:
         """Return the file that receives a node's stdout and stderr."""

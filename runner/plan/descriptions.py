@@ -141,9 +141,7 @@ def describe_targets(trial: PlannedTrial, plan: Plan) -> list[str]:
     count = plan.participants.count
     members = count(node.name for node in plan.nodes if not node.helper)
     nodes = f"{members} participants" if plan.participants.declared else len(plan.nodes)
-    lines = [
-        f"{side} ({count(names)}): {format_names(names)}" for side, names in trial.chosen.sides.items()
-    ]
+    lines = [f"{side} ({count(names)}): {format_names(names)}" for side, names in trial.chosen.sides.items()]
     if not lines or "rest" in trial.chosen.sides:
         lines.insert(
             0, f"targets {count(trial.chosen.targets)} of {nodes}: {format_names(trial.chosen.targets)}"

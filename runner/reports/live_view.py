@@ -16,7 +16,7 @@ from collections.abc import Mapping, Sequence
 from types import TracebackType
 from typing import TYPE_CHECKING, Any, TextIO
 
-from runner.reports.formatting import Paint, clean, count, format_duration, format_names, truncate
+from runner.reports.formatting import Paint, clean, count, format_duration, truncate
 from runner.reports.progress import ProgressLine, ProgressReporter
 from runner.reports.run_state import RunState
 
@@ -109,18 +109,19 @@ def _nodes(scene: RunState, width: int, paint: Paint) -> list[str]:
             "red",
         ),
     ]
-    running = sum(s == "running" for s in status.values())
+    running = len(scene.running())
     parts = [paint(f"{running} running", "green")]
     room = width - 22
     for word, of, tone in groups:
         if of and room > 12:
-            text = truncate(f"{len(of)} {word} ({format_names(of, 3)})", room)
+            text = truncate(f"{len(of)} {word} ({scene.format_nodes(of, 3)})", room)
             room -= len(text) + 3
             parts.append(paint(text, tone))
     lines = [" nodes       " + "   ".join(parts)]
     parts_found = scene.components()
     if parts_found is not None:
-        sizes = " + ".join(str(len(p)) for p in parts_found[:8]) + (" + …" if len(parts_found) > 8 else "")
+        sizes = " + ".join(str(scene.participants.count(p)) for p in parts_found[:8])
+        sizes += (" + …" if len(parts_found) > 8 else "") + (" participants" * scene.participants.declared)
         lines.append(
             f" components  {len(parts_found)} ({sizes})"
             if len(parts_found) > 1

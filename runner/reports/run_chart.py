@@ -10,7 +10,8 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-from runner.predicates.graph_algorithms import as_reach, reach_components
+from faults.voting import Voting
+from runner.predicates.graph_algorithms import Reach, as_reach, reach_components
 from runner.reports.formatting import fault_label, format_duration, truncate
 from runner.reports.run_state import RunState
 from runner.reports.svg_canvas import LEFT, RIGHT, WIDTH, Canvas, escape_svg
@@ -70,8 +71,7 @@ def _series(events: Iterable[Mapping[str, Any]]) -> _Series:
             _append_change(out.components, at, scene.components())
             reach = event.get("reach") or reach
             if reach:
-                running = tuple(n for n in scene.names if scene.status(n) == "running")
-                _append_change(out.reached, at, reach_components(as_reach(reach), running))
+                _append_change(out.reached, at, _reachable(scene, as_reach(reach)))
         if event["event"] == "sample":
             for name, view in event.get("nodes", {}).items():
                 height = (view.get("facts") or {}).get("height")
@@ -82,6 +82,13 @@ def _series(events: Iterable[Mapping[str, Any]]) -> _Series:
     out.components, out.reached = _from_start(out.components), _from_start(out.reached)
     out.heights = {name: _from_start(curve) for name, curve in out.heights.items()}
     return out
+
+
+def _reachable(scene: RunState, reach: Reach) -> Sequence[frozenset[str]]:
+    """Return the components of the reachability graph, without helpers."""
+    if scene.participants.declared:
+        return Voting(scene.participants, scene.running(), reach).components()
+    return reach_components(reach, tuple(scene.running()))
 
 
 def _append_change(curve: _Curve, at: float, parts: Sequence[object] | None) -> None:

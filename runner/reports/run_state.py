@@ -10,6 +10,10 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
+from faults.participants import Participants
+from runner.records.participants import participants_of
+from runner.reports.formatting import count, format_names
+
 Event = Mapping[str, Any]
 
 
@@ -84,6 +88,8 @@ class RunState:
     """The time at which the last known window closes."""
     healing: bool = False
     ended: Event | None = None
+    participants: Participants = field(default_factory=Participants, kw_only=True)
+    helpers: frozenset[str] = field(default=frozenset(), kw_only=True)
     _state_since: float = float("-inf")
     _components: list[list[str]] | None = None
 
@@ -122,23 +128,56 @@ class RunState:
         active = [str(s["trial"]) for s in self.active()]
         return " + ".join(active) if active else "no fault"
 
+    def running(self) -> list[str]:
+        """Return the nodes that should be running, except helpers."""
+        return [n for n in self.names if self.status(n) == "running" and n not in self.helpers]
+
+    def census(self) -> str:
+        """Count the network: ``9 nodes``, or ``4 participants (8 nodes) and 1 helper``."""
+        members = [n for n in self.names if n not in self.helpers]
+        text = count(len(members), "node")
+        if self.participants.declared:
+            text = f"{count(self.participants.count(members), 'participant')} ({text})"
+        return f"{text} and {count(len(self.helpers), 'helper')}" if self.helpers else text
+
+    def format_nodes(self, names: Iterable[str], most: int = 6) -> str:
+        """Format node names, with complete participants by number: ``participants 1 2 and el3``."""
+        left = dict.fromkeys(names)
+        whole = [n for n, clients in self.participants.members.items() if all(c in left for c in clients)]
+        if not whole:
+            return format_names(left, most)
+        rest = [
+            n
+            for n in left
+            if n not in self.participants.nodes or self.participants.nodes[n].participant not in whole
+        ]
+        text = f"participant{'s' * (len(whole) > 1)} {format_names(whole, most)}"
+        return f"{text} and {format_names(rest, most)}" if rest else text
+
     def components(self) -> list[list[str]] | None:
         """Return the overlay's connected components, largest first, or None if it was not observed.
 
-        Only nodes that should be running are included.
+        Only nodes that should be running are included. The clients of a participant count as connected, and
+        only the consensus layer, if the network names it, connects participants.
         """
         if self.overlay is None:
             return None
         if self._components is None:
-            nodes = self.run.get("nodes", ())
-            helpers = {n["name"] for n in nodes if isinstance(n, Mapping) and n.get("helper")}
-            running = [n for n in self.names if self.status(n) == "running" and n not in helpers]
-            self._components = connected(running, self.overlay)
+            running, edges, participants = self.running(), self.overlay, self.participants
+            if participants.declared:
+                linked = set(participants.whole(filter(participants.carries_votes, running)))
+                running = [n for n in running if n in linked]
+                internal = ((own[0], n) for own in participants.split(running) for n in own)
+                edges = (*internal, *(e for e in edges if all(map(participants.carries_votes, e))))
+            self._components = connected(running, edges)
         return self._components
 
     def _on_run(self, event: Event) -> None:
         self.run = event
         self.names = tuple(n["name"] if isinstance(n, Mapping) else str(n) for n in event.get("nodes", ()))
+        nodes = (n for n in event.get("nodes", ()) if isinstance(n, Mapping))
+        self.helpers = frozenset(n["name"] for n in nodes if n.get("helper"))
+        self.participants = participants_of(event)
 
     def _on_steady(self, event: Event) -> None:
         self.zero = float(event.get("zero", self.now))

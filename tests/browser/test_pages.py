@@ -93,6 +93,18 @@ def test_a_row_leads_to_its_moment_and_the_table_says_the_same(opened):
     assert f"{len(down)} down" in said(page, "summary")
 
 
+def test_nodes_are_grouped_by_participant_and_helpers_are_not_counted(opened):
+    def declare(events):
+        for header in (event for event in events if event["event"] == "run"):
+            for index, node in enumerate(header["nodes"]):
+                node.update({"participant": str(index % 3 + 1)} if index < 6 else {"helper": True})
+
+    page = opened("devnet-kill-f", declare)
+    page.find_element("id", "slider").send_keys("\ue011")  # the Home key
+    assert said(page, "summary") == "3 participants · 6 up · all connected"
+    assert [row.text.split()[0] for row in open_node_table(page)[1:]] == list("112233–")
+
+
 def test_every_choice_of_colours_is_drawn(opened):
     page = opened("devnet-upgrade")
     for choice in page.find_elements("css selector", "#pick label"):

@@ -1,5 +1,7 @@
 """A network of four participants, each with an execution client, a beacon node and a validator client."""
 
+from typing import Any
+
 from runner.networks.base import describe_nodes
 from runner.plan.model import Plan
 from runner.plan.planner import make
@@ -28,3 +30,13 @@ def planned(step: str = "", *, seed: int = 1, **rest: str) -> Plan:
 def clients(*numbers: int) -> set[str]:
     """Return the nodes of these participants."""
     return {f"{layer}{number}" for layer in LAYERS for number in numbers}
+
+
+def header(consensus: str = "") -> dict[str, Any]:
+    """Return the journal's first event for the network, with the helper ``db``."""
+    nodes = [
+        {"name": f"{layer}{n}", "group": layer, "participant": str(n), "consensus": layer == consensus}
+        for layer in LAYERS
+        for n in range(1, 5)
+    ]
+    return {"event": "run", "t": 0.0, "nodes": [*nodes, {"name": "db", "helper": True, "stake": 0.0}]}

@@ -2,13 +2,19 @@
 class Graph {
   constructor(run) { Object.assign(this, { run, canvas: $("graph"), places: [] }); }
 
+  // Return the components, and as the last group the helpers and stopped nodes, which belong to none.
   groups(at) {
     const { run } = this, parent = run.names.map((_, i) => i);
     const root = (i) => { while (parent[i] !== i) i = parent[i] = parent[parent[i]]; return i; };
-    const away = (i) => run.state.of[i][at] === 2 || run.state.of[i][at] === 3;
-    if (run.graph) for (const [a, b] of run.connectionsAt(at).values()) if (!away(a) && !away(b)) parent[root(a)] = root(b);
+    const outside = new Set(run.order.filter((i) => run.helpers.has(i) || [2, 3].includes(run.state.of[i][at])));
+    const away = (i) => outside.has(i), links = (i) => !away(i) && !run.voteless.has(i);
+    for (const [, clients] of run.participants) {
+      const hub = clients.find(links);
+      for (const i of clients) if (hub === undefined) outside.add(i); else if (!away(i)) parent[i] = hub;
+    }
+    if (run.graph) for (const [a, b] of run.connectionsAt(at).values()) if (links(a) && links(b)) parent[root(a)] = root(b);
     const found = new Map();
-    run.names.forEach((_, i) => {
+    run.order.forEach((i) => {
       const key = away(i) ? "away" : run.graph ? root(i) : "all";
       if (!found.has(key)) found.set(key, []);
       found.get(key).push(i);
@@ -16,6 +22,7 @@ class Graph {
     const gone = found.get("away") || [];
     found.delete("away");
     const all = [...found.values()].sort((a, b) => b.length - a.length || a[0] - b[0]);
+    this.components = all.length;
     return gone.length ? [...all, gone] : all;
   }
 
@@ -72,6 +79,5 @@ class Graph {
       pen.fillStyle = colours.of(run.failing.has(i) ? "violated" : "ink");
       if (few || (run.failing.has(i) && run.failing.size <= 10)) pen.fillText(name, x, y + size + 10, 90);
     });
-    return groups;
   }
 }

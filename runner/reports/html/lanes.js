@@ -2,8 +2,8 @@
 class Lanes {
   constructor(run, view) {
     Object.assign(this, { run, view, canvas: $("lanes"), names: $("names"), track: run.state });
-    this.order = run.names.map((_, i) => i);
-    if (run.names.length > FEW) {
+    this.order = [...run.order];
+    if (run.names.length > FEW && !run.participants.length) {
       // Single rows are too thin to read, so group the nodes that have the same history.
       const story = (i) => [run.chain, run.state].map((t) => (t ? t.rowOf[i] : 0));
       const stories = this.order.map(story);
@@ -35,6 +35,9 @@ class Lanes {
     pen.drawImage(small, 0, 0, canvas.width, canvas.height);
     pen.fillStyle = colours.of("ground");
     if (high >= 8) for (let i = 1; i < count; i++) pen.fillRect(0, Math.round(i * high * ratio), canvas.width, ratio);
+    pen.fillStyle = colours.of("ink");
+    const owner = (i) => run.participantOf.get(this.order[i]);
+    if (high >= 8) for (let i = 1; i < count; i++) if (owner(i) !== owner(i - 1)) pen.fillRect(0, Math.round(i * high * ratio), canvas.width, ratio);
     this.label(high, colours);
     this.high = high;
   }

@@ -184,10 +184,12 @@ class Page {
     $("link").textContent = "Link to this time";
     this.chart?.show(at);
     this.logs?.show(seconds);
-    const groups = this.graph.draw(at), count = (test) => run.names.filter((_, i) => test(i)).length;
+    this.graph.draw(at);
+    const count = (test) => run.names.filter((_, i) => !run.helpers.has(i) && test(i)).length;
     const chains = run.chain ? new Set(run.names.map((_, i) => run.chain.of[i][at]).filter((c) => !Number.isNaN(c))).size : 0;
-    const parts = groups.filter((g) => g.some((i) => ![2, 3].includes(run.state.of[i][at]))).length;
+    const parts = this.graph.components;
     const words = run.states.map((state, i) => [count((n) => run.state.of[n][at] === i), state]).filter(([n]) => n).map(([n, state]) => `${n} ${state}`);
+    if (run.participants.length) words.unshift(`${run.participants.length} participants`);
     if (run.graph) words.push(parts === 1 ? "all connected" : `${parts} components`);
     if (chains > 1) words.push(`${chains} chains`);
     const cut = run.cut ? count((n) => run.cut.of[n][at] > 0) : 0;
@@ -205,8 +207,9 @@ class Page {
       row.append(...words.map((word) => { const cell = document.createElement(kind); cell.textContent = word; return cell; }));
       return row;
     };
-    $("nodes").replaceChildren(cells("th", ["node", ...run.tracks.map((t) => (t === run.state ? "state" : t.label.toLowerCase()))]),
-      ...run.names.map((name, i) => cells("td", [name, ...run.tracks.map((t) => run.formatValue(t, i, at))])));
+    const owner = (text) => (run.participants.length ? [text] : []);
+    $("nodes").replaceChildren(cells("th", [...owner("participant"), "node", ...run.tracks.map((t) => (t === run.state ? "state" : t.label.toLowerCase()))]),
+      ...run.order.map((i) => cells("td", [...owner(run.participantOf.get(i) ?? "–"), run.names[i], ...run.tracks.map((t) => run.formatValue(t, i, at))])));
   }
 
   hitTest(event) {

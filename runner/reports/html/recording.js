@@ -59,6 +59,10 @@ class Run {
     this.samples = data.times.length;
     this.tracks = data.tracks.map((t) => decodeTrack(t, this.samples));
     this.failing = new Set();
+    Object.assign(this, { participants: data.participants, helpers: new Set(data.helpers), voteless: new Set(data.voteless) });
+    this.participantOf = new Map(this.participants.flatMap(([name, clients]) => clients.map((i) => [i, name])));
+    // The display order: each participant's clients together, then the other nodes.
+    this.order = [...this.participantOf.keys(), ...this.names.map((_, i) => i).filter((i) => !this.participantOf.has(i))];
     this.state = this.track("state");
     this.chain = this.track("chain");
     this.cut = this.track("cut");

@@ -19,6 +19,7 @@ from runner.observers.peer_lists import is_peer_fact
 from runner.predicates import graph_algorithms
 from runner.predicates.node_bounds import COMPUTED_FACTS, value_of
 from runner.predicates.snapshot import NodeView, Snapshot
+from runner.predicates.targets import Roster
 from runner.reports.html.forks import ForkTracker
 from runner.reports.html.tracks import Track, Value
 from runner.scenario.model import Scenario
@@ -200,6 +201,17 @@ def record(
         "tracks": [track.encoded(names) for track in recording.tracks()],
         "graph": kind if kind in recording.edges else "",
         "edges": recording.edges.get(kind, []),
+        **_membership(history.roster),
+    }
+
+
+def _membership(roster: Roster) -> dict[str, Any]:
+    """Return the helpers and the participants' clients as node indexes, and the nodes that carry no votes."""
+    index, participants = {name: i for i, name in enumerate(roster.names)}, roster.participants
+    return {
+        "helpers": sorted(index[name] for name in roster.helpers),
+        "participants": [[name, [index[n] for n in own]] for name, own in participants.members.items()],
+        "voteless": [i for name, i in index.items() if not participants.carries_votes(name)],
     }
 
 
