@@ -5,17 +5,20 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from math import inf
 
+from faults.participants import Participants
+from faults.voting import Voting
 from runner.judge.state.desired_state import AppliedState, ModelTimeline
 from runner.judge.state.startup_grace import grace_limits
-from runner.predicates.graph_algorithms import as_reach, block_of
+from runner.predicates.graph_algorithms import as_reach
 from runner.predicates.visibility import STARTUP_GRACE_S, Span
 from runner.records.events.nodes import LifeEvent
 from runner.records.events.run import RunEvent
+from runner.records.participants import participants_of
 
 
 def excused_intervals(line: ModelTimeline, header: RunEvent) -> dict[str, list[Span]]:
     """Return the sorted intervals in which each node need not serve, including the grace period."""
-    stakes = {node["name"]: float(node.get("stake", 1.0)) for node in header.get("nodes", ())}
+    participants = participants_of(header)
     quorum, joins = float(header.get("quorum") or 2 / 3), line.joins()
     found: dict[str, list[Span]] = {node: [(-inf, t + STARTUP_GRACE_S)] for node, t in joins.items()}
     for index, change in enumerate(line.changes):
@@ -23,9 +26,8 @@ def excused_intervals(line: ModelTimeline, header: RunEvent) -> dict[str, list[S
         for node in change.restarted(line.changes[index - 1].state if index else {}):
             found.setdefault(node, []).append((change.at, change.done + STARTUP_GRACE_S))
         if _stopped(change) or change.state.get("cuts"):
-            members = {node: stake for node, stake in stakes.items() if joins.get(node, -inf) <= change.at}
-            needed = quorum * sum(members.values()) * (1 + 1e-9)
-            for node in members.keys() - _with_quorum(change, members, needed):
+            members = [node for node in participants.nodes if joins.get(node, -inf) <= change.at]
+            for node in _without_quorum(change, participants, members, quorum):
                 found.setdefault(node, []).append((change.at, end + STARTUP_GRACE_S))
     return found
 
@@ -54,13 +56,11 @@ def _stopped(change: AppliedState) -> set[str]:
     return {*change.status(), *(n for n, rules in armed.items() if any(r["do"] != "delay" for r in rules))}
 
 
-def _with_quorum(change: AppliedState, stakes: Mapping[str, float], needed: float) -> set[str]:
-    """Return the running nodes that have two-way links to more than the ``needed`` stake."""
-    reach = as_reach(change.state.get("cuts") or {"blocks": [], "cut": []})
-    block, cut = block_of(reach), reach[1]
-    running = stakes.keys() - _stopped(change)
-    stake: dict[int, float] = {}
-    for node in running:
-        stake[block.get(node, -1)] = stake.get(block.get(node, -1), 0.0) + stakes[node]
-    linked = {a: sum(s for b, s in stake.items() if (a, b) not in cut and (b, a) not in cut) for a in stake}
-    return {node for node in running if linked[block.get(node, -1)] > needed}
+def _without_quorum(
+    change: AppliedState, participants: Participants, members: Sequence[str], quorum: float
+) -> set[str]:
+    """Return the members that are stopped, or lack two-way links to a quorum of the voting stake."""
+    reach, stopped = as_reach(change.state.get("cuts") or {"blocks": [], "cut": []}), _stopped(change)
+    voting = Voting(participants, (node for node in members if node not in stopped), reach, lenient=True)
+    linked, needed = voting.reachable_stake(), quorum * participants.stake(members) * (1 + 1e-9)
+    return {node for node in members if linked.get(node, 0.0) <= needed}
