@@ -28,7 +28,7 @@ def text(plan: Plan, width: int = 100) -> str:
     """Render targets, timeline, phases and warnings as text in ``width`` columns (at least 80)."""
     width = max(width, MIN_WIDTH)
     parts = [
-        f"{plan.scenario.name}: {len(plan.nodes)} nodes, seed {plan.seed}",
+        f"{plan.scenario.name}: {_size(plan)}, seed {plan.seed}",
         *_section("baseline link conditions", list(_links(plan, width))),
         *_section("faults and targets", list(_fault_lines(plan, width))),
         *_section("workloads", list(_workload_lines(plan, width))),
@@ -234,6 +234,13 @@ def _phases(plan: Plan, width: int) -> Iterator[str]:
         )
     if len(rows) > MAX_PHASES:
         yield f"  … and {len(rows) - MAX_PHASES} more"
+
+
+def _size(plan: Plan) -> str:
+    members = [node.name for node in plan.nodes if not node.helper]
+    if plan.participants.declared:
+        return f"{plan.participants.count(members)} participants ({len(members)} nodes)"
+    return f"{len(plan.nodes)} nodes"
 
 
 def _truncate(words: str, width: int) -> str:

@@ -41,6 +41,21 @@ def test_labels_pair_discovered_nodes():
 
 
 @pytest.mark.parametrize(
+    ("settings", "group"),
+    [
+        ("driver: attach", "names: %s, count: 2, find: {netns: $name}"),
+        ("driver: kubernetes, namespace: chain", "find: {statefulset: a}, found: [{name: %s1}, {name: %s2}]"),
+        ("driver: docker, deploy: {up: [up], down: [down]}", "find: {labels: {a: b}}, names: [%s1, %s2]"),
+    ],
+)
+def test_other_drivers_pair_nodes_by_position(settings, group):
+    nodes = ", ".join(f"{{group: {name}, {group.replace('%s', name)}}}" for name in ("el", "cl"))
+    loaded = load(f"seatrial: 1\nnetwork: {{{settings}, participants: [el, cl], nodes: [{nodes}]}}")
+    assert loaded.problems == []
+    assert [node.partners["cl"] for node in describe_nodes(loaded.scenario.network)] == ["cl1", "cl2"] * 2
+
+
+@pytest.mark.parametrize(
     ("fields", "line"),
     [
         ({"declared": "[el, beacon]"}, 4),
