@@ -7,12 +7,16 @@ from typing import Any, Protocol
 from runner.engine.agent_events import AgentEvents
 from runner.engine.clock import RunClock
 from runner.engine.control.state import RunControl
+from runner.engine.scheduler import Scheduler
 from runner.engine.wait_notices import WaitNotices
 from runner.engine.workloads import WorkloadController
 from runner.judge.live import LiveJudge
 from runner.networks.base import Driver, group_of
+from runner.plan.descriptions import format_time
 from runner.records.events.run import EndCause
 from runner.records.events.writing import Write
+from runner.scenario.model import All, Is, Named, Scenario, That
+from runner.scenario.windows import within_and_hold
 
 
 class SteadyStateContext(Protocol):
@@ -23,6 +27,7 @@ class SteadyStateContext(Protocol):
     driver: Driver
     loads: WorkloadController
     run_control: RunControl
+    scheduler: Scheduler
     watch: LiveJudge
     write: Write
 
@@ -45,7 +50,8 @@ class SteadyStateWait:
         self._warm_up_s = 0.0
         """The time spent waiting for workloads, which does not count against the network's deadline."""
         self._warming_since: float | None = None
-        self._notices = WaitNotices()
+        self._notices = WaitNotices(repeat=False)
+        self._has_announced = False
 
     def check(self) -> None:
         """Begin the timeline if the steady state is reached, and end a run that cannot reach it."""
@@ -70,8 +76,31 @@ class SteadyStateWait:
             self._announce(now, workload or state.reason)
 
     def _announce(self, now: float, reason: str) -> None:
-        if self._notices.is_due("steady state", reason, now):
-            self._live.write("progress", text=f"waiting for the steady state: {reason}", awaited=reason)
+        if not self._notices.is_due("steady state", reason, now):
+            return
+        if not self._has_announced and (needs := _requirements(self._live.scheduler.plan.scenario)):
+            self._live.write("progress", text=f"the steady state needs {needs}")
+        self._has_announced = True
+        self._live.write("progress", text=f"waiting for the steady state: {reason}", awaited=reason)
+
+
+def _requirements(scenario: Scenario) -> str:
+    """Describe the conditions of the ``before`` expectations, with their deadlines."""
+    return "; and ".join(
+        f"{_condition(one.that)} within {format_time(within_and_hold(one, scenario.network.units)[0])}"
+        for one in scenario.expect
+        if one.phase == "before"
+    )
+
+
+def _condition(that: That) -> str:
+    if isinstance(that, Is):
+        return str(that.bound)
+    if isinstance(that, Named):
+        return that.text or that.predicate.name
+    if isinstance(that, All):
+        return that.name or f"[{', '.join(map(_condition, that.parts))}]"
+    return f"not {_condition(that.inner)}"
 
 
 def fail_on_exited_nodes(live: SteadyStateContext) -> None:

@@ -12,9 +12,14 @@ _VALUES = re.compile(r"(?<![\w-])(?:0x)?[0-9a-fA-F.]*[0-9][0-9a-fA-F.]*")
 
 
 class WaitNotices:
-    """Decides when to announce each wait. Changing heights and hashes are no news, but other nodes are."""
+    """Decides when to announce each wait. Changing heights and hashes are no news, but other nodes are.
 
-    def __init__(self) -> None:
+    With ``repeat`` false, each reason is announced only once.
+    """
+
+    def __init__(self, *, repeat: bool = True) -> None:
+        self._repeat = repeat
+        self._announced: set[tuple[str, str]] = set()
         self._last: dict[str, tuple[float, str | None]] = {}
 
     def is_due(self, wait: str, reason: str, now: float) -> bool:
@@ -23,5 +28,9 @@ class WaitNotices:
         at, announced = self._last.setdefault(wait, (now, None))
         if now - at < (REPEAT_S if subject == announced else ANNOUNCE_AFTER_S):
             return False
+        if not self._repeat:
+            if (wait, subject) in self._announced:
+                return False
+            self._announced.add((wait, subject))
         self._last[wait] = now, subject
         return True

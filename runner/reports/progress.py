@@ -330,14 +330,16 @@ class ProgressReporter:
             first = next((n for n in self.scene.names if n in silent and self.scene.whys.get(n)), None)
             silence = f" ({first}: {self.scene.whys[first]})" if first else ""
             missing = f"{have} of {count(of, 'node')} responding{silence}"
-            if have == of and (self.scene.standing or self._awaited):
+            if have == of and self._awaited:  # the engine announces each new reason
+                return []
+            if have == of and self.scene.standing:
                 open_ = [str(r["reason"]) for r in self.scene.standing if r["answer"] != "held"]
-                missing = (
-                    "; ".join(dict.fromkeys(open_))
-                    or self._awaited
-                    or "its conditions are met and must keep holding"
-                )
-            return self._throttled_line(f"waiting for the steady state: {missing}")
+                missing = "; ".join(dict.fromkeys(open_)) or "its conditions are met and must keep holding"
+            if missing == self._said.get("waiting"):
+                return []
+            if lines := self._throttled_line(f"waiting for the steady state: {missing}"):
+                self._said["waiting"] = missing
+            return lines
         lost = [n for n in self.scene.names if n in silent - self._silent]
         back = [n for n in self.scene.names if n in self._silent - silent and self.scene.answers.get(n)]
         self._silent = silent

@@ -138,7 +138,6 @@ def test_waiting_says_what_is_missing_where_all_answer():
         events.append(event(float(t), "standing", expectations=[{**row, "answer": answer}]))
     assert [line.split("steady state: ")[1] for line in told(events)[2:]] == [
         "api could not be asked: Connection refused",
-        "api could not be asked: Connection refused",
         "its conditions are met and must keep holding",
     ]
 
