@@ -28,6 +28,7 @@ _BY_FILE = {
     "nats/load.yaml": "networks/test_nats.py::test_copies_that_differ",
     "redis/primary.yaml": "networks/test_redis.py::test_a_primary_that_nobody_sees",
     "spacemesh/halves.yaml": "networks/test_spacemesh.py::test_what_real_nodes_did",
+    "spacemesh/live/gate.yaml": "networks/test_spacemesh_live.py::test_the_gate",
     "ssh/split.yaml": "system/test_examples.py::test_the_ssh_scenario",
 }
 _DEFAULT = "networks/test_{folder}.py::test_shipped[{name}]"

@@ -3,9 +3,11 @@
 import base64
 import json
 import runpy
+from pathlib import Path
 
 import pytest
 
+from runner.campaigns.gate.gate_file import read_gate
 from runner.networks.base import describe_nodes
 from runner.plan import planner
 from runner.scenario import load
@@ -33,6 +35,11 @@ def test_plan(name):
     first, layers = (trial.start_s + STEADY_AT_S) / LAYER_S, (trial.end_s - trial.start_s) / LAYER_S
     assert (sorted(map(len, sides)), first, layers) == EXPECTED[name]
     assert not set(HELPERS) & {node for side in sides for node in side}
+
+
+def test_the_gate_runs_each_scenario_twice():
+    gate = read_gate(LIVE / "gate.yaml").gate
+    assert {Path(series.file).stem: series.times for series in gate.series} == dict.fromkeys(EXPECTED, 2)
 
 
 def test_an_identity_has_the_libp2p_format(tmp_path, capsys):

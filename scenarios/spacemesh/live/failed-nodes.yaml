@@ -7,8 +7,9 @@ limits: {lose_quorum: true}
 timeline:
   - {at: next epoch, for: 8 layers, kill: {pick: 60%}, name: failure}
 expect:
-  - {before: faults, within: 5 epochs, that: [synced, height >= 11, {agree: head}]}
-  - {during: failure, that: {agree: {fact: state, but: failure}}}
+  - {before: faults, within: 6 epochs, that: [synced, height >= 11, {agree: head}]}
+  # All empty layers have the same state hash, so 'state' alone would miss a fork.
+  - {during: failure, that: [{agree: {fact: head, but: failure}}, {agree: {fact: state, but: failure}}]}
   - {after: failure, within: 6 epochs, hold: 2 layers, that: [synced, {agree: head}, {agree: state}, {progress: {fact: height, interval: 1 layer}}]}
   - {always: no_crash}
 # Intended blind spots: a rollback, because the protocol may revert applied layers; lost connections, because the test is

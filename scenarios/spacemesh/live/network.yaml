@@ -6,7 +6,7 @@ genesis: $genesis
 quorum: 1/2
 observe: spacemesh
 setup:
-  - {run: [date, -u, +%FT%TZ, --date, 10 seconds], save: genesis}
+  - {run: [date, -u, +%FT%TZ, --date, 30 seconds], save: genesis}
   - {of: smeshers, run: [python3, ./identity.py, $data/p2p/p2p.key], save: id}
 nodes:
   - group: poets

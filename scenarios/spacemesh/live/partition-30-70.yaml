@@ -6,7 +6,7 @@ network: network.yaml
 timeline:
   - {at: next epoch - 1 layer, for: 1 epoch, partition: {sides: [30%, rest]}, name: split}
 expect:
-  - {before: faults, within: 5 epochs, that: [synced, height >= 11, {agree: head}]}
+  - {before: faults, within: 6 epochs, that: [synced, height >= 11, {agree: head}]}
   - {after: split, within: 6 epochs, hold: 2 layers, that: [synced, {agree: head}, {agree: state}, {progress: {fact: height, interval: 1 layer}}]}
   - {always: no_crash}
 # Intended blind spots: a rollback, because the protocol may revert applied layers; lost connections, because the test is

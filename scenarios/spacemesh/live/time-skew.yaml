@@ -6,7 +6,7 @@ network: network.yaml
 timeline:
   - {at: next layer, for: 2 layers, clock: {pick: 20%, offset: -3s}, name: skew}
 expect:
-  - {before: faults, within: 5 epochs, that: [synced, height >= 11, {agree: head}]}
+  - {before: faults, within: 6 epochs, that: [synced, height >= 11, {agree: head}]}
   - {after: skew, within: 10 layers, hold: 2 layers, that: [synced, {agree: head}, {agree: state}, {progress: {fact: height, interval: 1 layer}}]}
   - {always: no_crash}
 # Intended blind spots: a rollback, because the protocol may revert applied layers; lost connections, because the test is
