@@ -1,21 +1,30 @@
 """An observer for the Prometheus text format: ``name{label="value"} number``.
 
 A fact's selector is a metric name with enough labels to identify one series (``bytes_total{dir="out"}``), or
-``name.label`` for a label's value (``build_info.version``).
+``name.label`` for a label's value (``build_info.version``). A name with other characters is quoted inside
+the braces (``{"p2p.bytes", dir="out"}``). ``absent(SELECTOR)`` is true if no series matches.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 
 from runner.observers.facts import read as read_facts
 from runner.observers.observer import InvalidResponse, Observer, Reading
 
-_SERIES = re.compile(r"([a-zA-Z_:][a-zA-Z0-9_:]*)\s*(?:\{(.*)\})?(?:\.([a-zA-Z_][a-zA-Z0-9_]*))?")
-_LINE = re.compile(r'([a-zA-Z_:][a-zA-Z0-9_:]*)(?:\{((?:[^"}]|"(?:[^"\\]|\\.)*")*)\})?\s+(\S+)')
-_LABEL = re.compile(r'\s*([a-zA-Z_][a-zA-Z0-9_]*)\s*=\s*"((?:[^"\\]|\\.)*)"\s*(?:,|\Z)')
+_NAME, _QUOTED = r"[a-zA-Z_:][a-zA-Z0-9_:]*", r'"(?:[^"\\]|\\.)*"'
+_SERIES = re.compile(rf"({_NAME})?\s*(?:\{{(.*)\}})?(?:\.([a-zA-Z_][a-zA-Z0-9_]*))?")
+_ABSENT = re.compile(r"\s*absent\s*\((.*)\)\s*", re.DOTALL)
+_LINE = re.compile(rf'\s*({_NAME})?(?:\s*\{{((?:[^"}}]|{_QUOTED})*)\}}\s*|\s+)([^\s{{]\S*)')
+_LABEL = re.compile(rf"\s*([a-zA-Z_][a-zA-Z0-9_]*|{_QUOTED})\s*(?:=\s*({_QUOTED})\s*)?(?:,|\Z)")
+_TYPE = re.compile(rf"^# TYPE ({_NAME}|{_QUOTED}) \w+", re.MULTILINE)
+_FAMILY_SUFFIXES = ("_total", "_count", "_sum", "_bucket", "_info")
 _ESCAPED = {"\\n": "\n", '\\"': '"', "\\\\": "\\"}
+_NUMBER = re.compile(r"[+-]?(?:[0-9.]+(?:[eE][+-]?[0-9]+)?|Inf|NaN)")
+NOT_METRICS = (
+    "its response is malformed, or has neither '# TYPE' lines nor a selected series, so absence is unknown"
+)
 
 Labels = Mapping[str, str]
 
@@ -26,49 +35,92 @@ class InvalidSelector(ValueError):
 
 def parse_selector(text: str) -> tuple[str, Labels, str | None]:
     """Parse a selector into metric name, labels and the label to read, if any. Raises InvalidSelector."""
-    found = _SERIES.fullmatch(text.strip())
-    labels = None if found is None else _labels(found[2] or "")
-    if found is None or labels is None:
+    absent = _ABSENT.fullmatch(text)
+    found = _SERIES.fullmatch((absent[1] if absent else text).strip())
+    series = None if found is None else _series(found[1], found[2])
+    if found is None or series is None or (absent and found[3]):
         raise InvalidSelector(
-            f"'{text}' is not a valid series selector: write name, name{{label=\"value\"}} or name.label"
+            f"'{text}' is not a valid series selector: write name, name{{label=\"value\"}} or name.label; "
+            'a quoted name as {"name"}; or absent(name{label="value"})'
         )
-    return found[1], labels, found[3]
+    return *series, found[3]
 
 
-def _labels(text: str) -> dict[str, str] | None:
-    out, at = {}, 0
+def _unquoted(text: str) -> str:
+    return re.sub(r"\\.", lambda m: _ESCAPED.get(m[0], m[0]), text[1:-1]) if text[0] == '"' else text
+
+
+def _series(name: str | None, braces: str | None) -> tuple[str, Labels] | None:
+    """Parse a series, whose name is before its braces or inside them. Return None if it is malformed."""
+    text, labels, at = braces or "", {}, 0
     while at < len(text.rstrip()):
         found = _LABEL.match(text, at)
-        if found is None:
+        if found is None or (found[2] is None and (name or found[1][0] != '"')):
             return None
-        out[found[1]] = re.sub(r"\\.", lambda m: _ESCAPED.get(m[0], m[0]), found[2])
+        if found[2] is None:
+            name = _unquoted(found[1])
+        else:
+            labels[_unquoted(found[1])] = _unquoted(found[2])
         at = found.end()
-    return out
+    name = name or labels.pop("__name__", None)
+    return (name, labels) if name else None
 
 
-def _lines(body: str) -> Iterator[tuple[str, Labels, str]]:
-    """Yield the name, labels and value of each series."""
-    for line in body.splitlines():
-        found = _LINE.match(line)
-        if found is not None:
-            yield found[1], _labels(found[2] or "") or {}, found[3]
+def _legacy(name: str) -> str:
+    """Spell a name as exporters do for a client that has not asked for quoted names."""
+    return re.sub(r"^[0-9]|[^a-zA-Z0-9_:]", "_", name)
+
+
+class _Scrape:
+    """The kept lines of a response."""
+
+    def __init__(self, body: str) -> None:
+        self._series: dict[str, list[tuple[Labels, str]]] = {}
+        self._families = {_legacy(_unquoted(name)) for name in _TYPE.findall(body)}
+        self._is_malformed = False
+        for line in body.split("\n"):
+            found = _LINE.match(line)
+            if found and (series := _series(found[1], found[2])):
+                self._series.setdefault(_legacy(series[0]), []).append((series[1], found[3]))
+            elif line.strip() and not line.lstrip().startswith("#"):
+                self._is_malformed = True
+
+    def matches(self, name: str, chosen: Labels) -> list[tuple[Labels, str]]:
+        """Return the labels and value of each series that has this name and these labels."""
+        named = self._series.get(_legacy(name), ())
+        return [one for one in named if all(_label(one[0], key) == value for key, value in chosen.items())]
+
+    def lacks(self, name: str, chosen: Labels) -> bool | None:
+        """Determine whether no series matches; None if the response is no evidence of that."""
+        suffixes = _FAMILY_SUFFIXES if _legacy(name) in self._families else ()
+        if any(self.matches(name + suffix, chosen) for suffix in ("", *suffixes)):
+            return False
+        has_samples = any(_NUMBER.fullmatch(value) for of in self._series.values() for _, value in of)
+        return True if (self._families or has_samples) and not self._is_malformed else None
+
+
+def _label(labels: Labels, name: str) -> str:
+    return labels.get(name) or next((v for k, v in labels.items() if _legacy(k) == _legacy(name)), "")
 
 
 def prometheus(path: str, port: int, facts: Mapping[str, str]) -> Observer:
     """Create an observer that scrapes ``path``. Only the selected metrics leave the node's host."""
     wanted = {fact: parse_selector(place) for fact, place in facts.items()}
     names = sorted({name for name, _, _ in wanted.values()})
+    absences = {fact for fact, place in facts.items() if _ABSENT.fullmatch(place)}
 
     def read(body: str) -> Reading:
-        there: dict[str, list[tuple[Labels, str]]] = {name: [] for name in names}
-        for name, labels, number in _lines(body):
-            if name in there:
-                there[name].append((labels, number))
-        document, why = {}, ""
+        scrape, why = _Scrape(body), ""
+        document: dict[str, str | float | bool] = {}
         for fact, (name, chosen, label) in wanted.items():
-            fits = [one for one in there[name] if chosen.items() <= one[0].items()]
+            fits = scrape.matches(name, chosen)
             values = {labels.get(label, "") if label else number for labels, number in fits}
-            if len(fits) > 1 and (label is None or len(values) > 1):
+            if fact in absences:
+                if (lacks := scrape.lacks(name, chosen)) is None:
+                    why = why or NOT_METRICS
+                else:
+                    document[fact] = lacks
+            elif len(fits) > 1 and (label is None or len(values) > 1):
                 why = (
                     why
                     or f"{len(fits)} series match '{facts[fact]}': add labels to select one, "
@@ -81,7 +133,12 @@ def prometheus(path: str, port: int, facts: Mapping[str, str]) -> Observer:
         reading = read_facts(document, {fact: fact for fact in facts})
         return Reading(reading.facts, {}, reading.wall_s, reading.since, why or reading.why)
 
-    return Observer(path, port, path, read, tuple(facts), request={"keep": names})
+    keep = {_legacy(name) for name in names}
+    if absences:  # every line that could hide the series, and the evidence that these are metrics
+        keep |= {"{", " ", "\t", "# TYPE "}
+    elif any(place.lstrip().startswith("{") for place in facts.values()):
+        keep.add("{")
+    return Observer(path, port, path, read, tuple(facts), request={"keep": sorted(keep)})
 
 
 def _format_labels(fits: list[tuple[Labels, str]]) -> str:

@@ -155,8 +155,8 @@ class ObserveFields(Values):
     messages: Annotated[int, Field(ge=1, le=100_000)] | None = None
     """Number of messages after which a gRPC stream is cancelled. Default: read until the stream ends."""
     prometheus: Annotated[str, Field(pattern=r"^/\S*$")] | None = None
-    """Path of a Prometheus metrics endpoint. Each fact is a series (``bytes{dir="out"}``) or a label's value
-    (``build_info.version``).
+    """Path of a Prometheus metrics endpoint. Each fact is a series (``bytes{dir="out"}``), a label's value
+    (``build_info.version``), or ``absent(SERIES)``, which is true if a valid response has no such series.
     """
     command: Annotated[list[Argument], Field(min_length=1)] | None = None
     """Command to run in the node's network namespace. It must print JSON or key-value lines. Requires
