@@ -13,12 +13,12 @@ from faults.fields import Duration, DurationField, Targets
 class Request(Fault, Targets, kind="request", momentary=True):
     """Sends one admin request to each target, in the syntax of an ``observe`` query. It takes no ``for``.
 
-    Set one of ``http``, ``rpc`` and ``command``. The requests run in parallel and do not delay other steps;
-    use ``at: end of STEP`` to wait for the responses. They can use node variables such as ``$data``.
+    Set one of ``http``, ``rpc``, ``grpc`` and ``command``. The requests run in parallel and do not delay
+    other steps; use ``at: end of STEP`` to wait for the responses. They can use node variables (``$data``).
 
-    A request fails on a status other than 2xx, an error or the result ``false`` in a JSON body, a non-zero
-    exit code or a timeout. A failure makes the run inconclusive, unless ``may_fail`` is set. Seatrial does
-    not undo a request.
+    A request fails on a status other than 2xx or gRPC's OK, an error or the result ``false`` in a JSON body,
+    a non-zero exit code or a timeout. A failure makes the run inconclusive, unless ``may_fail`` is set.
+    Seatrial does not undo a request.
     """
 
     beside: ClassVar[bool] = True
@@ -29,7 +29,7 @@ class Request(Fault, Targets, kind="request", momentary=True):
     rpc: str | None = None
     """JSON-RPC method to call."""
     params: list[Any] | dict[str, Any] | None = None
-    """Parameters of the JSON-RPC call."""
+    """Parameters of the JSON-RPC call, or the gRPC request message as JSON."""
     command: list[Any] | None = None
     """Command to run in the node's network namespace. Requires ``--allow-exec``."""
     env: dict[str, Any] | None = None
@@ -50,6 +50,12 @@ class Request(Fault, Targets, kind="request", momentary=True):
     """Response timeout, at most 60s."""
     may_fail: bool = False
     """Whether to accept an error response, or no response from a node that hits a crash point meanwhile."""
+    grpc: str | None = None
+    """Unary or server-streaming gRPC method: ``package.Service/Method``. Requires the ``grpc`` extra."""
+    descriptors: str | None = None
+    """Path of a protobuf descriptor set for ``grpc``. Default: server reflection."""
+    messages: int | None = None
+    """Number of messages after which a gRPC stream is cancelled. Default: read until the stream ends."""
 
     @field_validator("timeout")
     @classmethod
@@ -72,7 +78,7 @@ class Request(Fault, Targets, kind="request", momentary=True):
     @property
     def summary(self) -> str:
         """The request's method, path or command line."""
-        return self.rpc or self.http or " ".join(map(str, self.command or ()))
+        return self.rpc or self.grpc or self.http or " ".join(map(str, self.command or ()))
 
     def harmed(self, chosen: Chosen) -> tuple[str, ...]:
         """Count no node towards the blast radius."""

@@ -103,6 +103,10 @@ def _error(request: Request, response: Mapping[str, Any]) -> str:
         isinstance(reply, dict) and "result" in reply and not reply.get("error")
     ):
         return "JSON-RPC error"
+    if request.grpc is not None and any(
+        map(_has_error_status, reply if isinstance(reply, list) else [reply])
+    ):
+        return "error in the response"
     result = reply.get("result", reply) if isinstance(reply, dict) else reply
     if result is False:
         return "" if _switches_off(request) else "the request was declined"
@@ -114,6 +118,13 @@ def _error(request: Request, response: Mapping[str, Any]) -> str:
 def _is_error(body: str, *, rpc: bool = False) -> bool:
     """Check whether a workload would count a response with this body as an error."""
     return ResponseClassifier({"rpc": rpc}).judge(200, body.encode())[0] != ACKED
+
+
+def _has_error_status(message: Any) -> bool:
+    """Check a gRPC message for an error, such as the ``google.rpc.Status`` that some services embed."""
+    status = message.get("status") if isinstance(message, dict) else None
+    has_code = isinstance(status, dict) and status.get("code") not in (None, 0, "OK") and "message" in status
+    return has_code or _is_error(json.dumps(message))
 
 
 def _is_rejected(result: Any) -> bool:

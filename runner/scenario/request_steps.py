@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 from faults.request import Request
 from runner.scenario.model import ForeignProgram, Observe, Scenario
 from runner.scenario.observe import request_of
@@ -20,7 +22,7 @@ def check_request(request: Request, loc: Loc, context: Context) -> None:
         return
     kind = next((kind for kind in QUERY_KINDS if getattr(fields, kind) is not None), None)
     if kind is None:
-        context.report.add(loc, "'request' needs one of http, rpc and command")
+        context.report.add(loc, "'request' needs one of http, rpc, grpc and command")
         return
     check(fields, kind, request.query, loc, {}, context, needs_facts=False)
     if fields.command:
@@ -35,4 +37,7 @@ def step_queries(scenario: Scenario) -> list[Observe]:
 
 def query_of(request: Request) -> Observe:
     """Convert a validated request to a query without facts."""
-    return request_of(ObserveFields.model_validate(request.query))
+    fields = ObserveFields.model_validate(request.query)
+    return replace(
+        request_of(fields), grpc=fields.grpc, descriptors=fields.descriptors, messages=fields.messages
+    )

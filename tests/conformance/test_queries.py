@@ -5,10 +5,11 @@ import signal
 import subprocess
 import sys
 import time
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
 
 import pytest
 
+from runner.networks.agents.grpc_client.dispatcher import GrpcDispatcher
 from runner.networks.tls import TlsFields, resolve_tls
 from tests.builders import grpc_node
 from tests.builders.certificates import make_certificates
@@ -103,7 +104,7 @@ def test_grpc_errors_and_limits(node, tmp_path):
 
 
 @on("local")
-def test_grpc_separates_a_silent_node_from_a_slow_link(node, monkeypatch):
+def test_grpc_reports_a_silent_node_and_reconnects(node):
     assert node.call() == "0 refused"
     with node.serving() as server:
         assert node.call()["block_hash"] == "h0"
@@ -111,6 +112,44 @@ def test_grpc_separates_a_silent_node_from_a_slow_link(node, monkeypatch):
         assert node.call("Get", {"block_hash": "hang"}, timeout=2) == "0 timeout"
     with node.serving():
         assert node.call()["block_hash"] == "h0", "the first call after a restart must succeed"
-        request = node.link._grpc._request
-        monkeypatch.setattr(node.link._grpc, "_request", lambda *a, **k: time.sleep(0.6) or request(*a, **k))
-        assert node.call("Tip", timeout=0.5) == "0 relay late"
+
+
+@on("local")
+def test_grpc_is_polled_while_the_runner_reads_nothing(sessions, tmp_path):
+    session = sessions(lease_s=120)
+    node = Node(session, make_certificates(tmp_path))
+    entry = {"node": node.name, "port": PLAIN, "grpc": "test.Chain/Tip", "timeout": 20}
+    with node.serving():
+        node.link.request("observe", eye=True, every=0.1, fetch=[entry])
+        while session.event("sample")["answers"].get(node.name) is not True:
+            pass
+        with node.link._lock:  # the link's reader waits for it with the next sample
+            began = time.monotonic()
+            time.sleep(3)
+            ended = time.monotonic()
+        meanwhile = []
+        while (sample := session.event("sample"))["at"] < ended:
+            meanwhile += sample["answers"].values() if sample["at"] > began + 0.5 else ()
+    assert set(meanwhile) == {True}
+
+
+@on("local")
+def test_the_released_relay_calls_a_node_and_separates_it_from_a_slow_link(sessions, tmp_path, monkeypatch):
+    node, delay_s = Node(sessions(lease_s=120), make_certificates(tmp_path)), 0.0
+
+    def request(host, do, **fields):
+        time.sleep(delay_s)
+        return node.link.request(do, eye=True, **fields)
+
+    def call(timeout):
+        entry = {"node": node.name, "grpc": "test.Chain/Get", "port": PLAIN}
+        return node.fetch(timeout, **relay.register("fetch", entry))
+
+    relay, others = GrpcDispatcher(request, node.link.host_of), node.link._on_event
+    monkeypatch.setattr(
+        node.link, "_on_event", lambda e: (relay.take if e["event"] in ("call", "forwarded") else others)(e)
+    )
+    with closing(relay), node.serving():
+        assert call(20)["block_hash"] == "h0"
+        delay_s = 0.6
+        assert call(0.5) == "0 relay late"

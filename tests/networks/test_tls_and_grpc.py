@@ -43,6 +43,8 @@ workload: {{rate: 20/s, send: {{use: etcd, tls: {TLS}}}}}
 limits: {{lose_quorum: true, hit: 100%}}
 timeline:
   - {{at: 1s, request: {{of: n1, http: /version, ports: {{client: 2379}}, tls: {TLS}}}, name: admin}}
+  - {{at: 1s, request: {{of: n1, grpc: etcdserverpb.Maintenance/Status, descriptors: etcd.pb,
+                       ports: {{client: 2379}}, tls: {TLS}}}}}
   - {{at: end of admin + 1s, for: 1s, kill: n1, name: crash}}
 expect:
   - {{after: crash, within: 30s, hold: 1s, that: [{{progress: height}}, {{progress: entries}}]}}
@@ -72,7 +74,9 @@ network:
     - {{grpc: test.Chain/Tip, facts: {{height: height}}}}
     - {{grpc: test.Chain/Get, params: {{height: $height}}, facts: {{finalized: [height, block_hash]}}}}
 limits: {{lose_quorum: true, hit: 100%}}
-timeline: [{{at: 1s, for: 2s, pause: n1, name: frozen}}]
+timeline:
+  - {{at: 0s, request: {{grpc: test.Chain/List, params: {{height: 2}}, ports: {{grpc: 1}}}}, name: call}}
+  - {{at: end of call + 1s, for: 2s, pause: n1, name: frozen}}
 expect:
   - {{after: frozen, within: 20s, hold: 1s, that: {{progress: height}}}}
   - {{always: {{no_conflict: finalized}}}}

@@ -85,6 +85,7 @@ class Monitor:
             "fetch": self._do_fetch,
             "observe": self._do_observe,
             "heights": self._do_heights,
+            "amend": self._do_amend,
             "called": self._do_called,
             "forward": self._do_forward,
             "probe": self._do_probe,
@@ -236,7 +237,11 @@ class Monitor:
         request.ok({})
 
     def _do_heights(self, request: Request) -> None:
-        request.ok({"unknown": self._observer.heights(request.fields["of"])})
+        request.ok({"unknown": self._observer.heights(request.fields["of"], request.fields.get("calls"))})
+
+    def _do_amend(self, request: Request) -> None:
+        self._observer.amend(request.fields["of"])
+        request.ok({})
 
     def _do_called(self, request: Request) -> None:
         self._calls.complete(request.fields)

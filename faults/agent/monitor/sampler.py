@@ -146,16 +146,29 @@ class RoundObserver:
             first = max(wanted.at, monotonic())
             self._timers = [self._loop.at(first, lambda: self._begin(first))]
 
-    def heights(self, of: Mapping[str, int | str]) -> list[str]:
+    def heights(self, of: Mapping[str, int | str], calls: Mapping[str, Any] | None = None) -> list[str]:
         """Set the height for each query key in the next round, replacing any pending height.
 
-        Return the keys that are not height queries. Raises Refused, in which case nothing changes.
+        ``calls`` has the serialized requests of gRPC queries. Return the keys that are not height queries.
+        Raises Refused, in which case nothing changes.
         """
         targets = {t.key: t for t in self._targets if t.entry.by_height}
-        asked = {key: (height, targets[key].entry.of(height)) for key, height in of.items() if key in targets}
+        asked = {
+            key: (height, targets[key].entry.of(height, (calls or {}).get(key)))
+            for key, height in of.items()
+            if key in targets
+        }
         for key, told in asked.items():
             targets[key].told = told
         return [key for key in of if key not in asked]
+
+    def amend(self, of: Mapping[str, Mapping[str, Any]]) -> None:
+        """Replace fields of the queries with these keys. Raises Refused, in which case nothing changes."""
+        amended = [(t, t.entry.amended(of[t.key])) for t in self._targets if t.key in of]
+        for target, entry in amended:
+            if target.entry.is_incomplete:  # a slow query must not wait a whole interval for its first poll
+                target.next = self._due
+            target.entry = entry
 
     def _begin(self, due: float) -> None:
         wanted = self._wanted

@@ -8,13 +8,13 @@ from pathlib import Path
 from runner.scenario.model import Observe
 
 
-def grpc_problems(asks: Iterable[Observe], folder: Path) -> list[str]:
+def grpc_problems(asks: Iterable[Observe], folder: Path, what: str = "observe") -> list[str]:
     """Return the problems of a missing extra, and of queries that do not fit their descriptor sets."""
     calls = {(ask.grpc, ask.descriptors, str(ask.params)): ask for ask in asks if ask.grpc}
     if not calls:
         return []
     try:
-        import runner.networks.agents.grpc_client.dispatcher  # noqa: F401
+        import runner.networks.agents.grpc_client.translator  # noqa: F401
         from runner.networks.agents.grpc_client.schema import InvalidQuery, Method, Schema
     except ImportError as error:
         return [
@@ -27,5 +27,5 @@ def grpc_problems(asks: Iterable[Observe], folder: Path) -> list[str]:
                 method = Method(Schema.from_file(folder / descriptors), name)
                 method.encode({} if "$" in params else ask.params)
         except InvalidQuery as error:
-            problems.append(f"'observe': {error}")
+            problems.append(f"'{what}': {error}")
     return list(dict.fromkeys(problems))

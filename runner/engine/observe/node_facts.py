@@ -12,6 +12,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Literal
 
+from faults.agent.monitor.queries.model import NOT_SENT
 from faults.agent.monitor.queries.runner_calls import INVALID_CALL, RELAY_LATE
 from runner.engine.observe.empty_slots import Lookup
 from runner.engine.observe.queries import NodeQuery
@@ -136,7 +137,7 @@ class QueryState:
     def _own_limit(self, outcome: str) -> str:
         if self.question.ask.command and outcome == "timeout":
             return "the observer command timed out; increase 'timeout'"
-        return outcome if outcome.startswith(INVALID_CALL) else OWN_LIMITS.get(outcome, "")
+        return outcome if outcome.startswith((INVALID_CALL, NOT_SENT)) else OWN_LIMITS.get(outcome, "")
 
     def _take_body(self, sample: Mapping[str, Any], outcome: bool | str, wall_of: WallOf) -> None:
         key, told = self.question.key, self._read[2].points if self._read else None

@@ -24,16 +24,18 @@ from runner.networks import command_variables
 from runner.networks.agents.fleet import Fleet
 from runner.networks.agents.link import LinkError
 from runner.networks.base import Driver, NetworkError, group_of
+from runner.observers import fact_parameters
 from runner.predicates.node_bounds import DEPTHS
 from runner.predicates.prefix_intact import PrefixIntact
 from runner.records.events.observations import NodeAudit, SampleEvent
 from runner.records.events.union import typed
 from runner.scenario.model import Named, Scenario
+from runner.scenario.request_steps import step_queries
 
 AUTH_FAILURES = ("status 401", "status 403", "TLS: ")
 """Responses that suggest that a node's credentials have changed."""
 HEIGHTS_TIMEOUT_S = 0.5
-"""Timeout of a ``heights`` request, kept short so that it cannot delay faults."""
+"""Timeout of a ``heights`` or ``amend`` request, kept short so that it cannot delay faults."""
 PATTERN_PREFIX = "observe: "
 """ID prefix that distinguishes observers' log patterns from those of predicates."""
 
@@ -59,6 +61,10 @@ class Observation:
         self._begun = False
         every = [one for of in self._asked.values() for one in of]
         self._sent: list[dict[str, Any]] = []
+        self._templates: list[dict[str, Any]] = []
+        """The entries of ``_sent`` that take facts as parameters."""
+        self._bound: dict[str, dict[str, Any]] = {}
+        """Query key → the fields with those facts, as the monitor process has them."""
         self._unset: dict[str, str] = {}
         """Query key → why its credentials are unavailable."""
         self._refused = False
@@ -70,23 +76,35 @@ class Observation:
     def check(self) -> list[str]:
         """Return a problem for each unset environment variable and each unusable gRPC query."""
         asks = [one.ask for of in self._asked.values() for one in of]
-        return [*missing_variables(asks), *grpc_problems(asks, self._folder)]
+        steps = grpc_problems(step_queries(self._scenario), self._folder, "request")
+        return list(dict.fromkeys([*missing_variables(asks), *grpc_problems(asks, self._folder), *steps]))
 
     def begin(self, driver: Driver, *, swept: bool) -> None:
         """Start observing, or restart after nodes have moved. Raises LinkError, NetworkError."""
         if not self._begun:
             self._substitute_variables(driver)
         self._sent = self._entries(driver)
+        keys = {one.key for of in self._asked.values() for one in of if one.parameters}
+        self._templates = [entry for entry in self._sent if entry["key"] in keys]
+        self._bound = self._bind_facts()
         driver.link.request(
             "observe",
             eye=True,
             every=self._round_s,
-            fetch=self._sent,
+            fetch=list(self._requests().values()),
             sockets=True,
             udp=self._udp_request(),
             sweep=swept,
             processes=True,
         )
+
+    def _bind_facts(self) -> dict[str, dict[str, Any]]:
+        records = self._sampler.records
+        return {one["key"]: fact_parameters.bind(one, records[one["node"]].facts) for one in self._templates}
+
+    def _requests(self) -> dict[str, dict[str, Any]]:
+        """Return the current query definitions by key."""
+        return {entry["key"]: entry | self._bound.get(entry["key"], {}) for entry in self._sent}
 
     def _udp_request(self) -> dict[str, Any] | None:
         udp = self._scenario.network.udp
@@ -118,11 +136,10 @@ class Observation:
                     made = queries.fetch_entry(one, self._round_s, self._folder, node.address, put)
                 except CredentialUnavailable as why:
                     made = queries.entry_without_credentials(one, self._round_s, node.address, put)
+                    made |= queries.descriptor_fields(one.ask, self._folder)
                     self._unset[one.key] = str(why)
                 except command_variables.UnknownVariable as error:
                     raise NetworkError(f"'observe': {error}") from None
-                if one.ask.grpc and one.ask.descriptors:
-                    made["descriptors"] = str(self._folder / one.ask.descriptors)
                 out.append(made)
         return out
 
@@ -171,11 +188,11 @@ class Observation:
     def audit(self, nodes: Iterable[str], fetch: Fetch) -> dict[str, dict[str, NodeAudit]]:
         """Read blocks again from the running ``nodes``; return fact → the nodes of its ``audit`` event."""
         records = {node: self._sampler.records[node] for node in nodes}
-        return audit(records, {request["key"]: request for request in self._sent}, fetch)
+        return audit(records, self._requests(), fetch)
 
     def queries_of(self, node: str) -> list[tuple[queries.NodeQuery, Mapping[str, Any] | None]]:
         """Return a node's regular queries with their ``fetch`` entries; None for one that sends nothing."""
-        entries = {entry["key"]: entry for entry in self._sent}
+        entries = self._requests()
         return [(query, entries.get(query.key)) for query in self._asked[node] if not query.on_demand]
 
     def credential_problem(self, query: queries.NodeQuery) -> str:
@@ -197,20 +214,26 @@ class Observation:
         return True
 
     def update_queries(self, driver: Driver, *, swept: bool) -> None:
-        """Request the next heights, and resend all queries if credentials have changed.
+        """Send the next heights and changed parameters, and resend all queries if credentials have changed.
 
         Raises LinkError, NetworkError.
         """
         if self._refused and self._entries(driver) != self._sent:
             self.begin(driver, swept=swept)
-        wanted = self._schedule.choose(self._sampled)
-        if not wanted:
-            return
-        try:
-            driver.link.request("heights", eye=True, of=wanted, within_s=HEIGHTS_TIMEOUT_S)
-        except LinkError as error:
-            if error.kind != "late":  # a busy monitor process still handles the request later
-                raise
+        bound = self._bind_facts()
+        if changed := {key: fields for key, fields in bound.items() if fields != self._bound[key]}:
+            _send(driver, "amend", changed)
+            self._bound = bound
+        if wanted := self._schedule.choose(self._sampled):
+            _send(driver, "heights", wanted)
+
+
+def _send(driver: Driver, do: str, by_key: Mapping[str, Any]) -> None:
+    try:
+        driver.link.request(do, eye=True, of=by_key, within_s=HEIGHTS_TIMEOUT_S)
+    except LinkError as error:
+        if error.kind != "late":  # a busy monitor process still handles the request later
+            raise
 
 
 def _pop_before(times: dict[str, float], t: float) -> dict[str, float]:
@@ -228,7 +251,7 @@ def _watched(scenario: Scenario) -> WatchedFacts:
     )
 
 
-def node_substitutions(driver: Driver, kept: Iterable[str] = ("height",)) -> dict[str, Substitute]:
+def node_substitutions(driver: Driver, kept: Iterable[str] = ("height", "fact")) -> dict[str, Substitute]:
     """Return each node's variable substitution function; variables in ``kept`` are left intact."""
     data_of: Any = getattr(driver, "data_of", lambda name: None)
     saved_of: Any = getattr(driver, "saved", lambda name: {})  # only drivers that support set-up

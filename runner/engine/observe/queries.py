@@ -14,6 +14,7 @@ from typing import Any
 from runner.engine.credentials import Substitute, credential_fields, resolve_credential
 from runner.networks.description import Group
 from runner.observers import commands, http_json, logs
+from runner.observers.fact_parameters import facts_in
 from runner.observers.facts import derived_observer
 from runner.observers.grpc_method import grpc_method
 from runner.observers.json_path import QUERIED_HEIGHT
@@ -57,6 +58,11 @@ class NodeQuery:
     def is_polled(self) -> bool:
         """Whether the query polls the node, rather than reading its log or deriving facts."""
         return self.ask.log is None and not self.ask.is_derived
+
+    @property
+    def parameters(self) -> list[str]:
+        """The facts that the request takes as parameters."""
+        return facts_in([self.observer.path, dict(self.observer.request)]) if self.is_polled else []
 
     def height(self, height: int) -> int | str:
         """Format a block height as this query expects it."""
@@ -159,7 +165,12 @@ def fetch_entry(
     if ask.command:
         env = {name: resolve_credential(value, folder, put) for name, value in ask.env.items()}
         return {**out, "env": env, "cwd": str(folder)}
-    return out | credential_fields(ask, folder, put)
+    return out | descriptor_fields(ask, folder) | credential_fields(ask, folder, put)
+
+
+def descriptor_fields(ask: Observe, folder: Path) -> dict[str, str]:
+    """Return the field that names a gRPC query's descriptor set, if it has one."""
+    return {"descriptors": str(folder / ask.descriptors)} if ask.grpc and ask.descriptors else {}
 
 
 def entry_without_credentials(

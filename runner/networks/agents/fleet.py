@@ -26,7 +26,7 @@ from runner.networks.agents.probe_routes import ProbeRoutes
 
 EXCHANGE_EVERY_S = 10.0
 if TYPE_CHECKING:
-    from runner.networks.agents.grpc_client.dispatcher import GrpcDispatcher
+    from runner.networks.agents.grpc_client.translator import GrpcTranslator
 
 LEAD_TIME_S = 0.3
 """The lead time that lets all hosts start sampling or a reachability scan simultaneously."""
@@ -38,7 +38,7 @@ PEERS_TIMEOUT_S = 10.0
 SYNCHRONIZED_REQUESTS = ("observe", "sweep", "watch")
 """Requests that need a common start time or marker on all hosts."""
 BEST_EFFORT_REQUESTS = (
-    *("renew", "reconcile", "observe", "heights", "watch", "silence", "tail", "logs"),
+    *("renew", "reconcile", "observe", "heights", "amend", "watch", "silence", "tail", "logs"),
     *("members", "watched", "processes", "streams", "traffic", "clock", "bye"),
     *("unload", "hand_over", "acknowledged", "seek", "drop"),
 )
@@ -81,7 +81,7 @@ class Fleet:
         """Permanently lost hosts on which no faults remain."""
         self._comparing: threading.Thread | None = None
         self._pool: ThreadPoolExecutor | None = None
-        self._grpc: GrpcDispatcher | None = None
+        self._grpc: GrpcTranslator | None = None
 
     # -- membership
 
@@ -261,8 +261,6 @@ class Fleet:
         if do == "reconcile":
             with self._moving:
                 return self._request(do, fields, how)
-        for part in fields.keys() & {"gets", "fetch"}:
-            fields[part] = [self._grpc_entry(do, one) if "grpc" in one else one for one in fields[part]]
         if do in SYNCHRONIZED_REQUESTS and self.several:
             fields |= {"at": time.monotonic() + LEAD_TIME_S, "mark": random.getrandbits(31)}
             if do != "observe" and self.probe_routes.routed:
@@ -271,16 +269,19 @@ class Fleet:
                 self._heartbeats = Heartbeats()
             elif do == "observe":
                 self._samples = None
+        has_grpc = any("grpc" in one for part in ("gets", "fetch") for one in fields.get(part) or ())
+        if has_grpc or (self._grpc is not None and do in ("observe", "heights", "amend")):
+            return self._translator().request(do, fields, within_s)
         return self._request(do, fields, how)
 
-    def _grpc_entry(self, do: str, entry: Mapping[str, Any]) -> dict[str, Any]:
-        from runner.networks.agents.grpc_client.dispatcher import GrpcDispatcher
+    def _translator(self) -> GrpcTranslator:
+        from runner.networks.agents.grpc_client.translator import GrpcTranslator
 
-        def request(host: str, name: str, **fields: Any) -> Any:
-            return self._hosts[host].link.request(name, eye=True, **fields)
+        def send(do: str, fields: Mapping[str, Any], within_s: float) -> Any:
+            return self._request(do, fields, {"within_s": within_s, "eye": True, "meanwhile": None})
 
-        self._grpc = self._grpc or GrpcDispatcher(request, self.host_of)
-        return self._grpc.register(do, entry)
+        self._grpc = self._grpc or GrpcTranslator(send)
+        return self._grpc
 
     def _request(self, do: str, fields: Mapping[str, Any], how: Mapping[str, Any]) -> Any:
         asked: dict[str, Callable[[], Any]] = {}
@@ -288,7 +289,7 @@ class Fleet:
             self._node_of = {g.get("key") or g["node"]: g["node"] for g in fields.get("fetch") or ()}
         for host in self._hosts.values():
             own = routing.request_for_host(
-                do, fields, host.name, self._host_asked if do == "heights" else self.host_of
+                do, fields, host.name, self._host_asked if do in routing.BY_QUERY_KEY else self.host_of
             )
             if own is not None:
                 asked[host.name] = host.prepare_request(do, own, **how)
@@ -317,8 +318,6 @@ class Fleet:
     def close(self) -> None:
         """Close the links to all agents."""
         self._closed.set()
-        if self._grpc is not None:
-            self._grpc.close()
         for host in self._hosts.values():
             host.link.close()
         if self._comparing is not None and self._comparing is not threading.current_thread():
@@ -358,10 +357,8 @@ class Fleet:
         if name == "began":
             self._begun.record_began(host.name, told)
             self._tell_begun()
-        elif name in ("call", "forwarded"):
-            if self._grpc is not None:
-                self._grpc.take(told)
         elif name == "sample":
+            told = told if self._grpc is None else self._grpc.decode(told)
             with self._lock:
                 if self._samples is None:
                     self._samples = routing.SampleMerger(list(self._hosts), self._order())

@@ -20,12 +20,14 @@ LATE_S = 2.0
 """The lag beyond which a sample counts as buffered, given that all hosts sample simultaneously."""
 CHANGES = ("bodies", "stamps", "processes", "born")
 """Per-node sample fields that are sent only when they change."""
+BY_QUERY_KEY = ("heights", "amend")
+"""Requests that address queries by their keys."""
 
 
 def request_for_host(do: str, fields: Mapping[str, Any], host: str, host_of: HostOf) -> dict[str, Any] | None:
     """Return one host's part of a request, or None if the request does not involve that host.
 
-    For ``heights``, ``host_of`` maps query keys to hosts instead of node names.
+    For ``BY_QUERY_KEY``, ``host_of`` maps query keys to hosts instead of node names.
     """
     out = dict(fields)
     if fields.get("node") is not None:
@@ -50,7 +52,7 @@ def request_for_host(do: str, fields: Mapping[str, Any], host: str, host_of: Hos
         concerned = do == "load" or not fields.get("streams") or bool(out["streams"])
     if "files" in fields:
         out["files"] = {n: path for n, path in fields["files"].items() if host_of(n) == host}
-    if do == "heights":
+    if do in BY_QUERY_KEY:
         out["of"] = {key: height for key, height in fields["of"].items() if host_of(key) == host}
         concerned = bool(out["of"])
     for part in fields.keys() & {"ports", "routes"} if do in ("watch", "sweep") else ():

@@ -38,6 +38,8 @@ REQUESTS = {
         "at": 0,
     },
     "heights": {"of": {"k": 1}},
+    "amend": {"of": {"k": {"pending": "x"}}},
+    "fetch  ": {"gets": [{"node": "n0", "port": 1, "grpc": "a.B/C", "message": "AA==", "messages": 1}]},
     "called": {"call": 1, "status": 200, "body": "{}", "why": ""},
     "forward": {
         "node": "n0",

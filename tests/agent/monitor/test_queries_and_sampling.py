@@ -450,3 +450,12 @@ def test_a_flood_in_one_log_does_not_lose_a_line_of_another(eye, log, tmp_path):
     other.write_bytes(b"last\n")
     eye.ask("tail", files={"n0": str(log), "n1": str(other)}, patterns={"l": {"text": "last"}})
     assert sorted(lines(eye, 2)) == [("n0", "l", "last"), ("n1", "l", "last")]
+
+
+def test_a_pending_query_is_sent_once_it_is_amended_however_long_its_interval(lab, eye):
+    start(lab, eye, 0)
+    query = {"node": "n0", "port": PORT, "path": "/echo", "post": "$fact.x", "every": 3600, "timeout": 20}
+    eye.ask("observe", every=0.1, fetch=[{**query, "pending": "no x"}])
+    assert eye.event("sample", lambda s: s["answers"])["answers"] == {"n0": "not sent: no x"}
+    eye.ask("amend", of={"n0": {"post": 77, "pending": None}, "gone": {}})
+    assert "77" in eye.event("sample", lambda s: s["answers"])["bodies"]["n0"]

@@ -41,6 +41,21 @@ def loaded(request):
         ({"http": "/"}, {"status": 200, "body": '{"result": {"code": 5, "log": ""}}'}, "failed", "succeeded"),
         ({"http": "/"}, {"status": 200, "body": '{"code": 200}'}, "succeeded", "succeeded"),
         ({"http": "/"}, {"status": 200, "body": "false"}, "failed", "succeeded"),
+        ({"grpc": "a.B/C"}, {"status": 200, "body": '{"error": ""}'}, "succeeded", "succeeded"),
+        ({"grpc": "a.B/C"}, {"status": 200, "body": "[]"}, "succeeded", "succeeded"),
+        ({"grpc": "a.B/C"}, {"status": 200, "body": '[{"success": false}]'}, "failed", "succeeded"),
+        (
+            {"grpc": "a.B/C"},
+            {"status": 200, "body": '{"status": {"code": 0, "message": ""}}'},
+            *["succeeded"] * 2,
+        ),
+        (
+            {"grpc": "a.B/C"},
+            {"status": 200, "body": '{"status": {"code": 3, "message": ""}}'},
+            "failed",
+            "succeeded",
+        ),
+        ({"grpc": "a.B/C"}, {"status": 0, "why": "gRPC query: unknown method"}, "failed", "failed"),
         ({"command": ["x"]}, {"status": 0, "why": "reworded", "code": 1}, "failed", "succeeded"),
     ],
 )

@@ -120,6 +120,10 @@ class Connection:
         except OSError as error:
             self._broken(reason_of(error))
             return
+        self._take(data)
+
+    def _take(self, data: bytes) -> None:
+        """Handle received bytes; none mean that the node has closed the connection."""
         exchange = self.current
         if exchange is None:  # EOF or unsolicited data on an idle connection
             self.close()
@@ -130,20 +134,30 @@ class Connection:
             self.fail(str(error))
             return
         if complete:
-            self._used, self.current = True, None
-            answer, following, self.next = self._answer, self.next, None
-            if not answer.keep or not data or self._out or exchange.question.once:
-                self.close()
+            answer = self._answer
             why = f"it redirects to {answer.elsewhere}" if answer.elsewhere else ""
-            exchange.settle(QueryResult(monotonic(), answer.status, answer.body, why))
-            if following is not None:
-                self._fetcher.submit(following)
+            keep = answer.keep and bool(data) and not self._out and not exchange.question.once
+            self._complete(QueryResult(monotonic(), answer.status, answer.body, why), keep)
         elif not data:
             self._broken("reset")
 
+    def _complete(self, result: QueryResult, keep: bool) -> None:
+        """Deliver the response to the current request, and send the queued request."""
+        exchange, following = self.current, self.next
+        assert exchange is not None
+        self._used, self.current, self.next = True, None, None
+        if not keep:
+            self.close()
+        exchange.settle(result)
+        if following is not None:
+            self._fetcher.submit(following)
+
+    def _has_response(self) -> bool:
+        return self._answer.begun
+
     def _broken(self, why: str) -> None:
         """Handle a premature close. Retry if the connection was reused: the node may have restarted."""
-        if self._used and not self._answer.begun and self.current is not None:
+        if self._used and not self._has_response() and self.current is not None:
             exchange, self.current = self.current, None
             following, self.next = self.next, None
             self.close()
@@ -198,6 +212,8 @@ class Connection:
 class HttpClient:
     """An HTTP client with a connection pool."""
 
+    connection_type: type[Connection] = Connection
+
     def __init__(self, loop: MonitorLoop, nodes: WatchedNodes) -> None:
         self.loop, self.nodes = loop, nodes
         self._kept: dict[Endpoint, list[Connection]] = {}
@@ -235,7 +251,7 @@ class HttpClient:
         if len(kept) >= _MOST_CONNECTIONS:
             exchange.settle(QueryResult(monotonic(), why="timeout"))
             return
-        connection = Connection(self, place)
+        connection = self.connection_type(self, place)
         kept.append(connection)
         connection.ask(node, exchange)
 

@@ -1,13 +1,14 @@
-"""Node queries: an HTTP request, or a command that runs in the node's network namespace.
+"""Node queries: an HTTP request, a gRPC call, or a command that runs in the node's network namespace.
 
-This module parses and fully validates queries before any is sent. ``http_client`` and ``commands`` execute
-them.
+This module parses and fully validates queries before any is sent. ``http_client``, ``grpc_client`` and
+``commands`` execute them.
 """
 
 from __future__ import annotations
 
 import json
 import os
+from base64 import b64decode
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from time import monotonic
@@ -22,6 +23,12 @@ if TYPE_CHECKING:
 Endpoint = tuple[str, str, int, Optional["TlsClient"]]
 HEIGHT = "$height"
 """The placeholder for a block height that is supplied later."""
+INVALID_CALL = "gRPC query: "
+"""The prefix of the outcome of a query that does not fit the service. It is no evidence about the node."""
+SCHEMA_PENDING = f"{INVALID_CALL}the service's types are not loaded yet"
+"""The outcome of a gRPC query that could connect, but has no request message yet."""
+NOT_SENT = "not sent: "
+"""The prefix of the outcome of a query that is ``pending``, which is no evidence either."""
 _MOST_HEIGHT = 100  # characters
 
 
@@ -56,6 +63,24 @@ class NodeCommand:
 
 
 @dataclass(frozen=True)
+class GrpcQuery(HttpQuery):
+    """A gRPC call. ``data`` is its framed request message; without one, the query only connects."""
+
+    headers: tuple[tuple[str, str], ...] = ()
+    is_stream: bool = False
+    messages: int | None = None
+    """The number of messages after which the stream is cancelled."""
+
+
+@dataclass(frozen=True)
+class PendingQuery:
+    """A query that cannot be sent until the runner amends it."""
+
+    node: str
+    why: str
+
+
+@dataclass(frozen=True)
 class RunnerCall:
     """A query that the runner executes: the runner's number for it, and the request message."""
 
@@ -64,7 +89,7 @@ class RunnerCall:
     post: Any
 
 
-Query = Union[HttpQuery, NodeCommand, RunnerCall]
+Query = Union[HttpQuery, NodeCommand, PendingQuery, RunnerCall]
 
 
 @dataclass(frozen=True)
@@ -137,11 +162,21 @@ class Entry:
         """Whether the query may skip rounds."""
         self.question = self.of(0) if self.by_height else self._read(described)
 
-    def of(self, height: int | str) -> Query:
-        """Return the query with this height substituted. Raises Refused."""
+    @property
+    def is_incomplete(self) -> bool:
+        """Whether the query lacks a parameter or its serialized request."""
+        asked = self.question
+        return isinstance(asked, PendingQuery) or (isinstance(asked, GrpcQuery) and not asked.data)
+
+    def of(self, height: int | str, call: Mapping[str, Any] | None = None) -> Query:
+        """Return the query with this height, which ``call`` has serialized for gRPC. Raises Refused."""
         if isinstance(height, bool) or not isinstance(height, (int, str)) or len(str(height)) > _MOST_HEIGHT:
             raise Refused(f"{self.key}: {height!r} is not a height")
-        return self._read({**self._described, **substitute_height(self._asked, height)})
+        return self._read({**self._described, **substitute_height(self._asked, height), **(call or {})})
+
+    def amended(self, change: Mapping[str, Any]) -> Entry:
+        """Return the entry with some fields replaced. Raises Refused."""
+        return Entry({**self._described, **change, "key": self.key, "node": self.node})
 
     def filter_lines(self, body: bytes) -> bytes:
         """Return the lines that start with a prefix in ``keep``, or the whole body without ``keep``."""
@@ -150,10 +185,14 @@ class Entry:
         return b"\n".join([line for line in body.split(b"\n") if line.startswith(self._keep)])
 
     def _read(self, described: Mapping[str, Any]) -> Query:
+        if described.get("pending"):
+            return PendingQuery(self.node, f"{NOT_SENT}{described['pending']}")
         if described.get("command") is not None:
             return read_command(self.node, described)
         if described.get("call") is not None:
             return RunnerCall(self.node, int(described["call"]), described.get("post"))
+        if described.get("grpc") is not None:
+            return read_call(self.node, described)
         return read_request(self.node, described, LARGE if self._keep else None)
 
 
@@ -234,6 +273,34 @@ def read_request(
         raise Refused(f"node {node}: {method!r} is not an HTTP method")
     data = f"{method} {path} HTTP/1.1\r\n{head}\r\n".encode() + body
     return HttpQuery(node, host, port, data, most, tls, bool(described.get("once")))
+
+
+def read_call(node: str, described: Mapping[str, Any]) -> GrpcQuery:
+    """Parse ``{"grpc", "message", "stream", "messages"}`` and an HTTP destination. Raises Refused."""
+    path = f"/{described['grpc']}"
+    http = read_request(node, {**described, "path": path}, None, "h2")
+    name = (http.tls.server_name if http.tls else "") or http.host
+    metadata = {str(k).lower(): str(v) for k, v in (described.get("headers") or {}).items()}
+    headers = {
+        ":method": "POST",
+        ":scheme": "https" if http.tls else "http",
+        ":path": path,
+        ":authority": metadata.pop("host", f"[{name}]:{http.port}" if ":" in name else f"{name}:{http.port}"),
+        **metadata,
+        "content-type": "application/grpc",
+        "te": "trailers",
+    }
+    data, is_stream = b"", bool(described.get("stream"))
+    if described.get("message") is not None:
+        try:
+            message = b64decode(described["message"], validate=True)
+        except (TypeError, ValueError):
+            raise Refused(f"node {node}: 'message' must be base64") from None
+        data = b"\0" + len(message).to_bytes(4, "big") + message
+    once, messages = http.once or not data, described.get("messages") if is_stream else None
+    return GrpcQuery(
+        node, http.host, http.port, data, None, http.tls, once, tuple(headers.items()), is_stream, messages
+    )
 
 
 def _text(described: Mapping[str, Any], name: str, default: str | None = None) -> str:

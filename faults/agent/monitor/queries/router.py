@@ -1,4 +1,4 @@
-"""Node queries over HTTP or by command, singly or concurrently."""
+"""Node queries over HTTP, over gRPC or by command, singly or concurrently."""
 
 from __future__ import annotations
 
@@ -9,23 +9,33 @@ from faults.agent.monitor.event_loop import MonitorLoop
 from faults.agent.monitor.node_registry import WatchedNodes
 from faults.agent.monitor.queries.commands import Commands
 from faults.agent.monitor.queries.http_client import HttpClient
-from faults.agent.monitor.queries.model import Entry, Exchange, NodeCommand, Query, QueryResult, RunnerCall
+from faults.agent.monitor.queries.model import (
+    Entry,
+    Exchange,
+    GrpcQuery,
+    NodeCommand,
+    PendingQuery,
+    Query,
+    QueryResult,
+    RunnerCall,
+)
 from faults.agent.monitor.queries.runner_calls import RunnerCalls
 from faults.agent.reply import Refused
 
 
 class QueryRouter:
-    """Routes each query to the HTTP client, the command runner or the runner's gRPC client."""
+    """Routes each query to the HTTP client, the gRPC client, the command runner or the runner's relay."""
 
     def __init__(self, loop: MonitorLoop, nodes: WatchedNodes, calls: RunnerCalls | None = None) -> None:
-        self._loop, self._calls = loop, calls
+        self._loop, self._nodes, self._calls = loop, nodes, calls
+        self._grpc: HttpClient | None = None
         self._fetcher = HttpClient(loop, nodes)
         self._commands = Commands(loop, nodes)
 
     def ask(self, asked: Query, timeout: float, done: Callable[[QueryResult], None]) -> Exchange:
         """Start a query. ``done`` receives the outcome, possibly before this returns.
 
-        A command is killed after ``timeout`` seconds. For HTTP, the caller enforces the timeout with
+        A command is killed after ``timeout`` seconds. Otherwise the caller enforces the timeout with
         ``Exchange.expire``.
         """
         if isinstance(asked, NodeCommand):
@@ -34,6 +44,15 @@ class QueryRouter:
             if self._calls is None:
                 raise Refused("only observers can use gRPC")
             return self._calls.ask(asked, timeout, done)
+        if isinstance(asked, PendingQuery):
+            exchange = Exchange(asked, done)
+            exchange.settle(QueryResult(monotonic(), why=asked.why))
+            return exchange
+        if isinstance(asked, GrpcQuery):
+            from faults.agent.monitor.queries.grpc_client import GrpcClient
+
+            self._grpc = self._grpc or GrpcClient(self._loop, self._nodes)
+            return self._grpc.ask(asked, done)
         return self._fetcher.ask(asked, done)
 
     def fetch(
@@ -66,3 +85,5 @@ class QueryRouter:
         """Kill all commands and close all connections."""
         self._commands.close()
         self._fetcher.close()
+        if self._grpc is not None:
+            self._grpc.close()

@@ -1,4 +1,7 @@
-"""Queries that the runner executes (gRPC), so that they are scheduled and sampled like any other query."""
+"""Queries that the runner executes (gRPC), so that they are scheduled and sampled like any other query.
+
+Runs use ``grpc_client`` instead. This relay remains for programs that use the released agent protocol.
+"""
 
 from __future__ import annotations
 
@@ -9,14 +12,13 @@ from typing import Any
 
 from faults.agent.monitor.event_loop import MonitorLoop, MonitorTimer
 from faults.agent.monitor.queries.forwarding import Emit
+from faults.agent.monitor.queries.model import INVALID_CALL as INVALID_CALL
 from faults.agent.monitor.queries.model import Exchange, QueryResult, RunnerCall
 
 GRACE_S = 2.0
 """The time beyond a query's timeout in which the runner must report its outcome."""
 RELAY_LATE = "relay late"
 """The outcome of a query that the runner or its link delayed. It is no evidence about the node."""
-INVALID_CALL = "gRPC query: "
-"""The prefix of the outcome of a query that does not fit the service, which is no evidence either."""
 
 
 class _Call(Exchange):

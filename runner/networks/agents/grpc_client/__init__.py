@@ -1,4 +1,4 @@
-"""The gRPC client of observers. It needs the `grpc` extra, and is imported on the first gRPC query."""
+"""The runner's side of gRPC queries. It needs the `grpc` extra, and is imported on first use."""
 
 import os
 

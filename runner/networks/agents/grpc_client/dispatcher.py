@@ -1,4 +1,7 @@
-"""Executes the gRPC calls that the agents schedule, over connections that the agents forward."""
+"""Executes the gRPC calls that the agents schedule, over connections that the agents forward.
+
+Runs use ``translator`` instead. This relay remains for programs that were written against it.
+"""
 
 from __future__ import annotations
 

@@ -1,7 +1,10 @@
 """Configuration of the monitor processes for 'observe'."""
 
+from itertools import count
+
 import pytest
 
+from faults.agent.monitor.queries.model import NOT_SENT
 from runner.engine.observe.polling import Observation
 from runner.networks.agents.link import LinkError
 from runner.networks.base import describe_nodes
@@ -75,3 +78,32 @@ def test_a_login_that_was_made_anew_is_read_again_where_it_is_refused(observed, 
     assert not [do for do, _ in sample(*observed) if do == "observe"], "nobody refuses it"
     (anew,) = [fields for do, fields in sample(*observed, why="status 401") if do == "observe"]
     assert anew["fetch"][0]["headers"] != first
+
+
+def test_a_parameter_follows_a_fact_that_is_polled_slowly(tmp_path):
+    asks = [
+        {"http": "/", "ports": {"r": 1}, "facts": {"height": "h"}},
+        {"http": "/epoch", "ports": {"r": 1}, "every": "10s", "facts": {"epoch": "e"}},
+        {"http": "/count/$fact.epoch", "ports": {"r": 1}, "facts": {"count": "c"}},
+    ]
+    network = {"driver": "local", "nodes": {"count": 1, "run": ["x"]}, "observe": asks}
+    scenario = load({"seatrial": 1, "network": network}, file=str(tmp_path / "s.yaml")).scenario
+    driver, observation, clock = Driver(scenario.network), Observation(scenario, ("n1",)), count()
+    observation.begin(driver, swept=False)
+    assert driver.link.asked[0][1]["fetch"][2]["pending"]
+
+    def amended(answers, bodies):
+        t = next(clock) / 2
+        taken = {"at": t, "answers": {"n1": True, **answers}, "bodies": {"n1": '{"h": 1}', **bodies}}
+        event = observation.convert_sample(taken, t, driver.link, None, {"n1": True})
+        driver.link.asked.clear()
+        observation.update_queries(driver, swept=False)
+        return [fields["of"]["n1/2"] for _, fields in driver.link.asked], event["nodes"].get("n1", {})
+
+    changes, entry = amended({"n1/1": True, "n1/2": f"{NOT_SENT}why"}, {"n1/1": '{"e": 3}'})
+    assert changes == [{"path": "/count/3", "pending": None}]
+    assert entry["answers"] is True
+    assert observation._sampler.records["n1"].queries[2].answers is None, "no evidence about the node"
+    assert not any(amended({"n1/2": True}, {"n1/2": '{"c": 5}'})[0] for _ in range(19))
+    assert amended({"n1/1": True}, {"n1/1": '{"e": 4}'})[0] == [{"path": "/count/4", "pending": None}]
+    assert amended({"n1/1": "timeout"}, {})[0][0]["pending"]

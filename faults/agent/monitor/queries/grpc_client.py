@@ -1,0 +1,78 @@
+"""A gRPC client with the connection pool, retries and outcomes of the HTTP client."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from time import monotonic
+
+from faults.agent.monitor.node_registry import WatchedNode
+from faults.agent.monitor.queries.grpc_session import GrpcSession, Outcome
+from faults.agent.monitor.queries.http_client import Connection, HttpClient
+from faults.agent.monitor.queries.http_parser import MalformedResponse
+from faults.agent.monitor.queries.model import INVALID_CALL, Endpoint, Exchange, HttpQuery, QueryResult
+
+ENDLESS = f"{INVALID_CALL}the stream did not end in time; limit it with 'messages', or increase 'timeout'"
+
+
+class _Call(Exchange):
+    """A call in flight. A stream that sends messages but does not end is no silence of the node."""
+
+    connection: _GrpcConnection | None = None
+
+    def expire(self) -> None:
+        if self.connection is not None and self.connection.current is self and self.connection.is_streaming:
+            self.connection.fail(ENDLESS)
+        super().expire()
+
+
+class _GrpcConnection(Connection):
+    def __init__(self, fetcher: HttpClient, place: Endpoint) -> None:
+        super().__init__(fetcher, place)
+        self._session = GrpcSession()
+
+    @property
+    def is_streaming(self) -> bool:
+        return self.current is not None and self.current.question.is_stream and bool(self._session.messages)
+
+    def ask(self, node: WatchedNode, exchange: Exchange) -> None:
+        assert isinstance(exchange, _Call)
+        self.current, exchange.connection = exchange, self
+        self._session.start(exchange.question)
+        self._out += self._session.output()
+        if self.sock is None:
+            self._connect(node)
+        else:
+            self._send()
+
+    def _has_response(self) -> bool:
+        return bool(self._session.headers)
+
+    def _take(self, data: bytes) -> None:
+        session, exchange = self._session, self.current
+        try:
+            session.feed(data)
+        except MalformedResponse as error:
+            self.fail(str(error))
+            return
+        if exchange is not None and exchange.done is None and session.outcome is None and self.is_streaming:
+            session.cancel(Outcome())  # an abandoned stream may never end
+        self._out += session.output()
+        if exchange is not None and session.outcome is not None:
+            keep = not session.is_closing and not exchange.question.once
+            self._complete(QueryResult(monotonic(), *session.outcome), keep)
+        elif not data or session.is_refused or (session.is_closing and exchange is None):
+            self._broken("reset")
+        if self._out:
+            self._send()
+
+
+class GrpcClient(HttpClient):
+    """Sends ``GrpcQuery`` requests."""
+
+    connection_type = _GrpcConnection
+
+    def ask(self, asked: HttpQuery, done: Callable[[QueryResult], None]) -> Exchange:
+        """Start a call. The caller enforces the timeout with ``Exchange.expire``."""
+        exchange = _Call(asked, done)
+        self.submit(exchange)
+        return exchange

@@ -1,0 +1,232 @@
+"""The client side of an HTTP/2 connection that carries one gRPC call at a time. Pure.
+
+Messages stay serialized: the runner has the protobuf types.
+"""
+
+from __future__ import annotations
+
+import json
+import struct
+import zlib
+from base64 import b64encode
+from typing import NamedTuple
+from urllib.parse import unquote
+
+from faults.agent.monitor.queries import hpack
+from faults.agent.monitor.queries.http_parser import MAX_BODY, MalformedResponse
+from faults.agent.monitor.queries.model import SCHEMA_PENDING, GrpcQuery
+
+NOT_GRPC = "no gRPC connection; check the port and 'tls'"
+DATA, HEADERS, RST_STREAM, SETTINGS, PING, GOAWAY, WINDOW_UPDATE, CONTINUATION = 0, 1, 3, 4, 6, 7, 8, 9
+END_STREAM = ACK = 1
+END_HEADERS, PADDED, PRIORITY = 4, 8, 32
+_ENABLE_PUSH, _INITIAL_WINDOW_SIZE = 2, 4
+_CANCEL = 8
+_FRAME_HEADER_BYTES, _MESSAGE_HEADER_BYTES = 9, 5
+_MAX_FRAME, _MAX_HEADERS = 1 << 14, 1 << 16
+_DEFAULT_WINDOW, _RECEIVE_WINDOW = 65_535, 1 << 24
+_MAX_DETAILS = 4096
+_CODES = {
+    "1": ("CANCELLED", 500),
+    "3": ("INVALID_ARGUMENT", 400),
+    "4": ("DEADLINE_EXCEEDED", 504),
+    "5": ("NOT_FOUND", 404),
+    "6": ("ALREADY_EXISTS", 500),
+    "7": ("PERMISSION_DENIED", 403),
+    "8": ("RESOURCE_EXHAUSTED", 429),
+    "9": ("FAILED_PRECONDITION", 400),
+    "10": ("ABORTED", 500),
+    "11": ("OUT_OF_RANGE", 400),
+    "12": ("UNIMPLEMENTED", 501),
+    "13": ("INTERNAL", 500),
+    "14": ("UNAVAILABLE", 503),
+    "15": ("DATA_LOSS", 500),
+    "16": ("UNAUTHENTICATED", 401),
+}
+"""A gRPC status → its name, and the HTTP status that stands for it."""
+
+
+class Outcome(NamedTuple):
+    """The end of a call, as in ``QueryResult``. ``body`` is a JSON list of base64 messages."""
+
+    status: int = 0
+    body: bytes = b""
+    why: str = ""
+
+
+def frame(kind: int, flags: int, stream: int, payload: bytes = b"") -> bytes:
+    """Encode an HTTP/2 frame."""
+    return struct.pack(">IBI", len(payload) << 8 | kind, flags, stream) + payload
+
+
+class GrpcSession:
+    """Turns calls and received bytes into bytes to send (``output``) and an ``outcome``."""
+
+    def __init__(self) -> None:
+        settings = struct.pack(">HIHI", _ENABLE_PUSH, 0, _INITIAL_WINDOW_SIZE, _RECEIVE_WINDOW)
+        self._out = bytearray(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + frame(SETTINGS, 0, 0, settings))
+        self._out += frame(WINDOW_UPDATE, 0, 0, struct.pack(">I", _RECEIVE_WINDOW))
+        self._in, self._block, self._decoder = b"", b"", hpack.HeaderDecoder()
+        self._block_flags = self._received = 0
+        self._window = self._initial_window = _DEFAULT_WINDOW
+        self.is_established = False
+        self.is_closing = False
+        """Whether the server accepts no more calls on this connection."""
+        self.is_refused = False
+        """Whether the server will not process the current call, because it is closing."""
+        self._stream = -1
+        self._query: GrpcQuery | None = None
+        self._reset_call()
+
+    def _reset_call(self) -> None:
+        self._unsent, self._data, self._size = b"", bytearray(), 0
+        self._stream_window = self._initial_window
+        self.headers: dict[str, str] = {}
+        self.messages: list[bytes] = []
+        self.outcome: Outcome | None = None
+
+    def start(self, query: GrpcQuery) -> None:
+        """Begin a call. Without a request message, the call ends when the connection is established."""
+        self._reset_call()
+        self._query = query
+        if not query.data:
+            return
+        self._stream += 2
+        block = hpack.encode(query.headers)
+        for at in range(0, len(block), _MAX_FRAME):
+            flags = END_HEADERS if at + _MAX_FRAME >= len(block) else 0
+            self._out += frame(CONTINUATION if at else HEADERS, flags, self._stream, block[at:][:_MAX_FRAME])
+        self._unsent = query.data
+
+    def output(self) -> bytes:
+        """Take the bytes to send, with as much of the request as flow control allows."""
+        while (size := min(len(self._unsent), self._window, self._stream_window, _MAX_FRAME)) > 0:
+            part, self._unsent = self._unsent[:size], self._unsent[size:]
+            self._out += frame(DATA, 0 if self._unsent else END_STREAM, self._stream, part)
+            self._window -= size
+            self._stream_window -= size
+        out, self._out = bytes(self._out), bytearray()
+        return out
+
+    def cancel(self, outcome: Outcome) -> None:
+        """End the call before the server does."""
+        self._out += frame(RST_STREAM, 0, self._stream, struct.pack(">I", _CANCEL))
+        self._unsent, self.outcome = b"", outcome
+
+    def feed(self, received: bytes) -> None:
+        """Take bytes from the server. Raises MalformedResponse."""
+        data, at = self._in + received, 0
+        while len(data) - at >= _FRAME_HEADER_BYTES:
+            head, flags, stream = struct.unpack_from(">IBI", data, at)
+            size, kind = head >> 8, head & 255
+            if size > _MAX_FRAME or not (self.is_established or kind == SETTINGS):
+                raise MalformedResponse(NOT_GRPC)
+            end = at + _FRAME_HEADER_BYTES + size
+            if end > len(data):
+                break
+            try:
+                self._take_frame(kind, flags, stream & 0x7FFFFFFF, data[end - size : end])
+            except (struct.error, IndexError, zlib.error):
+                raise MalformedResponse("its gRPC response is malformed") from None
+            at = end
+        self._in = data[at:]
+
+    def _take_frame(self, kind: int, flags: int, stream: int, payload: bytes) -> None:
+        is_current = stream == self._stream and self.outcome is None
+        if kind == DATA:
+            self._replenish(len(payload))
+        if kind in (DATA, HEADERS) and flags & PADDED:
+            payload = payload[1 : len(payload) - payload[0]]
+        if kind in (HEADERS, CONTINUATION):
+            self._take_headers(kind, flags, payload, is_current)
+        elif stream == 0:
+            self._take_control(kind, flags, payload)
+        elif is_current and kind == DATA:
+            self._take_data(payload)
+            if flags & END_STREAM and self.outcome is None:
+                self._finish()
+        elif is_current and kind == WINDOW_UPDATE:
+            self._stream_window += struct.unpack(">I", payload)[0]
+        elif is_current and kind == RST_STREAM:
+            self._unsent, self.outcome = b"", Outcome(503, why="UNAVAILABLE: the server reset the stream")
+
+    def _replenish(self, size: int) -> None:
+        self._received += size
+        if self._received >= _RECEIVE_WINDOW // 2:
+            self._out += frame(WINDOW_UPDATE, 0, 0, struct.pack(">I", self._received))
+            self._received = 0
+
+    def _take_control(self, kind: int, flags: int, payload: bytes) -> None:
+        if kind == SETTINGS and not flags & ACK:
+            window = dict(struct.iter_unpack(">HI", payload)).get(_INITIAL_WINDOW_SIZE, self._initial_window)
+            self._stream_window += window - self._initial_window
+            self._initial_window, self.is_established = window, True
+            self._out += frame(SETTINGS, ACK, 0)
+            if self._query is not None and not self._query.data:
+                self.outcome = Outcome(why=SCHEMA_PENDING)
+        elif kind == PING and not flags & ACK:
+            self._out += frame(PING, ACK, 0, payload)
+        elif kind == WINDOW_UPDATE:
+            self._window += struct.unpack(">I", payload)[0]
+        elif kind == GOAWAY:
+            self.is_closing, self.is_refused = True, struct.unpack_from(">I", payload)[0] < self._stream
+
+    def _take_headers(self, kind: int, flags: int, payload: bytes, is_current: bool) -> None:
+        if kind == HEADERS:
+            self._block, self._block_flags = payload[5:] if flags & PRIORITY else payload, flags
+        else:
+            self._block += payload
+        if len(self._block) > _MAX_HEADERS:
+            raise MalformedResponse("too large")
+        if flags & END_HEADERS:
+            headers = self._decoder.decode(self._block)  # also those of a cancelled call fill the table
+            if is_current:
+                self.headers.update(headers)
+                if self._block_flags & END_STREAM or self.headers.get(":status") != "200":
+                    self._finish(is_open=not self._block_flags & END_STREAM)
+
+    def _take_data(self, payload: bytes) -> None:
+        assert self._query is not None
+        self._data += payload
+        while self.outcome is None and len(self._data) >= _MESSAGE_HEADER_BYTES:
+            is_compressed, size = struct.unpack_from(">BI", self._data)
+            end = _MESSAGE_HEADER_BYTES + size
+            if self._size + end <= MAX_BODY:
+                if len(self._data) < end:
+                    return
+                message, self._data[:end] = bytes(self._data[_MESSAGE_HEADER_BYTES:end]), b""
+                if is_compressed:  # gzip or deflate
+                    message = zlib.decompressobj(32 + zlib.MAX_WBITS).decompress(message, MAX_BODY)
+                self.messages.append(message)
+                size = len(message)
+            self._size += _MESSAGE_HEADER_BYTES + size
+            if self._size > MAX_BODY:
+                self.cancel(Outcome(why="too large"))
+            elif len(self.messages) == self._query.messages:
+                self.cancel(self._success())
+
+    def _success(self) -> Outcome:
+        return Outcome(200, json.dumps([b64encode(one).decode() for one in self.messages]).encode())
+
+    def _finish(self, is_open: bool = False) -> None:
+        code, status = self.headers.get("grpc-status"), self.headers.get(":status", "")
+        if code == "0" and not self._data:
+            outcome = self._success()
+        elif code not in (None, "0"):
+            outcome = _failure(str(code), self.headers.get("grpc-message", ""))
+        elif len(status) == 3 and status[0] in "345" and status.isdecimal():  # from a proxy
+            # Its 404 is about the method, and must not read as an absent block.
+            outcome = Outcome(
+                501 if status == "404" else int(status), why="" if status == "429" else NOT_GRPC
+            )
+        else:
+            outcome = Outcome(500, why="INTERNAL: the response is incomplete")
+        if is_open or self._unsent:
+            self.cancel(outcome)
+        self.outcome = outcome
+
+
+def _failure(code: str, details: str) -> Outcome:
+    name, status = _CODES.get(code, ("UNKNOWN", 500))
+    # Absent blocks and rate limits are recognized by their bare status.
+    return Outcome(status, why="" if status in (404, 429) else f"{name}: {unquote(details)[:_MAX_DETAILS]}")

@@ -1,0 +1,118 @@
+"""The part of HTTP/2 header compression (RFC 7541) that a gRPC client needs. Pure."""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Iterable, Iterator
+
+from faults.agent.monitor.queries.http_parser import MalformedResponse
+
+Header = tuple[str, str]
+
+_STATIC_ENTRIES = 61
+_STATUSES = dict(enumerate(("200", "204", "206", "304", "400", "404", "500"), 8))
+"""The static entries of ``:status``. No other static entry matters to a gRPC client."""
+_DYNAMIC_ENTRIES = 4096 // 32
+"""The most entries that fit the default table. Indexes count from the newest, so sizes need no tracking."""
+_SYMBOLS_BY_BITS = {
+    5: "012aceiost",
+    6: " %-./3456789=A_bdfghlmnpru",
+    7: ":BCDEFGHIJKLMNOPQRSTUVWYjkqvwxyz",
+    8: "&*,;XZ",
+    10: '!"()?',
+    11: "'+|",
+    12: "#>",
+    13: "\0$@[]~",
+    14: "^}",
+    15: "<`{",
+    19: "\\",
+}
+"""The canonical Huffman code as far as it covers printable ASCII, the alphabet of gRPC's headers."""
+
+
+def _huffman_codes() -> Iterator[tuple[int, str]]:
+    """Yield each symbol's code, with a leading 1 bit that marks its length."""
+    code = 0
+    for bits in range(1, max(_SYMBOLS_BY_BITS) + 1):
+        code <<= 1
+        for symbol in _SYMBOLS_BY_BITS.get(bits, ""):
+            yield 1 << bits | code, symbol
+            code += 1
+
+
+_HUFFMAN = dict(_huffman_codes())
+
+
+def _decode_huffman(data: bytes) -> str:
+    """Decode a string up to its first character that is not printable ASCII."""
+    text, code = [], 1
+    for byte in data:
+        for shift in range(7, -1, -1):
+            code = code << 1 | byte >> shift & 1
+            if code in _HUFFMAN:
+                text.append(_HUFFMAN[code])
+                code = 1
+        if code >> 20:
+            break
+    return "".join(text)
+
+
+def encode(headers: Iterable[Header]) -> bytes:
+    """Encode ASCII headers as literals, which leave the server's table unchanged."""
+    return b"".join(b"\0" + _literal(name) + _literal(value) for name, value in headers)
+
+
+def _literal(text: str) -> bytes:
+    length, rest = [min(len(text), 127)], len(text) - 127
+    while rest >= 128:
+        length.append(rest & 127 | 128)
+        rest >>= 7
+    return bytes(length + [rest] * (rest >= 0)) + text.encode()
+
+
+class HeaderDecoder:
+    """Decodes the header blocks of one connection, which must all be passed in order."""
+
+    def __init__(self) -> None:
+        self._table: deque[Header] = deque(maxlen=_DYNAMIC_ENTRIES)
+
+    def decode(self, block: bytes) -> dict[str, str]:
+        """Return the headers of a block. Raises MalformedResponse."""
+        data, headers = iter(block), []
+        try:
+            for first in data:
+                if first & 0x80:
+                    headers.append(self._entry(_integer(first, 0x7F, data)))
+                elif first & 0xE0 == 0x20:  # a new table size
+                    _integer(first, 0x1F, data)
+                else:
+                    index = _integer(first, 0x3F if first & 0x40 else 0x0F, data)
+                    headers.append((self._entry(index)[0] if index else _string(data), _string(data)))
+                    if first & 0x40:
+                        self._table.appendleft(headers[-1])
+        except (StopIteration, IndexError):
+            raise MalformedResponse("its HTTP/2 headers are malformed") from None
+        return dict(headers)
+
+    def _entry(self, index: int) -> Header:
+        if index > _STATIC_ENTRIES:
+            return self._table[index - _STATIC_ENTRIES - 1]
+        return (":status", _STATUSES[index]) if index in _STATUSES else ("", "")
+
+
+def _integer(first: int, mask: int, data: Iterator[int]) -> int:
+    value = first & mask
+    if value < mask:
+        return value
+    for shift in range(0, 28, 7):
+        byte = next(data)
+        value += (byte & 127) << shift
+        if byte < 128:
+            return value
+    raise IndexError
+
+
+def _string(data: Iterator[int]) -> str:
+    first = next(data)
+    text = bytes([next(data) for _ in range(_integer(first, 0x7F, data))])
+    return _decode_huffman(text) if first & 0x80 else text.decode("latin-1")

@@ -1,0 +1,239 @@
+"""Converts the gRPC queries of requests to serialized messages, and the agents' responses back to JSON.
+
+The agents make the calls on their own schedule, so a busy runner delays samples but loses none.
+"""
+
+from __future__ import annotations
+
+import threading
+import time
+from collections.abc import Callable, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+from dataclasses import dataclass
+from functools import cache
+from pathlib import Path
+from typing import Any
+
+from faults.agent.monitor.queries.model import HEIGHT, INVALID_CALL, SCHEMA_PENDING, substitute_height
+from runner.networks.agents.grpc_client.schema import InvalidQuery, Schema
+from runner.networks.agents.grpc_client.service import CallFailed, Files, Service, TypeMissing
+from runner.networks.agents.link import LinkError
+from runner.redaction import redact
+
+REFLECTION_TIMEOUT_S = 10.0
+MIN_TIMEOUT_S = 0.01
+LINK_GRACE_S = 5.0
+MAX_REASON_CHARS = 240
+_TARGET = ("node", "port", "grpc")
+
+Send = Callable[..., Any]
+"""Sends a request to the monitor processes: ``send(do, fields, within_s)``. Raises LinkError."""
+
+
+@dataclass
+class _Polled:
+    """A query of the current ``observe`` request."""
+
+    entry: dict[str, Any]
+    service: Service | None = None
+    error: str = SCHEMA_PENDING
+    """The outcome while the types are missing."""
+    is_loading: bool = False
+    is_stale: bool = False
+    """Whether the node may have restarted, with other types, since they were loaded."""
+    received: str = ""
+    """The latest messages. The agent does not repeat unchanged ones."""
+    decoded_by: Service | None = None
+    """The service that has converted ``received``."""
+
+    @property
+    def is_template(self) -> bool:
+        """Whether the parameters still lack a height or a fact."""
+        return bool(self.entry.get("pending")) or HEIGHT in str(self.entry.get("post"))
+
+
+class GrpcTranslator:
+    """The gRPC queries of a fleet."""
+
+    def __init__(self, send: Send) -> None:
+        self._send, self._schema_in = send, cache(Schema.from_file)
+        self._polled: dict[str, _Polled] = {}
+        self._amending = threading.Lock()
+
+    def request(self, do: str, fields: Mapping[str, Any], within_s: float) -> Any:
+        """Send a request that may involve gRPC queries, and return its reply. Raises LinkError."""
+        if do == "fetch":
+            return self._fetch(fields, within_s)
+        if do == "amend":
+            with self._amending:
+                changes = {key: self._amended(key, change) for key, change in fields["of"].items()}
+                return self._send(do, {"of": changes}, within_s)
+        if do == "heights":
+            polled = {key: self._polled[key] for key in fields["of"] if key in self._polled}
+            calls = {key: self._encoded(one, fields["of"][key]) for key, one in polled.items()}
+            return self._send(do, {**fields, "calls": calls}, within_s)
+        return self._send(do, {**fields, "fetch": self._register(fields.get("fetch") or ())}, within_s)
+
+    def _register(self, entries: Sequence[Mapping[str, Any]]) -> list[Mapping[str, Any]]:
+        polled: dict[str, _Polled] = {}
+        out: list[Mapping[str, Any]] = []
+        for entry in entries:
+            if "grpc" in entry:
+                key, schema = _key(entry), self._schema(entry)
+                one = polled[key] = _Polled(dict(entry))
+                if schema is not None:
+                    with suppress(InvalidQuery):  # reported with the first sample
+                        one.service = Service(entry["grpc"], schema, {}, None)
+                elif key in self._polled and self._polled[key].entry["grpc"] == entry["grpc"]:
+                    one.service, one.is_stale = self._polled[key].service, True
+                one.received = self._polled.get(key, one).received  # for a sample that is on its way
+                out.append({**entry, **self._encoded(one)})
+            else:
+                out.append(entry)
+        self._polled = polled
+        return out
+
+    def _schema(self, entry: Mapping[str, Any]) -> Schema | None:
+        try:
+            return self._schema_in(Path(entry["descriptors"])) if entry.get("descriptors") else None
+        except InvalidQuery as error:
+            raise LinkError(str(error), "refused") from None
+
+    def _amended(self, key: str, change: Mapping[str, Any]) -> Mapping[str, Any]:
+        if key not in self._polled:
+            return change
+        self._polled[key].entry.update(change)
+        return {**change, **self._encoded(self._polled[key])}
+
+    def _encoded(self, polled: _Polled, height: int | str | None = None) -> dict[str, Any]:
+        """Return the fields that carry the request. Without a message, the agent only connects."""
+        if polled.service is None or polled.entry.get("pending") or (polled.is_template and height is None):
+            return {"message": None}
+        params = polled.entry.get("post")
+        try:
+            return polled.service.request(params if height is None else substitute_height(params, height))
+        except Exception as error:
+            polled.error = _outcome(_failure(error))
+            return {"message": None}
+
+    # -- samples
+
+    def decode(self, sample: Mapping[str, Any]) -> dict[str, Any]:
+        """Return a sample with its gRPC responses as JSON. Never waits, so a link's reader may call it."""
+        answers, bodies = dict(sample.get("answers", {})), dict(sample.get("bodies", {}))
+        for key, polled in self._polled.items():
+            polled.is_stale |= polled.entry["node"] in sample.get("born", ())
+            if key in bodies:
+                polled.received, polled.decoded_by = bodies[key], None
+                bodies[key] = ""
+            outcome = answers.get(key)
+            if outcome == SCHEMA_PENDING:
+                answers[key] = polled.error
+                self._load_later(key, polled, "")
+            elif outcome is True:
+                answers[key] = self._decode(key, polled, bodies)
+            elif outcome is not None:
+                answers[key] = redact(outcome)[:MAX_REASON_CHARS]
+                polled.is_stale |= outcome in ("refused", "reset")
+        return {**sample, "answers": answers, "bodies": bodies}
+
+    def _decode(self, key: str, polled: _Polled, bodies: dict[str, str]) -> bool | str:
+        service = polled.service
+        if polled.is_stale or service is None:
+            self._load_later(key, polled, polled.received)
+        if service is None:
+            return polled.error
+        try:
+            if polled.decoded_by is not service:
+                bodies[key], polled.decoded_by = service.body(polled.received), service
+        except TypeMissing:
+            self._load_later(key, polled, polled.received)
+            return SCHEMA_PENDING
+        except Exception as error:
+            return _outcome(_failure(error))
+        return True
+
+    def _load_later(self, key: str, polled: _Polled, received: str) -> None:
+        if polled.is_loading:
+            return
+        polled.is_loading = True
+        try:
+            threading.Thread(target=self._load, args=(key, polled, received), daemon=True).start()
+        except RuntimeError:  # out of threads; the next sample tries again
+            polled.is_loading = False
+
+    def _load(self, key: str, polled: _Polled, received: str) -> None:
+        """Load the types of a query and of the ``received`` messages, and give the agent its request."""
+        files = polled.service.files if polled.service and not polled.is_stale else {}
+        was_stale, polled.is_stale = polled.is_stale, False
+        try:
+            service = self._service(polled.entry, files, lambda: REFLECTION_TIMEOUT_S)
+            with suppress(InvalidQuery):  # reported when the message is converted again
+                if received:
+                    service.body(received)
+                service.request(substitute_height(polled.entry.get("post"), 0))
+            service.fetch, polled.service = None, service
+            if self._polled.get(key) is polled:
+                self.request("amend", {"of": {key: {}}}, LINK_GRACE_S)
+        except Exception as error:
+            # Only the agent's own attempts say whether the node is silent now.
+            is_silent = isinstance(error, CallFailed) and not error.response["status"]
+            polled.error = SCHEMA_PENDING if is_silent else _outcome(_failure(error))
+            polled.is_stale |= was_stale
+        finally:
+            polled.is_loading = False
+
+    # -- single calls
+
+    def _service(self, entry: Mapping[str, Any], files: Files, time_left: Callable[[], float]) -> Service:
+        def fetch(change: Mapping[str, Any]) -> Mapping[str, Any]:
+            timeout_s = max(time_left(), MIN_TIMEOUT_S)
+            gets = [{**entry, **change, "post": None, "pending": None}]
+            replies = self._send("fetch", {"gets": gets, "timeout": timeout_s}, timeout_s + LINK_GRACE_S)
+            return dict(replies[_key(entry)])
+
+        return Service(entry["grpc"], self._schema(entry), files, fetch)
+
+    def _fetch(self, fields: Mapping[str, Any], within_s: float) -> dict[str, Any]:
+        """Run each gRPC call in a thread of its own, so that a silent node delays no other."""
+        calls = [entry for entry in fields["gets"] if "grpc" in entry and not entry.get("pending")]
+        others = [entry for entry in fields["gets"] if "grpc" not in entry or entry.get("pending")]
+        with ThreadPoolExecutor(len(calls) + 1, thread_name_prefix="grpc") as pool:
+            results = {_key(one): pool.submit(self._call, one, fields.get("timeout", 1.0)) for one in calls}
+            replies = self._send("fetch", {**fields, "gets": others}, within_s) if others else {}
+            return {**replies, **{key: result.result() for key, result in results.items()}}
+
+    def _call(self, entry: Mapping[str, Any], timeout_s: float) -> dict[str, Any]:
+        """Make one call, with the types of an observer of the same method if they are current."""
+        same = (p for p in self._polled.values() if all(p.entry.get(k) == entry.get(k) for k in _TARGET))
+        files = next((p.service.files for p in same if p.service and not p.is_stale), {})
+        deadline = time.monotonic() + timeout_s
+        try:
+            service = self._service(entry, files, lambda: deadline - time.monotonic())
+            assert service.fetch is not None
+            response = service.fetch(service.request(entry.get("post")))
+            if response["status"] != 200:
+                raise CallFailed(response)
+            return {**response, "body": service.body(response["body"])}
+        except LinkError:
+            raise
+        except Exception as error:
+            return {"at": time.monotonic(), **_failure(error)}
+
+
+def _key(entry: Mapping[str, Any]) -> str:
+    return str(entry.get("key") or entry["node"])
+
+
+def _failure(error: Exception) -> dict[str, Any]:
+    """Describe an error as a response. A server's descriptors can provoke any exception in protobuf."""
+    if isinstance(error, CallFailed):
+        return {**error.response, "why": redact(str(error))[:MAX_REASON_CHARS]}
+    is_transient = isinstance(error, TypeMissing | LinkError)
+    return {"status": 0, "why": SCHEMA_PENDING if is_transient else f"{INVALID_CALL}{error}"}
+
+
+def _outcome(response: Mapping[str, Any]) -> str:
+    """Format a failed response as in a sample."""
+    return ": ".join(filter(None, (response["status"] and f"status {response['status']}", response["why"])))

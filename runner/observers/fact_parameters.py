@@ -1,0 +1,72 @@
+"""Query parameters that come from the node's own facts: ``$fact.NAME``. Pure."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Mapping
+from typing import Any
+from urllib.parse import quote
+
+from faults import fact_sets
+
+REQUEST_FIELDS = ("path", "post", "command")
+"""The fields of an agent's query that can have such parameters."""
+_REFERENCE = re.compile(r"\$\$|(0x)?\$fact\.([a-z][a-z0-9_]*)")
+_ARGUMENT = re.compile(r"\w[\w.:+/=@-]*", re.ASCII)
+"""A node chooses its facts, so they must not add options or shell syntax to a command."""
+MAX_CHARS = 1024
+
+
+class _Unusable(Exception):
+    """A fact cannot be sent; the message says why."""
+
+
+def facts_in(request: Any) -> list[str]:
+    """Return the names of the facts that a request's strings refer to."""
+    found = _REFERENCE.finditer(json.dumps(request, default=str))
+    return list(dict.fromkeys(match[2] for match in found if match[2]))
+
+
+def bind(query: Mapping[str, Any], facts: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the fields of a query with the facts filled in, or ``pending`` with the reason for waiting."""
+    try:
+        return {key: _fill(query[key], facts, key) for key in REQUEST_FIELDS if key in query} | {
+            "pending": None
+        }
+    except _Unusable as why:
+        return {"pending": str(why)}
+
+
+def _fill(value: Any, facts: Mapping[str, Any], field: str) -> Any:
+    if isinstance(value, Mapping):
+        return {key: _fill(one, facts, field) for key, one in value.items()}
+    if isinstance(value, list):
+        return [_fill(one, facts, field) for one in value]
+    if not isinstance(value, str):
+        return value
+    whole = _REFERENCE.fullmatch(value)
+    if field == "post" and whole and whole[2] and not whole[1]:
+        return _value(whole[2], facts)
+    return _REFERENCE.sub(lambda match: _text(match, facts, field) if match[2] else match[0], value)
+
+
+def _value(name: str, facts: Mapping[str, Any]) -> Any:
+    value = facts.get(name)
+    if value is None:
+        raise _Unusable(f"its parameter '{name}' is unknown")
+    if fact_sets.members(value) is not None:
+        raise _Unusable(f"its parameter '{name}' is a set")
+    if isinstance(value, str) and (len(value) > MAX_CHARS or "$" in value or not value.isprintable()):
+        raise _Unusable(f"its parameter '{name}' is too long, or has '$' or a control character")
+    return value[0] if isinstance(value, list) else value
+
+
+def _text(match: re.Match[str], facts: Mapping[str, Any], field: str) -> str:
+    name, value = match[2], _value(match[2], facts)
+    if match[1] and type(value) is int:
+        return hex(value)
+    text = (match[1] or "") + (value if isinstance(value, str) else json.dumps(value))
+    if field == "command" and not _ARGUMENT.fullmatch(text):
+        raise _Unusable(f"its parameter '{name}' is not a plain word, as a command requires")
+    return quote(text, safe="") if field == "path" else text

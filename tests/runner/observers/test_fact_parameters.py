@@ -1,0 +1,49 @@
+"""``$fact.NAME`` in the requests of queries."""
+
+import pytest
+
+from faults import fact_sets
+from runner.observers.fact_parameters import bind, facts_in
+
+FACTS = {
+    "layer": 26,
+    "zero": 0,
+    "head": [7, "ab"],
+    "id": "a b/c",
+    "off": False,
+    "flag": "--all",
+    "word": "n1",
+}
+
+
+@pytest.mark.parametrize(
+    ("query", "bound"),
+    [
+        ({"post": {"at": ["$fact.layer", "$fact.zero", "$fact.off"]}}, {"post": {"at": [26, 0, False]}}),
+        ({"post": ["0x$fact.layer", "$fact.head", "to $fact.id"]}, {"post": ["0x1a", 7, "to a b/c"]}),
+        ({"path": "/peers/$fact.id?at=$fact.layer"}, {"path": "/peers/a%20b%2Fc?at=26"}),
+        ({"command": ["get", "--of=$fact.word", "$height"]}, {"command": ["get", "--of=n1", "$height"]}),
+    ],
+)
+def test_values_keep_their_type_and_are_escaped(query, bound):
+    assert bind(query, FACTS) == {**bound, "pending": None}
+
+
+@pytest.mark.parametrize(
+    "query",
+    [
+        {"post": "$fact.missing"},
+        {"post": "$fact.members"},
+        {"post": "$fact.template"},
+        {"command": ["get", "$fact.flag"]},
+        {"command": ["sh", "-c", "get $fact.id"]},
+    ],
+)
+def test_a_query_waits_for_a_usable_value(query):
+    bound = bind(query, FACTS | {"members": fact_sets.encode([1]), "template": "$height"})
+    assert bound.keys() == {"pending"}
+    assert bound["pending"]
+
+
+def test_an_escaped_reference_is_no_parameter():
+    assert facts_in(["$$fact.a", "$fact.b/$fact.b"]) == ["b"]
