@@ -147,7 +147,9 @@ class CampaignScheduler:
         """Start or stop trials as the decision requires. Return whether there is anything to wait for."""
         is_settled, waiting = self._decision.is_settled, self._pending_trials()
         if processes.stopped and processes.stopped != DECISION_FINAL:
-            self.ended_by = self.ended_by or f"interrupted ({processes.stopped})"
+            # A cancelled trial waits again. If none does, the signal has cut nothing short.
+            if waiting and not self._running:
+                self.ended_by = self.ended_by or f"interrupted ({processes.stopped})"
         elif not self.ended_by and not processes.stopped:
             self._start(waiting, processes)
         if not (self._running or self._resetting) and (self.ended_by or processes.stopped or not waiting):

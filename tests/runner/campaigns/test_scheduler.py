@@ -193,6 +193,13 @@ def test_it_goes_on_where_it_was(run):
     assert sorted(r.trial.number for r in course.results) == [1, 2, 3]
 
 
+def test_a_signal_after_the_last_trial_interrupts_nothing(run):
+    decision, course, _ = run(
+        gate(("a", 1)), {"a": ["held"]}, told=lambda result: os.kill(os.getpid(), signal.SIGTERM)
+    )
+    assert (decision.answer, course.ended_by) == ("launch", "")
+
+
 def test_its_time_is_over(run):
     decision, course, _ = run(gate(("a", 3), time_s=0.0), {"a": ["held"]})
     assert (decision.answer, course.ended_by) == ("cannot tell", "the time limit was reached (0 s)")
