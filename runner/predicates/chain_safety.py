@@ -195,10 +195,7 @@ class NoConflict(NodePredicate, name="no_conflict", short="fact"):
             return self._compared(view, ledger, among)
         height = min(conflicts)
         ranked = sorted(conflicts[height].items(), key=lambda g: -len(g[1]))
-        parts = [
-            f"{names(m, 5)} {'has' if len(m) == 1 else 'have'} {short(d, dict(ranked[:3]))}"
-            for d, m in ranked
-        ]
+        parts = _sides(ranked, ledger.said[height])
         more = f" (and at {len(conflicts) - 1} more heights)" if len(conflicts) > 1 else ""
         nodes: dict[str, NodeEvidence] = {
             n: (Observed.MISMATCH, f"has {short(d, [ranked[0][0]])} at height {height}")
@@ -259,6 +256,24 @@ class NoConflict(NodePredicate, name="no_conflict", short="fact"):
             distance=0.0,
             unit="heights",
         )
+
+
+def _sides(ranked: list[tuple[str, list[str]]], times: Mapping[str, Mapping[str, float]]) -> list[str]:
+    """Describe who reported which hash at a height. A node that replaced its block is named only once."""
+    hashes: dict[str, list[str]] = {}
+    for digest, members in ranked:
+        for node in members:
+            hashes.setdefault(node, []).append(digest)
+    sides: dict[tuple[str, ...], list[str]] = {}
+    for node, own in hashes.items():
+        in_order = sorted((times[digest][node], digest) for digest in own)
+        sides.setdefault(tuple(digest for _, digest in in_order), []).append(node)
+    parts = []
+    for digests, members in sorted(sides.items(), key=lambda side: len(side[0]) > 1):
+        verb = "had" if len(digests) > 1 else "has" if len(members) == 1 else "have"
+        shown = ", then ".join(short(digest, dict(ranked[:3])) for digest in digests)
+        parts.append(f"{names(members, 5)} {verb} {shown}")
+    return parts
 
 
 def _counts(view: View, fall: Decrease) -> bool:

@@ -1,0 +1,13 @@
+"""The sides that ``no_conflict`` names."""
+
+from tests.builders.journals import Journal, World, chain, found, names
+
+
+def test_a_node_that_replaced_its_block_is_on_one_side_only():
+    def facts(t, node):
+        block = "x" if node == "n4" or (node == "n3" and t < 10) else "b"
+        return chain(t) | {"finalized": [6, block]}
+
+    finding = found(Journal(World(names(4), facts), until=15), {"no_conflict": "finalized"})
+    assert finding.answer.value == "violated"
+    assert finding.reason.endswith(": n1, n2 have b; n4 has x; n3 had x, then b")
