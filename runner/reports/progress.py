@@ -98,7 +98,7 @@ class ProgressReporter:
             return []
         self._said["run"] = "told"
         name = event.get("scenario", {}).get("name", "")
-        return [self._line(f"{name}: {count(len(self.scene.names), 'node')}, seed {event.get('seed')}")]
+        return [self._line(f"{name}: {self.scene.census()}, seed {event.get('seed')}")]
 
     def _on_started(self, event: Event) -> list[ProgressLine]:
         node, why = str(event["node"]), event.get("why", "first")
@@ -157,7 +157,8 @@ class ProgressReporter:
         ends = [s for s in ends if s.get("kind") not in ("activity", "request")]  # these report their own end
         at = float(event.get("at") or asked)
         lines = [
-            self._line(f"{s['trial']}: {_describe_step(s)}{_ports(s, event)}", "warn", at) for s in starts
+            self._line(f"{s['trial']}: {_describe_step(s, self.scene)}{_ports(s, event)}", "warn", at)
+            for s in starts
         ]
         lines += [self._line(f"{s['trial']} ends", "", at) for s in ends]
         for step in starts:
@@ -409,7 +410,7 @@ def _near(planned: float | None, asked: float) -> bool:
     return planned is not None and abs(planned - asked) <= NEAR_S
 
 
-def _describe_step(step: Event) -> str:
+def _describe_step(step: Event, scene: RunState) -> str:
     """Describe a step, using its ``text`` from the journal if present.
 
     Examples: ``partition: a = n1–n4, b = n5–n8``; ``isolate n3: rest = n1 n2``; ``kill n3``.
@@ -422,11 +423,13 @@ def _describe_step(step: Event) -> str:
     sides = step.get("sides") or {}
     if sides:
         beside = set(step.get("targets", ())).difference(*sides.values())
-        hit = f" {format_names(n for n in step['targets'] if n in beside)}" if beside else ""
-        return f"{kind}{hit}: " + ", ".join(f"{side} = {format_names(of)}" for side, of in sides.items())
+        hit = f" {scene.format_nodes(n for n in step['targets'] if n in beside)}" if beside else ""
+        return f"{kind}{hit}: " + ", ".join(
+            f"{side} = {scene.format_nodes(of)}" for side, of in sides.items()
+        )
     draws = {} if step.get("kind") in ("churn", "damage") else step.get("draws") or {}
     drawn = "".join(f", {field} {_format_range(field, of)}" for field, of in draws.items() if of)
-    return f"{kind} {format_names(step.get('targets', ()))}{drawn}"
+    return f"{kind} {scene.format_nodes(step.get('targets', ()))}{drawn}"
 
 
 def _ports(step: Event, change: Event) -> str:

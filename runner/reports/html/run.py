@@ -29,6 +29,7 @@ from runner.reports.html.violations import (
 from runner.reports.html.workload_charts import COLUMNS, HEIGHT, workload_lanes, workload_row
 from runner.reports.peer_summary import format_peer_comparison
 from runner.reports.propagation_summary import propagation_note, propagation_rows
+from runner.reports.run_state import RunState
 from runner.reports.run_summary import coverage_text, evidence_cells, recovery_by_group
 from runner.scenario.model import Scenario
 
@@ -143,7 +144,8 @@ def _fault_end_times(verdict: Mapping[str, Any]) -> list[float]:
 def _metadata(
     scenario: Scenario, journal: Iterable[Event], verdict: Mapping[str, Any], times: Sequence[float]
 ) -> list[tuple[str, str]]:
-    header = next(iter(journal), {})
+    header, scene = next(iter(journal), {"event": "run"}), RunState()
+    scene.feed(header)
     listed = next((e for e in journal if e["event"] in ("programs", "steady")), {}).get("programs", ())
     programs = sorted({PurePosixPath(one["program"]).name for one in listed if one.get("program")})
     found = {
@@ -152,7 +154,7 @@ def _metadata(
         if header.get("wall")
         else "",
         "duration": format_duration(times[-1] - times[0]) if times else "",
-        "network": f"{count(len(header.get('nodes', ())), 'node')}, {scenario.network.driver}",
+        "network": f"{scene.census()}, {scenario.network.driver}",
         "seed": verdict.get("seed"),
         "seatrial": verdict.get("seatrial"),
         "programs": ", ".join(programs),

@@ -4,6 +4,7 @@ from itertools import combinations
 
 from runner.reports.formatting import Paint
 from runner.reports.live_view import frame
+from runner.reports.progress import ProgressReporter
 from runner.reports.run_state import RunState
 from tests.builders.participants import clients, header
 
@@ -34,3 +35,11 @@ def test_complete_participants_are_named_by_number():
     scene = state([])
     assert scene.census() == "4 participants (12 nodes) and 1 helper"
     assert scene.format_nodes([*clients(1, 3), "el2"]) == "participants 1 3 and el2"
+
+
+def test_progress_lines_name_participants():
+    reporter = ProgressReporter()
+    step = {"event": "step", "trial": "crash", "kind": "kill", "start": 1.0, "targets": sorted(clients(2))}
+    events = [header(), step, {"event": "model", "t": 1.0}]
+    first, last = (line.text for event in events for line in reporter.feed(event))
+    assert ("4 participants" in first, last) == (True, "crash: kill participant 2")
