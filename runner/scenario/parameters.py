@@ -36,6 +36,14 @@ def _in_request(loc: Loc) -> bool:
     return len(loc) > 3 and loc[0] == "timeline" and loc[2] == "request" and loc[3] in _REQUEST_TEXTS
 
 
+def _takes_facts(loc: Loc) -> bool:
+    """Return whether ``loc`` is in the request of an ``observe`` query, which may use ``$fact.NAME``."""
+    keys = (
+        [key for key in loc[loc.index("observe") + 1 :] if isinstance(key, str)] if "observe" in loc else []
+    )
+    return bool(keys) and keys[0] in ("http", "prometheus", "post", "params", "command")
+
+
 def is_payload(loc: Loc) -> bool:
     """Return whether ``loc`` is in a JSON payload, where numbers keep their type and null is valid."""
     asks = "observe" in loc or "workload" in loc[:1] or _in_request(loc)
@@ -169,6 +177,7 @@ class Substitution:
         if network:
             own = {n for n in self.command_names if name == n or name.startswith(n + "-")}
             own |= {"height"} & {name if "observe" in loc else ""}
+            own |= {"fact"} & {name if rest and _takes_facts(loc) else ""}
             known = {*self.command_names, *(REQUEST_VARIABLES if loc[0] == "workload" else ())}
             if not (own or name in known or name.startswith("port_")):
                 self.report.add(
