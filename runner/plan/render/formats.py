@@ -13,8 +13,8 @@ from faults.select import describe
 from runner.plan import descriptions, planner, ports, shaping
 from runner.plan.changes import changes, phases
 from runner.plan.model import Plan, PlannedPhase, PlannedTrial
+from runner.plan.render.estimate import Estimate, estimate
 from runner.plan.render.svg_timeline import svg
-from runner.plan.render.worst_case import WORST_CASE_NOTE, worst_case_plan
 from runner.plan.validate.unchecked_faults import all_warnings
 from runner.plan.windows import PlannedWindow, trial_windows
 
@@ -26,15 +26,18 @@ MIN_WIDTH = 80
 
 def text(plan: Plan, width: int = 100) -> str:
     """Render targets, timeline, phases and warnings as text in ``width`` columns (at least 80)."""
-    width = max(width, MIN_WIDTH)
+    width, estimated = max(width, MIN_WIDTH), estimate(plan)
     parts = [
         f"{plan.scenario.name}: {_size(plan)}, seed {plan.seed}",
         *_section("baseline link conditions", list(_links(plan, width))),
-        *_section("faults and targets", list(_fault_lines(plan, width))),
+        *_section("faults and targets", list(_fault_lines(plan, estimated, width))),
         *_section("workloads", list(_workload_lines(plan, width))),
         *_section("external programs", list(_programs(plan, width))),
-        *_section("timeline", list(_timeline(plan, width))),
-        *_section("predicted network state", list(_phases(plan, width))),
+        *_section("timeline", list(_timeline(estimated, width))),
+        *_section(
+            "predicted network state",
+            list(_phases(estimated.plan if estimated.steps else plan, estimated, width)),
+        ),
         *_section("warnings", [line for w in all_warnings(plan) for line in _wrapped(w, "  ! ", width)]),
     ]
     return "\n".join(line.rstrip() for line in parts) + "\n"
@@ -55,18 +58,21 @@ def _links(plan: Plan, width: int) -> Iterator[str]:
         yield from _wrapped(line, "  ", width)
 
 
-def _fault_lines(plan: Plan, width: int) -> Iterator[str]:
+def _fault_lines(plan: Plan, estimated: Estimate, width: int) -> Iterator[str]:
     for step in plan.scenario.timeline:
-        trials = [t for t in plan.trials if t.step == step.name]
+        is_estimate = step.name in estimated.steps
+        trials = [t for t in (estimated.trials if is_estimate else plan.trials) if t.step == step.name]
         yield from _wrapped(f"{step.name}: {descriptions.describe_fault(step.fault)}", "  ", width)
         manner = descriptions.describe_modifiers(step)
         if step.name in plan.open_steps:
             yield from _wrapped(
                 f"scheduled at run time: waits for {planner.why_open(plan, step.name)}", "      ", width
             )
-            for line in descriptions.describe_ranges(step.fault):
+            for line in () if is_estimate else descriptions.describe_ranges(step.fault):
                 yield from _wrapped(line, "      ", width)
-        elif manner and len(trials) > 1:
+            if why := estimated.rejected.get(step.name):
+                yield from _wrapped(f"at its estimated time, the run would stop: {why}", "      ", width)
+        if manner and len(trials) > 1:
             yield from _wrapped("; ".join(manner), "      ", width)
         redrawn = step.repeat is not None and step.repeat.redraw
         for number, trial in enumerate(trials):
@@ -74,7 +80,7 @@ def _fault_lines(plan: Plan, width: int) -> Iterator[str]:
             times = descriptions.describe_duration(trial) + (
                 "; " + "; ".join(manner) if manner and len(trials) == 1 else ""
             )
-            yield from _wrapped(own + times, "      ", width)
+            yield from _wrapped(own + "estimated: " * is_estimate + times, "      ", width)
             if number == 0 or redrawn:
                 for line in descriptions.describe_targets(trial, plan):
                     yield from _wrapped(line, "      ", width)
@@ -110,15 +116,14 @@ class _Scale:
         return min(self.columns, max(0, round(at_s / self.end_s * self.columns)))
 
 
-def _timeline(plan: Plan, width: int) -> Iterator[str]:
+def _timeline(estimated: Estimate, width: int) -> Iterator[str]:
     """Draw one row per step, followed by the expectation windows.
 
     A bar is solid while the fault applies to all its units, and shaded while it applies to some.
     """
-    late = worst_case_plan(plan)
-    if late.open_steps != plan.open_steps:
-        yield from _wrapped(f"({WORST_CASE_NOTE})", "  ", width)
-    plan, rows = late, plan.scenario.timeline
+    if estimated.assumptions:
+        yield from _wrapped(f"({'; '.join(estimated.assumptions)})", "  ", width)
+    plan, rows = estimated.plan, estimated.plan.scenario.timeline
     if not plan.trials:
         return
     windows = _windows(plan)
@@ -214,13 +219,19 @@ def _bracket(bar: list[str], window: PlannedWindow, scale: _Scale) -> None:
         bar[last] = "┤"
 
 
-def _phases(plan: Plan, width: int) -> Iterator[str]:
-    rows = list(_merge_phases(phases(plan), plan))
+def _phases(plan: Plan, estimated: Estimate, width: int) -> Iterator[str]:
+    rows, uncertain = list(_merge_phases(phases(plan), plan)), estimated.times()
+
+    def time(at_s: float) -> str:
+        return "~" * (at_s in uncertain) + descriptions.format_time(at_s)
+
+    if uncertain:
+        yield "  (~ marks an estimated time; faults may overlap differently in the run)"
     yield f"  {'from':>9} {'to':>9}  {'components':<12}{'sizes':<12}{'quorum':<14}conditions; faults"
     for phase, unwell in rows[:MAX_PHASES]:
-        end = "end" if phase.end_s is None else descriptions.format_time(phase.end_s)
+        end = "end" if phase.end_s is None else time(phase.end_s)
         head = (
-            f"  {descriptions.format_time(phase.start_s):>9} {end:>9}  {len(phase.components):<12}"
+            f"  {time(phase.start_s):>9} {end:>9}  {len(phase.components):<12}"
             f"{_truncate(descriptions.format_sizes(phase.components, plan.participants.count), 11):<12}"
             f"{_truncate(_quorum(phase, plan), 13):<14}"
         )
@@ -290,7 +301,15 @@ def as_json(plan: Plan) -> dict[str, Any]:
     """Return the plan as JSON-compatible data, with times in seconds.
 
     The data includes targets, spans, changes, predicted phases, windows, open steps and warnings.
+    ``estimated`` has the trials and phases that result if open steps start at their estimated times.
     """
+    estimated = estimate(plan)
+    predicted = {
+        "assumptions": list(estimated.assumptions),
+        "trials": [_trial(t) for t in estimated.trials],
+        "phases": _phase_data(estimated.plan) if estimated.steps else [],
+        "rejected": dict(estimated.rejected),
+    }
     return {
         "scenario": plan.scenario.name,
         "seed": plan.seed,
@@ -308,24 +327,29 @@ def as_json(plan: Plan) -> dict[str, Any]:
             }
             for c in changes(plan)
         ],
-        "phases": [
-            {
-                "start_s": p.start_s,
-                "end_s": p.end_s,
-                "active": list(p.active),
-                "components": [_ordered(c, plan) for c in p.components],
-                "quorate": [_ordered(c, plan) for c in p.quorate],
-                "state": p.model.describe(),
-            }
-            for p in phases(plan)
-        ],
+        "phases": _phase_data(plan),
         "windows": [
             {"expectation": w.expectation, "trial": w.trial, "opens_s": w.opens_s, "closes_s": w.closes_s}
             for e in plan.scenario.expect
             for w in trial_windows(plan, e)
         ],
         "warnings": all_warnings(plan),
+        **({"estimated": predicted} if estimated.steps or estimated.rejected else {}),
     }
+
+
+def _phase_data(plan: Plan) -> list[dict[str, Any]]:
+    return [
+        {
+            "start_s": p.start_s,
+            "end_s": p.end_s,
+            "active": list(p.active),
+            "components": [_ordered(c, plan) for c in p.components],
+            "quorate": [_ordered(c, plan) for c in p.quorate],
+            "state": p.model.describe(),
+        }
+        for p in phases(plan)
+    ]
 
 
 def _ordered(members: frozenset[str], plan: Plan) -> list[str]:

@@ -8,7 +8,7 @@ from html import escape
 from runner.plan import descriptions
 from runner.plan.changes import phases
 from runner.plan.model import Plan, PlannedTrial
-from runner.plan.render.worst_case import worst_case_plan
+from runner.plan.render.estimate import estimate
 from runner.plan.windows import trial_windows
 
 Columns = Callable[[float], float]
@@ -37,7 +37,8 @@ STYLE = (
 
 def svg(plan: Plan) -> str:
     """Render the plan as a self-contained SVG document with all text escaped."""
-    plan = worst_case_plan(plan)
+    estimated = estimate(plan)
+    plan, note = estimated.plan, "; ~ marks estimated times" if estimated.steps else ""
     expectations = [
         (e.name, [w for w in trial_windows(plan, e) if not w.empty])
         for e in plan.scenario.expect
@@ -61,12 +62,12 @@ def svg(plan: Plan) -> str:
         f"<style>{STYLE}</style>",
         f'<rect width="{WIDTH}" height="{height}" fill="#ffffff"/>',
         f'<text x="12" y="22" font-weight="600">{escape(plan.scenario.name)}</text>',
-        f'<text class="soft" x="{LABEL}" y="22">{len(plan.nodes)} nodes, seed {plan.seed}</text>',
+        f'<text class="soft" x="{LABEL}" y="22">{len(plan.nodes)} nodes, seed {plan.seed}{note}</text>',
         *_grid(horizon, height, x),
     ]
     y = 56
     for name in steps:
-        parts.append(_label(name, y))
+        parts.append(_label("~" * (name in estimated.steps) + name, y))
         for trial in plan.trials:
             if trial.step == name:
                 parts += _bars(trial, y, horizon, x)

@@ -120,7 +120,7 @@ def test_what_waits_for_its_end_is_drawn_at_its_latest():
     drawn = text(made).partition("\ntimeline\n")[2].splitlines()
     assert "shown at their latest" in drawn[0]
     assert [line.split()[0] for line in drawn[2:5]] == ["drain", "second", after.name.split()[0]]
-    assert ">second<" in svg(made)
+    assert ">~second<" in svg(made)
     assert "shown at their latest" not in text(plan(drain(), kill("20s")))
 
 

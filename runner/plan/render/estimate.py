@@ -1,0 +1,81 @@
+"""Estimated start times for displaying steps that are scheduled at run time. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass
+from itertools import takewhile
+
+from runner.plan import planner, times
+from runner.plan.model import Plan, PlanError, PlannedTrial
+from runner.plan.render.worst_case import WORST_CASE_NOTE, worst_case_plan
+
+
+@dataclass(frozen=True)
+class Estimate:
+    """A plan in which open steps have assumed start times."""
+
+    plan: Plan
+    steps: frozenset[str]
+    """The steps whose times are estimates."""
+    assumptions: tuple[str, ...]
+    rejected: Mapping[str, str]
+    """Step → why the run would reject it at its estimated time."""
+
+    @property
+    def trials(self) -> tuple[PlannedTrial, ...]:
+        """The fault occurrences whose times are estimates."""
+        return tuple(trial for trial in self.plan.trials if trial.step in self.steps)
+
+    def times(self) -> set[float]:
+        """Return the estimated times at which faults begin or end."""
+        spans = (span for trial in self.trials for span in trial.spans)
+        return {at for span in spans for at in (span.start_s, span.end_s) if at is not None}
+
+
+def estimate(plan: Plan) -> Estimate:
+    """Schedule every open step whose targets do not depend on observations, earliest first."""
+    made, tried = worst_case_plan(plan), set(plan.next_draws)
+    assumptions = [WORST_CASE_NOTE] if made.open_steps != plan.open_steps else []
+    rejected: dict[str, str] = {}
+    while due := {
+        name: at for name in made.open_steps if name not in tried and (at := _start_s(made, name)) is not None
+    }:
+        name = min(due, key=due.__getitem__)
+        tried.add(name)
+        try:
+            started = planner.activate(made, name, due[name])
+        except PlanError as error:
+            rejected[name] = str(error)
+            continue
+        if started.index.by_name(name):  # otherwise its targets depend on facts
+            made = worst_case_plan(started)
+            assumptions += _assumptions(made, name)
+            assumptions += [WORST_CASE_NOTE] if made.open_steps != started.open_steps else []
+    steps = {trial.step for trial in made.trials} - {trial.step for trial in plan.trials}
+    return Estimate(made, frozenset(steps), tuple(dict.fromkeys(assumptions)), rejected)
+
+
+def _start_s(plan: Plan, name: str) -> float | None:
+    """Return an open step's assumed start; None while it depends on another open step."""
+    at = planner.opens_at(plan, name, genesis_s=0.0)
+    if at is None or not plan.steps[name].after_recovery:
+        return None if at is None else max(at, 0.0)
+    above = set(takewhile(lambda step: step != name, plan.steps))
+    trials = [trial for trial in plan.trials if trial.step in above]
+    if above.intersection(plan.open_steps) or any(trial.pending for trial in trials):
+        return None
+    ended = max((t.start_s if t.end_s is None else t.end_s for t in trials), default=0.0)
+    recoveries = (e for e in plan.scenario.expect if (e.phase, e.of) == ("after", "faults"))
+    units = plan.scenario.network.units
+    return max(at, ended + max((times.seconds(e.within, units) for e in recoveries if e.within), default=0.0))
+
+
+def _assumptions(plan: Plan, name: str) -> list[str]:
+    step = plan.steps[name]
+    known = {
+        "protocol time is assumed to begin at 0s": step.at is not None and step.at.anchor in ("next", "nth"),
+        "conditions are assumed to hold at once": step.when is not None,
+        "recoveries are assumed to take until their deadline": step.after_recovery,
+    }
+    return [text for text, applies in known.items() if applies]
