@@ -18,6 +18,7 @@ from runner.engine.observe.polling import node_substitutions
 from runner.networks.agents.link import LinkError
 from runner.networks.base import Driver, group_of
 from runner.networks.command_variables import UnknownVariable
+from runner.networks.discovery import with_node_ports
 from runner.redaction import redact
 from runner.scenario.request_steps import query_of
 
@@ -63,7 +64,7 @@ class AdminRequests:
         ask, substitute, entries = query_of(request), node_substitutions(self._driver, ()), []
         addresses = {node.name: node.address for node in self._driver.nodes}
         for node in nodes:
-            observer = queries.observer_of(ask, group_of(self._driver.network, node))
+            observer = queries.observer_of(ask, with_node_ports(group_of(self._driver.network, node), node))
             query = queries.NodeQuery(node, node, observer, ask=ask, timeout_s=request.timeout_s)
             entry = queries.fetch_entry(query, query.every_s, self._folder, addresses[node], substitute[node])
             entries.append({**entry, "once": True})

@@ -18,6 +18,7 @@ from runner.engine.credentials import CredentialUnavailable, Substitute, credent
 from runner.engine.observe import queries
 from runner.engine.observe.polling import node_substitutions
 from runner.networks.base import Driver, NetworkError, group_of
+from runner.networks.discovery import with_node_ports
 from runner.records.events.workloads import WorkloadEvent
 from runner.workload.config import REQUEST_VARIABLES, RequestTemplate, Workload
 
@@ -188,7 +189,8 @@ class WorkloadRequests:
             key = "program" if request.program else "command"
             made = [put(word) if request.program else asked(word) for word in words]
             return {key: made, "env": env, "cwd": str(self._folder)}
-        observer = queries.observer_of(ask, group_of(self._driver.network, node.name))
+        group = with_node_ports(group_of(self._driver.network, node.name), node.name)
+        observer = queries.observer_of(ask, group)
         out = {"port": observer.port, "path": put(observer.path.replace("$$", "%24"))}
         out |= queries.map_strings(observer.request, asked)
         if ask.rpc is not None:

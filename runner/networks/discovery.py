@@ -13,6 +13,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
+from dataclasses import replace
 
 from faults.fault import NodeInfo
 from runner.networks.base import Missing
@@ -30,6 +31,19 @@ INTERNAL_LABEL_PREFIXES = (
 These labels are dropped: they are not useful as selectors, and a run stores the labels of up to thousands of
 nodes.
 """
+PORT_LABEL = "seatrial.port."
+"""The prefix of the labels in which discovery records a single node's ports, by name."""
+
+
+def with_node_ports(group: Group, name: str) -> Group:
+    """Return the group with the discovered ports of one member added. Its own ports take precedence."""
+    labels = group.labels[group.members.index(name)] if group.labels else {}
+    found = {
+        key.removeprefix(PORT_LABEL): int(value)
+        for key, value in labels.items()
+        if key.startswith(PORT_LABEL) and re.fullmatch(r"[1-9][0-9]{0,4}", value) and int(value) < 2**16
+    }
+    return replace(group, ports={**found, **group.ports}) if found else group
 
 
 def discovered_node(

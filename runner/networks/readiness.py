@@ -2,17 +2,19 @@
 
 from __future__ import annotations
 
+import re
 import time
 from collections.abc import Mapping
 from functools import partial
 from pathlib import Path
 from typing import Any
-from urllib.parse import urlsplit
+from urllib.parse import SplitResult, urlsplit
 
 from faults.fields import Duration
-from runner.networks.base import Driver, Meanwhile, NetworkError, nothing
+from runner.networks.base import Driver, Meanwhile, NetworkError, group_of, nothing
 from runner.networks.command_variables import UnknownVariable, node_variables, substitute
 from runner.networks.description import Group, Ready
+from runner.networks.discovery import with_node_ports
 from runner.networks.tls import TlsFields, TlsUnavailable, resolve_tls
 
 POLL_S = 0.05
@@ -65,10 +67,14 @@ def unready(
 
 def _http_failures(driver: Driver, ready: Ready, names: list[str], folder: Path) -> dict[str, str]:
     """Return the nodes whose URL does not respond, each with its TLS problem, if any."""
-    url = urlsplit(ready.http or "")
     nodes = {n.name: n for n in driver.nodes}
     gets, failures = [], {}
     for name in names:
+        try:
+            url = _url(driver, ready, name)
+        except UnknownVariable as error:
+            failures[name] = str(error)
+            continue
         get: dict[str, Any] = {
             "key": name,
             "node": name,
@@ -90,6 +96,16 @@ def _http_failures(driver: Driver, ready: Ready, names: list[str], folder: Path)
         if not 200 <= answer["status"] < 400:
             failures[name] = answer["why"] if answer.get("why", "").startswith("TLS: ") else ""
     return {name: failures[name] for name in names if name in failures}
+
+
+def _url(driver: Driver, ready: Ready, name: str) -> SplitResult:
+    """Return the check's URL with the node's ``$port_NAME`` expanded. Raises UnknownVariable."""
+
+    def expand(match: re.Match[str]) -> str:
+        ports = with_node_ports(group_of(driver.network, name), name).known_ports
+        return substitute(match[0], {f"port_{key}": str(port) for key, port in ports.items()}, {})
+
+    return urlsplit(re.sub(r"\$port_[a-z0-9_]+", expand, ready.http or ""))
 
 
 def _logs(driver: Driver, names: list[str], text: str, read: Mapping[str, int]) -> Mapping[str, Any]:

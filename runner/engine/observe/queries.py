@@ -13,6 +13,7 @@ from typing import Any
 
 from runner.engine.credentials import Substitute, credential_fields, resolve_credential
 from runner.networks.description import Group
+from runner.networks.discovery import with_node_ports
 from runner.observers import commands, http_json, logs
 from runner.observers.fact_parameters import facts_in
 from runner.observers.facts import derived_observer
@@ -101,10 +102,12 @@ def build_queries(
     of_group: dict[str, list[NodeQuery]] = {}
     out = {}
     for name in names:
-        group = groups[name]
+        group = with_node_ports(groups[name], name)
         asks = queries_of(scenario.network, group)
         if put_of is not None and any("$" in str(ask.facts) for ask in asks):
             asks = tuple(replace(ask, facts=map_strings(ask.facts, put_of[name])) for ask in asks)
+            asked = _group_queries(asks, group, scenario.network.units, watched)
+        elif group is not groups[name]:
             asked = _group_queries(asks, group, scenario.network.units, watched)
         elif group.name in of_group:
             asked = of_group[group.name]

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from typing import Annotated, Any
+from typing import Annotated, Any, Self
 
-from pydantic import Field, field_validator
+from pydantic import Field, field_validator, model_validator
 
 from faults.fields import Values, problem
 from runner.networks.config import Agent, DiscoveredGroup, DriverKeys, GroupProblem, Text
@@ -19,7 +19,7 @@ class ContainerFind(Values):
     labels: Annotated[dict[str, Text], Field(min_length=1)] | None = None
     """Labels that a container must all have."""
     name: Text | None = None
-    """Container name. A trailing ``*`` matches a prefix: ``chain-*``."""
+    """Container name, or service name in an ``enclave``. A trailing ``*`` matches a prefix: ``chain-*``."""
 
 
 class Containers(DiscoveredGroup):
@@ -46,6 +46,10 @@ class Containers(DiscoveredGroup):
         if self.find.service is not None and "project" not in network:
             text = "'service' requires a Compose project: set it in the network, such as project: devnet"
             yield GroupProblem(text, ("find", "service"))
+        if "enclave" in network and "deploy" in network:
+            yield GroupProblem(
+                "'enclave' selects existing containers: remove it, or remove 'deploy'", ("find",)
+            )
         for key, mark in (("zone", self.zone), ("stake", self.stake)):
             if mark is not None and mark.label is None and mark.annotation is not None:
                 yield GroupProblem("containers have no annotations: use 'label'", (key, "annotation"))
@@ -66,6 +70,14 @@ class DockerSettings(DriverKeys):
     """Docker endpoint (``unix://…`` or ``tcp://…``). Default: the endpoint of the ``docker`` CLI."""
     agent: Agent | None = None
     """Settings for running the agent in a container. By default, it runs on this machine."""
+    enclave: Text | None = None
+    """Name of the Kurtosis enclave that the containers belong to. Nodes are named after its services."""
+
+    @model_validator(mode="after")
+    def _has_one_scope(self) -> Self:
+        if self.project is not None and self.enclave is not None:
+            raise problem("scope", "containers belong to a Compose 'project' or to an 'enclave': remove one")
+        return self
 
     @field_validator("agent")
     @classmethod

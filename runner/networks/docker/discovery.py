@@ -13,6 +13,7 @@ from runner.networks.agents import state_directories
 from runner.networks.base import Held, Missing
 from runner.networks.description import Group, Network
 from runner.networks.discovery import discovered_node, natural_sort_key
+from runner.networks.docker import kurtosis
 from runner.networks.docker.engine import ONE_OFF, PROJECT, SERVICE, Container, DockerEngine
 
 _REMEDIES = {
@@ -32,6 +33,8 @@ def discover(engine: DockerEngine, network: Network) -> Groups:
     Raises NetworkError if the engine does not respond, Held if another run keeps a container down, and
     Missing if a group has no matches or a container cannot be used as a node.
     """
+    if enclave := network.place.get("enclave"):
+        return match_groups(kurtosis.services(engine, enclave), network, None)
     project = network.place.get("project")
     everyone = engine.containers([f"{PROJECT}={project}"] if project else [])
     return match_groups(everyone, network, project)
@@ -39,18 +42,24 @@ def discover(engine: DockerEngine, network: Network) -> Groups:
 
 def match_groups(everyone: Sequence[Container], network: Network, project: str | None) -> Groups:
     """Assign containers to the network's groups. Raises Held and Missing as ``discover`` does."""
-    prefix = project or network.place.get("deployment")
+    prefix, enclave = project or network.place.get("deployment"), network.place.get("enclave")
+
+    def named(container: Container) -> str:
+        return kurtosis.service_name(container.name) if enclave else node_name(container.name, prefix)
 
     def selects(group: Group, container: Container) -> bool:
         # A deployment prefixes each ``container_name``, which ``find`` may give as the Compose file does.
         written = replace(container, name=node_name(container.name, project)) if network.deploy else container
+        written = replace(container, name=named(container)) if enclave else written
         return matches(container, group.find) or matches(written, group.find)
 
     out: dict[str, dict[str, Container]] = {}
     for group in network.groups:
-        out[group.name] = {node_name(c.name, prefix): c for c in everyone if selects(group, c)}
+        out[group.name] = {named(c): c for c in everyone if selects(group, c)}
         if not out[group.name]:
-            raise Missing(_no_match_message(group, project, everyone), group=group.name)
+            scope = f"enclave '{enclave}'" if enclave else project and f"project '{project}'"
+            there = [replace(c, name=named(c)) for c in everyone] if enclave else everyone
+            raise Missing(_no_match_message(group, scope, there), group=group.name)
         for problem in () if group.waits else _not_running(out[group.name]):
             _raise_if_kept_down(out[group.name].values())
             raise Missing(problem, group=group.name)
@@ -91,11 +100,11 @@ def matches(container: Container, find: Mapping[str, object]) -> bool:
     return container.name == name
 
 
-def _no_match_message(group: Group, project: str | None, everyone: Sequence[Container]) -> str:
+def _no_match_message(group: Group, scope: str | None, everyone: Sequence[Container]) -> str:
     """Describe a selector that matched nothing, and list the available containers."""
     labels = [f"label {key}={value}" for key, value in group.find.get("labels", {}).items()]
     ways = [f"{way} '{text}'" for way, text in group.find.items() if way != "labels"]
-    where = f" in project '{project}'" if project else ""
+    where = f" in {scope}" if scope else ""
     there = sorted({c.labels.get(SERVICE, c.name) if "service" in group.find else c.name for c in everyone})
     others = ", ".join(there[:8]) + (" …" if len(there) > 8 else "")
     return f"no container matches {' and '.join([*ways, *labels])}{where}; available: {others or 'none'}"

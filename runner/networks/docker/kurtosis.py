@@ -1,0 +1,63 @@
+"""The services of a Kurtosis enclave, read from the names and labels of their containers."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from dataclasses import replace
+
+from runner.networks.base import Missing
+from runner.networks.discovery import PORT_LABEL
+from runner.networks.docker.engine import Container, DockerEngine
+
+_PREFIX = "com.kurtosistech."
+ENCLAVE, _KIND, _PORTS, _CUSTOM = (
+    _PREFIX + key for key in ("enclave-name", "container-type", "ports", "custom.")
+)
+_CLIENT_TYPE, _NODE_INDEX = "ethereum-package.client-type", "ethereum-package.node-index"
+_INTERNAL = ("traefik.", "kurtosis_")
+_UUID = re.compile(r"--[0-9a-f]{32}$")
+_CLIENT = re.compile(r"(?:el|cl|vc|signer)-0*([0-9]{1,9})-")
+_TCP_PORT = re.compile(r"([a-z][a-z0-9_-]*):([0-9]{1,5})/TCP(?:/.*)?")
+
+
+def services(engine: DockerEngine, enclave: str) -> list[Container]:
+    """Return the containers of an enclave's services, labelled as their package wrote it.
+
+    Raises Missing if the enclave has none, and NetworkError.
+    """
+    everyone = [
+        c for c in engine.containers([ENCLAVE]) if c.labels.get(_KIND, "user-service") == "user-service"
+    ]
+    found = [replace(c, labels=_labels(c)) for c in everyone if c.labels[ENCLAVE] == enclave]
+    if not found:
+        others = ", ".join(sorted({c.labels[ENCLAVE] for c in everyone}))
+        remedy = (
+            f"available: {others}" if others else "check 'kurtosis enclave ls', and the network's 'engine'"
+        )
+        raise Missing(
+            f"the Docker engine has no service of the Kurtosis enclave '{enclave}'; {remedy}", key="enclave"
+        )
+    return found
+
+
+def service_name(container: str) -> str:
+    """Return a container's name without the UUID, which differs in each enclave."""
+    return _UUID.sub("", container)
+
+
+def _port_labels(labels: Mapping[str, str]) -> dict[str, str]:
+    """Return a label for each TCP port of a service. Port names get underscores for hyphens."""
+    entries = (_TCP_PORT.fullmatch(entry) for entry in labels.get(_PORTS, "").split(","))
+    return {PORT_LABEL + one[1].replace("-", "_"): one[2] for one in entries if one}
+
+
+def _labels(container: Container) -> dict[str, str]:
+    """Return a service's labels, with the package's own also under the keys that the package gave them."""
+    labels = {key: value for key, value in container.labels.items() if not key.startswith(_INTERNAL)}
+    # ethereum-package numbers validator clients and signers among themselves, so after a participant without
+    # one the label names the wrong participant. The service name has the right number.
+    if _CUSTOM + _CLIENT_TYPE in labels and (client := _CLIENT.match(container.name)):
+        labels[_CUSTOM + _NODE_INDEX] = client[1]
+    own = {key.removeprefix(_CUSTOM): value for key, value in labels.items() if key.startswith(_CUSTOM)}
+    return labels | _port_labels(labels) | own
