@@ -5,23 +5,29 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 from functools import partial
-from typing import Any
+from typing import Any, TypeGuard, cast
 
 from faults.fields import Targets
-from runner.predicates import soundness
+from runner.predicates import layer_split, soundness
 from runner.predicates.bounds import examine_bound, needs_of
-from runner.predicates.evidence import Evidence
+from runner.predicates.chain_safety import NoConflict
+from runner.predicates.evidence import Evidence, Needs
+from runner.predicates.graph import Connected, MatchesModel
+from runner.predicates.layers_agree import LayersAgree
 from runner.predicates.log import Log
 from runner.predicates.logic import applicable, conjunction, negation
+from runner.predicates.node_predicate import NodePredicate
 from runner.predicates.predicate import Answer, Finding, Predicate
 from runner.predicates.probe import Probe
 from runner.predicates.progress import Progress, Stalled
 from runner.predicates.propagates import Propagates
+from runner.predicates.proposals import MissedSlots, Proposed
 from runner.predicates.reported import graph_needs
 from runner.predicates.view import View
 from runner.predicates.visibility import resolution_s
 from runner.predicates.where import over_selections
 from runner.records.progress_limit import ProgressLimit
+from runner.scenario.layers import declarations
 from runner.scenario.model import All, Is, Named, Not, Scenario, That
 
 
@@ -57,12 +63,48 @@ def _evaluate(that: That, view: View) -> Finding:
 
 def _decide(leaf: Is | Named, view: View) -> Finding:
     if isinstance(leaf, Is):
-        found = examine_bound(view, leaf.bound, leaf, leaf.share, leaf.graph)
-        return soundness.decide(found, view, needs_of(leaf.bound, leaf.graph))
+        needs = needs_of(leaf.bound, leaf.graph)
+        found, needs = layer_split.examine(_parts(view, leaf, needs), leaf, _examine_bound)
+        return soundness.decide(found, view, needs)
+    if _is_per_layer(check := leaf.predicate):
+        found, needs = layer_split.examine(_parts(view, check, check.needs()), check, _examine)
+        return soundness.decide(found, view, needs)
     evidence, needs = leaf.predicate.examine(view), leaf.predicate.needs()
     if isinstance(evidence, Evidence):
         return soundness.decide(evidence, view, needs)
     return conjunction([soundness.decide(part, view, needs) for part in evidence or [Evidence()]])
+
+
+def _is_per_layer(predicate: Predicate) -> TypeGuard[NodePredicate]:
+    """Return whether a predicate is split by layer. A partition also cuts the links between layers."""
+    return predicate.per_layer and not (isinstance(predicate, MatchesModel) and predicate.graph == "reach")
+
+
+def _parts(view: View, targets: Targets, needs: Needs) -> list[layer_split.Part]:
+    # Without participants, nothing else says that the layers belong together.
+    is_joint = isinstance(targets, Connected) and not (needs.facts or view.roster.participants.declared)
+    return layer_split.split(view, targets, needs, also_whole=is_joint)
+
+
+def _examine_bound(view: View, leaf: Is) -> tuple[Evidence, Needs]:
+    return examine_bound(view, leaf.bound, leaf, leaf.share, leaf.graph), needs_of(leaf.bound, leaf.graph)
+
+
+def _examine(view: View, written: NodePredicate) -> tuple[Evidence, Needs]:
+    check = _in_head_units(view, written)
+    evidence = cast(Evidence, check.examine(view))
+    if check is not written and isinstance(written, NoConflict):
+        # Forks that fill different slots still have checkpoints with the same number.
+        evidence = found if (found := written.examine(view)).counterexample else evidence
+    return evidence, check.needs()
+
+
+def _in_head_units(view: View, check: NodePredicate) -> NodePredicate:
+    """Return the predicate with the fact that numbers its blocks as ``head`` does, if it is about blocks."""
+    if not check.on_blocks:
+        return check
+    fact = layer_split.in_head_units(view, check, written := vars(check)["fact"])
+    return check if fact == written else check.model_copy(update={"fact": fact})
 
 
 def _subject(leaf: Is | Named) -> Is | Predicate:
@@ -99,7 +141,7 @@ def awaits_witness(that: That, *, negated: bool = False) -> bool:
         return any(awaits_witness(part, negated=negated) for part in that.parts)
     if isinstance(that, Not):
         return awaits_witness(that.inner, negated=not negated)
-    return (isinstance(that, Named) and isinstance(that.predicate, Log | Progress)) is not negated
+    return (isinstance(that, Named) and isinstance(that.predicate, Log | Progress | Proposed)) is not negated
 
 
 def is_irreversible(that: That) -> bool:
@@ -115,18 +157,29 @@ def counts_events(that: That) -> bool:
 
 def required_nodes(that: That, view: View) -> set[str]:
     """Return the nodes that must each comply with a sampled condition, whether or not they are running."""
-    subjects = (_subject(leaf) for leaf in leaves(that) if not is_cumulative(leaf))
-    each = (one for one in subjects if isinstance(one, Targets) and vars(one).get("share", "all") == "all")
-    return {node for one in each for node in view.targets(one)}
+    required: set[str] = set()
+    for leaf in (leaf for leaf in leaves(that) if not is_cumulative(leaf)):
+        one = _subject(leaf)
+        if isinstance(one, Targets) and vars(one).get("share", "all") == "all":
+            required |= set(view.targets(one)) - _exempt(leaf, view)
+    return required
+
+
+def _exempt(leaf: Is | Named, view: View) -> frozenset[str]:
+    if isinstance(leaf, Is):
+        return layer_split.exempt_nodes(view, needs_of(leaf.bound, leaf.graph))
+    is_split = _is_per_layer(leaf.predicate) or isinstance(leaf.predicate, MissedSlots | LayersAgree)
+    return layer_split.exempt_nodes(view, leaf.predicate.needs()) if is_split else frozenset()
 
 
 def progress_limits(that: That, view: View, tolerate_s: float) -> tuple[ProgressLimit, ...]:
     """Return the longest halt that each required ``progress`` would let pass in the view's window."""
     allowance_s = resolution_s(view.sample_s) if view.phase == "after" else tolerate_s
     found = (
-        leaf.predicate.limit(view, allowance_s)
+        leaf.predicate.limit(part.view, allowance_s)
         for leaf in conjuncts(that)
         if isinstance(leaf, Named) and isinstance(leaf.predicate, Progress) and view.phase != "before"
+        for part in _parts(view, leaf.predicate, leaf.predicate.needs())
     )
     return tuple(dict.fromkeys(limit for limit in found if limit))
 
@@ -144,7 +197,15 @@ def has_where(that: That) -> bool:
 
 def is_clean(that: That, view: View) -> bool:
     """Return whether a cheap check shows that an expression is not violated."""
-    return isinstance(that, Named) and that.predicate.is_clean(view)
+    if not isinstance(that, Named):
+        return False
+    check = that.predicate
+    if view.memory.layers.is_plain or not _is_per_layer(check):
+        return check.is_clean(view)
+    views = (part.view for part in _parts(view, check, check.needs()))
+    return not has_where(that) and all(
+        check.is_clean(v) and _in_head_units(v, check).is_clean(v) for v in views
+    )
 
 
 def leaves(that: That) -> Iterator[Is | Named]:
@@ -186,7 +247,8 @@ def required_facts(scenario: Scenario) -> frozenset[str]:
             found.update(value for value in values if isinstance(value, str))
             found.update(leaf.predicate.declared_facts() if isinstance(leaf, Named) else ())
             found.update(graph_needs(vars(_subject(leaf)).get("graph")).facts)
-    return frozenset(found)
+    groups = declarations(scenario.network).values()
+    return frozenset(found).union(group.in_head_units(fact) for group in groups for fact in found)
 
 
 def facts_needing_interval(scenario: Scenario) -> tuple[str, ...]:

@@ -23,6 +23,7 @@ from runner.predicates.fact_history import FactHistory
 from runner.predicates.predicate import Answer, Finding, Predicate
 from runner.predicates.progress import MIN_STALL_S, IntervalPredicate, Progress, Stalled
 from runner.predicates.propagates import Propagates
+from runner.predicates.proposals import MissedSlots
 from runner.predicates.unchanged import Unchanged
 from runner.predicates.up import Up
 from runner.predicates.visibility import RESOLUTION_S, Span, exceeds_resolution
@@ -333,6 +334,8 @@ class StallReview:
                 memory_s = max(memory_s, INTERVALS * max(MIN_STALL_S, INTERVALS * self._interval_s(one)))
             elif isinstance(one, IntervalPredicate):
                 memory_s = max(memory_s, self._interval_s(one))
+            elif isinstance(one, MissedSlots):
+                memory_s = max(memory_s, one.over.seconds(self._units))
             elif isinstance(one, Propagates):
                 memory_s = max(memory_s, one.latency.seconds(self._units) + one.interval.seconds(self._units))
             elif one.uses_workload:

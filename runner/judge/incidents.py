@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from itertools import islice
 
 from runner.judge.state.history import History
 from runner.judge.state.index import JournalIndex
+from runner.predicates.fact_history import FactHistory
 from runner.predicates.process_index import Crash
 from runner.predicates.share import names
 from runner.records.blind_spots import Incident
@@ -15,7 +17,9 @@ FINAL = "finalized"
 
 def incidents(index: JournalIndex, history: History) -> tuple[Incident, ...]:
     """Return the first finality conflict, then each node's first crash."""
-    return (*_conflict(index, history), *_crashes(index))
+    layers = history.memory.by_layer.values() or (history.memory,)
+    conflicts = (found for memory in layers for found in _conflict(index, history, memory))
+    return (*islice(conflicts, 1), *_crashes(index))
 
 
 def _crashes(index: JournalIndex) -> Iterator[Incident]:
@@ -30,9 +34,9 @@ def _crashes(index: JournalIndex) -> Iterator[Incident]:
         yield Incident("crash", at_s, (node,), f"{node} crashed{count} {when} ({first.how})", first.text)
 
 
-def _conflict(index: JournalIndex, history: History) -> Iterator[Incident]:
+def _conflict(index: JournalIndex, history: History, memory: FactHistory) -> Iterator[Incident]:
     """Yield the lowest height at which members of the network finalized different blocks."""
-    ledger = history.memory.ledgers.get(FINAL)
+    ledger = memory.ledgers.get(FINAL)
     for height in sorted(ledger.forked) if ledger else ():
         reports = [
             {node: by[node] for node in history.roster.members if node in by}

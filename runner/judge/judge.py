@@ -41,6 +41,7 @@ from runner.predicates.snapshot import Snapshot
 from runner.predicates.view import View
 from runner.records.journal import JournalError, Reader
 from runner.records.verdict import BoundDistance, CoverageCount, ExpectationVerdict, Verdict
+from runner.scenario.layers import declarations
 from runner.scenario.model import All, Expectation, Scenario
 
 
@@ -94,7 +95,7 @@ def judge(
     proofs = prove(account)
     if account.header.get("undisturbed"):  # No fault was injected, so 'during' does not apply.
         scenario = replace(scenario, expect=tuple(e for e in scenario.expect if e.phase != "during"))
-    history = History(account, required_facts(scenario))
+    history = History(account, required_facts(scenario), groups=declarations(scenario.network))
     history.memory.random_facts = random_facts(scenario)
     rolling = {step.name for step in scenario.timeline if step.roll is not None}
     stalls = HostStalls(account, unreported_s)
@@ -115,7 +116,7 @@ def judge(
         possible_gaps_s = history.irregular_in_hindsight(_stalled_facts(cases))
         if history.memory.hindsight or history.memory.possible_gaps_s or not (late or possible_gaps_s):
             break
-        history = History(account, required_facts(scenario))
+        history = History(account, required_facts(scenario), groups=declarations(scenario.network))
         history.memory.random_facts = random_facts(scenario)
         history.memory.hindsight, history.memory.possible_gaps_s = late, possible_gaps_s
     review = StallReview(stalls, account, history.memory, units)

@@ -28,6 +28,7 @@ from runner.predicates.reported import missing_lists
 from runner.predicates.share import grouped, names
 from runner.predicates.snapshot import Snapshot
 from runner.predicates.visibility import exceeds_resolution
+from runner.scenario.layers import declarations
 from runner.scenario.model import Expectation, Scenario, That
 from runner.scenario.windows import BEFORE_WITHIN_S, WindowTimes, window_times, within_and_hold
 
@@ -84,7 +85,7 @@ class LiveJudge:
     def __init__(self, scenario: Scenario) -> None:
         self._scenario = scenario
         self._units = scenario.network.units
-        self.history = History()
+        self.history = History(groups=declarations(scenario.network))
         self.history.memory.random_facts = random_facts(scenario)
         self._before = {e.name: _Streak() for e in scenario.expect if e.phase == "before"}
         self._recoveries: dict[tuple[str, str], LiveRecovery] = {}
@@ -209,11 +210,12 @@ class LiveJudge:
         """
         if now > (self.history.first_sample or now) + patience_s:
             return None
-        paces = self.history.memory.paces
+        memory = self.history.memory
         slow = [
             fact
             for fact in facts_needing_interval(self._scenario)
-            if fact in paces and not paces[fact].is_established(now)
+            for layer in memory.by_layer.values() or (memory,)
+            if fact in layer.paces and not layer.paces[fact].is_established(now)
         ]
         return (
             SteadyStatus(False, reason=f"learning how often {slow[0]} rises (declare 'interval' to skip)")

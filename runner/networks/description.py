@@ -119,6 +119,12 @@ class Observe:
     messages: int | None = None
     random: tuple[str, ...] = ()
     """The facts that rise at random intervals."""
+    layer: str = field(default="", kw_only=True)
+    """The layer within which the facts are compared; empty if none is declared."""
+    units: Mapping[str, str] = field(default_factory=dict, kw_only=True)
+    """Fact → the unit that it counts, such as ``slot``."""
+    preset: str = field(default="", kw_only=True, compare=False)
+    """The preset that the query is from, if any."""
 
     @property
     def is_derived(self) -> bool:

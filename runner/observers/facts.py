@@ -38,6 +38,11 @@ def points_of(facts: Mapping[str, Any]) -> frozenset[str]:
     )
 
 
+def is_optional(written: Any) -> bool:
+    """Return whether a definition states that its field may be absent, as in ``totalDifficulty || null``."""
+    return isinstance(written, str) and written.replace(" ", "").endswith("||null")
+
+
 def json_paths(facts: Mapping[str, Any]) -> Iterator[str]:
     """Yield every JSON path in a mapping."""
     for written in facts.values():

@@ -5,6 +5,7 @@ from __future__ import annotations
 from bisect import bisect_left, bisect_right
 from collections import Counter
 from collections.abc import Mapping
+from math import inf
 from typing import TYPE_CHECKING, Annotated, Any, ClassVar
 
 from pydantic import Field
@@ -19,6 +20,7 @@ from runner.predicates.hashes import canonical, contrast, describe_values, short
 from runner.predicates.node_predicate import FactField, NodePredicate
 from runner.predicates.share import names, parse_share
 from runner.predicates.snapshot import EMPTY, Point
+from runner.predicates.stored_finality import lost_only_unstored
 from runner.records.cause import Cause
 
 if TYPE_CHECKING:
@@ -66,6 +68,7 @@ class Agree(NodePredicate, name="agree", short="fact"):
     A single target is compared with the other running nodes.
     """
 
+    per_layer: ClassVar[bool] = True
     fact: FactField
     """Fact to compare, such as ``head`` or ``leader``."""
     lag: Annotated[int, Field(ge=0)] | None = None
@@ -172,6 +175,8 @@ class NoConflict(NodePredicate, name="no_conflict", short="fact"):
     """
 
     cumulative: ClassVar[bool] = True
+    per_layer: ClassVar[bool] = True
+    on_blocks: ClassVar[bool] = True
     fact: FactField
     """Fact that gives a block as ``[height, hash]``, usually ``finalized``."""
 
@@ -292,6 +297,8 @@ class NeverBack(NodePredicate, name="never_back", short="fact"):
     """
 
     cumulative: ClassVar[bool] = True
+    per_layer: ClassVar[bool] = True
+    on_blocks: ClassVar[bool] = True
     fact: FactField
     """Fact that must not decrease: a number, or a block as ``[height, hash]``."""
 
@@ -308,6 +315,7 @@ class NeverBack(NodePredicate, name="never_back", short="fact"):
             for node in view.ran(self)
         }
         falls = [f for f in view.memory.falls.get(self.fact, ()) if f.node in nodes and _counts(view, f)]
+        falls = [fall for fall in falls if not self._is_resumption(view, fall)]
         fallen = {fall.node for fall in view.memory.falls.get(self.fact, ())}
         for node, height in rejoined_forks(ledger, view.begun, fallen) if ledger else ():
             if node in nodes:
@@ -325,30 +333,47 @@ class NeverBack(NodePredicate, name="never_back", short="fact"):
             unit="times",
         )
 
+    def _is_resumption(self, view: View, fall: Decrease) -> bool:
+        """Return whether a restarted node only resumed from the last finalized block that it had stored."""
+        series = view.memory.series(self.fact).get(fall.node)
+        if fall.is_replacement or series is None:
+            return False
+        earlier = (
+            t for t, v in zip(series.times, series.values, strict=True) if t < fall.t and v is not None
+        )
+        return lost_only_unstored(view, self.fact, fall.node, max(earlier, default=fall.t), fall.t)
+
 
 class FreshFinal(NodePredicate, name="fresh_final"):
     """Checks that finality has resumed: each target has finalized a block above every height reported before
     the window opened.
     """
 
+    per_layer: ClassVar[bool] = True
+    on_blocks: ClassVar[bool] = True
     fact: FactField = "finalized"
     """Fact that gives the last finalized block or its height."""
 
     def examine(self, view: View) -> Evidence:
         """Compare each target's finalized height with the greatest height at the window's start."""
-        base = view.memory.highest(("height", "head", self.fact), view.since)
+        units = {view.memory.layers.unit(fact, view.roster.names) for fact in ("height", "head", self.fact)}
+        is_comparable = len(units - {""}) < 2
+        base = view.memory.highest(("height", "head", *([self.fact] if is_comparable else ())), view.since)
         if base is None:
             return Evidence(
                 gaps=(Gap("no height was known when the window opened", "map height in 'observe'"),)
             )
-        behind, ahead = 0.0, self._in_head_units(view, base)
+        behind, linked = 0.0, self._in_head_units(view, base if is_comparable else inf)
 
         def one(node: str) -> NodeEvidence:
             nonlocal behind
             own = view.memory.number(self.fact, node, view.now.t)
             if own is None:
                 return view.lacks(node, self.fact)
-            own = max(own, ahead.get(node, own))
+            if linked.get(node, base) > base:
+                own = max(linked[node], own) if is_comparable else linked[node]
+            elif not is_comparable:
+                return self._not_fresh(view, node, own)
             behind = max(behind, base + 1 - own)
             text = f"{self.fact} is at {own:g}, newer than {base:g} wanted"
             return (Observed.MATCH if own > base else Observed.MISMATCH), text
@@ -357,17 +382,24 @@ class FreshFinal(NodePredicate, name="fresh_final"):
         summary = f"{self.fact} is newer than height {base:g}"
         return Evidence(summary=summary, nodes=nodes, share=self.share, distance=behind, unit="heights")
 
-    def _in_head_units(self, view: View, base: float) -> dict[str, int]:
-        """Return the ``head`` height above ``base`` that each node finalized, if ``fact`` has another unit.
+    def _not_fresh(self, view: View, node: str, own: float) -> NodeEvidence:
+        """Examine a node whose ``fact`` has its own unit, and names no head from inside the window."""
+        heads, final = (view.memory.ledgers.get(fact, Ledger()) for fact in ("head", self.fact))
+        is_known = node in final.tip and any(final.tip[node][1] in hashes for hashes in heads.said.values())
+        before = view.memory.highest((self.fact,), view.since)
+        if is_known or (before is not None and own <= before):
+            return Observed.MISMATCH, f"{self.fact} is at {own:g}, a block from before the window"
+        return Observed.GAP, f"has a {self.fact} block that no node reported as its head"
+
+    def _in_head_units(self, view: View, highest: float) -> dict[str, int]:
+        """Return the greatest ``head`` height that each node finalized under a number up to ``highest``.
 
         A beacon chain numbers its checkpoints by epoch and its blocks by slot, so only the hash links them.
         """
         heads, final = (view.memory.ledgers.get(fact, Ledger()).said for fact in ("head", self.fact))
-        heights = {
-            digest: h for h, hashes in heads.items() if h > base for digest in hashes if digest != EMPTY
-        }
+        heights = {digest: h for h, hashes in heads.items() for digest in hashes if digest != EMPTY}
         found: dict[str, int] = {}
-        for number in sorted(number for number in final if number <= base):
+        for number in sorted(number for number in final if number <= highest):
             for digest in final[number].keys() & heights.keys():
                 found |= dict.fromkeys(final[number][digest], heights[digest])
         return found

@@ -17,6 +17,7 @@ from runner.predicates.block_interval import Interval, IntervalEstimator
 from runner.predicates.block_ledger import Ledger, point_of
 from runner.predicates.confirmations import Confirmations
 from runner.predicates.evidence import Observed
+from runner.predicates.layers import Layers
 from runner.predicates.log_index import LogIndex
 from runner.predicates.process_index import ProcessIndex
 from runner.predicates.reorgs import Reorgs
@@ -38,6 +39,7 @@ class Decrease:
     t: float
     node: str
     text: str
+    is_replacement: bool = False
 
 
 @dataclass(frozen=True)
@@ -159,13 +161,24 @@ class FactHistory:
         """Fact and node → when log lines with that fact were last dropped."""
         self.rates: dict[str, float] = {}
         """Fact → its speed in the steady state (per s), the median over nodes."""
+        self.layers = Layers()
+        self.by_layer: Mapping[str, FactHistory] = {}
+        """The history of each layer, if there are several. This one then mixes their blocks and intervals."""
+        self.prefix = ""
+        """What precedes a fact in the keys of the whole network's ``hindsight`` and ``possible_gaps_s``."""
         self._pairs: dict[tuple[str, str], Pairs] = {}
         self._until = 0.0
         self._highest: dict[tuple[tuple[str, ...], float], float | None] = {}
 
+    def with_layers(self) -> tuple[FactHistory, ...]:
+        """Return this history and those of its layers."""
+        return self, *self.by_layer.values()
+
     def record(self, t: float, changes: Sequence[Change], *, sampled: bool = True) -> None:
         """Record the changes in one sample. Values shared by several nodes are processed once."""
         self._until = t
+        for layer in self.by_layer.values():
+            layer.record(t, changes, sampled=sampled)
         for _, facts, _ in changes:
             if not self.known.issuperset(facts):
                 self.known.update(name for name, value in facts.items() if value is not None)
@@ -197,6 +210,8 @@ class FactHistory:
 
     def confirm(self, t: float, node: str, confirmed: Mapping[str, Sequence[Sequence[Any]]]) -> None:
         """Take the blocks, by fact, that were read again at a node and found unchanged."""
+        for layer in self.by_layer.values():
+            layer.confirm(t, node, confirmed)
         for fact, points in confirmed.items():
             for point in map(point_of, points):
                 self.confirmations[fact, node].add(t, point)
@@ -205,6 +220,8 @@ class FactHistory:
 
     def forget(self, node: str) -> None:
         """Reset the history of a node whose disk a fault wiped, so that it may start over."""
+        for layer in self.by_layer.values():
+            layer.forget(node)
         for fact in (*self._columns, *self.texts):
             self._before_wipe[fact, node] = self.values(fact, node, -inf)
         for ledger in (*self.ledgers.values(), *(p.ledger for p in self._pairs.values())):
@@ -247,10 +264,10 @@ class FactHistory:
             self.reorgs.record(t, alike.nodes, points, alike.tip)
         for node, found in self.ledgers[name].record_all(t, alike.nodes, points, alike.tip):
             for height, old, new in found:
-                self._fell(t, node, name, f"replaced {old[:8]} by {new[:8]} at height {height}")
+                self._fell(t, node, name, f"replaced {old[:8]} by {new[:8]} at height {height}", True)
 
-    def _fell(self, t: float, node: str, name: str, text: str) -> None:
-        self.falls.setdefault(name, []).append(Decrease(t, node, text))
+    def _fell(self, t: float, node: str, name: str, text: str, is_replacement: bool = False) -> None:
+        self.falls.setdefault(name, []).append(Decrease(t, node, text, is_replacement))
 
     def series(self, fact: str) -> Mapping[str, Series[float]]:
         """Return each node's time series of a numeric fact, or of a point's height."""

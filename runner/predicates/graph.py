@@ -119,6 +119,7 @@ def vertices(view: View, targets: Targets) -> tuple[str, ...]:
 class GraphPredicate(NodePredicate):
     """A predicate on an observed or reported graph. See ``within_coverage`` for the class variables."""
 
+    per_layer: ClassVar[bool] = True
     local: ClassVar[bool] = False
     stable: ClassVar[Observed | None] = None
     graph: Graph = "overlay"

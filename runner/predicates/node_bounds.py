@@ -21,6 +21,7 @@ COMPUTED_FACTS = ("degree", "lag", "finality_age", *DEPTHS, "restarts")
 
 def examine_fact(view: View, node: str, bound: Bound) -> tuple[NodeEvidence, float]:
     """Compare a node's latest value with a bound; return the outcome and the distance from the bound."""
+    view = view.of_layer(node)
     found, value = _examine_observed(view, node, bound)
     is_relative = bound.fact in ("lag", "fork_depth") and view.fact(node, bound.fact) is None
     if is_relative and found[0][0] in (Observed.MATCH, Observed.MISMATCH) and view.top_height[1]:
@@ -97,14 +98,16 @@ def value_of(view: View, node: str, fact: str) -> Any:
     reported = view.fact(node, fact)
     if reported is not None or fact not in COMPUTED_FACTS:
         return reported
+    view = view.of_layer(node)
     t, memory = view.now.t, view.memory
     if fact == "restarts":
         return len([r for r in memory.restarts.get(node, ()) if r >= view.zero])
     if fact in DEPTHS:
         return depth.least if (depth := _depth(view, node, fact)) else None
     if fact == "finality_age":
-        known = memory.number("finalized", node, t) is not None
-        return t - memory.series("finalized")[node].unchanged_since() if known else None
+        for final in (memory.layers.of(node).in_head_units("finalized"), "finalized"):
+            if memory.number(final, node, t) is not None:
+                return t - memory.series(final)[node].unchanged_since()
     if fact == "lag":
         own = view.fact(node, "height")
         top = view.earlier_top_heights.get(node, view.top_height[0])

@@ -86,6 +86,12 @@ class Predicate(Values):
     """True for a ``WorkloadPredicate``. Lets the parser recognise one without its slow imports."""
     afterwards: ClassVar[bool] = False
     """Whether the result is known only after the run, so that no trigger can wait for it."""
+    per_layer: ClassVar[bool] = False
+    """Whether each layer's nodes are examined apart from the others; see ``layer_split``."""
+    on_blocks: ClassVar[bool] = False
+    """Whether ``fact`` stands for its blocks, so that a fact with the same blocks at the heights of ``head``
+    is examined instead.
+    """
 
     def examine(self, view: View) -> Evidence | Sequence[Evidence]:
         """Collect the evidence at the view's instant. Several pieces of evidence must all hold."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 from bisect import bisect_left
 from dataclasses import replace
 from itertools import islice, takewhile
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, ClassVar
 
 from runner.predicates.baselines import fault_starts
 from runner.predicates.block_ledger import Ledger
@@ -15,6 +15,7 @@ from runner.predicates.hashes import short
 from runner.predicates.node_predicate import FactField, NodePredicate
 from runner.predicates.share import parse_share
 from runner.predicates.snapshot import EMPTY
+from runner.predicates.stored_finality import lost_only_unstored
 
 if TYPE_CHECKING:
     from runner.predicates.view import View
@@ -36,6 +37,8 @@ class PrefixIntact(NodePredicate, name="prefix_intact"):
     start.
     """
 
+    per_layer: ClassVar[bool] = True
+    on_blocks: ClassVar[bool] = True
     fact: FactField = "finalized"
     """Fact that gives the last finalized block as ``[height, hash]``."""
 
@@ -95,7 +98,11 @@ class PrefixIntact(NodePredicate, name="prefix_intact"):
         own, before = (view.memory.number(self.fact, node, t) for t in (view.now.t, view.begun))
         if own is None:
             return view.lacks(node, self.fact)
-        if before is not None and own < before:
+        if (
+            before is not None
+            and own < before
+            and not lost_only_unstored(view, self.fact, node, view.begun, view.now.t)
+        ):
             return Observed.MISMATCH, f"{self.fact} is at {own:g}, at {before:g} before"
         if node not in ledger.latest:
             return Observed.GAP, NO_HASH.format(self.fact)

@@ -5,11 +5,12 @@ from __future__ import annotations
 from bisect import bisect_right
 from math import inf
 from statistics import median
-from typing import TYPE_CHECKING, Annotated, NamedTuple, Self
+from typing import TYPE_CHECKING, Annotated, ClassVar, NamedTuple, Self
 
 from pydantic import Field, model_validator
 
 from faults.fields import DurationField, problem
+from runner.predicates import slot_timing
 from runner.predicates.block_interval import INTERVALS, KEPT, SPREADS
 from runner.predicates.evidence import Evidence, Needs, NodeEvidence, Observed, observed
 from runner.predicates.node_predicate import FactField, NodePredicate
@@ -74,6 +75,7 @@ class Timing(NamedTuple):
 class IntervalPredicate(NodePredicate):
     """A predicate that depends on how often ``fact`` usually rises."""
 
+    per_layer: ClassVar[bool] = True
     fact: FactField
     """Fact that normally increases, such as ``height`` or ``finalized``."""
     interval: DurationField | None = None
@@ -122,6 +124,16 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
         if self.rate is not None and self.gain is not None:
             raise problem("measure", "progress is measured by 'rate' or by 'gain', not by both")
         return self
+
+    def timing(self, view: View) -> Timing:
+        """Return the interval. The stall time allows for the slots that a fault leaves without a proposer."""
+        timing = super().timing(view)
+        if timing.interval_s is None or self.random is False or self.fact not in ("height", "head"):
+            return timing
+        gap_s = slot_timing.longest_gap(view, self.judged(view)) * timing.interval_s
+        if gap_s <= 2 * timing.stall_s:  # 'during' doubles the stall time
+            return timing
+        return Timing(timing.interval_s, gap_s / 2, max(gap_s, timing.possible_gap_s))
 
     def is_cumulative(self) -> bool:
         """Return True if a total increase (``gain``) is required, which is decided at the window's end."""
@@ -339,7 +351,8 @@ class Stalled(IntervalPredicate, name="stalled", short="fact"):
     """Checks that ``fact`` has stopped increasing at each target for three block intervals (at least 3 s).
 
     In ``during`` and ``always`` the increase counts from the window's start, except under ``not``,
-    ``exactly`` and ``at most``. For a fact that does not normally increase, use ``unchanged``.
+    ``exactly`` and ``at most``. Two intervals are enough for a fact that counts epochs. For a fact
+    that does not normally increase, use ``unchanged``.
     """
 
     gain: Annotated[int, Field(ge=0)] = 0
@@ -356,6 +369,8 @@ class Stalled(IntervalPredicate, name="stalled", short="fact"):
         nodes: dict[str, NodeEvidence] = {}
         # Where a stall is the defect, one early rise must not rule it out for the rest of the window.
         is_defect = view.negated or parse_share(self.share).is_capped
+        if timing.interval_s and not is_defect and slot_timing.counts_epochs(view, self.fact):
+            timing = timing._replace(stall_s=max(MIN_STALL_S, slot_timing.STALL_EPOCHS * timing.interval_s))
         back_s = inf if whole and not is_defect else timing.stall_s
         excess = 0.0
         for node in self.judged(view):

@@ -36,7 +36,7 @@ def decide(evidence: Evidence, view: View, needs: Needs) -> Finding:
     """Derive the result: violated with a counterexample, held with enough coverage, otherwise unknown."""
     found = Finding(Answer.HELD, evidence.summary)
     if evidence.nodes is not None:
-        found = _over_nodes(evidence, _admissible(evidence.nodes, view, needs), view, needs)
+        found = _over_nodes(evidence, admissible(evidence.nodes, view, needs), view, needs)
     is_refuted = evidence.nodes and found.answer is (Answer.HELD if view.negated else Answer.VIOLATED)
     if evidence.error and not is_refuted:
         found = Finding(Answer.UNKNOWN, evidence.error, nodes=found.nodes, remedy=FIX_CUSTOM_CODE)
@@ -72,7 +72,7 @@ def coverage_gap(evidence: Evidence) -> Gap | None:
     return None if evidence.nodes or any(c.examined for c in evidence.coverage) else NOTHING_EXAMINED
 
 
-def _admissible(nodes: Mapping[str, NodeEvidence], view: View, needs: Needs) -> Mapping[str, NodeEvidence]:
+def admissible(nodes: Mapping[str, NodeEvidence], view: View, needs: Needs) -> Mapping[str, NodeEvidence]:
     """Replace node results for which the predicate's required observations are missing."""
     if not needs.facts and needs.kind != "response":
         return nodes

@@ -18,6 +18,8 @@ class Unchanged(NodePredicate, name="unchanged", short="fact"):
     """
 
     cumulative: ClassVar[bool] = True
+    per_layer: ClassVar[bool] = True
+    on_blocks: ClassVar[bool] = True
     fact: FactField
     """Fact that must not change: a number, boolean, string or ``[height, hash]``."""
 

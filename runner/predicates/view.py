@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cached_property
 from typing import Any
 
@@ -15,6 +15,7 @@ from runner.predicates.evidence import NodeEvidence, Observed
 from runner.predicates.instant import Instant
 from runner.predicates.reorgs import Depth
 from runner.predicates.snapshot import NodeView
+from runner.predicates.targets import Roster
 
 
 @dataclass(frozen=True)
@@ -25,6 +26,26 @@ class View(Instant):
         """Return when samples began to show the fault (``first``: its first flap), or the window's start."""
         moment = self.counted if first else self.onset
         return self.since if moment is None else moment + self.sample_s
+
+    def within(self, layer: str, without: frozenset[str] = frozenset()) -> View:
+        """Return the view of a layer's nodes and their history (of all nodes, for an unknown layer)."""
+        memory = self.memory.by_layer.get(layer)
+        if memory is None and not without:
+            return self
+        if (layer, without) not in self._layers:
+            members = self.memory.layers.members.get(layer, self.roster.names)
+            kept = frozenset(members) - without
+            roster = Roster(tuple(node for node in self.roster.nodes if node.name in kept), self.roster.hits)
+            self._layers[layer, without] = replace(self, roster=roster, memory=memory or self.memory)
+        return self._layers[layer, without]
+
+    def of_layer(self, node: str) -> View:
+        """Return the view in which a node's heights and blocks are comparable with all others."""
+        return self.within(self.memory.layers.of(node).layer) if self.memory.by_layer else self
+
+    @cached_property
+    def _layers(self) -> dict[tuple[str, frozenset[str]], View]:
+        return {}
 
     def running(self) -> tuple[str, ...]:
         """Return the nodes that should be running now, except helpers, in the network's order."""

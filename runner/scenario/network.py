@@ -22,6 +22,7 @@ from runner.scenario.deploy import read_deploy
 from runner.scenario.genesis import read_genesis
 from runner.scenario.groups import ParsedGroup, read_group, read_groups
 from runner.scenario.hosts import read_hosts
+from runner.scenario.layers import unit_conflicts
 from runner.scenario.links import read_links
 from runner.scenario.model import Group, Links, Network, Observe
 from runner.scenario.node_variables import check_node_variables
@@ -133,6 +134,8 @@ def read_network(raw: Any, loc: Loc, context: Context) -> ParsedNetwork:
         )
     if network is not None and complete:
         check_node_variables(network, groups, context)
+    for text in unit_conflicts(network) if network else ():
+        context.report.add((*loc, "nodes"), text, key=True)
     if (topology := read_topology(raw, loc, network, context)) and network:
         network = replace(network, topology=topology)
     return ParsedNetwork(

@@ -70,7 +70,7 @@ def read_observe(
         _read_one(one, (*loc, index) if isinstance(raw, list) else loc, ports, context)
         for index, one in enumerate(ensure_list(raw))
     ]
-    asked = tuple(ask for asks in made for ask in asks or ())
+    asked = _with_layer(tuple(ask for asks in made for ask in asks or ()), ensure_list(raw), loc, context)
     context.graphs |= graphs_of(asked)
     if asked and asked[0].is_derived and None not in made:
         text = (
@@ -82,6 +82,22 @@ def read_observe(
     if not context.plugins.is_resolved:
         _check_one_chain(ensure_list(raw), loc, context)
     return None if None in made or not made else asked
+
+
+def _with_layer(
+    asks: tuple[Observe, ...], items: Iterable[Any], loc: Loc, context: Context
+) -> tuple[Observe, ...]:
+    """Apply the ``layer`` of one item to all queries. Report a second layer."""
+    written = (item.get("layer") if isinstance(item, dict) else None for item in items)
+    layers = [(index, layer) for index, layer in enumerate(written) if isinstance(layer, str)]
+    for index, layer in layers:
+        if layer != layers[0][1]:
+            text = (
+                f"a node has one layer, not both '{layers[0][1]}' and '{layer}': give each program its own "
+                "node group"
+            )
+            context.report.add((*loc, index, "layer"), text)
+    return tuple(replace(ask, layer=layers[0][1]) for ask in asks) if layers else asks
 
 
 def _check_one_chain(items: Iterable[Any], loc: Loc, context: Context) -> None:
@@ -109,7 +125,7 @@ def _read_one(raw: Any, loc: Loc, ports: Mapping[str, int], context: Context) ->
     if fields.use is not None:
         return _of_preset(fields, raw, loc, context)
     way = next((w for w in QUERY_KINDS if getattr(fields, w) is not None), None)
-    if way is None and fields.facts and raw.keys() == {"facts"}:
+    if way is None and fields.facts and raw.keys() <= {"facts", "layer", "units"}:
         return (_to_observe(fields, raw),)
     if way is None:
         # otherwise already reported
@@ -147,6 +163,7 @@ def _to_observe(fields: ObserveFields, raw: Mapping[str, Any]) -> Observe:
         every=fields.every,
         timeout=fields.timeout,
         random=tuple(fields.random or ()),
+        units=fields.units or {},
     )
 
 
@@ -198,7 +215,7 @@ def _of_preset(fields: ObserveFields, raw: Any, loc: Loc, context: Context) -> t
         if key in fields.model_fields_set:
             text = f"'use' and '{key}' cannot be combined in one query: make 'observe' a list of two items"
             context.report.add((*loc, key), text, key=True)
-    for key in (key for key in ("facts", "graphs", "id") if getattr(fields, key)):
+    for key in (key for key in ("facts", "graphs", "id", "units") if getattr(fields, key)):
         text = f"'{key}' cannot be added to a preset: make 'observe' a list and add your own query"
         context.report.add((*loc, key), text, key=True)
     check_headers(fields, lambda text, *keys, key=True: context.report.add((*loc, *keys), text, key=key))
@@ -209,7 +226,7 @@ def _of_preset(fields: ObserveFields, raw: Any, loc: Loc, context: Context) -> t
     for ask in (ask for ask in asks if ask.command):
         _record_program(ask, loc, context)
     given = _to_observe(fields, {})
-    return tuple(apply_overrides(ask, asks, given) for ask in asks)
+    return tuple(replace(apply_overrides(ask, asks, given), preset=use) for ask in asks)
 
 
 def _preset_queries(use: str, loc: Loc, context: Context) -> tuple[Observe, ...] | None:

@@ -184,6 +184,14 @@ class ObserveFields(Values):
     """Facts that rise at random intervals, such as ``[height, head]`` under proof of work. ``progress`` and
     ``stalled`` then allow for long gaps.
     """
+    layer: FactName | None = None
+    """Layer of the nodes, such as ``execution``. Facts and peers are compared only within a layer. It applies
+    to all items of the list. Default: the preset's layer, for the preset's facts.
+    """
+    units: dict[FactName, FactName] | None = None
+    """Units of the query's facts, such as ``{height: slot, finalized: epoch}``. Values in different units are
+    never compared.
+    """
     on: Literal["address"] | None = None
     """Sends requests to the node's IP address instead of 127.0.0.1."""
     tls: TlsField = None
@@ -231,6 +239,8 @@ def check(
         if key in raw and way not in ways and key not in others:
             bad(f"'{key}' cannot be used with '{way}', only with {' or '.join(ways)}", key)
     _check_graphs(fields, way, bad)
+    for fact in (fact for fact in fields.units or () if way != "log" and fact not in (fields.facts or ())):
+        bad(f"'{fact}' is not a fact of this query: declare its unit beside its definition", "units", fact)
     if needs_facts and way != "log" and not any(raw.get(key) for key in ("facts", "graphs", "id")):
         bad(
             f"'{way}' needs 'facts': map each fact to its path in the response, such as {_EXAMPLES[way]}",

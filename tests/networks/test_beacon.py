@@ -21,6 +21,7 @@ HEADER = {
 CHECKPOINT = {"epoch": "1", "root": ROOT}
 ANSWERS = {
     "/eth/v1/beacon/headers/head": HEADER,
+    "/eth/v1/beacon/headers/finalized": HEADER,
     "/eth/v1/beacon/headers/$height": HEADER,
     "/eth/v1/beacon/states/head/finality_checkpoints": {
         "execution_optimistic": False,
@@ -40,9 +41,6 @@ ANSWERS = {
             "el_offline": False,
         }
     },
-    "/eth/v1/node/peer_count": {
-        "data": {"disconnected": "12", "connecting": "34", "connected": "56", "disconnecting": "5"}
-    },
     "/eth/v1/node/identity": {"data": {"peer_id": "QmSelf"}},
     "/eth/v1/node/peers?state=connected": {"data": [{"peer_id": "QmPeer", "state": "connected"}]},
     "/eth/v1/node/version": {"data": {"version": "Lighthouse/v0.1.5 (Linux x86_64)"}},
@@ -59,20 +57,36 @@ def read(answers):
 
 def test_every_fact_is_there_and_means_what_the_specification_says():
     facts = read(ANSWERS)
-    assert (facts.pop("graph-id"), facts.pop("graph:peers")) == ("QmSelf", "QmPeer")
+    assert (facts.pop("graph-id"), facts.pop("graph:peers")) == ("QmSelf", "/p2p/QmPeer")
     assert facts == {
         "height": 1,
         "head": [1, ROOT],
+        "parent": ROOT,
+        "proposer": 1,
         "finalized": [1, ROOT],
+        "finalized_slot": [1, ROOT],
         "justified": [2, ROOT],
         "synced": False,
         "distance": 3,
         "optimistic": True,
         "offline": False,
-        "peers": 56,
+        "peers": 1,
         "version": "Lighthouse/v0.1.5 (Linux x86_64)",
     }
     assert facts.keys() == promised("beacon")
+
+
+@pytest.mark.parametrize(
+    ("status", "synced"),
+    [
+        ({"is_syncing": False, "is_optimistic": False}, True),
+        ({"is_syncing": False, "is_optimistic": True}, False),
+        ({"is_syncing": False}, True),
+        ({"is_optimistic": False}, None),
+    ],
+)
+def test_an_optimistic_node_is_not_synced(status, synced):
+    assert read(ANSWERS | {"/eth/v1/node/syncing": {"data": status}}).get("synced") is synced
 
 
 def test_an_error_tells_nothing():

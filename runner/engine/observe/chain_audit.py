@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
-from runner.engine.observe.node_chain import NodeChain
+from runner.engine.observe.node_chain import NodeChain, by_layer
 from runner.engine.observe.node_facts import QueryState
 from runner.engine.observe.node_record import NodeRecord
 from runner.engine.observe.queries import at_height
@@ -39,8 +39,9 @@ def audit(
                 by_fact.setdefault(fact, {})[node] = chain
     audits: dict[str, _NodeAudit] = {}
     for fact, chains in by_fact.items():
-        shared = shared_heights(list(chains.values()))
-        audits |= {f"{n}/{fact}": _NodeAudit(chain, shared, records[n].why) for n, chain in chains.items()}
+        for layer in by_layer(chains):
+            shared = shared_heights(list(layer.values()))
+            audits |= {f"{n}/{fact}": _NodeAudit(chain, shared, records[n].why) for n, chain in layer.items()}
     while heights := {key: h for key, one in audits.items() if (h := one.next_height()) is not None}:
         gets = [{**audits[key].request(requests, h), "key": key} for key, h in heights.items()]
         responses = fetch(gets, max(TIMEOUT_S, *(get.get("timeout", 0.0) for get in gets)))

@@ -14,6 +14,7 @@ from collections import deque
 from collections.abc import Collection, Iterator, Mapping
 
 from runner.engine.observe.block_anchors import REPEAT_S
+from runner.engine.observe.node_chain import NodeChain, by_layer
 from runner.engine.observe.node_facts import QueryState
 from runner.engine.observe.node_record import NodeRecord
 
@@ -72,8 +73,11 @@ class HeightSchedule:
     def __init__(self, records: Mapping[str, NodeRecord]) -> None:
         self._records = records
         facts = {fact for record in records.values() for fact, chain in record.chains.items() if chain.lookup}
-        self._common = {fact: CommonHeights() for fact in sorted(facts)}
-        self._chains = {f: {n: r.chains[f] for n, r in records.items() if f in r.chains} for f in facts}
+        self._layers = [
+            (fact, chains, CommonHeights())
+            for fact in sorted(facts)
+            for chains in by_layer({n: r.chains[fact] for n, r in records.items() if fact in r.chains})
+        ]
         self._round = 0
 
     def choose(self, t: float) -> dict[str, int | str]:
@@ -81,15 +85,16 @@ class HeightSchedule:
         self._round += 1
         out: dict[str, int | str] = {}
         # Two facts may share one query: they take turns.
-        for fact in sorted(self._common, reverse=self._round % 4 < 2):
-            for query, height in self._heights(fact, t):
+        for fact, chains, common in self._layers[:: -1 if self._round % 4 < 2 else 1]:
+            for query, height in self._heights(fact, chains, common, t):
                 if query is not None and height is not None:
                     out[query.question.key] = query.question.height(height)
         return out
 
-    def _heights(self, fact: str, t: float) -> Iterator[tuple[QueryState | None, int | None]]:
+    def _heights(
+        self, fact: str, chains: Mapping[str, NodeChain], common: CommonHeights, t: float
+    ) -> Iterator[tuple[QueryState | None, int | None]]:
         """Yield queries with a height each; a later height for the same query takes precedence."""
-        chains = self._chains[fact]
         if all(c.lookup is c.spare and not c.awaits_reread(t + REPEAT_S) for c in chains.values()):
             return
         tips = {node: chain.tip for node, chain in chains.items() if chain.tip is not None}
@@ -104,6 +109,6 @@ class HeightSchedule:
                 free.add(node)
         if free:
             told = {node: self._records[node].hashes.get(fact, {}) for node in free}
-            common = self._common[fact].choose(tips, told, busy=tips.keys() - free)
+            chosen = common.choose(tips, told, busy=tips.keys() - free)
             for node in sorted(free):
-                yield chains[node].lookup, common.get(node, chains[node].idle_height())
+                yield chains[node].lookup, chosen.get(node, chains[node].idle_height())

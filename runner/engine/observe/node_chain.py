@@ -20,6 +20,7 @@ class NodeChain:
     def __init__(self, fact: str, queries: Sequence[QueryState], watched: WatchedFacts) -> None:
         self.fact = fact
         self._sources = [one for one in queries if fact in one.question.observer.points]
+        self.layer = next((one.question.ask.layer for one in self._sources), "")
         self._lookups = [one for one in self._sources if one.question.about is not None]
         self.lookup = self._lookups[0] if self._lookups else None
         """The query by height, if there is one."""
@@ -116,3 +117,11 @@ class NodeChain:
     def idle_height(self) -> int | None:
         """Choose the tip if no other query would notice that its block was replaced."""
         return None if self._has_tip_query else self.tip
+
+
+def by_layer(chains: Mapping[str, NodeChain]) -> list[Mapping[str, NodeChain]]:
+    """Split the nodes' chains into those with comparable heights. One without a layer joins them all."""
+    layers = dict.fromkeys(chain.layer for chain in chains.values())
+    if "" in layers:
+        return [chains]
+    return [{node: chain for node, chain in chains.items() if chain.layer == layer} for layer in layers]

@@ -29,6 +29,7 @@ from runner.predicates.node_bounds import DEPTHS
 from runner.predicates.prefix_intact import PrefixIntact
 from runner.records.events.observations import NodeAudit, SampleEvent
 from runner.records.events.union import typed
+from runner.scenario.layers import declarations
 from runner.scenario.model import Named, Scenario
 from runner.scenario.request_steps import step_queries
 
@@ -164,7 +165,8 @@ class Observation:
         """Take a journal event, to learn when faults start and end and when nodes restart."""
         event = typed(record)
         if event["event"] == "run" and event.get("led"):  # an experiment states its expectations later
-            self._watched = WatchedFacts(self._watched.prefixes | {"finalized"}, frozenset({"head"}))
+            prefixes = self._watched.prefixes | _with_equivalents(self._scenario, ["finalized"])
+            self._watched = WatchedFacts(prefixes, frozenset({"head"}))
         elif event["event"] in ("steady", "anew"):
             self._starts["(steady state)"] = event["t"]
         elif event["event"] == "step":
@@ -246,9 +248,15 @@ def _watched(scenario: Scenario) -> WatchedFacts:
     predicates = [leaf.predicate for leaf in used if isinstance(leaf, Named)]
     bounds = [leaf.bound for leaf in used if not isinstance(leaf, Named)]
     return WatchedFacts(
-        prefixes=frozenset(one.fact for one in predicates if isinstance(one, PrefixIntact)),
+        prefixes=_with_equivalents(scenario, [p.fact for p in predicates if isinstance(p, PrefixIntact)]),
         reorgs=frozenset("head" for bound in bounds if bound.fact in DEPTHS),
     )
+
+
+def _with_equivalents(scenario: Scenario, facts: list[str]) -> frozenset[str]:
+    """Add the facts that give the same blocks in the unit of ``head``."""
+    groups = declarations(scenario.network).values()
+    return frozenset(facts).union(group.in_head_units(fact) for group in groups for fact in facts)
 
 
 def node_substitutions(driver: Driver, kept: Iterable[str] = ("height", "fact")) -> dict[str, Substitute]:

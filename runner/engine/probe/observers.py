@@ -11,6 +11,7 @@ from runner.engine.observe.queries import NodeQuery, at_height
 from runner.engine.probe.client import ProbeClient
 from runner.engine.probe.exchange import Exchange, MissingFact, exchange_of
 from runner.observers.commands import parse_output
+from runner.observers.facts import is_optional
 from runner.observers.observer import InvalidResponse, Reading
 from runner.observers.path_hints import explain_missing, nearest_series
 
@@ -70,7 +71,8 @@ class ObserverProbe:
         facts = facts_at(reading, query.node, reply["at"], self._client.live.driver.link.wall)
         if reading.error:
             return replace(exchange, facts=facts, error=reading.why)
-        absent = {name: path for name, path in query.ask.facts.items() if name not in facts}
+        required = ((name, path) for name, path in query.ask.facts.items() if not is_optional(path))
+        absent = {name: path for name, path in required if name not in facts}
         if not absent:
             return replace(exchange, facts=facts)
         if query.ask.prometheus is not None:

@@ -156,6 +156,8 @@ class Analysis:
         stall_s = self._stall_s if defect in ("halt", "stuck_node") else MIN_STALL_S
         onsets = onsets_of(self._index, self._periods, lasting=not is_momentary, stall_s=stall_s)
         classes = [nodes for nodes in self._classes if is_momentary or nodes[0] in self._lasting]
+        if defect in ("halt", "stuck_node", "fork", "rollback"):  # A validator client has no chain.
+            classes = [nodes for nodes in classes if nodes[0] not in self._replays.layers.exempt("height")]
         loads = [name for name, load in self._index.loads.items() if load.readers and defect == "lost_write"]
         for load in loads or (None,):
             search = Search(self._replays, defect, "finalized" in self._points, load)

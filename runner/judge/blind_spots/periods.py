@@ -12,9 +12,11 @@ from runner.judge.planting.defects import Events
 from runner.judge.state.history import History
 from runner.judge.state.index import JournalIndex
 from runner.judge.state.step_targets import targets_of
+from runner.predicates.layers import Layers
 from runner.predicates.progress import MIN_STALL_S, Progress
 from runner.predicates.targets import Roster
 from runner.records.blind_spots import ALWAYS
+from runner.scenario.layers import declarations
 from runner.scenario.model import Named, Scenario
 from runner.scenario.windows import HOLD_S
 
@@ -78,14 +80,19 @@ def onsets_of(index: JournalIndex, periods: list[Period], *, lasting: bool, stal
 
 def stall_time_s(scenario: Scenario, index: JournalIndex, events: Events) -> float:
     """Return the longest time without a block that ``progress`` accepts in this run."""
-    history = History(index, required_facts(scenario))
+    history = History(index, required_facts(scenario), groups=declarations(scenario.network))
     history.memory.random_facts = random_facts(scenario)
     for event in events:
         history.feed(event)
     if history.snapshot is None:
         return MIN_STALL_S
     view = view_of(history, history.snapshot, phase="always", since=0.0, begun=0.0, units=history.units)
-    return max(check.timing(view).stall_s for check in progress_checks(scenario) or [Progress(fact="height")])
+    checks = progress_checks(scenario) or [Progress(fact="height")]
+    return max(
+        check.timing(view.within(layer)).stall_s
+        for check in checks
+        for layer in history.memory.by_layer or [""]
+    )
 
 
 def progress_checks(scenario: Scenario) -> list[Progress]:
@@ -106,6 +113,8 @@ def node_classes(scenario: Scenario, index: JournalIndex) -> list[tuple[str, ...
     for one in index.trials.values():  # A repeated step selects other nodes in each of its occurrences.
         if any(hits[name] != nodes for name, nodes in targets_of(one).items()):
             selections += _selections(scenario, Roster(index.nodes, hits | targets_of(one)))
+    layers = Layers(index.nodes, declarations(scenario.network))
+    selections += map(set, (*layers.members.values(), layers.exempt("height")))
     for load in index.loads.values():
         selections += [set(load.readers), set(load.streams)]
     classes: dict[Hashable, list[str]] = {}

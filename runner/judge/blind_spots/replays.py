@@ -9,7 +9,10 @@ from runner.judge.blind_spots.periods import progress_checks
 from runner.judge.judge import judge
 from runner.judge.planting.defects import Events, NotPlanted, Planted
 from runner.judge.planting.plant import plant
+from runner.judge.state.index import node_of
+from runner.predicates.layers import Layers
 from runner.records.blind_spots import Defect
+from runner.scenario.layers import declarations
 from runner.scenario.model import Expectation, Scenario
 
 MOMENTARY: frozenset[Defect] = frozenset(["crash", "rollback"])
@@ -31,13 +34,18 @@ class Replays:
         self.expectations = tuple(e for e in scenario.expect if e.phase != "before")
         self._scenario, self._budget = scenario, budget
         self._counters = {check.fact for check in progress_checks(scenario)} - CLOCK_FACTS
+        nodes = tuple(map(node_of, next((e.get("nodes", ()) for e in events if e["event"] == "run"), ())))
+        self.layers = Layers(nodes, declarations(scenario.network))
 
     def plant(
         self, defect: Defect, node: str, at: float, load: str | None, into: Events | None = None
     ) -> Planted | NotPlanted:
         """Plant a defect into the run's journal, or ``into`` one that has defects already."""
         events, lasting = into or self.events, defect not in MOMENTARY
-        return plant(events, defect, node, at, lasting=lasting, counters=self._counters, load=load)
+        layers = tuple(self.layers.members.values())
+        return plant(
+            events, defect, node, at, lasting=lasting, counters=self._counters, load=load, layers=layers
+        )
 
     def failing(self, events: Events, expectations: Sequence[Expectation]) -> dict[str, Expectation]:
         """Return the expectations that do not hold, by the name of each window. Raises OverBudgetError."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Callable, Collection, Mapping, Sequence
 from hashlib import sha256
 from typing import Any
 
@@ -113,16 +113,33 @@ class Ceiling:
 
 
 def stop(
-    events: Events, nodes: Collection[str], at: float, counters: Collection[str]
+    events: Events,
+    nodes: Collection[str],
+    at: float,
+    counters: Collection[str],
+    layers: Sequence[Collection[str]] = (),
 ) -> Planted | NotPlanted:
-    """Keep the nodes from passing the highest block that any of them has at ``at``."""
-    ceiling = Ceiling(_tips(events, nodes, at, counters))
-    changed = samples.rewrite(events, nodes, lambda t, n: ceiling.apply(t, n) if t >= at else ({}, n.entry))
-    changed = workloads.stall(_with_audit(changed, nodes, at, ceiling.blocks), nodes, at)
+    """Keep the nodes from passing the highest block that any of them in their layer has at ``at``."""
+    groups: dict[tuple[bool, ...], list[str]] = {}
+    for node in nodes:
+        groups.setdefault(tuple(node in layer for layer in layers), []).append(node)
+    changed, ceilings = events, dict[str, Ceiling]()
+    for members in groups.values():
+        ceiling = Ceiling(_tips(events, members, at, counters))
+        ceilings |= dict.fromkeys(members, ceiling)
+        changed = _with_audit(changed, members, at, ceiling.blocks)
+    changed = samples.rewrite(
+        changed, nodes, lambda t, n: ceilings[n.name].apply(t, n) if t >= at else ({}, n.entry)
+    )
+    changed = workloads.stall(changed, nodes, at)
     began = samples.first_change(events, changed)
     if began is None:
-        return NO_EFFECT if ceiling.limits or workloads.declared(events) else UNOBSERVED
-    return Planted(changed, began, frozenset(ceiling.changed))
+        return (
+            NO_EFFECT
+            if any(c.limits for c in ceilings.values()) or workloads.declared(events)
+            else UNOBSERVED
+        )
+    return Planted(changed, began, frozenset().union(*(c.changed for c in ceilings.values())))
 
 
 class Rollback:

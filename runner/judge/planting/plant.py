@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 
 from runner.judge.planting import chains, connections, processes, samples, workloads
 from runner.judge.planting.defects import Events, NotPlanted, Planted
@@ -18,6 +18,7 @@ def plant(
     lasting: bool = True,
     counters: Collection[str] = (),
     load: str | None = None,
+    layers: Sequence[Collection[str]] = (),
 ) -> Planted | NotPlanted:
     """Return the journal with a defect at ``node`` from the run-clock time ``at`` on.
 
@@ -26,6 +27,7 @@ def plant(
     With ``lasting=False``, the node recovers at once from a ``crash`` or ``rollback``; the other defects
     always last. ``counters`` names numeric facts that rise with the chain, besides ``height`` and all points.
     ``load`` names the workload of a ``lost_write`` (default: the first that is read back at the node).
+    ``layers`` has the nodes of each layer, which halt at heights of their own.
     """
     match defect:
         case "crash":
@@ -33,7 +35,7 @@ def plant(
         case "silence":
             return processes.silence(events, node, at)
         case "halt":
-            return chains.stop(events, samples.node_names(events), at, counters)
+            return chains.stop(events, samples.node_names(events), at, counters, layers)
         case "stuck_node":
             return chains.stop(events, [node], at, counters)
         case "fork":

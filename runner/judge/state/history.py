@@ -16,16 +16,18 @@ from runner.judge.state.desired_state import model_of
 from runner.judge.state.graph_baselines import GraphBaselines
 from runner.judge.state.host_outages import UnlocatedNodes
 from runner.judge.state.index import JournalIndex, node_of
+from runner.judge.state.layer_graphs import LayerGraphs
 from runner.judge.state.nodes import NodeTracker
 from runner.judge.state.occurrences import Event
-from runner.judge.state.reported_graphs import ReportedGraphTracker
 from runner.judge.state.scan_times import ScanTimes
 from runner.judge.state.step_targets import StepTargets, targets_of
 from runner.judge.state.timeline import Timeline
 from runner.judge.state.workload_writes import record_baseline_period
 from runner.predicates import graph_algorithms
-from runner.predicates.block_interval import INTERVALS, Interval
+from runner.predicates.block_interval import INTERVALS, Interval, IntervalEstimator
 from runner.predicates.fact_history import FactHistory
+from runner.predicates.layer_history import LayerHistory
+from runner.predicates.layers import Declaration, Layers
 from runner.predicates.log_index import LOG_EVENTS
 from runner.predicates.process_index import PROCESS_EVENTS
 from runner.predicates.snapshot import Snapshot
@@ -51,17 +53,25 @@ class History(Timeline):
     """The state of a run up to the latest event.
 
     ``ahead`` is the index of the whole journal, if stored; a live run builds its index incrementally.
-    ``about`` names the facts whose history is kept (None: all).
+    ``about`` names the facts whose history is kept (None: all). ``groups`` has what the queries of each
+    group declare.
     """
 
-    def __init__(self, ahead: JournalIndex | None = None, about: frozenset[str] | None = None) -> None:
+    def __init__(
+        self,
+        ahead: JournalIndex | None = None,
+        about: frozenset[str] | None = None,
+        *,
+        groups: Mapping[str, Declaration] | None = None,
+    ) -> None:
         super().__init__()
+        self._groups = groups
         self._is_ahead = ahead is not None
         self._account = ahead if ahead is not None else JournalIndex()
         self.line = self._account.line
         self.roster = Roster(())
         self._step_targets: StepTargets | None = None
-        self._reported = ReportedGraphTracker(self.roster)
+        self._reported = LayerGraphs(self.roster, Layers())
         self.memory = FactHistory(about)
         self.memory.replies, self.memory.loads = self._account.replies, self._account.loads
         self.memory.logs, self.memory.processes = self._account.logs, self._account.processes
@@ -76,7 +86,7 @@ class History(Timeline):
         self._hidden: set[str] = set()
         self._taken: Snapshot | None = None
         self._times: deque[float] = deque(maxlen=24)
-        self._baselines = GraphBaselines(self.memory)
+        self._baselines: list[tuple[GraphBaselines, tuple[str, ...]]] = []
         self._reach: graph_algorithms.Reach | None = None
         self._sweeps = ScanTimes()
 
@@ -129,17 +139,29 @@ class History(Timeline):
 
     def _run(self, event: RunEvent) -> None:
         self.roster = Roster(tuple(map(node_of, event.get("nodes", ()))))
-        self._reported = ReportedGraphTracker(self.roster)
+        layers = self.memory.layers = Layers(self.roster.nodes, self._groups)
+        self.memory.by_layer = {
+            name: LayerHistory(self.memory, name, of) for name, of in layers.members.items()
+        }
+        self._reported = LayerGraphs(self.roster, layers)
+        self._baselines = [(GraphBaselines(self.memory), self.roster.members)] + [
+            (GraphBaselines(memory), tuple(n for n in self.roster.members if n in layers.members[name]))
+            for name, memory in self.memory.by_layer.items()
+        ]
         self.units = event.get("units") or {}
         self.memory.audits = bool(event.get("audits"))
         self._nodes.record_header(event)
 
     def _steady(self, event: SteadyEvent) -> None:
         super()._steady(event)
-        self._baselines.add_steady_state(float(event["zero"]), self.hold_s(), self.roster.members)
-        for pace in self.memory.paces.values():
+        self._add_steady_state(float(event["zero"]))
+        for pace in self._paces().values():
             pace.freeze(float(event["zero"]))
-        self._paced = {fact for fact, pace in self.memory.paces.items() if pace.learned}
+        self._paced = {key for key, pace in self._paces().items() if pace.learned}
+
+    def _add_steady_state(self, t: float) -> None:
+        for baselines, nodes in self._baselines:
+            baselines.add_steady_state(t, self.hold_s(), nodes)
 
     def _step(self, event: StepEvent) -> None:
         super()._step(event)
@@ -156,7 +178,7 @@ class History(Timeline):
 
     def _anew(self, event: AnewEvent) -> None:
         super()._anew(event)
-        self._baselines.add_steady_state(float(event["t"]), self.hold_s(), self.roster.members)
+        self._add_steady_state(float(event["t"]))
         self._disturbed()
         hits = {name: hit for trial in self.trials.values() for name, hit in targets_of(trial).items()}
         self.roster = Roster(self.roster.nodes, hits)
@@ -171,7 +193,7 @@ class History(Timeline):
         change = model_of(event)
         if self.zero is not None and change.at < self.memory.first_fault and (change.state or change.events):
             self.memory.first_fault = change.at
-            for pace in self.memory.paces.values():
+            for pace in self._paces().values():
                 pace.freeze(change.at)
                 pace.disturbed = True
         self._nodes.changed(change)
@@ -231,7 +253,8 @@ class History(Timeline):
         self.snapshot = self._hide_unreachable(self._taken)
         if reported := self._reported.update(self.snapshot.nodes, self.memory.known, t):
             self.snapshot = replace(self.snapshot, reported=reported)
-        self._baselines.add_sample(self.snapshot, self.roster.members)
+        for baselines, members in self._baselines:
+            baselines.add_sample(self.snapshot, members)
         made.append(self.snapshot)
         return tuple(made)
 
@@ -296,21 +319,34 @@ class History(Timeline):
         gaps = [b - a for a, b in itertools.pairwise(times)]
         return statistics.median(gaps) if gaps else 0.5
 
+    def _paces(self, facts: Iterable[str] | None = None) -> dict[str, IntervalEstimator]:
+        """Return the estimators of the network and of each layer, keyed like ``hindsight``."""
+        wanted = None if facts is None else set(facts)
+        return {
+            memory.prefix + fact: pace
+            for memory in self.memory.with_layers()
+            for fact, pace in memory.paces.items()
+            if wanted is None or fact in wanted
+        }
+
     def interval_s(self) -> float | None:
         """Return the block interval observed so far, or None if there were too few blocks."""
-        paces = (self.memory.paces.get(fact) for fact in CHAIN_FACTS)
-        known = next((pace for pace in paces if pace), None)
-        interval = known.interval() if known else None
-        return interval.unit_s if interval else None
+        chains = (map(of.paces.get, CHAIN_FACTS) for of in self.memory.by_layer.values() or (self.memory,))
+        known = (next(filter(None, paces), None) for paces in chains)
+        return max((found.unit_s for pace in known if pace and (found := pace.interval())), default=None)
 
     def learned_late(self, facts: Iterable[str]) -> dict[str, Interval]:
         """Return the intervals of these facts that became known only after the steady state."""
-        return {f: found for f in facts if f not in self._paced and (found := self.memory.interval(f))}
+        paces = ((key, pace) for key, pace in self._paces(facts).items() if key not in self._paced)
+        return {
+            key: found for key, pace in paces if (found := self.memory.hindsight.get(key) or pace.interval())
+        }
 
     def irregular_in_hindsight(self, facts: Iterable[str]) -> dict[str, float]:
         """Return the longest natural gap of each fact that the whole run shows to rise irregularly."""
-        paces = ((fact, self.memory.paces.get(fact)) for fact in facts)
-        gaps = {fact: pace.longest_gap_in_run_s(self.memory.sample_s) for fact, pace in paces if pace}
+        gaps = {
+            key: pace.longest_gap_in_run_s(self.memory.sample_s) for key, pace in self._paces(facts).items()
+        }
         return {fact: gap_s for fact, gap_s in gaps.items() if gap_s}
 
     def hold_s(self) -> float:

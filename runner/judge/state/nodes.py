@@ -249,8 +249,8 @@ class NodeTracker:
             found[name] = view
         self._memory.record(t, changes)
         for fact, heights in (event.get("unchained") or {}).items():
-            if fact in self._memory.ledgers:
-                self._memory.ledgers[fact].unchained.update((height, listed) for height, listed in heights)
+            for ledgers in (of.ledgers for of in self._memory.with_layers() if fact in of.ledgers):
+                ledgers[fact].unchained.update((height, listed) for height, listed in heights)
         if any(said.confirms for said in alike.values()):
             for name, entry in entries.items():
                 self._memory.confirm(t, name, entry.get("confirmed", NOTHING))

@@ -1,44 +1,59 @@
 about: >-
-  The beacon API of Ethereum consensus clients. Heights are slots. 'finalized' and 'justified' are checkpoints: an epoch
-  and the root of its first block. 'offline' is true if the execution client is unreachable. 'version' uses the
-  deprecated v1 route, and is unknown on a client that has removed it.
+  The beacon API of Ethereum consensus clients. Heights are slots. 'finalized' and 'justified' are the checkpoints in
+  the head's state: an epoch and the root of its first block. 'finalized_slot' is the finalized block of fork choice.
+  'synced' is false for an optimistic node. 'offline' is true if the execution client is unreachable. 'version' uses
+  the deprecated v1 route, and is unknown on a client that has removed it.
 source: https://ethereum.github.io/beacon-APIs/
-tried: documented
+tried: live
+ran_against: Prysm 7.1.6
 observe:
   - http: /eth/v1/beacon/headers/head
     ports: {http: 5052}
+    layer: consensus
+    units: {height: slot, head: slot}
     facts:
       height: data.header.message.slot
       head: [data.header.message.slot, data.root]
+      parent: data.header.message.parent_root
+      proposer: data.header.message.proposer_index
   - http: /eth/v1/beacon/headers/$height
     ports: {http: 5052}
     facts: {head: [data.header.message.slot, data.root]}
   - http: /eth/v1/beacon/states/head/finality_checkpoints
     ports: {http: 5052}
     every: 2s
+    units: {finalized: epoch, justified: epoch}
     facts:
       finalized: [data.finalized.epoch, data.finalized.root]
       justified: [data.current_justified.epoch, data.current_justified.root]
+  # A restarted node may resume from an older head, so checks on finalized blocks read this fact.
+  - http: /eth/v1/beacon/headers/finalized
+    ports: {http: 5052}
+    every: 2s
+    units: {finalized_slot: slot}
+    facts: {finalized_slot: [data.header.message.slot, data.root]}
+  - http: /eth/v1/beacon/headers/$height
+    ports: {http: 5052}
+    facts: {finalized_slot: [data.header.message.slot, data.root]}
   - http: /eth/v1/node/syncing
     ports: {http: 5052}
+    every: 1s
     facts:
-      synced: {not: data.is_syncing}
+      synced: "!(data.is_syncing || (data.is_optimistic || `false`))"
       distance: data.sync_distance
       optimistic: data.is_optimistic
       offline: data.el_offline
-  - http: /eth/v1/node/peer_count
-    ports: {http: 5052}
-    every: 2s
-    facts: {peers: data.connected}
   - http: /eth/v1/node/version
     ports: {http: 5052}
     every: 5s
     facts: {version: data.version}
+  # Prysm fails this route without discovery. Peers are then matched by their addresses.
   - http: /eth/v1/node/identity
     ports: {http: 5052}
-    every: 2s
+    every: 5s
     id: data.peer_id
   - http: /eth/v1/node/peers?state=connected
     ports: {http: 5052}
     every: 2s
-    graphs: {peers: "data[?state == 'connected'].peer_id"}
+    facts: {peers: "length(data[?state == 'connected'])"}
+    graphs: {peers: "data[?state == 'connected'].join('/p2p/', [last_seen_p2p_address || '', peer_id])"}

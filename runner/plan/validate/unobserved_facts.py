@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
+from itertools import combinations
 from typing import Any
 
 from faults.fields import Targets, has_selector
@@ -41,6 +42,8 @@ class _GroupFacts:
     facts: frozenset[str]
     points: frozenset[str]
     helper: bool = False
+    is_client: bool = False
+    """Whether the nodes belong to participants, so that a partner may report a fact for them."""
 
     def reports(self, fact: str) -> bool:
         return (
@@ -53,6 +56,7 @@ class _GroupFacts:
 def unobserved_fact_warnings(plan: Plan) -> Iterator[str]:
     """Warn about facts that can never have a value, then about expectations that cannot be evaluated."""
     yield from dict.fromkeys(_valueless_facts(plan.scenario.network))
+    yield from dict.fromkeys(_mixed_facts(plan.scenario.network))
     known = _group_facts(plan.scenario.network)
     for expectation in plan.scenario.expect:
         for that in _leaves(expectation.that):
@@ -73,9 +77,26 @@ def _valueless_facts(network: Network) -> Iterator[str]:
             available |= facts_of([ask])
 
 
+def _mixed_facts(network: Network) -> Iterator[str]:
+    """Warn about facts that two presets report for one node, so that either may provide the value."""
+    for group in network.groups:
+        asks = queries_of(network, group)
+        presets = dict.fromkeys(ask.preset for ask in asks if ask.preset)
+        facts = {name: facts_of(ask for ask in asks if ask.preset == name) for name in presets}
+        for first, second in combinations(presets, 2):
+            if both := ", ".join(sorted(facts[first] & facts[second])):
+                yield (
+                    f"observe: the presets '{first}' and '{second}' both report {both}, and their values are "
+                    "mixed: give each program its own node group, or write queries with other fact names"
+                )
+
+
 def _group_facts(network: Network) -> list[_GroupFacts]:
     asked = [(group, queries_of(network, group)) for group in network.groups]
-    return [_GroupFacts(group.name, facts_of(asks), points_in(asks), group.helper) for group, asks in asked]
+    return [
+        _GroupFacts(g.name, facts_of(asks), points_in(asks), g.helper, any(g.participants))
+        for g, asks in asked
+    ]
 
 
 def _leaves(that: That) -> Iterator[Is | Named]:
@@ -104,7 +125,9 @@ def _unobserved_reason(that: Is | Named, known: list[_GroupFacts]) -> str:
             " facts in 'observe'"
         )
     for name in (fact, getattr(subject, "per", None)):
-        mute = [k.group for k in known if name and not k.helper and not k.reports(name)]
+        by_partner = any(k.is_client and k.reports(str(name)) for k in known)
+        needed = (k for k in known if not (k.helper or (k.is_client and by_partner)))
+        mute = [k.group for k in needed if name and not k.reports(name)]
         unreported = bool(name) and not any(k.reports(str(name)) for k in known)
         everybody = getattr(subject, "share", "all") == "all" and not _narrows(subject)
         everybody = everybody and getattr(subject, "name", "") not in REPORTING_NODES_ONLY

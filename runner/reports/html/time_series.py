@@ -5,6 +5,7 @@ The journal is replayed through the judge's ``History``, so the report and the v
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
@@ -22,6 +23,7 @@ from runner.predicates.snapshot import NodeView, Snapshot
 from runner.predicates.targets import Roster
 from runner.reports.html.forks import ForkTracker
 from runner.reports.html.tracks import Track, Value
+from runner.scenario.layers import declarations
 from runner.scenario.model import Scenario
 
 MAX_BUCKETS = 2400
@@ -62,7 +64,7 @@ class Recording:
         }
         self._graphs: dict[str, graph_algorithms.Edges] = {}
         self._cuts: object = None
-        self._chains = ForkTracker()
+        self._chains = defaultdict[str, ForkTracker](ForkTracker)
         self._at = -1
 
     def add_snapshot(self, at: int, snapshot: Snapshot, history: History) -> None:
@@ -71,8 +73,13 @@ class Recording:
         self._nodes(at, snapshot.nodes, asked)
         self._record_crashes(at, snapshot, history)
         self._record_derived(at, snapshot, history)
-        for node, chain in self._chains.assign(snapshot.nodes, history.memory).items():
-            self.chain.record(at, node, chain)
+        for layer, memory in (history.memory.by_layer or {"": history.memory}).items():
+            members = history.memory.layers.members.get(layer)
+            nodes = (
+                {n: seen for n, seen in snapshot.nodes.items() if n in members} if members else snapshot.nodes
+            )
+            for node, chain in self._chains[layer].assign(nodes, memory).items():
+                self.chain.record(at, node, chain)
         self._record_edges(
             at, {"overlay": snapshot.overlay, "sockets": snapshot.sockets}, history.roster.helpers
         )
@@ -179,7 +186,7 @@ def record(
     Raises JournalError.
     """
     asked = required_facts(scenario)
-    history = History(account, asked)
+    history = History(account, asked, groups=declarations(scenario.network))
     names = tuple(node.name for node in account.nodes)
     facts = tuple(fact for fact in dict.fromkeys([*violated, *sorted(asked)]) if fact not in _CHAIN)
     computed = tuple(fact for fact in facts if fact in violated and fact in COMPUTED_FACTS)

@@ -276,7 +276,8 @@ def test_every_predicate_has_all_three():
     for expression, _, answer, _ in CASES:
         name = expression if isinstance(expression, str) else next(iter(expression))
         answers.setdefault(name, set()).add(answer)
-    for name in catalogue().keys() - {"propagates"}:  # judge/test_propagation.py has its three results
+    # judge/test_propagation.py and judge/test_proposals.py have the three results of these.
+    for name in catalogue().keys() - {"propagates", "missed_slots", "proposed", "layers_agree"}:
         # Processes and logs come as events, not as samples: there is nothing that our eye could miss one by one.
         wanted = {HELD, VIOLATED} if name in ("no_crash", "log") else {HELD, VIOLATED, UNKNOWN}
         assert answers.get(name, set()) >= wanted, name

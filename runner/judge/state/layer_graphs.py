@@ -1,0 +1,55 @@
+"""Builds the reported graphs of a network whose layers each have their own peers."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Mapping, Sequence
+
+from runner.judge.state.reported_graphs import ReportedGraphTracker
+from runner.observers.peer_lists import ERROR_PREFIX, PREFIX, list_fact
+from runner.predicates.layers import Layers
+from runner.predicates.snapshot import NodeView, ReportedGraph
+from runner.predicates.targets import Roster
+
+
+class LayerGraphs:
+    """Resolves each peer list among the nodes of its layer, which may share addresses with other layers."""
+
+    def __init__(self, roster: Roster, layers: Layers) -> None:
+        self._layers, self._whole = layers, ReportedGraphTracker(roster)
+        self._trackers = [
+            (ReportedGraphTracker(Roster(tuple(n for n in roster.nodes if n.name in nodes))), nodes)
+            for nodes in layers.members.values()
+        ]
+        self._joined: dict[str, tuple[Sequence[ReportedGraph], ReportedGraph]] = {}
+
+    def add_addresses(self, node: str, addresses: Collection[str]) -> None:
+        """Record the new addresses of a node that has moved."""
+        for tracker in (self._whole, *(tracker for tracker, nodes in self._trackers if node in nodes)):
+            tracker.add_addresses(node, addresses)
+
+    def update(
+        self, nodes: Mapping[str, NodeView], facts: Iterable[str], t: float
+    ) -> Mapping[str, ReportedGraph]:
+        """Return the graphs of the sample at ``t``. ``facts`` names all facts that any node has reported."""
+        if not self._trackers:
+            return self._whole.update(nodes, facts, t)
+        lists = {list_fact(f.partition(":")[2]) for f in facts if f.startswith((PREFIX, ERROR_PREFIX))}
+        layered = lists & self._layers.facts
+        parts = [
+            tracker.update({name: node for name, node in nodes.items() if name in members}, layered, t)
+            for tracker, members in self._trackers
+        ]
+        joined = {name: self._join(name, [part[name] for part in parts]) for name in parts[0]}
+        return {**self._whole.update(nodes, lists - layered, t), **joined}
+
+    def _join(self, name: str, parts: Sequence[ReportedGraph]) -> ReportedGraph:
+        """Return the union of the layers' graphs: the same object for as long as they are unchanged."""
+        before = self._joined.get(name)
+        if before is None or any(a is not b for a, b in zip(before[0], parts, strict=True)):
+            lists: dict[str, frozenset[str]] = {}
+            for node, peers in (item for part in parts for item in part.lists.items()):
+                lists[node] = lists.get(node, frozenset()) | peers
+            unknown = {node: why for part in parts for node, why in part.unknown.items() if node not in lists}
+            one_sided = {pair: since for part in parts for pair, since in part.one_sided.items()}
+            self._joined[name] = parts, ReportedGraph(lists, unknown, one_sided)
+        return self._joined[name][1]

@@ -1,0 +1,47 @@
+"""The history of one layer's nodes, so that their blocks and intervals never meet those of another layer."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping, Sequence
+from typing import Any, TypeVar
+
+from runner.predicates.fact_history import FactHistory
+from runner.predicates.reorgs import Reorgs
+from runner.predicates.sample_changes import Change
+
+Value = TypeVar("Value")
+_OWN = frozenset(
+    {
+        *("_about", "_columns", "texts", "_before_wipe", "_until", "_highest", "_pairs", "falls", "by_layer"),
+        *("ledgers", "confirmations", "paces", "rates", "graph_baselines"),
+    }
+)
+"""The attributes that hold reported values, or what is learned from them."""
+
+
+class LayerHistory(FactHistory):
+    """The values that ``nodes`` reported. Everything else, such as downtime, is read from ``whole``."""
+
+    def __init__(self, whole: FactHistory, layer: str, nodes: Collection[str]) -> None:
+        super().__init__(whole._about)
+        for name in vars(self).keys() - _OWN:
+            delattr(self, name)
+        self._whole, self._nodes, self.prefix = whole, nodes, f"{layer}:"
+        self.reorgs = Reorgs(whole.restarts)
+        self.hindsight = self._own(whole.hindsight)
+        self.possible_gaps_s = self._own(whole.possible_gaps_s)
+
+    def __getattr__(self, name: str) -> Any:
+        return getattr(self._whole, name)
+
+    def _own(self, by_fact: Mapping[str, Value]) -> dict[str, Value]:
+        return {key.removeprefix(self.prefix): v for key, v in by_fact.items() if key.startswith(self.prefix)}
+
+    def record(self, t: float, changes: Sequence[Change], *, sampled: bool = True) -> None:
+        """Record the changes at the layer's nodes."""
+        super().record(t, [change for change in changes if change[0] in self._nodes], sampled=sampled)
+
+    def confirm(self, t: float, node: str, confirmed: Mapping[str, Sequence[Sequence[Any]]]) -> None:
+        """Take the blocks that were read again, if the node belongs to the layer."""
+        if node in self._nodes:
+            super().confirm(t, node, confirmed)

@@ -1,0 +1,138 @@
+"""Splits a check into one for each layer of its targets, and merges their evidence."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import replace
+from typing import NamedTuple, TypeVar
+
+from faults.fields import Targets
+from runner.predicates import observations, soundness
+from runner.predicates.evidence import Evidence, Needs, NodeEvidence, Observed
+from runner.predicates.view import View
+
+Check = TypeVar("Check", bound=Targets)
+_WORST_FIRST = (Observed.MISMATCH, Observed.SILENT, Observed.GAP, Observed.PENDING, Observed.MATCH)
+
+
+class Part(NamedTuple):
+    """The view in which some of a check's targets are examined."""
+
+    view: View
+    layer: str = ""
+    only: frozenset[str] | None = None
+    """The targets whose outcomes count. Default: all."""
+    but: tuple[str, ...] = ()
+    """Nodes that connect the layer's nodes, but are examined in another part."""
+
+
+def exempt_nodes(view: View, needs: Needs) -> frozenset[str]:
+    """Return the clients that leave a check to their partners."""
+    return view.memory.layers.exempt(_subject(view, needs))
+
+
+def _subject(view: View, needs: Needs) -> str:
+    """Return the reported fact that a check is about; empty for an observed graph."""
+    return observations.source_of(view, needs.facts[0]) if needs.facts else ""
+
+
+def split(view: View, targets: Targets, needs: Needs, *, also_whole: bool = False) -> list[Part]:
+    """Return the parts of a check. ``also_whole``: a check on several layers also spans them."""
+    layers = view.memory.layers
+    if layers.is_plain:
+        return [Part(view)]
+    fact, exempt = _subject(view, needs), exempt_nodes(view, needs)
+    chosen = [node for node in view.targets(targets) if node not in exempt]
+    if not chosen:
+        return [Part(view)]
+    is_layered = fact in layers.facts or not fact
+    targeted = {layers.of(node).layer for node in chosen}
+    names = [name for name in layers.members if name in targeted and is_layered]
+    rest = view.within("", without=exempt)
+    loose = () if fact else tuple(node for node in chosen if not layers.of(node).layer)
+    parts = [Part(view.within(name, without=exempt), name, but=loose) for name in names]
+    if not parts or (also_whole and len(parts) > 1):
+        return [*parts, Part(rest)]
+    return [*parts, Part(rest, only=frozenset(loose))] if loose else parts
+
+
+def examine(
+    parts: Sequence[Part], check: Check, collect: Callable[[View, Check], tuple[Evidence, Needs]]
+) -> tuple[Evidence, Needs]:
+    """Collect a check's evidence in each part, and merge it. ``share`` still counts all targets."""
+    if len(parts) == 1 and not parts[0].but:
+        return collect(parts[0].view, check)
+    found = []
+    for part in parts:
+        own = check.model_copy(update={"but": (*(check.but or ()), *part.but)}) if part.but else check
+        evidence, needs = collect(part.view, own)
+        if evidence.nodes is not None:
+            nodes = {n: seen for n, seen in evidence.nodes.items() if part.only is None or n in part.only}
+            mismatch = evidence.mismatch if len(nodes) == len(evidence.nodes) else ""
+            evidence = replace(
+                evidence, nodes=soundness.admissible(nodes, part.view, needs), mismatch=mismatch
+            )
+        found.append((part.layer, evidence, needs))
+    common = tuple(fact for fact in found[0][2].facts if all(fact in needs.facts for _, _, needs in found))
+    merged = _merge([(layer, evidence) for layer, evidence, _ in found])
+    return merged, found[0][2]._replace(facts=common or _named_facts(check))
+
+
+def _named_facts(check: Targets) -> tuple[str, ...]:
+    return (fact,) if (fact := vars(check).get("fact")) else ()
+
+
+def _merge(by_layer: Sequence[tuple[str, Evidence]]) -> Evidence:
+    parts = [evidence for _, evidence in by_layer]
+    nodes: dict[str, NodeEvidence] = {}
+    for part in parts:
+        for node, seen in (part.nodes or {}).items():
+            nodes[node] = min(nodes.get(node, seen), seen, key=lambda one: _WORST_FIRST.index(one[0]))
+    failing = [(layer, part) for layer, part in by_layer if _has(part, Observed.MISMATCH)]
+    farthest = max(parts, key=lambda part: part.distance or 0.0)
+    summaries = {part.summary for part in parts if part.summary}
+    return Evidence(
+        summary=f"{summaries.pop()} in each layer" if len(summaries) == 1 else _texts(by_layer, "summary"),
+        counterexample=_texts(by_layer, "counterexample"),
+        coverage=tuple(item for part in parts for item in part.coverage),
+        gaps=tuple(gap for part in parts for gap in part.gaps),
+        nodes=nodes if nodes or _is_idle(parts) else None,
+        share=next((part.share for part in parts if part.nodes), "all"),
+        mismatch=_texts(failing, "mismatch") if all(part.mismatch for _, part in failing) else "",
+        remedy=next((part.remedy for part in parts if part.remedy and _has(part, Observed.GAP)), ""),
+        pending=next((part.pending for part in parts if part.pending), None),
+        caveats=tuple(dict.fromkeys(text for part in parts for text in part.caveats)),
+        distance=farthest.distance,
+        unit=farthest.unit,
+        confirmed=min(_given(part.confirmed for part in parts), default=None),
+        causes=tuple(cause for part in parts for cause in part.causes),
+        measured_from=max(_given(part.measured_from for part in parts), default=None),
+    )
+
+
+def _is_idle(parts: Sequence[Evidence]) -> bool:
+    """Return whether no layer had anything to examine, and none has a reason of its own for that."""
+    return not any(part.coverage or part.gaps or part.counterexample for part in parts)
+
+
+def _has(evidence: Evidence, outcome: Observed) -> bool:
+    return any(seen is outcome for seen, _ in (evidence.nodes or {}).values())
+
+
+def _texts(by_layer: Sequence[tuple[str, Evidence]], field: str) -> str:
+    texts = ((layer, getattr(evidence, field)) for layer, evidence in by_layer)
+    return "; ".join(f"{layer} layer: {text}" if layer else text for layer, text in texts if text)
+
+
+def _given(values: Iterator[float | None]) -> list[float]:
+    return [value for value in values if value is not None]
+
+
+def in_head_units(view: View, targets: Targets, fact: str) -> str:
+    """Return the fact that gives the blocks of ``fact`` at the heights of ``head``, at all targets."""
+    layers = view.memory.layers
+    if layers.is_plain:
+        return fact
+    others = {layers.of(node).in_head_units(fact) for node in view.targets(targets)}
+    # A journal of an earlier version lacks the facts that its presets have gained since.
+    return other if len(others) == 1 and (other := others.pop()) in view.memory.known else fact

@@ -1,0 +1,133 @@
+"""The layers of a network, such as execution and consensus, and the units of their facts.
+
+Nodes are kept apart only if their queries declare different layers. A node without a layer is compared with
+the nodes of every layer.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, field
+from functools import cached_property
+
+from faults.fault import NodeInfo
+from faults.participants import Participants
+
+EPOCH, SLOT = "epoch", "slot"
+
+
+@dataclass(frozen=True)
+class Declaration:
+    """What a node's queries declare."""
+
+    layer: str = ""
+    facts: frozenset[str] = frozenset()
+    layered: frozenset[str] = frozenset()
+    """The ``facts`` that belong to the layer. The others mean the same in every layer."""
+    units: Mapping[str, str] = field(default_factory=dict)
+
+    def provides(self, fact: str) -> bool:
+        """Return whether a query provides a fact. The height of ``head`` stands in for ``height``."""
+        return fact in self.facts or (fact == "height" and "head" in self.facts)
+
+    def in_head_units(self, fact: str) -> str:
+        """Return the fact that numbers the same blocks as ``head`` does: ``finalized_slot``, for example."""
+        unit = self.units.get("head")
+        other = f"{fact}_{unit}"
+        return other if self.units.get(fact, unit) != unit and other in self.facts else fact
+
+
+UNDECLARED = Declaration()
+
+
+class Layers:
+    """The declarations of a run's nodes. ``groups`` has them by group name."""
+
+    def __init__(
+        self, nodes: Sequence[NodeInfo] = (), groups: Mapping[str, Declaration] | None = None
+    ) -> None:
+        self._nodes, clients = nodes, Participants(nodes).clients
+        self._declared = {node.name: (groups or {}).get(node.group, UNDECLARED) for node in nodes}
+        self._partners = {
+            node: others
+            for node in self._declared
+            if (others := tuple(c for c in clients(node) if c != node))
+        }
+        self._exempt: dict[str, frozenset[str]] = {}
+
+    def of(self, node: str) -> Declaration:
+        """Return what a node's queries declare."""
+        return self._declared.get(node, UNDECLARED)
+
+    def partners(self, node: str) -> tuple[str, ...]:
+        """Return the other clients of a node's participant."""
+        return self._partners.get(node, ())
+
+    @cached_property
+    def is_plain(self) -> bool:
+        """Whether all nodes are judged together, on the facts that an expression names."""
+        return not self._partners and not any(one.layer or one.units for one in self._declared.values())
+
+    @cached_property
+    def members(self) -> Mapping[str, frozenset[str]]:
+        """Layer → the nodes that are compared in it. Empty if that would be all nodes."""
+        names = dict.fromkeys(one.layer for one in self._declared.values() if one.layer)
+        nodes = self._declared.keys() - self._auxiliary
+        found = {name: frozenset(n for n in nodes if self.of(n).layer in (name, "")) for name in names}
+        return found if len(found) > 1 or self._auxiliary else {}
+
+    @cached_property
+    def _auxiliary(self) -> frozenset[str]:
+        """The clients that follow no chain, but serve a partner that does: validator clients and signers."""
+        return frozenset(
+            node
+            for node, partners in self._partners.items()
+            if not (self.of(node).layer or self.of(node).provides("height"))
+            and any(self.of(partner).layer for partner in partners)
+        )
+
+    @cached_property
+    def facts(self) -> frozenset[str]:
+        """The facts that are compared only within a layer."""
+        return frozenset().union(*(one.layered for one in self._declared.values()) if self.members else ())
+
+    @cached_property
+    def proposers(self) -> Mapping[str, float]:
+        """The stake of each node whose heights are slots."""
+        nodes = (node for node in self._nodes if not node.helper)
+        return {node.name: node.stake for node in nodes if self.of(node.name).units.get("head") == SLOT}
+
+    def exempt(self, fact: str) -> frozenset[str]:
+        """Return the clients that leave a fact to a partner. An empty fact stands for the peer graph."""
+        if not fact:
+            return self._auxiliary
+        if fact not in self._exempt:
+            self._exempt[fact] = frozenset(
+                node
+                for node, partners in self._partners.items()
+                if not self.of(node).provides(fact) and any(self.of(p).provides(fact) for p in partners)
+            )
+        return self._exempt[fact]
+
+    def unit(self, fact: str, nodes: Iterable[str]) -> str:
+        """Return the unit that these nodes declare for a fact; empty if there is none, or several."""
+        units = set() if self.is_plain else {self.of(node).units.get(fact) for node in nodes} - {None}
+        return str(units.pop()) if len(units) == 1 else ""
+
+    def providers(self, fact: str) -> tuple[str, ...]:
+        """Return the nodes whose queries provide a fact, in the network's order."""
+        return tuple(node for node, one in self._declared.items() if one.provides(fact))
+
+    def responsible(self, nodes: Iterable[str], fact: str) -> tuple[str, ...]:
+        """Return the nodes that must report a fact on behalf of these nodes: they themselves, or partners.
+
+        Nodes of a layer that lacks the fact are left out, unless no layer has it.
+        """
+        layers = {self.of(node).layer for node in self.providers(fact)}
+        found: dict[str, None] = {}
+        for node in nodes:
+            if node in self.exempt(fact):
+                found |= dict.fromkeys(p for p in self.partners(node) if self.of(p).provides(fact))
+            elif self.of(node).layer in (*layers, "") or not layers - {""}:
+                found[node] = None
+        return tuple(found)

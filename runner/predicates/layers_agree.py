@@ -1,0 +1,78 @@
+"""The ``layers_agree`` predicate: a participant's execution client follows its beacon node."""
+
+from __future__ import annotations
+
+from itertools import islice
+from typing import TYPE_CHECKING, Annotated
+
+from pydantic import Field
+
+from runner.predicates import observations
+from runner.predicates.evidence import Evidence, Needs, NodeEvidence, Observed
+from runner.predicates.hashes import canonical
+from runner.predicates.node_predicate import NodePredicate
+from runner.predicates.slot_chain import HEAD, PARENT, SlotChains
+
+if TYPE_CHECKING:
+    from runner.predicates.view import View
+
+BEACON_PARENT = "beacon_parent"
+REMEDY = f"declare 'participants', with clients that report {PARENT} and {BEACON_PARENT}"
+
+
+class LayersAgree(NodePredicate, name="layers_agree"):
+    """Checks that the head of each participant's execution client belongs to the head of its beacon node.
+
+    The fact ``beacon_parent`` of the execution client (since Deneb) is compared with the ``parent`` of the
+    beacon blocks. One client stands for its whole participant. A participant is exempt while a fault has
+    stopped one of the two.
+    """
+
+    lag: Annotated[int, Field(ge=0)] = 1
+    """Number of blocks by which the execution client may be behind. It may also be one block ahead."""
+
+    def declared_facts(self) -> tuple[str, ...]:
+        """Return the facts that link the two layers."""
+        return HEAD, PARENT, BEACON_PARENT
+
+    def needs(self) -> Needs:
+        """Return the observations needed: the present head of both clients."""
+        return Needs((HEAD,))
+
+    def examine(self, view: View) -> Evidence:
+        """Compare the clients of each target's participant. Both get the outcome of their pair."""
+        layers, nodes = view.memory.layers, dict[str, NodeEvidence]()
+        for clients in view.roster.participants.split(view.roster.participants.whole(view.targets(self))):
+            beacons, executions = (
+                [n for n in clients if layers.of(n).provides(f)] for f in (PARENT, BEACON_PARENT)
+            )
+            if not beacons or not executions:
+                text = f"has no partner that reports {BEACON_PARENT if beacons else PARENT}"
+                nodes |= dict.fromkeys(filter(view.is_running, clients), (Observed.GAP, text))
+            for beacon in filter(view.is_running, beacons):
+                for execution in filter(view.is_running, executions):
+                    outcome = self._compare(view, beacon, execution)
+                    for node in (beacon, execution):
+                        if nodes.get(node, outcome)[0] is Observed.MATCH or node not in nodes:
+                            nodes[node] = outcome
+        return Evidence(summary="both layers agree", nodes=nodes, share=self.share, remedy=REMEDY)
+
+    def _compare(self, view: View, beacon: str, execution: str) -> NodeEvidence:
+        for node, fact in ((beacon, PARENT), (execution, BEACON_PARENT)):
+            lacking = observations.unobserved(view, (HEAD, fact)).get(node)
+            if lacking or view.fact(node, fact) is None:
+                seen, text = lacking or view.lacks(node, fact)
+                return (
+                    Observed.PENDING if seen is Observed.PENDING else Observed.GAP,
+                    f"needs {node}, which {text}",
+                )
+        wanted = canonical(str(view.fact(execution, BEACON_PARENT)))
+        chains = SlotChains(view.of_layer(beacon).memory)
+        blocks = [link.block for link in islice(chains.walk(beacon, 0), self.lag + 1)]
+        if blocks and wanted in (blocks[0].root, *(block.parent for block in blocks)):
+            return Observed.MATCH, "agrees with its partner"
+        if not blocks or any(block.parent is None for block in blocks):
+            return Observed.GAP, f"cannot be compared: the last blocks of {beacon} were not observed"
+        height = view.fact(execution, "height")
+        text = f"block {height} of {execution} does not belong to slot {blocks[0].slot} of {beacon}"
+        return Observed.MISMATCH, text

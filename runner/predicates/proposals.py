@@ -1,0 +1,230 @@
+"""Predicates on block proposals, for chains whose heights are time slots."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping, Sequence
+from itertools import accumulate
+from math import floor, isclose
+from statistics import median_low
+from typing import TYPE_CHECKING, Annotated, Any, ClassVar
+
+from pydantic import BeforeValidator, Field, WithJsonSchema
+
+from faults.fields import NUMBER, DurationField, format_value, problem
+from runner.predicates import observations
+from runner.predicates.evidence import Evidence, Gap, Needs, NodeEvidence, Observed
+from runner.predicates.layers import SLOT
+from runner.predicates.node_predicate import NodePredicate
+from runner.predicates.slot_chain import HEAD, PARENT, PROPOSER, Period, SlotChains
+
+if TYPE_CHECKING:
+    from runner.predicates.view import View
+
+VALIDATORS = "validators"
+NO_SLOT = Gap("the length of a slot is not known", "declare it in the network: 'units: {slot: 12s}'")
+NO_COUNT = Gap(f"no node reported {VALIDATORS}", "add the preset 'beacon-validators' to 'observe'")
+MAPPING_REMEDY = "list the number of each participant's validators in 'validators'"
+POLL_REMEDY = f"poll {HEAD} and {PARENT} at least twice per slot ('every' in 'observe')"
+
+
+def _slot_limit(value: Any) -> Any:
+    if type(value) is int and value >= 0:
+        return value
+    if isinstance(value, str) and re.fullmatch(rf"{NUMBER}%", value) and float(value[:-1]) < 100:
+        return value
+    raise problem(
+        "limit",
+        "{v} is not a valid limit: expected a number of slots (2) or a percentage below 100% (25%)",
+        v=format_value(value),
+    )
+
+
+SlotLimit = Annotated[
+    int | str,
+    BeforeValidator(_slot_limit),
+    WithJsonSchema(
+        {
+            "anyOf": [
+                {"type": "integer", "minimum": 0},
+                {"type": "string", "pattern": f"^{NUMBER}%$", "examples": ["25%"]},
+            ]
+        }
+    ),
+]
+
+
+class SlotPredicate(NodePredicate):
+    """A predicate on the chains of beacon nodes. Other clients of a participant stand for its beacon node."""
+
+    def declared_facts(self) -> tuple[str, ...]:
+        """Return the facts that link a head to its chain."""
+        return HEAD, PARENT
+
+    def judged(self, view: View) -> tuple[str, ...]:
+        """Return the running beacon nodes of the targets."""
+        return tuple(filter(view.is_running, view.memory.layers.responsible(view.targets(self), PARENT)))
+
+
+def _chains(view: View, nodes: Sequence[str], *, attributed: bool = False) -> dict[str, SlotChains]:
+    """Return the chains of each node's layer."""
+    memories = {node: view.of_layer(node).memory for node in nodes}
+    shared = {memory: SlotChains(memory, attributed=attributed) for memory in set(memories.values())}
+    return {node: shared[memory] for node, memory in memories.items()}
+
+
+class MissedSlots(SlotPredicate, name="missed_slots"):
+    """Checks block production: at most ``at_most`` slots of the last ``over`` lack a block on each target's
+    chain.
+
+    Only slots inside the window count, so the window must be longer than ``over``. A block that was
+    reorganized away counts as missed. This needs the facts ``head`` and ``parent``, and the unit ``slot``.
+    """
+
+    at_most: SlotLimit
+    """Number or percentage of the slots that may be missed."""
+    over: DurationField
+    """Length of the sliding period, such as ``2 epochs``."""
+
+    def needs(self) -> Needs:
+        """Return the observations needed: the present head and its parent."""
+        return Needs((PARENT, HEAD))
+
+    def examine(self, view: View) -> Evidence:
+        """Count the empty slots on each target's chain by following the parents of its head."""
+        if not (slot_s := view.units.get(SLOT)):
+            return Evidence(gaps=(NO_SLOT,))
+        slots = max(1, round(self.over.seconds(view.units) / slot_s))
+        limit = self.at_most
+        allowed = limit if isinstance(limit, int) else floor(slots * float(limit[:-1]) / 100 + 1e-9)
+        now = view.now.t
+        start = now - (slots + 3) * slot_s if view.phase in ("before", "trigger") else view.span_start
+        nodes: dict[str, NodeEvidence] = {}
+        most = 0
+        for node, chains in _chains(view, self.judged(view)).items():
+            period = chains.period(node, start, now, slot_s, slots)
+            if period is None or view.fact(node, PARENT) is None:
+                nodes[node] = view.lacks(node, PARENT)
+            else:
+                nodes[node], most = self._outcome(period, slots, allowed), max(most, period.missed)
+        return Evidence(
+            summary=f"{most} of the last {slots} slots were missed",
+            nodes=nodes,
+            share=self.share,
+            remedy=POLL_REMEDY,
+            distance=float(max(0, most - allowed)),
+            unit="slots",
+            measured_from=max(start, now - (slots + 2) * slot_s),
+        )
+
+    @staticmethod
+    def _outcome(period: Period, slots: int, allowed: int) -> NodeEvidence:
+        text = f"has no block in {period.missed} of the last {period.slots} slots"
+        if period.missed > allowed:
+            return Observed.MISMATCH, f"{text}, at most {allowed} of {slots} wanted"
+        if period.slots < slots:
+            return Observed.PENDING, f"has passed only {period.slots} of {slots} slots in the window"
+        if period.missed + period.unknown > allowed:
+            return Observed.GAP, f"{text}, and {period.unknown} more slots were not observed"
+        return Observed.MATCH, text
+
+
+class Proposed(SlotPredicate, name="proposed"):
+    """Checks that the validators of each target have proposed a block since the window opened, and that most
+    running beacon nodes have that block on their chain.
+
+    Validator indices belong to the participants in consecutive ranges. The result is unknown if the ranges
+    do not add up to the fact ``validators``, or if no slot was missed, so that a target cannot have had a
+    turn. This also needs the facts ``head``, ``parent`` and ``proposer``, and the unit ``slot``.
+    """
+
+    cumulative: ClassVar[bool] = True
+    validators: Annotated[list[Annotated[int, Field(ge=0)]], Field(min_length=1)] | None = None
+    """Number of validators of every participant, in order. Default: in proportion to their stake."""
+
+    def declared_facts(self) -> tuple[str, ...]:
+        """Return the facts that attribute the blocks of a chain."""
+        return *super().declared_facts(), PROPOSER, VALIDATORS
+
+    def needs(self) -> Needs:
+        """Return the observations needed; a proposal that was seen needs no response from its proposer."""
+        return Needs((HEAD, PROPOSER), "witness")
+
+    def examine(self, view: View) -> Evidence:
+        """Look for a block of each target on the chains of the running beacon nodes."""
+        if not (slot_s := view.units.get(SLOT)):
+            return Evidence(gaps=(NO_SLOT,))
+        layers = view.memory.layers
+        beacons = layers.responsible(view.roster.members, PARENT)
+        ranges = self._ranges(view, beacons)
+        if isinstance(ranges, Gap):
+            return Evidence(gaps=(ranges,))
+        start, lacking = view.effect(first=True), observations.unobserved(view, self.needs().facts)
+        periods = [
+            None if node in lacking else chains.period(node, start, view.now.t, slot_s)
+            for node, chains in _chains(
+                view, tuple(filter(view.is_running, beacons)), attributed=True
+            ).items()
+        ]
+        targets = [node for node in self.judged(view) if ranges.get(node)]
+        return Evidence(
+            summary="all have proposed a block" if self.share == "all" else "a block was proposed",
+            nodes={node: _proposal(view, ranges[node], periods, start) for node in targets},
+            share=self.share,
+            remedy=POLL_REMEDY,
+        )
+
+    def _ranges(self, view: View, beacons: Sequence[str]) -> Mapping[str, range] | Gap:
+        """Return the validator indices of each beacon node's participant, or why they are not known."""
+        # Deposits add validators later, and their owners are not known.
+        first = (series.first(0.0) for series in view.memory.series(VALIDATORS).values())
+        if not (counts := [int(found[1]) for found in first if found and found[1]]):
+            return NO_COUNT
+        total, owners = median_low(counts), _owners(view, beacons)
+        stakes = {node.name: node.stake for node in view.roster.nodes}
+        weights = [stakes[clients[0]] for clients in owners]
+        sizes: Sequence[float] = self.validators or [
+            total * weight / (sum(weights) or 1) for weight in weights
+        ]
+        if len(sizes) != len(owners):
+            return Gap(f"'validators' has {len(sizes)} items for {len(owners)} participants", MAPPING_REMEDY)
+        if not all(isclose(size, round(size)) for size in sizes):
+            return Gap(
+                f"the {total} validators cannot be divided in proportion to the stakes", MAPPING_REMEDY
+            )
+        ends = list(accumulate(map(round, sizes), initial=0))
+        if ends[-1] != total:
+            return Gap(f"'validators' adds up to {ends[-1]}, but the chain has {total}", MAPPING_REMEDY)
+        return {node: range(ends[i], ends[i + 1]) for i, clients in enumerate(owners) for node in clients}
+
+
+def _owners(view: View, beacons: Sequence[str]) -> list[tuple[str, ...]]:
+    """Group the beacon nodes by participant, in the order of their numbers if they have any."""
+    labels = {node.name: node.participant for node in view.roster.nodes}
+    owners = view.roster.participants.split(beacons)
+    if all(labels[clients[0]].isdecimal() for clients in owners):
+        return sorted(owners, key=lambda clients: int(labels[clients[0]]))
+    return owners
+
+
+def _proposal(view: View, indices: range, periods: Sequence[Period | None], start: float) -> NodeEvidence:
+    """Examine one participant. ``periods`` has the window on each beacon node's chain; None if unobserved."""
+    having = unknown = missing = 0
+    for period in periods:
+        proposers = [block.proposer for block in period.blocks if block.seen >= start] if period else []
+        if any(index is not None and index in indices for index in proposers):
+            having += 1
+        elif period is None or period.unknown or None in proposers:
+            unknown += 1
+        elif period.missed:
+            missing += 1
+    own = f"validators {indices[0]} to {indices[-1]}"
+    if 2 * having > len(periods):
+        return Observed.MATCH, f"has proposed a block with {own}"
+    if 2 * (having + unknown) > len(periods):
+        return Observed.GAP, f"may have proposed a block with {own}, in a slot that was not observed"
+    if having:
+        return Observed.MISMATCH, f"has a block on the chain of only {having} of {len(periods)} beacon nodes"
+    if 2 * missing < len(periods):
+        return Observed.PENDING, "has had no turn to propose: no slot was missed"
+    return Observed.MISMATCH, f"has no block of {own} on the chain since {view.at(start)}"

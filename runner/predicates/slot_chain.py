@@ -1,0 +1,119 @@
+"""A node's current chain, block by block, on a chain whose heights are time slots.
+
+The ``parent`` and ``proposer`` of a block are known if any node reported the block as its ``head``.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from itertools import chain
+from math import ceil, floor, inf
+from typing import NamedTuple
+
+from runner.predicates.block_ledger import Ledger
+from runner.predicates.fact_history import FactHistory
+from runner.predicates.snapshot import EMPTY, Point
+
+HEAD, PARENT, PROPOSER = "head", "parent", "proposer"
+
+
+class Block(NamedTuple):
+    """A block, and the time at which any node first reported it. Unknown fields are None."""
+
+    slot: int
+    root: str
+    seen: float
+    parent: str | None
+    proposer: int | None
+
+
+class Link(NamedTuple):
+    """A block of a chain, and the number of slots directly below it that are known to be empty."""
+
+    block: Block
+    empty: int
+
+
+class Period(NamedTuple):
+    """Consecutive slots of a chain. A slot that is neither missed nor in ``blocks`` is unknown."""
+
+    slots: int
+    missed: int
+    blocks: list[Block]
+
+    @property
+    def unknown(self) -> int:
+        """The number of slots that may or may not have a block."""
+        return self.slots - self.missed - len(self.blocks)
+
+
+class SlotChains:
+    """The chains of one layer's nodes at one instant. ``attributed``: blocks need their proposers."""
+
+    def __init__(self, memory: FactHistory, *, attributed: bool = False) -> None:
+        self._ledger: Ledger = memory.ledgers.get(HEAD, Ledger())
+        self._ledger.flush()
+        self._heads, self._proposers = memory.series(HEAD), memory.series(PROPOSER) if attributed else {}
+        self._parents = memory.texts.get(PARENT, {})
+        self._blocks: dict[Point, Block] = {}
+
+    def tip(self, node: str) -> Block | None:
+        """Return the node's last reported head."""
+        point = self._ledger.tip.get(node)
+        return self._block(*point) if point else None
+
+    def period(
+        self, node: str, start: float, now: float, slot_s: float, most: int | None = None
+    ) -> Period | None:
+        """Return the slots since the time ``start``, or the last ``most`` of them; None without a head.
+
+        The age of the head gives the slots that have passed since, so a halted chain keeps missing slots. The
+        present slot is left out of the last ``most``, and otherwise until its block arrives.
+        """
+        tip = self.tip(node)
+        if tip is None:
+            return None
+        first = tip.slot + ceil((start - tip.seen) / slot_s)
+        last = tip.slot + floor((now - tip.seen) / slot_s) - 1
+        first, last = (first, max(last, tip.slot)) if most is None else (max(first, last - most + 1), last)
+        links = list(self.walk(node, first))
+        missed = max(0, last - max(tip.slot, first - 1))
+        missed += sum(min(link.empty, link.block.slot - first) for link in links)
+        return Period(
+            max(0, last - first + 1), missed, [one.block for one in links if one.block.slot <= last]
+        )
+
+    def walk(self, node: str, lowest: int) -> Iterator[Link]:
+        """Yield the known blocks of a node's chain, from its head down to the slot ``lowest``."""
+        block = self.tip(node)
+        while block is not None and block.slot >= lowest:
+            below = self._parent(block)
+            if below is not None:
+                yield Link(block, block.slot - below.slot - 1)
+            else:
+                yield Link(block, 0)
+                own = self._ledger.chain.get(node, {})
+                slot = max((s for s, root in own.items() if s < block.slot and root != EMPTY), default=None)
+                below = None if slot is None else self._block(slot, own[slot])
+            block = below
+
+    def _parent(self, block: Block) -> Block | None:
+        said = self._ledger.said
+        if block.parent is None:
+            return None
+        candidates = chain((block.slot - 1,), reversed(said))
+        slot = next((s for s in candidates if s < block.slot and block.parent in said.get(s, ())), None)
+        return None if slot is None else self._block(slot, block.parent)
+
+    def _block(self, slot: int, root: str) -> Block:
+        if (slot, root) not in self._blocks:
+            reporters = self._ledger.said[slot][root]
+            parent = proposer = None
+            for node, t in reporters.items():
+                if parent is None and node in self._heads and self._heads[node].at(t) == slot:
+                    parent = self._parents[node].at(t) if node in self._parents else None
+                    proposer = self._proposers[node].at(t) if node in self._proposers else None
+            seen = min(reporters.values(), default=inf)
+            index = None if proposer is None else int(proposer)
+            self._blocks[slot, root] = Block(slot, root, seen, parent, index)
+        return self._blocks[slot, root]

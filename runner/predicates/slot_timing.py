@@ -1,0 +1,42 @@
+"""The natural pauses of a chain that is scheduled in slots and epochs."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from math import ceil, log
+from typing import TYPE_CHECKING
+
+from runner.predicates import graph_algorithms
+from runner.predicates.layers import EPOCH
+
+if TYPE_CHECKING:
+    from runner.predicates.view import View
+
+STALL_EPOCHS = 2
+"""A count of epochs rises at each epoch's boundary, however many slots are missed, so this proves a stall."""
+RARE = 1e-4
+"""The probability of a run of missed slots from which it counts as a halt."""
+
+
+def counts_epochs(view: View, fact: str) -> bool:
+    """Return whether a fact is declared to count epochs."""
+    return view.memory.layers.unit(fact, view.roster.names) == EPOCH
+
+
+def longest_gap(view: View, targets: Sequence[str]) -> int:
+    """Return the most slots between two blocks that the active faults explain; 0 outside ``during``.
+
+    Proposers are drawn by stake, and only those that run on a target's side of a partition fill their slots.
+    """
+    layers = view.memory.layers
+    if view.phase != "during" or not (stakes := layers.proposers):
+        return 0
+    cuts = graph_algorithms.as_reach(view.now.model.get("cuts"), tuple(view.now.nodes))
+    sides = graph_algorithms.reach_components(cuts, tuple(filter(view.is_running, stakes)))
+    own = {client for node in targets for client in (node, *layers.partners(node))}
+    active = (
+        sum(stakes[node] for node in side if all(map(view.is_running, layers.partners(node))))
+        for side in [side for side in sides if side & own] or sides
+    )
+    filled = min((stake / sum(stakes.values()) for stake in active if stake), default=1.0)
+    return 1 + ceil(log(RARE) / log(1 - filled)) if filled < 1 - 1e-9 else 0

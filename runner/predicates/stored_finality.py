@@ -1,0 +1,33 @@
+"""The finalized block that a node must still have after a restart.
+
+A beacon node's fork choice finalizes at the start of an epoch, but stores that only with the next block,
+whose state then has the same checkpoint. A node that is killed in between resumes from the previous one.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from runner.predicates.view import View
+
+
+def lost_only_unstored(view: View, fact: str, node: str, since: float, t: float) -> bool:
+    """Return whether a node restarted after ``since``, and at ``t`` still had its last stored block.
+
+    That is the last block of ``fact`` that was also its checkpoint, in the fact with the other unit.
+    """
+    memory, declared = view.memory, view.memory.layers.of(node)
+    checkpoint = fact.rpartition("_")[0]
+    restarts = [at for at in memory.restarts.get(node, ()) if since <= at <= t]
+    if not restarts or not checkpoint or declared.in_head_units(checkpoint) != fact:
+        return False
+    blocks, checkpoints = memory.ledgers.get(fact), memory.ledgers.get(checkpoint)
+    if blocks is None or checkpoints is None:
+        return False
+    reports = (report for hashes in checkpoints.said.values() for report in hashes.items())
+    roots = {root for root, by in reports if by.get(node, t) < restarts[-1]}
+    stored = max(
+        (height for height, hashes in blocks.said.items() if not roots.isdisjoint(hashes)), default=None
+    )
+    return stored is not None and (memory.number(fact, node, t) or 0.0) >= stored

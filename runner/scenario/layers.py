@@ -1,0 +1,53 @@
+"""The layers and units that a network's queries declare."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from runner.predicates.layers import Declaration
+from runner.scenario.model import Network, Observe
+from runner.scenario.observe import facts_of, queries_of
+
+
+def layer_of(queries: Sequence[Observe]) -> str:
+    """Return the layer of the nodes with these queries; empty if none is declared."""
+    return next((query.layer for query in queries if query.layer), "")
+
+
+def declarations(network: Network) -> dict[str, Declaration]:
+    """Return what the queries of each group declare, by the group's name."""
+    return {group.name: _declaration(queries_of(network, group)) for group in network.groups}
+
+
+def _declaration(queries: Sequence[Observe]) -> Declaration:
+    layered = {fact for query in queries if query.layer for fact in _facts([query])}
+    units: dict[str, str] = {}
+    for query in reversed(queries):  # The first query that reports a fact provides it.
+        units |= query.units
+    if "head" in layered:
+        layered.add("height")
+    return Declaration(layer_of(queries), _facts(queries), frozenset(layered), units)
+
+
+def _facts(queries: Sequence[Observe]) -> frozenset[str]:
+    """Return the queries' facts, including peer lists."""
+    return facts_of(queries).union(*(query.facts for query in queries))
+
+
+def unit_conflicts(network: Network) -> Iterator[str]:
+    """Yield a problem for each fact that groups of one layer report in different units."""
+    groups = [(g.name, queries_of(network, g)) for g in network.groups if not g.helper]
+    found = [
+        (fact, unit, name, layer_of(queries))
+        for name, queries in groups
+        for fact, unit in dict.fromkeys(pair for query in queries for pair in query.units.items())
+    ]
+    for index, (fact, unit, group, layer) in enumerate(found):
+        for other, other_unit, other_group, other_layer in found[:index]:
+            is_comparable = other_group != group and len({layer, other_layer} - {""}) < 2
+            if other == fact and other_unit != unit and is_comparable:
+                yield (
+                    f"'{fact}' has the unit '{other_unit}' in the group '{other_group}' and '{unit}' in the "
+                    f"group '{group}': rename one of the facts, or give each group its own 'layer'"
+                )
+                break

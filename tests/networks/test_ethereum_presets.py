@@ -1,0 +1,64 @@
+"""The Ethereum presets read the recorded responses of one participant: Prysm 7.1.6 and geth 1.17.5."""
+
+import json
+from pathlib import Path
+
+import pytest
+
+from faults.fault import NodeInfo
+from runner.engine.observe.queries import observer_of
+from runner.judge.state.peer_directory import PeerDirectory
+from runner.observers.facts import is_optional
+from runner.scenario.model import Group
+from runner.scenario.observe import preset
+from tests.networks.preset_facts import promised
+
+pytestmark = pytest.mark.quick
+LINES = Path(__file__).with_name("ethereum_responses.jsonl").read_text().splitlines()
+RESPONSES = {(one["state"], one["request"]): one for one in map(json.loads, LINES)}
+
+
+def read(name, state="healthy"):
+    """Return the facts of a preset's regular queries."""
+    facts = {}
+    for ask in (ask for ask in preset(name).asks if "$height" not in f"{ask.http}{ask.params}"):
+        response = RESPONSES[state, ask.http or " ".join([ask.rpc, *ask.params[:1]])]
+        if response["status"] == 200:
+            reading = observer_of(ask, Group("nodes", ())).reading(json.dumps(response["body"]))
+            facts |= {**reading.facts, **reading.since}
+    return facts
+
+
+@pytest.mark.parametrize("name", ["beacon", "beacon-validators", "geth"])
+def test_a_healthy_node_reports_every_required_fact(name):
+    optional = {fact for ask in preset(name).asks for fact, path in ask.facts.items() if is_optional(path)}
+    assert promised(name) - read(name).keys() == optional - {"beacon_parent"}
+
+
+def test_finality_has_a_fact_in_epochs_and_one_in_slots():
+    facts = read("beacon")
+    assert (facts["height"], facts["finalized"][0], facts["finalized_slot"][0]) == (35, 2, 16)
+    assert facts["finalized"][1] == facts["finalized_slot"][1]
+    assert read("beacon", "before-finality")["finalized_slot"][0] == 0
+
+
+def test_an_optimistic_node_is_not_synced():
+    assert read("beacon")["synced"] is True
+    restarted = read("beacon", "all-just-restarted")
+    assert (restarted["optimistic"], restarted["synced"]) == (True, False)
+
+
+def test_the_execution_head_names_the_parent_of_the_beacon_head():
+    assert read("geth")["beacon_parent"] == read("beacon")["parent"]
+
+
+def test_the_validators_are_counted():
+    assert read("beacon-validators") == {"slashed": 0, "validators": 16}
+
+
+def test_peers_are_matched_by_address_although_the_identity_route_fails():
+    facts = read("beacon")
+    directory = PeerDirectory(NodeInfo(f"cl{n}", "cl", n, address=f"10.77.0.{4 + n}") for n in range(1, 5))
+    assert "graph-id" not in facts
+    peers = [directory.resolve(entry, ids_complete=False) for entry in facts["graph:peers"].split()]
+    assert peers == [{"cl2"}, {"cl3"}, {"cl4"}]

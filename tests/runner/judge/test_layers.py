@@ -1,0 +1,283 @@
+"""Each layer is judged by itself, and facts in different units are never compared."""
+
+import json
+
+import pytest
+
+from runner.judge.blind_spots.analysis import Analysis
+from runner.judge.blind_spots.replays import Replays
+from runner.judge.judge import judge
+from runner.networks.base import describe_nodes
+from runner.plan.planner import make
+from runner.plan.validate.unobserved_facts import unobserved_fact_warnings
+from runner.scenario import load
+from tests.builders.ethereum import CL, EL, END, GROUPS, START, Devnet, slot_at
+
+AFTER = {"after": "fault", "within": "30s"}
+HEALTHY = [
+    {"agree": "head"},
+    "lag <= 2",
+    "fork_depth <= 1",
+    "fresh_final",
+    "prefix_intact",
+    "synced",
+    {"progress": "height"},
+    "connected",
+    {"connected": {"graph": "peers"}},
+    {"is": "degree == 3", "graph": "peers"},
+    "degree == 3",
+    {"degree_recovers": {"to": "100%"}},
+    "components == 1",
+    "no_cut_vertex",
+]
+SAFE = [{"no_conflict": "finalized"}, {"never_back": "finalized"}, "prefix_intact"]
+CUSTOM = [
+    {
+        "http": f"/eth/v1/beacon/headers/{block}",
+        "ports": {"http": 5052},
+        "facts": {"head": ["data.header.message.slot", "data.root"]},
+    }
+    for block in ("head", "$height")
+]
+
+
+def stuck(nodes, at=START):
+    return lambda node, t: min(t, at) if node in nodes else t
+
+
+@pytest.mark.parametrize("participants", [True, False])
+def test_a_healthy_network_with_two_layers_holds(participants):
+    expect = [*({**AFTER, "that": that} for that in HEALTHY), *({"always": that} for that in SAFE)]
+    verdict = Devnet(participants=participants).judged(
+        *({**e, "name": f"e{i}"} for i, e in enumerate(expect))
+    )
+    assert [(e.name, e.reason) for e in verdict.expectations if e.verdict != "held"] == []
+    assert verdict.incidents == ()
+
+
+@pytest.mark.parametrize(
+    ("that", "nodes"),
+    [
+        ({"progress": "height"}, EL),
+        ({"progress": "height"}, CL),
+        ({"agree": "head"}, ["el2"]),
+        ("lag <= 2", ["el2"]),
+        ("lag <= 2", ["cl2"]),
+        ({"agree": {"fact": "head", "of": "el2"}}, ["el2"]),
+        ("fresh_final", ["el2"]),
+        ("fresh_final", ["cl2"]),
+    ],
+)
+def test_a_halt_in_one_layer_is_violated(that, nodes):
+    assert Devnet(head_at=stuck(nodes), final_at=stuck(nodes)).result(**AFTER, that=that) == "violated"
+
+
+def test_a_share_counts_the_targets_of_all_layers():
+    devnet = Devnet(head_at=stuck(["el2"]), final_at=stuck(["el2"]))
+    assert devnet.result(**AFTER, that={"is": "lag <= 2", "share": "exactly 7"}) == "held"
+    assert devnet.result(**AFTER, that={"is": "lag <= 2", "share": 8}) == "violated"
+
+
+def test_where_selects_by_the_lag_within_a_layer():
+    assert Devnet().result(**AFTER, that={"is": "synced", "where": "lag <= 2", "share": 8}) == "held"
+
+
+@pytest.mark.parametrize("layer", [EL, CL])
+@pytest.mark.parametrize("that", ["connected", {"connected": {"graph": "peers"}}, "components == 1"])
+def test_a_split_layer_is_not_connected_through_the_other_layer(layer, that):
+    def peers(node, t):
+        own = EL if node in EL else CL
+        return own if own is not layer or t < START else own[:2] if node in own[:2] else own[2:]
+
+    assert Devnet(peers=peers).result(**AFTER, that=that) == "violated"
+
+
+def test_without_participants_connected_still_needs_a_link_between_the_layers():
+    assert Devnet(participants=False, inner_links=()).result(**AFTER, that="connected") == "violated"
+
+
+def test_a_later_fault_of_a_validator_client_does_not_hide_a_recovery():
+    def faults(journal):
+        journal.split(START, END, [EL[:1], EL[1:]], "fault").kill(END + 1, 79.0, ["vc1"], "other")
+
+    assert Devnet(fault=faults).result(**AFTER, that=["synced", "connected"]) == "held"
+
+
+def test_a_client_is_isolated_although_it_talks_to_its_partners():
+    def peers(node, t):
+        return EL if node in EL else [] if node == "cl1" else CL[1:]
+
+    assert Devnet(peers=peers).result(**AFTER, that={"isolated": {"of": "cl1"}}) == "held"
+
+
+@pytest.mark.parametrize("node", ["el2", "cl2"])
+@pytest.mark.parametrize("that", SAFE)
+def test_a_rewritten_finalized_block_is_found_in_each_layer(node, that):
+    devnet = Devnet(
+        salt=lambda n, t, slot: "other" if n == node and t > END + 10 and slot < slot_at(START) - 7 else ""
+    )
+    assert devnet.result(always=that) == "violated"
+
+
+def test_finalized_forks_that_fill_different_slots_conflict():
+    def filled(node, t, slot):
+        return slot < slot_at(START) or (slot % 2 == 0) == (node[-1] in "12")
+
+    verdict = Devnet(filled=filled).judged({"always": {"no_conflict": {"fact": "finalized", "of": "cl"}}})
+    assert verdict.expectations[0].verdict == "violated"
+    assert [incident.kind for incident in verdict.incidents] == ["conflict"]
+
+
+def replaying(node, t):
+    return t - 16 if node == "cl1" and END <= t < END + 5 else t
+
+
+def test_a_beacon_node_that_resumes_from_an_older_head_has_not_gone_back():
+    assert Devnet(head_at=replaying).result(always={"never_back": "finalized"}) == "held"
+
+
+@pytest.mark.parametrize("that", [{"never_back": "finalized"}, "prefix_intact"])
+def test_a_finalized_block_that_goes_back_is_violated(that):
+    def final_at(node, t):
+        return 0 if node == "cl1" and END <= t < END + 8 else t
+
+    assert Devnet(final_at=final_at).result(always=that) == "violated"
+
+
+@pytest.mark.parametrize("that", [{"never_back": "finalized"}, "prefix_intact"])
+@pytest.mark.parametrize(("stored", "result"), [(False, "held"), (True, "violated")])
+def test_a_killed_node_may_lose_only_finality_that_no_block_has_stored(that, stored, result):
+    tick = 2 * 8.0
+    devnet = Devnet(
+        fault=lambda journal: journal.kill(START, END, ["cl1"], "fault"),
+        silent=lambda node, t: node == "cl1" and START <= t < END + 0.5,
+        head_at=stuck(()) if stored else lambda node, t: min(t, tick - 1) if node == "cl1" and t < END else t,
+        final_at=lambda node, t: tick - 1 if node == "cl1" and END <= t < END + 6 else t,
+    )
+    assert devnet.result(always=that) == result
+
+
+@pytest.mark.parametrize(("halts", "result"), [(False, "held"), (True, "violated")])
+def test_fresh_final_links_a_checkpoint_by_its_hash_without_a_fact_in_slots(halts, result):
+    checkpoint = {
+        "http": "/eth/v1/beacon/states/head/finality_checkpoints",
+        "ports": {"http": 5052},
+        "units": {"finalized": "epoch"},
+        # Larger than any slot, so a comparison of the numbers would pass.
+        "facts": {"finalized": ["data.finalized.epoch + 1000", "data.finalized.root"]},
+    }
+    groups = {
+        "cl": {"observe": [{**CUSTOM[0], "layer": "blocks", "units": {"head": "slot"}}, checkpoint]},
+        "el": GROUPS["el"],
+    }
+    devnet = Devnet(groups=groups, final_at=stuck(CL if halts else ()))
+    assert devnet.result(**AFTER, that={"fresh_final": {"of": "cl"}}) == result
+
+
+@pytest.mark.parametrize(("forks", "result"), [(False, "held"), (True, "violated")])
+def test_nodes_without_a_layer_are_compared_with_those_of_a_preset(forks, result):
+    groups = {"el": GROUPS["el"], "cl": {"observe": "beacon"}, "own": {"observe": CUSTOM}}
+    devnet = Devnet(
+        groups=groups, participants=False, salt=lambda n, t, slot: "fork" if forks and n[:3] == "own" else ""
+    )
+    assert devnet.result(**AFTER, that={"agree": {"fact": "head", "of": ["cl", "own"]}}) == result
+
+
+def test_a_fact_of_an_added_query_is_compared_across_layers():
+    def observe(preset, value):
+        return {"observe": [preset, {"facts": {"chain": f"`{value}`"}}]}
+
+    devnet = Devnet(groups={"el": observe("geth", 1), "cl": observe("beacon", 2)})
+    assert devnet.result(**AFTER, that={"agree": "chain"}) == "violated"
+
+
+def test_custom_queries_declare_their_layer():
+    groups = {"el": GROUPS["el"], "cl": {"observe": [{**CUSTOM[0], "layer": "blocks"}, CUSTOM[1]]}}
+    assert Devnet(groups=groups).result(**AFTER, that={"agree": "head"}) == "held"
+
+
+def test_a_client_without_the_fact_is_unknown_only_if_no_partner_is_a_target():
+    assert Devnet().result(**AFTER, that={"is": "synced", "of": "vc"}) == "unknown"
+
+
+def halves(journal):
+    sides = [[n for n in journal.world.nodes if (n[-1] in "12") == first] for first in (True, False)]
+    journal.split(START, 70.0, sides, "fault")
+
+
+@pytest.mark.parametrize(("missed", "result"), [(9, "held"), (20, "violated")])
+def test_progress_allows_for_the_slots_of_the_other_half(missed, result):
+    devnet = Devnet(fault=halves, filled=lambda node, t, slot: not 0 <= slot - slot_at(START + 4) < missed)
+    assert (
+        devnet.result(during="fault", that={"progress": {"fact": "height", "interval": "1 slot"}}) == result
+    )
+
+
+def test_progress_allows_no_missed_slots_while_all_proposers_are_connected():
+    devnet = Devnet(filled=lambda node, t, slot: not 0 <= slot - slot_at(START + 2) < 8)
+    that = {"progress": {"fact": "height", "of": "cl", "interval": "1 slot"}}
+    assert devnet.result(during="fault", that=that) == "violated"
+
+
+@pytest.mark.parametrize(("stalls", "result"), [(True, "held"), (False, "violated")])
+def test_two_epochs_decide_whether_finality_has_stalled(stalls, result):
+    devnet = Devnet(final_at=stuck(CL if stalls else ()))
+    that = {"stalled": {"fact": "finalized", "of": "cl", "interval": "1 epoch"}}
+    assert devnet.result(during="fault", that=that) == result
+
+
+def test_a_planted_halt_stops_each_layer_at_its_own_height():
+    devnet = Devnet()
+    devnet.judged({"always": {"progress": {"fact": "height", "of": "el", "interval": "1 slot"}}})
+    planted = Replays(devnet.scenario, devnet.events, 1).plant("halt", "el1", 60.0, None)
+    assert judge(devnet.scenario, planted.events).expectations[0].verdict == "violated"
+
+
+def test_a_validator_client_has_no_chain_that_could_be_a_blind_spot():
+    devnet = Devnet(until=60.0)
+    verdict = devnet.judged({"always": {"no_conflict": "head"}})
+    analysis = Analysis(devnet.scenario, devnet.events, 100)
+    assert verdict.expectations[0].verdict == "held"
+    assert not [spot for spot in analysis.examine("fork") if "vc1" in getattr(spot, "nodes", ())]
+
+
+@pytest.mark.parametrize("that", ["synced", "slashed == 0"])
+def test_check_does_not_warn_about_clients_that_leave_a_fact_to_a_partner(that):
+    devnet = Devnet(until=6.0)
+    devnet.judged({"always": that})
+    assert list(unobserved_fact_warnings(make(devnet.scenario, devnet.nodes, 1))) == []
+
+
+def test_check_warns_about_a_fact_of_two_presets(tmp_path):
+    (tmp_path / "own.yaml").write_text(json.dumps({"observe": CUSTOM}))
+    observe = ["geth", str(tmp_path / "own.yaml")]
+    scenario = load(
+        {"seatrial": 1, "network": {"driver": "local", "nodes": {"run": ["x"]}, "observe": observe}}
+    ).scenario
+    (warning,) = unobserved_fact_warnings(make(scenario, describe_nodes(scenario.network), 1))
+    assert "both report head" in warning
+
+
+def problems(*observe):
+    nodes = [
+        {"group": f"g{i}", "names": f"g{i}n", "count": 1, "run": ["x"], "observe": one}
+        for i, one in enumerate(observe)
+    ]
+    return [
+        str(problem)
+        for problem in load({"seatrial": 1, "network": {"driver": "local", "nodes": nodes}}).problems
+    ]
+
+
+@pytest.mark.parametrize(
+    ("observe", "message"),
+    [
+        (["beacon", {**CUSTOM[0], "units": {"head": "block"}}], "has the unit 'slot' in the group 'g0'"),
+        ([{**CUSTOM[0], "units": {"tip": "slot"}}], "'tip' is not a fact of this query"),
+        ([[{**CUSTOM[0], "layer": "a"}, {**CUSTOM[1], "layer": "b"}]], "a node has one layer"),
+        ([{"use": "geth", "units": {"head": "slot"}}], "'units' cannot be added to a preset"),
+    ],
+)
+def test_contradictory_declarations_are_rejected(observe, message):
+    (problem,) = problems(*observe)
+    assert message in problem

@@ -1,0 +1,125 @@
+"""``missed_slots``, ``proposed``, ``layers_agree`` and slashing, on simulated Ethereum participants."""
+
+import pytest
+
+from tests.builders.ethereum import CL, EL, END, GROUPS, START, Devnet, owner, slot_at
+
+AFTER = {"after": "fault", "within": "30s"}
+
+
+def missed(at_most, over="2 epochs"):
+    return {"missed_slots": {"at_most": at_most, "over": over}}
+
+
+def without(participant, since=START, until=1000.0):
+    """Leave the slots of a participant empty for a time."""
+    return lambda node, t, slot: owner(slot) != participant or not slot_at(since) <= slot < slot_at(until)
+
+
+def halted(nodes, at):
+    return lambda node, t: min(t, at) if node in nodes else t
+
+
+@pytest.mark.parametrize("participants", [True, False])
+def test_a_healthy_network_holds(participants):
+    checks = [missed(0), "proposed", *(["layers_agree"] if participants else [])]
+    checks.append({"is": "slashed == 0", "of": "cl"})
+    verdict = Devnet(participants=participants).judged(
+        {**AFTER, "that": checks, "name": "after"}, {"always": checks, "name": "always"}
+    )
+    assert [(e.name, e.reason) for e in verdict.expectations if e.verdict != "held"] == []
+
+
+@pytest.mark.parametrize(
+    ("at_most", "result"), [(3, "held"), (2, "violated"), ("38%", "held"), ("37%", "violated")]
+)
+def test_missed_slots_counts_exactly(at_most, result):
+    empty = {slot_at(30), slot_at(32), slot_at(44), slot_at(62)}
+    assert Devnet(filled=lambda node, t, slot: slot not in empty).result(always=missed(at_most)) == result
+
+
+def test_missed_slots_counts_the_slots_after_a_halt():
+    devnet = Devnet(head_at=halted([*EL, *CL], 60.0), final_at=halted([*EL, *CL], 60.0))
+    assert devnet.result(always=missed("50%")) == "violated"
+
+
+def test_missed_slots_counts_a_block_that_was_reorganized_away():
+    devnet = Devnet(filled=lambda node, t, slot: slot != slot_at(50) or t < 52)
+    assert devnet.result(always=missed(0)) == "violated"
+
+
+@pytest.mark.parametrize(("until", "result"), [(END, "held"), (1000.0, "violated")])
+def test_missed_slots_after_a_fault_ignores_the_slots_before_its_end(until, result):
+    assert Devnet(filled=without(2, until=until)).result(**AFTER, that=missed(0)) == result
+
+
+def test_unobserved_slots_are_neither_filled_nor_missed():
+    devnet = Devnet(silent=lambda node, t: 49.9 < t < 52, filled=lambda node, t, slot: slot != slot_at(48))
+    assert devnet.result(always=missed(0)) == "unknown"
+
+
+def test_missed_slots_is_unknown_in_a_window_shorter_than_its_period():
+    assert Devnet().result(during="fault", that=missed(0, "3 epochs")) == "unknown"
+
+
+@pytest.mark.parametrize("participant", [1, 4])
+def test_a_participant_that_no_longer_proposes_is_violated(participant):
+    devnet = Devnet(filled=without(participant))
+    assert devnet.result(**AFTER, that="proposed") == "violated"
+    assert devnet.result(**AFTER, that={"proposed": {"of": f"el{participant}"}}) == "violated"
+    assert devnet.result(**AFTER, that={"proposed": {"participant": 2}}) == "held"
+
+
+def test_a_block_on_the_proposers_own_fork_does_not_count():
+    others = without(3)
+    devnet = Devnet(filled=lambda node, t, slot: node[-1] == "3" or others(node, t, slot))
+    assert devnet.result(**AFTER, that="proposed") == "violated"
+
+
+def test_a_participant_without_a_turn_is_unknown():
+    assert Devnet(until=50.0).result(after="fault", within="2s", hold="1s", that="proposed") == "unknown"
+
+
+@pytest.mark.parametrize("validators", [[2, 2, 2, 2], [8, 8]])
+def test_a_wrong_number_of_validators_is_unknown(validators):
+    assert Devnet().result(**AFTER, that={"proposed": {"validators": validators}}) == "unknown"
+
+
+def test_validators_are_divided_by_stake():
+    groups = {**GROUPS, "cl": {**GROUPS["cl"], "stake": [4, 2, 1, 1]}}
+    assert Devnet(groups=groups, filled=without(2)).result(**AFTER, that="proposed") == "held"
+    assert Devnet(groups=groups, filled=without(3)).result(**AFTER, that="proposed") == "violated"
+
+
+@pytest.mark.parametrize("nodes", [["el2"], EL, ["cl2"]])
+def test_layers_disagree_if_one_of_them_halts(nodes):
+    devnet = Devnet(head_at=halted(nodes, START), final_at=halted(nodes, START))
+    assert devnet.result(**AFTER, that="layers_agree") == "violated"
+
+
+def test_layers_disagree_if_the_execution_clients_share_another_chain():
+    devnet = Devnet(filled=lambda node, t, slot: node in CL or slot != slot_at(START))
+    assert devnet.result(**AFTER, that="layers_agree") == "violated"
+
+
+@pytest.mark.parametrize(("lag", "result"), [(1, "held"), (0, "violated")])
+def test_the_execution_client_may_lag(lag, result):
+    devnet = Devnet(head_at=lambda node, t: t - 2 * (node in EL))
+    assert devnet.result(**AFTER, that={"layers_agree": {"lag": lag}}) == result
+
+
+@pytest.mark.parametrize("node", ["el2", "cl2"])
+def test_a_client_that_never_responds_after_its_restart_does_not_agree(node):
+    devnet = Devnet(
+        fault=lambda journal: journal.kill(START, END, [node], "fault"),
+        silent=lambda n, t: n == node and t > START,
+    )
+    assert devnet.result(**AFTER, that="layers_agree") == "violated"
+
+
+def test_layers_agree_needs_participants():
+    assert Devnet(participants=False).result(**AFTER, that="layers_agree") == "unknown"
+
+
+def test_a_slashed_validator_is_violated():
+    assert Devnet(slashed=lambda node, t: t > 50).result(always="slashed == 0") == "violated"
