@@ -7,7 +7,7 @@ schedules the queries.
 from __future__ import annotations
 
 import re
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import lru_cache
 from pathlib import Path
@@ -18,6 +18,7 @@ from pydantic import BeforeValidator
 import runner.observers
 from faults.fields import as_list
 from runner.networks.config import SecretFields
+from runner.observers.fact_parameters import facts_in
 from runner.observers.facts import points_of
 from runner.observers.logs import groups
 from runner.observers.peer_lists import ID_FACT, PREFIX, is_peer_fact, list_fact
@@ -71,6 +72,9 @@ def read_observe(
         for index, one in enumerate(ensure_list(raw))
     ]
     asked = _with_layer(tuple(ask for asks in made for ask in asks or ()), ensure_list(raw), loc, context)
+    for index, asks in enumerate(made) if None not in made else ():
+        earlier = [ask for before in made[:index] for ask in before or ()]
+        _check_fact_parameters(asks or (), earlier, (*loc, index) if isinstance(raw, list) else loc, context)
     context.graphs |= graphs_of(asked)
     if asked and asked[0].is_derived and None not in made:
         text = (
@@ -114,6 +118,19 @@ def _check_one_chain(items: Iterable[Any], loc: Loc, context: Context) -> None:
                 "give each program its own node group, or write queries with other fact names"
             )
             context.report.add((*loc, index), text)
+
+
+def _check_fact_parameters(
+    asks: Sequence[Observe], earlier: Sequence[Observe], loc: Loc, context: Context
+) -> None:
+    """Report a ``$fact.NAME`` that no earlier query provides. This also rules out cycles."""
+    for index, ask in enumerate(asks):
+        for name in facts_in([ask.http, ask.prometheus, ask.sent, ask.params, ask.command]):
+            if name not in (known := sorted(facts_of([*earlier, *asks[:index]]))):
+                text = (
+                    f"'$fact.{name}' is not a fact of an earlier item in 'observe': add a query for it above"
+                )
+                context.report.add(loc, text + spelling_hint(name, known))
 
 
 def _read_one(raw: Any, loc: Loc, ports: Mapping[str, int], context: Context) -> tuple[Observe, ...] | None:

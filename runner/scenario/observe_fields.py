@@ -132,6 +132,9 @@ class ObserveFields(Values):
     A request with ``$height`` (``0x$height`` for hexadecimal) fetches blocks at heights that other nodes have
     reported: ``{rpc: getblockhash, params: [$height], facts: {head: [$height, .]}}``.
 
+    ``$fact.NAME`` in a request is the node's latest value of a fact from an earlier item: ``{http:
+    /epochs/$fact.epoch, facts: {votes: count}}``. The query is not sent while that fact is unknown.
+
     Secrets are read from ``{env: NAME}`` or ``{file: PATH}``, and are redacted from the output.
     """
 

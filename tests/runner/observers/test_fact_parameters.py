@@ -4,6 +4,7 @@ import pytest
 
 from faults import fact_sets
 from runner.observers.fact_parameters import bind, facts_in
+from runner.scenario import load
 
 FACTS = {
     "layer": 26,
@@ -47,3 +48,24 @@ def test_a_query_waits_for_a_usable_value(query):
 
 def test_an_escaped_reference_is_no_parameter():
     assert facts_in(["$$fact.a", "$fact.b/$fact.b"]) == ["b"]
+
+
+def problems(*queries):
+    observe = [{"ports": {"api": 80}, **query} for query in queries]
+    network = {"driver": "local", "nodes": {"count": 2, "run": ["x"]}, "observe": observe}
+    return load({"seatrial": 1, "network": network}).problems
+
+
+def test_the_fact_must_come_from_an_earlier_query():
+    source, user = {"http": "/", "facts": {"layer": "l"}}, {"http": "/$fact.layer", "facts": {"count": "c"}}
+    assert not problems(source, user)
+    assert len(problems(user, source)) == 1
+    assert len(problems(source, {**user, "http": "/$fact.count"})) == 1
+
+
+@pytest.mark.parametrize(
+    "query",
+    [{"http": "/$fact"}, {"headers": {"X-At": "$fact.layer"}}, {"facts": {"same": "l == $fact.layer"}}],
+)
+def test_other_uses_are_rejected(query):
+    assert problems({"http": "/", "facts": {"layer": "l"}}, {"http": "/", "facts": {"count": "c"}, **query})

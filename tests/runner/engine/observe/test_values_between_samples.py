@@ -10,6 +10,7 @@ from runner.judge.expressions import evaluate
 from runner.judge.judge import view_of
 from runner.judge.state.history import History
 from runner.scenario import load
+from runner.scenario.layers import declarations
 from tests.builders.journals import that
 
 SEALED = r"sealed (?P<sealed>\d+) (?P<hash>\S+)"
@@ -161,3 +162,21 @@ def test_a_replay_that_repairs_a_difference_agrees():
 def test_a_shallow_reorg_does_not_repair_a_difference_that_is_no_longer_listed():
     hashes = state(lambda h, now: h == 2, lambda h, now: h == 14 and now >= 15)
     assert compared(range(17), hashes) == "unknown"
+
+
+@pytest.mark.parametrize(("differing", "expected"), [("", "held"), ("a2", "violated"), ("b1", "violated")])
+def test_older_heights_are_compared_inside_each_layer(differing, expected):
+    query = {"http": "/", "ports": {"api": 80}, "facts": {"state": {"each": "all", "point": ["n", "hash"]}}}
+    groups = [
+        {"group": g, "names": g, "count": 2, "run": ["x"], "observe": query | {"layer": g}} for g in "ab"
+    ]
+    scenario = load({"seatrial": 1, "network": {"driver": "local", "nodes": groups}}).scenario
+    run = Run(query)
+    run.names = ("a1", "a2", "b1", "b2")
+    run.sampler = Sampler(run.names, build_queries(scenario, run.names))
+    run.history = History(groups=declarations(scenario.network))
+    run.history.feed({"event": "run", "t": 0.0, "nodes": [{"name": n, "group": n[0]} for n in run.names]})
+    for tip in range(1, 9):
+        hashes = {n: [f"{n[0]}{h}{n == differing and h == 3}" for h in range(tip + 1)] for n in run.names}
+        run.sample({n: {"all": [{"n": h, "hash": d} for h, d in enumerate(hashes[n])]} for n in run.names})
+    assert run.result({"agree": "state"}) == expected
