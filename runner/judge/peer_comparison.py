@@ -40,11 +40,12 @@ class PeerComparisons:
 
     def results(self) -> dict[str, PeerComparison]:
         """Return, for each kind of peer list that nodes reported, how it compares with their connections."""
-        members, visibility = self._history.roster.members, self._history.memory.visibility
-        return {
-            name: graph.result(members, visibility.poll_interval_s(list_fact(name)))
-            for name, graph in self._graphs.items()
-        }
+        memory, found = self._history.memory, {}
+        for name, graph in self._graphs.items():
+            exempt = memory.layers.exempt(list_fact(name))
+            members = tuple(node for node in self._history.roster.members if node not in exempt)
+            found[name] = graph.result(members, memory.visibility.poll_interval_s(list_fact(name)))
+        return found
 
 
 class _Comparison:

@@ -156,15 +156,27 @@ class Analysis:
         stall_s = self._stall_s if defect in ("halt", "stuck_node") else MIN_STALL_S
         onsets = onsets_of(self._index, self._periods, lasting=not is_momentary, stall_s=stall_s)
         classes = [nodes for nodes in self._classes if is_momentary or nodes[0] in self._lasting]
-        if defect in ("halt", "stuck_node", "fork", "rollback"):  # A validator client has no chain.
-            classes = [nodes for nodes in classes if nodes[0] not in self._replays.layers.exempt("height")]
         loads = [name for name, load in self._index.loads.items() if load.readers and defect == "lost_write"]
         for load in loads or (None,):
             search = Search(self._replays, defect, "finalized" in self._points, load)
-            for nodes in islice(classes, 1 if defect == "halt" else None):
+            exempt = self._exempt(defect, load)
+            affected = (own for nodes in classes if (own := tuple(n for n in nodes if n not in exempt)))
+            for nodes in islice(affected, 1 if defect == "halt" else None):
                 possible = [o for o in onsets if not is_momentary or self._runs(nodes[0], o)]
                 for onset, outcome in search.run(nodes[0], possible).items():
                     yield Attempt(nodes, load, onset, outcome)
+
+    def _exempt(self, defect: Defect, load: str | None) -> frozenset[str]:
+        """Return the clients that cannot have a defect, because a partner has the chain, peers or writes."""
+        layers = self._replays.layers
+        if defect == "lost_write":
+            readers = self._index.loads[load].readers if load else ()
+            return frozenset(partner for node in readers for partner in layers.partners(node)).difference(
+                readers
+            )
+        if defect in ("crash", "silence"):
+            return frozenset()
+        return layers.exempt("" if defect == "lost_connections" else "height")
 
     def _runs(self, node: str, onset: Onset) -> bool:
         return self._index.line.status(onset.at, node) == "running"

@@ -11,7 +11,7 @@ from runner.networks.base import describe_nodes
 from runner.plan.planner import make
 from runner.plan.validate.unobserved_facts import unobserved_fact_warnings
 from runner.scenario import load
-from tests.builders.ethereum import CL, EL, END, GROUPS, START, Devnet, slot_at
+from tests.builders.ethereum import CL, EL, END, FIRST_SLOT, GROUPS, START, Devnet, slot_at
 
 AFTER = {"after": "fault", "within": "30s"}
 HEALTHY = [
@@ -233,12 +233,23 @@ def test_a_planted_halt_stops_each_layer_at_its_own_height():
     assert judge(devnet.scenario, planted.events).expectations[0].verdict == "violated"
 
 
-def test_a_validator_client_has_no_chain_that_could_be_a_blind_spot():
+@pytest.mark.parametrize(
+    ("defect", "that"), [("fork", {"no_conflict": "head"}), ("lost_connections", "connected")]
+)
+def test_a_validator_client_has_no_chain_or_peers_that_could_be_a_blind_spot(defect, that):
     devnet = Devnet(until=60.0)
-    verdict = devnet.judged({"always": {"no_conflict": "head"}})
-    analysis = Analysis(devnet.scenario, devnet.events, 100)
+    verdict = devnet.judged({"always": that})
     assert verdict.expectations[0].verdict == "held"
-    assert not [spot for spot in analysis.examine("fork") if "vc1" in getattr(spot, "nodes", ())]
+    assert verdict.reported_peers["peers"]["not_compared"] == []
+    spots = Analysis(devnet.scenario, devnet.events, 100).examine(defect)
+    assert not [spot for spot in spots if "vc1" in getattr(spot, "nodes", ())]
+
+
+def test_the_final_audit_reads_each_layer_at_its_own_tip():
+    devnet = Devnet(until=50.0)
+    devnet.judged({"always": {"no_conflict": "head"}})
+    (audit,) = (event for event in devnet.events if event["event"] == "audit" and event["fact"] == "head")
+    assert min(height for height, _ in audit["nodes"]["cl1"]["points"]) >= FIRST_SLOT
 
 
 @pytest.mark.parametrize("that", ["synced", "slashed == 0"])
