@@ -34,7 +34,10 @@ class Ready(Values):
     port: PortField | None = None
     """TCP port on which a ready node listens."""
     http: Argument | None = None
-    """URL that returns status 200 to 399 once the node is ready: ``http://$address:8080/health``."""
+    """URL that returns status 200 to 399 once the node is ready: ``http://$address:8080/health``.
+
+    The port can be ``$port_NAME``.
+    """
     log: Annotated[Argument, Field(min_length=1)] | None = None
     """Text that appears in the node's log once it is ready."""
     within: DurationField = Duration(60)

@@ -68,7 +68,7 @@ def _fault_lines(plan: Plan, estimated: Estimate, width: int) -> Iterator[str]:
             yield from _wrapped(
                 f"scheduled at run time: waits for {planner.why_open(plan, step.name)}", "      ", width
             )
-            for line in () if is_estimate else descriptions.describe_ranges(step.fault):
+            for line in descriptions.describe_ranges(step.fault):
                 yield from _wrapped(line, "      ", width)
             if why := estimated.rejected.get(step.name):
                 yield from _wrapped(f"at its estimated time, the run would stop: {why}", "      ", width)
