@@ -2,11 +2,13 @@
 
 import json
 from pathlib import Path
+from unittest.mock import MagicMock
 
 import pytest
 
 from faults.fault import NodeInfo
-from runner.engine.observe.queries import observer_of
+from runner.engine.observe.queries import NodeQuery, entry_without_credentials, observer_of
+from runner.engine.probe.observers import ObserverProbe
 from runner.judge.state.peer_directory import PeerDirectory
 from runner.observers.facts import is_optional
 from runner.scenario.model import Group
@@ -62,3 +64,17 @@ def test_peers_are_matched_by_address_although_the_identity_route_fails():
     assert "graph-id" not in facts
     peers = [directory.resolve(entry, ids_complete=False) for entry in facts["graph:peers"].split()]
     assert peers == [{"cl2"}, {"cl3"}, {"cl4"}]
+
+
+def test_probe_accepts_a_geth_without_total_difficulty():
+    ask, client = preset("geth").asks[0], MagicMock()
+    query = NodeQuery("el1", "el1", observer_of(ask, Group("nodes", ())), ask=ask)
+    body = json.dumps(RESPONSES["healthy", "eth_getBlockByNumber latest"]["body"])
+    client.live.observation.queries_of.return_value = [
+        (query, entry_without_credentials(query, 0.5, "", str))
+    ]
+    client.live.driver.link.wall = lambda node, at: at
+    client.fetch = lambda requests: [{"status": 200, "body": body, "at": 0.0} for _ in requests]
+    (exchange,) = ObserverProbe(client, {}).exchanges(["el1"])
+    assert "totalDifficulty" not in body
+    assert exchange.ok

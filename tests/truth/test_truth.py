@@ -23,7 +23,9 @@ from tests.truth.visibility import Queries, Visibility
 from tests.truth.world import Script, World
 
 NODES = ("n1", "n2", "n3")
-CHECKS = sorted({*catalogue(), *COMPUTED_FACTS, *GRAPH_FACTS})
+ON_SLOTS = {"missed_slots", "proposed", "layers_agree"}
+"""This world has no slots or layers. ``tests/runner/judge/test_proposals.py`` generates runs for these."""
+CHECKS = sorted({*catalogue(), *COMPUTED_FACTS, *GRAPH_FACTS} - ON_SLOTS)
 
 
 def unchanged(evidence, *args, **options):

@@ -1,10 +1,13 @@
 """``missed_slots``, ``proposed``, ``layers_agree`` and slashing, on simulated Ethereum participants."""
 
+from random import Random
+
 import pytest
 
 from tests.builders.ethereum import CL, EL, END, GROUPS, START, Devnet, owner, slot_at
 
 AFTER = {"after": "fault", "within": "30s"}
+SEEDS = 10
 
 
 def missed(at_most, over="2 epochs"):
@@ -123,3 +126,27 @@ def test_layers_agree_needs_participants():
 
 def test_a_slashed_validator_is_violated():
     assert Devnet(slashed=lambda node, t: t > 50).result(always="slashed == 0") == "violated"
+
+
+@pytest.mark.parametrize("seed", range(SEEDS))
+def test_results_agree_with_a_generated_chain(seed):
+    """An outage may make a result unknown, but never wrong."""
+    draw = Random(seed)
+    absent, rate, limit = draw.choice([0, 0, 1, 2, 3, 4]), draw.choice([0, 0.1, 0.3]), draw.randrange(5)
+    slots = range(slot_at(10), slot_at(60))
+    empty = {slot for slot in slots if draw.random() < rate}
+    empty |= {slot for slot in range(slot_at(6), slot_at(100)) if owner(slot) == absent}
+    stuck, stuck_at = draw.choice([[], [], ["el1"], EL]), draw.uniform(10, 50)
+    hidden, since = draw.choice([[], [], ["cl2"], CL]), draw.uniform(10, 60)
+    devnet = Devnet(
+        filled=lambda node, t, slot: slot not in empty,
+        head_at=halted(stuck, stuck_at),
+        final_at=halted(stuck, stuck_at),
+        silent=lambda node, t: node in hidden and since < t < since + 7,
+    )
+    checks = {"missed_slots": missed(limit), "proposed": "proposed", "layers_agree": "layers_agree"}
+    verdict = devnet.judged(*({"always": that, "name": name} for name, that in checks.items()))
+    worst = max(len(empty.intersection(range(first, first + 8))) for first in range(slot_at(6), slot_at(70)))
+    truth = {"missed_slots": worst <= limit, "proposed": not absent, "layers_agree": not stuck}
+    for found in verdict.expectations:
+        assert found.verdict in ("held" if truth[found.name] else "violated", hidden and "unknown"), found
