@@ -32,7 +32,10 @@ def cut_claim(account: JournalIndex, trial: Occurrence, interval: Interval) -> C
     end = account.closed if interval.end is None else interval.end
     middle = active_midpoint(account, trial, interval, end)
     pairs = _pairs(account, trial, interval.start, end, middle)
-    usable = [w for w in pairs if w.passed_before(interval.start)]
+    # The heartbeats of a step that is scheduled at run time may begin after the step was due.
+    change = account.line.near(interval.start)
+    applied = max(interval.start, change.at) if change else interval.start
+    usable = [w for w in pairs if w.passed_before(applied)]
     excluded = [w for w in pairs if w not in usable]
     evidence: list[Evidence] = []
     if excluded:

@@ -104,6 +104,17 @@ def test_pairs_that_were_unreachable_before_are_left_out_and_listed():
     assert fault(alone)[0].effective is None
 
 
+@pytest.mark.parametrize(("first_passed", "verified"), [(10.003, True), (10.007, None)])
+def test_a_pair_counts_if_it_passed_before_a_late_cut_was_applied(first_passed, verified):
+    """The cut is due at 10 s and applied from 10.005 s."""
+    journal = commanded(plain())
+    for pair in PAIRS:
+        for since, through in [(first_passed, True), (10.04, False), (20.06, True)]:
+            journal.add("beat", since + 0.2, pair=list(pair), through=through, since=since)
+    found, _ = fault(journal)
+    assert (found.effective, found.healed) == (verified, verified)
+
+
 def test_a_scan_whose_probes_never_passed_does_not_verify_a_partition():
     journal = commanded(plain())
     for pair in PAIRS:
