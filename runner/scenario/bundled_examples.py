@@ -11,6 +11,7 @@ FOLDER = Path("scenarios")
 """Where examples are copied by default, so that the paths in the documentation apply."""
 _PORTABLE = ("halves.yaml", "gossip.yaml", "local")
 _COMPANIONS = {
+    "ethereum": ("geth",),
     "gates": ("devnet",),
     "known-bugs": ("geth", "nats", "redis"),
     "docker": _PORTABLE,

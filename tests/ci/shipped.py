@@ -11,6 +11,7 @@ _BY_FOLDER = {
     "deploy": "system/test_deploy.py::test_the_shipped_gate",
     "known-bugs": "networks/test_known_bugs.py::test_reproduces[{name}]",
     "spacemesh/live": "networks/test_spacemesh_live.py::test_plan[{name}]",  # CI has no go-spacemesh
+    "ethereum": "networks/test_ethereum.py::test_plan[{name}]",  # CI has no Prysm
     "kubernetes": "cluster/test_scenarios.py::test_they_hold",  # runs its whole folder
 }
 _BY_FILE = {
@@ -20,6 +21,7 @@ _BY_FILE = {
     "docker/crash.yaml": "system/test_docker.py::test_the_shipped_scenario",
     "etcd/power-loss.yaml": "networks/test_etcd.py::test_power_loss",
     "etcd/leader.yaml": "networks/test_etcd.py::test_a_new_leader",
+    "ethereum/launch.yaml": "networks/test_ethereum.py::test_the_gate_runs_each_scenario_twice",
     "gates/launch.yaml": "system/test_examples.py::test_the_launch_gate",
     "geth/f.yaml": "networks/test_geth.py::test_a_signer_is_killed",
     "geth/load.yaml": "networks/test_geth.py::test_what_a_signer_took",

@@ -1,0 +1,19 @@
+seatrial: 1
+name: ethereum-clock-skew
+about: Set the clocks of one participant 8 s ahead for three epochs. The others must keep building blocks, and no validator may be slashed.
+network: network.yaml
+timeline:
+  - {at: next epoch, for: 3 epochs, clock: {pick: f, offset: +8s}, name: skew}
+define:
+  heads: [synced, {agree: head}, layers_agree]
+  healthy: [up, heads, connected, {progress: height}]
+  safe: [no_crash, {no_conflict: finalized}, {never_back: finalized}, {is: slashed == 0, of: cl}]
+expect:
+  - {before: faults, within: 8 epochs, that: [healthy, {is: finalized >= 2, of: cl}]}
+  # The skewed participant's slots may be missed: a quarter on average, and rarely more than 10 of 16 (63%).
+  - {during: skew, that: {missed_slots: {at_most: 63%, over: 2 epochs, but: skew}}, name: blocks}
+  - {after: skew, within: 3 epochs, that: heads, name: heads}
+  - {after: skew, within: 5 epochs, that: fresh_final, name: finality}
+  - {after: skew, within: 5 epochs, that: [healthy, proposed, prefix_intact], name: participation}
+  - {always: safe, name: safety}
+# Intended blind spots: see README.md.

@@ -1,0 +1,20 @@
+seatrial: 1
+name: ethereum-minority-offline
+about: Kill one of four participants for four epochs. The others must keep finalizing, and the participant must catch up.
+network: network.yaml
+timeline:
+  - {at: next epoch + 2 slots, for: 4 epochs, kill: {pick: f}, name: crash}
+define:
+  heads: [synced, {agree: head}, layers_agree]
+  healthy: [up, heads, connected, {progress: height}]
+  safe: [no_crash, {no_conflict: finalized}, {never_back: finalized}, {is: slashed == 0, of: cl}]
+expect:
+  - {before: faults, within: 8 epochs, that: [healthy, {is: finalized >= 2, of: cl}]}
+  - {during: crash, that: {is: finality_age < 3 epochs, of: cl}, name: still-final}
+  # A quarter of the slots is missed on average, and rarely more than 10 of 16 (63%).
+  - {during: crash, that: {missed_slots: {at_most: 63%, over: 2 epochs}}, name: blocks}
+  - {after: crash, within: 3 epochs, that: heads, name: heads}
+  - {after: crash, within: 5 epochs, that: fresh_final, name: finality}
+  - {after: crash, within: 5 epochs, that: [healthy, proposed, prefix_intact], name: participation}
+  - {always: safe, name: safety}
+# Intended blind spots: see README.md.

@@ -1,0 +1,21 @@
+seatrial: 1
+name: ethereum-third-offline
+about: Kill more than a third of the stake for three epochs. Finality must stall while blocks continue, and resume afterwards.
+network: network.yaml
+limits: {lose_quorum: true}
+timeline:
+  - {at: next epoch + 2 slots, for: 3 epochs, kill: {pick: f+1}, name: crash}
+define:
+  heads: [synced, {agree: head}, layers_agree]
+  healthy: [up, heads, connected, {progress: height}]
+  safe: [no_crash, {no_conflict: finalized}, {never_back: finalized}, {is: slashed == 0, of: cl}]
+expect:
+  - {before: faults, within: 8 epochs, that: [healthy, {is: finalized >= 2, of: cl}]}
+  - {during: crash, within: 1 epoch, that: {stalled: {fact: finalized, of: cl, interval: 1 epoch}}, name: no-finality}
+  # Half of the slots are missed on average, and rarely more than 14 of 16 (88%).
+  - {during: crash, that: {missed_slots: {at_most: 88%, over: 2 epochs}}, name: blocks}
+  - {after: crash, within: 3 epochs, that: heads, name: heads}
+  - {after: crash, within: 5 epochs, that: fresh_final, name: finality}
+  - {after: crash, within: 5 epochs, that: [healthy, proposed, prefix_intact], name: participation}
+  - {always: safe, name: safety}
+# Intended blind spots: see README.md.

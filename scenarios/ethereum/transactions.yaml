@@ -1,0 +1,24 @@
+seatrial: 1
+name: ethereum-transactions
+about: Send transactions while an execution client restarts and the participants are partitioned. Each acknowledged transaction must be in the chain exactly once.
+network: network.yaml
+workload:
+  send: {program: [python3, ../geth/raw_client.py, $data/account.json, $data/password]}
+  find: {rpc: eth_getBlockByNumber, params: [0x$height, true], ports: {http: 8545}, coded: hex, behind: 2, value: $key, at: el, within: 3 epochs}
+  to: el
+  rate: 1/s
+timeline:
+  - {at: next epoch, for: 4 slots, kill: {of: el, pick: 1, signal: term}, name: stop}
+  - {at: end of stop + 12 slots, for: 1 epoch, partition: halves, name: split}
+define:
+  heads: [synced, {agree: head}, layers_agree]
+  healthy: [up, heads, connected, {progress: height}]
+  safe: [no_crash, {no_conflict: finalized}, {never_back: finalized}, {is: slashed == 0, of: cl}]
+expect:
+  - {before: faults, within: 8 epochs, that: [healthy, {is: finalized >= 2, of: cl}]}
+  - {after: faults, within: 3 epochs, that: heads, name: heads}
+  - {after: faults, within: 6 epochs, that: fresh_final, name: finality}
+  - {after: faults, within: 6 epochs, that: [healthy, proposed, prefix_intact], name: participation}
+  - {always: safe, name: safety}
+  - {always: [nothing_lost, nothing_twice], name: transactions}
+# Intended blind spots: see README.md.

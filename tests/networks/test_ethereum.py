@@ -1,0 +1,89 @@
+"""The Ethereum scenarios. CI has no Prysm, so it plans them, and judges journals of real nodes."""
+
+import json
+import runpy
+import tarfile
+from collections import Counter
+from pathlib import Path
+
+import pytest
+from eth_keys.datatypes import PrivateKey
+
+from runner.campaigns.gate.gate_file import read_gate
+from runner.cli.main import main
+from runner.networks.base import describe_nodes
+from runner.plan import planner
+from runner.scenario import load
+from tests.system.conftest import ROOT
+
+pytestmark = pytest.mark.quick
+EXAMPLE = ROOT / "scenarios" / "ethereum"
+KEYS = runpy.run_path(str(EXAMPLE / "keys.py"))
+STEADY_AT_S = 140
+FIRST_FAULTS = {
+    "halves": [[3, 3], [3, 3]],
+    "minority-offline": [[3]],
+    "third-offline": [[3, 3]],
+    "clock-skew": [[3]],
+    "execution-restart": [[1]],
+    "full-restart": [[3, 3, 3, 3]],
+    "transactions": [[1]],
+}
+"""For each side of the first fault, or for its targets: the number of clients of each participant."""
+RECORDED = {"halves": {"heads": 59.8, "finality": 128.3}}
+"""Recovery times in seconds, as an independent poller measured them during the recorded runs."""
+TWO_SAMPLES_S = 1.0
+
+
+@pytest.mark.parametrize("name", FIRST_FAULTS)
+def test_plan(name):
+    loaded = load(EXAMPLE / f"{name}.yaml")
+    assert loaded.problems == []
+    scenario = loaded.scenario
+    plan, step = planner.make(scenario, describe_nodes(scenario.network), 1), scenario.timeline[0].name
+    chosen = planner.activate(plan, step, planner.opens_at(plan, step, -STEADY_AT_S)).trials[0].chosen
+    sides = [side for side in chosen.sides.values() if side] or [chosen.targets]
+    assert [list(Counter(node[-1] for node in side).values()) for side in sides] == FIRST_FAULTS[name]
+
+
+@pytest.mark.timeout(300)
+@pytest.mark.parametrize("name", RECORDED)
+def test_a_recorded_run_holds_and_agrees_with_the_poller(name, tmp_path, capsys):
+    with tarfile.open(Path(__file__).with_name("ethereum_runs.tar.xz")) as archive:
+        archive.extractall(tmp_path, filter="data")
+    with pytest.raises(SystemExit) as ended:
+        main(["judge", str(tmp_path / name), "--json"])
+    verdict = json.loads(capsys.readouterr().out)
+    assert ended.value.code == 0, verdict["reasons"]
+    assert not verdict.get("incidents")
+    times = {e["name"]: e["recovery_s"] for e in verdict["expectations"] if e["name"] in RECORDED[name]}
+    assert times == pytest.approx(RECORDED[name], abs=TWO_SAMPLES_S)
+
+
+def test_the_gate_runs_each_scenario_twice():
+    gate = read_gate(EXAMPLE / "launch.yaml").gate
+    assert {Path(series.file).stem: series.times for series in gate.series} == dict.fromkeys(FIRST_FAULTS, 2)
+
+
+def test_the_network_file_is_short():
+    assert len((EXAMPLE / "network.yaml").read_text().splitlines()) <= 40
+
+
+def test_a_node_key_belongs_to_its_public_key(tmp_path):
+    public = KEYS["new_node_key"](tmp_path / "node.key")
+    assert PrivateKey(bytes.fromhex((tmp_path / "node.key").read_text())).public_key.to_bytes() == public
+
+
+def test_a_peer_id_is_the_one_that_prysm_reported():
+    x = "cbb725744cc1576302a305bd94fecc3fb1b45d4282912e1c4e179167dec67805"
+    y = "eb6390ae3cf148311522f171c6290fa276e93e80e91f2d7f5acb966cbb647594"
+    assert KEYS["peer_id"](bytes.fromhex(x + y)) == "16Uiu2HAm98ticArjGAep6eHWaeVdUZHZV5gQyVdj51d9BHc2xv9z"
+
+
+def test_every_account_is_funded(tmp_path):
+    for address in ("aa", "bb"):
+        (tmp_path / "data" / address).mkdir(parents=True)
+        (tmp_path / "data" / address / "account.json").write_text(json.dumps({"address": address}))
+    KEYS["fund_accounts"](tmp_path)
+    accounts = json.loads((tmp_path / "funded.json").read_text())["alloc"]
+    assert {address for address, account in accounts.items() if int(account["balance"], 16)} == {"aa", "bb"}
