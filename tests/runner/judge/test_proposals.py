@@ -57,8 +57,9 @@ def test_missed_slots_after_a_fault_ignores_the_slots_before_its_end(until, resu
 
 
 def test_unobserved_slots_are_neither_filled_nor_missed():
-    devnet = Devnet(silent=lambda node, t: 49.9 < t < 52, filled=lambda node, t, slot: slot != slot_at(48))
+    devnet = Devnet(head_at=lambda node, t: 49.0 if 50 <= t < 52 else t)
     assert devnet.result(always=missed(0)) == "unknown"
+    assert devnet.result(always=missed(1)) == "held"
 
 
 def test_missed_slots_is_unknown_in_a_window_shorter_than_its_period():
