@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
@@ -12,10 +13,13 @@ from runner.networks.description import Ready
 from runner.networks.docker import discovery
 from runner.networks.docker.engine import Container
 from runner.networks.readiness import unready
+from runner.plan.planner import make
+from runner.plan.render.estimate import estimate
 from runner.scenario import load
 from tests.builders.enclaves import participants, service
 
 BEACONS = ["teku", "prysm", "lighthouse", "lighthouse"]
+SHIPPED = Path(__file__).resolve().parents[3] / "scenarios" / "ethereum"
 API = {"http": "/", "ports": {"http": 5052}, "facts": {"height": "slot"}}
 
 
@@ -101,3 +105,13 @@ def test_a_readiness_check_uses_each_nodes_own_port(port, waiting):
 def test_a_mistake_gets_one_error_with_a_remedy(changes, hint):
     (problem,) = loaded(**changes).problems
     assert hint in str(problem)
+
+
+@pytest.mark.parametrize(
+    "name", sorted(p.name for p in SHIPPED.glob("*.yaml") if "\ntimeline:" in p.read_text())
+)
+def test_an_ethereum_scenario_needs_only_another_network_file(name):
+    survey = survey_of(participants("devnet", BEACONS))
+    result = load(SHIPPED / name, network=SHIPPED / "kurtosis.yaml", survey=survey)
+    nodes = nodes_of(result)
+    assert estimate(make(result.scenario, nodes, 1)).plan.open_steps == ()
