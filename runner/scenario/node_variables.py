@@ -9,15 +9,17 @@ from functools import partial
 
 from faults.fault import ChoiceError, Pool, Undecided
 from faults.select import select
-from runner.networks import arithmetic
+from runner.networks import arithmetic, topology
 from runner.networks.base import describe_nodes
 from runner.networks.command_variables import UnknownVariable, differs_by_node, listed_nodes, node_variables
 from runner.scenario.groups import ParsedGroup
 from runner.scenario.model import Group, Network
 from runner.scenario.parse_context import Context
-from runner.scenario.problems import Loc
+from runner.scenario.problems import Loc, nearest_or_all
 
-_TOKEN = re.compile(rf"\$\$|{arithmetic.EXPRESSION}|\$(?P<name>[a-z][a-z0-9_-]*)(?P<part>\.[a-z])?")
+_TOKEN = re.compile(
+    rf"\$\$|{arithmetic.EXPRESSION}|\$(?P<name>[a-z][a-z0-9_-]*)(?:\.(?P<part>[a-z][a-z0-9_]*))?"
+)
 
 
 def check_node_variables(network: Network, groups: Sequence[ParsedGroup], context: Context) -> None:
@@ -29,9 +31,11 @@ def check_node_variables(network: Network, groups: Sequence[ParsedGroup], contex
         node.name: node_variables(node, run="", data="", ports=made[node.name].ports, saved=saved)
         for node in pool.nodes
     }
+    for name, values in everyone.items():
+        values |= dict.fromkeys([*made[name].lists, *([topology.VARIABLE] if network.topology else [])], "")
     for parsed, group in zip(groups, network.groups, strict=True):
         for key, text in _texts(group):
-            problems = (_problem(text, group, everyone[name], pool) for name in group.members)
+            problems = (_problem(text, group, everyone[name], everyone, pool) for name in group.members)
             if problem := next(filter(None, problems), None):
                 context.report.add((*parsed.loc, *key), problem)
         for key, problem in _list_problems(group, everyone, pool):
@@ -43,7 +47,9 @@ def _texts(group: Group) -> Iterator[tuple[Loc, str]]:
     yield from ((("env", name), text) for name, text in group.env.items() if "$" in text)
 
 
-def _problem(text: str, group: Group, values: Mapping[str, str], pool: Pool) -> str | None:
+def _problem(
+    text: str, group: Group, values: Mapping[str, str], everyone: Mapping[str, Mapping[str, str]], pool: Pool
+) -> str | None:
     for match in _TOKEN.finditer(text):
         tree, name = arithmetic.parse(match["arithmetic"] or ""), match["name"]
         if tree is not None:
@@ -58,6 +64,9 @@ def _problem(text: str, group: Group, values: Mapping[str, str], pool: Pool) -> 
             return f"'${name}' is a group: name a variable of the partner, such as ${name}.address"
         elif name in pool.participants.layers and f"{name}." not in values:
             return f"{values['name']} has no single partner in '{name}': use 'lists', or a node's name"
+        elif name in pool.participants.layers and match["part"] not in everyone[values[f"{name}."]]:
+            known = [f"${name}.{key}" for key in everyone[values[f"{name}."]] if not key.endswith(".")]
+            return f"unknown variable '{match[0]}'{nearest_or_all(match[0], known)}"
         elif name == "participant" and pool.participants.declared:
             return f"{values['name']} belongs to no participant: add '{group.name}' to 'participants'"
     return None

@@ -68,6 +68,7 @@ def test_other_drivers_pair_nodes_by_position(settings, group):
         ({"el": "stake: 2", "vc": "stake: 3"}, 4),
         ({"el": "helper: true"}, 4),
         ({"cl": "env: {A: $el}"}, 7),
+        ({"cl": "env: {A: $el.adress}"}, 7),
         ({"cl": "env: {A: $(4/(participant-1))}"}, 7),
         ({"cl": "env: {A: $(4*name)}"}, 7),
         ({"cl": "env: {A: $(4*participnat)}"}, 7),
