@@ -184,6 +184,20 @@ def progress_limits(that: That, view: View, tolerate_s: float) -> tuple[Progress
     return tuple(dict.fromkeys(limit for limit in found if limit))
 
 
+def progress_due(that: That, view: View, tolerate_s: float) -> dict[str, float]:
+    """Return the targets of a required ``progress`` that have not risen since a restart.
+
+    Each has the time from which that is a violation.
+    """
+    due: dict[str, float] = {}
+    for leaf in conjuncts(that):
+        if isinstance(leaf, Named) and isinstance(check := leaf.predicate, Progress):
+            for part in _parts(view, check, check.needs()):
+                for node, t in check.due_after_restarts(part.view, tolerate_s):
+                    due[node] = max(t, due.get(node, t))
+    return due
+
+
 def progress_fact(that: That) -> str:
     """Return the fact of a ``progress`` that is checked at every sample; empty for other expressions."""
     predicate = that.predicate if isinstance(that, Named) else None

@@ -7,13 +7,13 @@ once per sample.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from math import inf
 from typing import Any, Literal
 
 from faults.node_pool import Adjacency, ChoiceError
-from runner.judge.expressions import evaluate, facts_needing_interval, patterns, random_facts
+from runner.judge.expressions import evaluate, facts_needing_interval, patterns, progress_due, random_facts
 from runner.judge.judge import view_of
 from runner.judge.live_recovery import NOTHING_SEEN, SLACK_S, LiveRecovery
 from runner.judge.other_faults import EDGE_S, other_faults
@@ -302,9 +302,23 @@ class LiveJudge:
 
     @property
     def awaits_progress(self) -> bool:
-        """Whether the run must continue because a recovery needs more blocks, or may be relapsing."""
+        """Whether the run must continue because a recovery needs more blocks, or may be relapsing.
+
+        Under ``always``, it must also continue until a node that came back stuck would violate ``progress``.
+        """
         now = self.history.snapshot
-        return now is not None and any(one.is_undecided(now.t) for one in self._recoveries.values())
+        if now is None:
+            return False
+        if any(one.is_undecided(now.t) for one in self._recoveries.values()):
+            return True
+        return any(not exceeds_resolution(now.t - t, self.history.memory.sample_s) for t in self._due(now))
+
+    def _due(self, now: Snapshot) -> Iterator[float]:
+        """Yield the times from which a halt of each restarted node would violate an ``always``."""
+        view = view_of(self.history, now, phase="always", since=0.0, begun=0.0, units=self._units)
+        for one in (e for e in self._scenario.expect if e.phase == "always" and self.history.memory.down):
+            tolerate_s = one.tolerate.seconds(self._units) if one.tolerate else 0.0
+            yield from progress_due(one.that, view, tolerate_s).values()
 
     @property
     def awaits_start(self) -> bool:

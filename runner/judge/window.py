@@ -20,6 +20,7 @@ from runner.judge.expressions import (
     is_clean,
     is_cumulative,
     is_irreversible,
+    progress_due,
     progress_limits,
     required_nodes,
 )
@@ -113,6 +114,8 @@ class Window:
         self.slow_starts: dict[str, float] = {}
         """Node → the longest extended start-up grace that it had used in this window, in seconds."""
         self.progress_limits: tuple[ProgressLimit, ...] = ()
+        self.restarted_late: list[str] = []
+        """The nodes that restarted too shortly before the end of an ``always`` window to show a halt."""
         self.finished = False
         self.end = max((end for _, end in frame.spans), default=frame.opens)
         """The time of the last sample that counts, unless a hold is extended."""
@@ -243,6 +246,9 @@ class Window:
         if not self._timing_only:
             self.progress_limits = progress_limits(self.expectation.that, view, self.frame.tolerate_s)
             self._note_unseen_nodes(view)
+        if self.phase == "always" and view.memory.down:
+            due = progress_due(self.expectation.that, view, self.frame.tolerate_s)
+            self.restarted_late = [node for node, t in due.items() if t > view.now.t]
         for track in self._sampled:
             if self.phase == "after" and track.is_irreversible:
                 self._count_last_events(track, view)

@@ -44,6 +44,10 @@ def resolve(window: Window) -> Resolution:
         caveats.append(text)
     if window.phase == "always" and found.answer is Answer.HELD and (starting := _still_starting(window)):
         caveats.append(f"the run ended during the start-up grace of {names(starting)}")
+    if window.restarted_late and found.answer is Answer.HELD:
+        caveats.append(
+            f"the run ended too soon after the restart of {names(window.restarted_late)} to show a halt"
+        )
     if window.slow_starts and found.answer is Answer.HELD:
         caveats.append(
             f"'ready.within' excused missing responses of {names(list(window.slow_starts))} for up to "

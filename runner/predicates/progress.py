@@ -19,6 +19,8 @@ from runner.predicates.visibility import resolution_s
 from runner.records.progress_limit import ProgressLimit
 
 if TYPE_CHECKING:
+    from collections.abc import Iterator
+
     from runner.predicates.time_series import Series
     from runner.predicates.view import View
 
@@ -174,6 +176,18 @@ class Progress(IntervalPredicate, name="progress", short="fact"):
         if timing.possible_gap_s > pause_s:  # A longer pause is a coverage gap, and a brief one is excused.
             allowance_s = max(allowance_s, resolution_s(view.sample_s))
         return ProgressLimit(self.fact, timing.interval_s, pause_s + allowance_s)
+
+    def due_after_restarts(self, view: View, allowance_s: float) -> Iterator[tuple[str, float]]:
+        """Yield each target that has not risen since it came back, with the end of its allowed pause."""
+        limit, series = self.limit(view, allowance_s), view.memory.series(self.fact)
+        # A change in the node's first reports is its catch-up or its rollback, not progress.
+        settle_s = resolution_s(view.sample_s) + view.memory.visibility.poll_interval_s(self.fact)
+        for node in self.judged(view):
+            spans = view.memory.down.get(node)
+            if not (limit and spans and node in series) or (back := spans[-1][1]) is None:
+                continue
+            if series[node].unchanged_since() <= back + settle_s:
+                yield node, back + limit.longest_halt_s
 
     def _rises(self, view: View, timing: Timing, speed: float) -> dict[str, Rise | None]:
         """Measure the fact's increase per target. Without a deadline, skip recently restarted nodes."""

@@ -4,6 +4,7 @@ from dataclasses import dataclass
 
 import pytest
 
+from faults.fields import Duration
 from runner.judge.judge import judge
 from runner.judge.live import LiveJudge
 from runner.judge.state.excused_downtime import slow_starts
@@ -155,3 +156,41 @@ def test_a_slow_start_within_the_limit_need_not_serve_reads(ready, expected):
     header, *events = restart(ready=ready).events()
     life = [event for event in events if event["event"] in ("exited", "down", "started")]
     assert list(slow_starts(header, life, {"n1": [0.9, ready]})) == expected
+
+
+def stuck_after_restart(until):
+    def facts(t, node):
+        return healthy(t) if node != "n1" or t <= 10 else "refused" if t < 13 else healthy(13)
+
+    return Journal(World(N, facts), until=until).kill(10, 12, ["n1"])
+
+
+@pytest.mark.parametrize("options", [{}, {"tolerate": Duration(6)}])
+def test_a_live_run_lasts_until_a_node_that_came_back_stuck_violates_progress(options):
+    progress = {"progress": {"fact": "height", "interval": "1s"}}
+    watch = LiveJudge(scenario(expect("always", progress, **options)))
+    for event in stuck_after_restart(60).events():
+        watch.feed(event)
+        if (
+            event["event"] == "sample"
+            and event["t"] > 12
+            and not (watch.awaits_start or watch.awaits_progress)
+        ):
+            break
+    assert event["t"] < 30
+    assert result(stuck_after_restart(event["t"]), progress, **options).verdict == "violated"
+
+
+def test_a_run_that_ends_right_after_a_restart_names_the_node_whose_progress_it_did_not_check():
+    found = result(stuck_after_restart(15), {"progress": {"fact": "height", "interval": "1s"}})
+    assert found.verdict == "held"
+    assert any("n1" in caveat for caveat in found.caveats)
+
+
+def test_a_live_run_does_not_wait_for_a_restarted_node_that_has_made_progress():
+    watch = LiveJudge(scenario(expect("always", {"progress": {"fact": "height", "interval": "60s"}})))
+    waits = {}
+    for event in restart(responds=13, ready=13, until=30).events():
+        watch.feed(event)
+        waits[event["t"]] = watch.awaits_progress
+    assert (waits[14.0], waits[20.0]) == (True, False)
