@@ -1,6 +1,6 @@
 seatrial: 1
 name: ethereum-execution-restart
-about: Stop only the execution client of one participant for an epoch. Its beacon node must notice, and both must catch up.
+about: Stop only the execution client of one participant for an epoch. The others must keep building blocks, and the participant must catch up.
 network: network.yaml
 timeline:
   - {at: next epoch, for: 1 epoch, kill: {of: el, pick: 1, signal: term}, name: stop}
@@ -10,7 +10,7 @@ define:
   safe: [no_crash, {no_conflict: finalized}, {never_back: finalized}, {is: slashed == 0, of: cl}]
 expect:
   - {before: faults, within: 8 epochs, that: [healthy, {is: finalized >= 2, of: cl}]}
-  - {during: stop, within: 4 slots, that: {is: offline, of: cl, share: exactly 1}, name: noticed}
+  - {during: stop, that: {progress: {fact: height, of: el, but: stop, gain: 2}}, name: blocks}
   - {after: stop, within: 3 epochs, that: heads, name: heads}
   - {after: stop, within: 5 epochs, that: fresh_final, name: finality}
   - {after: stop, within: 5 epochs, that: [healthy, proposed, prefix_intact], name: participation}
