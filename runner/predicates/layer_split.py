@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
 from typing import NamedTuple, TypeVar
 
@@ -24,6 +24,13 @@ class Part(NamedTuple):
     """The targets whose outcomes count. Default: all."""
     but: tuple[str, ...] = ()
     """Nodes that connect the layer's nodes, but are examined in another part."""
+    lacks: str = ""
+    """A fact that the nodes in ``only`` do not report, so that there is nothing to examine."""
+
+
+def worst(outcomes: Iterable[NodeEvidence]) -> NodeEvidence:
+    """Return the outcome that is farthest from a match."""
+    return min(outcomes, key=lambda one: _WORST_FIRST.index(one[0]))
 
 
 def exempt_nodes(view: View, needs: Needs) -> frozenset[str]:
@@ -52,8 +59,21 @@ def split(view: View, targets: Targets, needs: Needs, *, also_whole: bool = Fals
     loose = () if fact else tuple(node for node in chosen if not layers.of(node).layer)
     parts = [Part(view.within(name, without=exempt), name, but=loose) for name in names]
     if not parts or (also_whole and len(parts) > 1):
-        return [*parts, Part(rest)]
-    return [*parts, Part(rest, only=frozenset(loose))] if loose else parts
+        parts.append(Part(rest))
+    elif loose:
+        parts.append(Part(rest, only=frozenset(loose)))
+    if alone := _named_alone(view, targets, exempt):
+        parts.append(Part(view, only=alone, lacks=fact))
+    return parts
+
+
+def _named_alone(view: View, targets: Targets, exempt: frozenset[str]) -> frozenset[str]:
+    """Return the exempt clients that ``of`` names without a partner that could be checked for them."""
+    if targets.of is None or not exempt:
+        return frozenset()
+    named = set(view.targets(targets.model_copy(update={"but": None}))) - exempt
+    clients = exempt.intersection(view.targets(targets))
+    return frozenset(node for node in clients if named.isdisjoint(view.memory.layers.partners(node)))
 
 
 def examine(
@@ -62,8 +82,14 @@ def examine(
     """Collect a check's evidence in each part, and merge it. ``share`` still counts all targets."""
     if len(parts) == 1 and not parts[0].but:
         return collect(parts[0].view, check)
-    found = []
+    found: list[tuple[str, Evidence, Needs]] = []
     for part in parts:
+        if part.lacks:
+            lacking = {
+                n: part.view.lacks(n, part.lacks) for n in sorted(part.only or ()) if part.view.is_running(n)
+            }
+            found.append(("", Evidence(nodes=lacking, share=vars(check)["share"]), found[0][2]))
+            continue
         own = check.model_copy(update={"but": (*(check.but or ()), *part.but)}) if part.but else check
         evidence, needs = collect(part.view, own)
         if evidence.nodes is not None:
@@ -87,12 +113,15 @@ def _merge(by_layer: Sequence[tuple[str, Evidence]]) -> Evidence:
     nodes: dict[str, NodeEvidence] = {}
     for part in parts:
         for node, seen in (part.nodes or {}).items():
-            nodes[node] = min(nodes.get(node, seen), seen, key=lambda one: _WORST_FIRST.index(one[0]))
+            nodes[node] = worst((nodes.get(node, seen), seen))
     failing = [(layer, part) for layer, part in by_layer if _has(part, Observed.MISMATCH)]
     farthest = max(parts, key=lambda part: part.distance or 0.0)
+    is_one = len({layer for layer, _ in by_layer if layer}) < 2
     summaries = {part.summary for part in parts if part.summary}
     return Evidence(
-        summary=f"{summaries.pop()} in each layer" if len(summaries) == 1 else _texts(by_layer, "summary"),
+        summary=summaries.pop() + ("" if is_one else " in each layer")
+        if len(summaries) == 1
+        else _texts(by_layer, "summary"),
         counterexample=_texts(by_layer, "counterexample"),
         coverage=tuple(item for part in parts for item in part.coverage),
         gaps=tuple(gap for part in parts for gap in part.gaps),

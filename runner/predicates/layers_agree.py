@@ -10,6 +10,7 @@ from pydantic import Field
 from runner.predicates import observations
 from runner.predicates.evidence import Evidence, Needs, NodeEvidence, Observed
 from runner.predicates.hashes import canonical
+from runner.predicates.layer_split import worst
 from runner.predicates.node_predicate import NodePredicate
 from runner.predicates.slot_chain import HEAD, PARENT, SlotChains
 
@@ -25,7 +26,7 @@ class LayersAgree(NodePredicate, name="layers_agree"):
 
     The fact ``beacon_parent`` of the execution client (since Deneb) is compared with the ``parent`` of the
     beacon blocks. One client stands for its whole participant. A participant is exempt while a fault has
-    stopped one of the two.
+    stopped one of the two. ``share`` counts participants.
     """
 
     lag: Annotated[int, Field(ge=0)] = 1
@@ -53,8 +54,10 @@ class LayersAgree(NodePredicate, name="layers_agree"):
                 for execution in filter(view.is_running, executions):
                     outcome = self._compare(view, beacon, execution)
                     for node in (beacon, execution):
-                        if nodes.get(node, outcome)[0] is Observed.MATCH or node not in nodes:
-                            nodes[node] = outcome
+                        nodes[node] = worst((nodes.get(node, outcome), outcome))
+        if self.share != "all":  # A share counts participants.
+            pairs = view.roster.participants.split(nodes)
+            nodes = {clients[0]: worst(nodes[node] for node in clients) for clients in pairs}
         return Evidence(summary="both layers agree", nodes=nodes, share=self.share, remedy=REMEDY)
 
     def _compare(self, view: View, beacon: str, execution: str) -> NodeEvidence:

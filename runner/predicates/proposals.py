@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping, Sequence
 from itertools import accumulate
-from math import floor, isclose
+from math import ceil, floor, isclose
 from statistics import median_low
 from typing import TYPE_CHECKING, Annotated, Any, ClassVar
 
@@ -17,6 +17,7 @@ from runner.predicates.evidence import Evidence, Gap, Needs, NodeEvidence, Obser
 from runner.predicates.layers import SLOT
 from runner.predicates.node_predicate import NodePredicate
 from runner.predicates.slot_chain import HEAD, PARENT, PROPOSER, Period, SlotChains
+from runner.predicates.visibility import resolution_s
 
 if TYPE_CHECKING:
     from runner.predicates.view import View
@@ -101,11 +102,18 @@ class MissedSlots(SlotPredicate, name="missed_slots"):
         start = now - (slots + 3) * slot_s if view.phase in ("before", "trigger") else view.span_start
         nodes: dict[str, NodeEvidence] = {}
         most = 0
+        # A recovery excuses failures up to the resolution, but a missed slot is no artefact of sampling.
+        lasting = (
+            ceil((resolution_s(view.sample_s) + 2 * view.sample_s) / slot_s) if view.phase == "after" else 1
+        )
         for node, chains in _chains(view, self.judged(view)).items():
             period = chains.period(node, start, now, slot_s, slots)
             if period is None or view.fact(node, PARENT) is None:
                 nodes[node] = view.lacks(node, PARENT)
             else:
+                earlier = (chains.period(node, start, now, slot_s, slots, back) for back in range(1, lasting))
+                failed = [one for one in (period, *earlier) if one and one.missed > allowed]
+                period = failed[0] if failed else period
                 nodes[node], most = self._outcome(period, slots, allowed), max(most, period.missed)
         return Evidence(
             summary=f"{most} of the last {slots} slots were missed",

@@ -63,22 +63,23 @@ class SlotChains:
         return self._block(*point) if point else None
 
     def period(
-        self, node: str, start: float, now: float, slot_s: float, most: int | None = None
+        self, node: str, start: float, now: float, slot_s: float, most: int | None = None, back: int = 0
     ) -> Period | None:
         """Return the slots since the time ``start``, or the last ``most`` of them; None without a head.
 
         The age of the head gives the slots that have passed since, so a halted chain keeps missing slots. The
-        present slot is left out of the last ``most``, and otherwise until its block arrives.
+        present slot is left out of the last ``most``, and otherwise until its block arrives. The period ends
+        ``back`` slots earlier.
         """
         tip = self.tip(node)
         if tip is None:
             return None
         first = tip.slot + ceil((start - tip.seen) / slot_s)
-        last = tip.slot + floor((now - tip.seen) / slot_s) - 1
+        last = tip.slot + floor((now - tip.seen) / slot_s) - 1 - back
         first, last = (first, max(last, tip.slot)) if most is None else (max(first, last - most + 1), last)
         links = list(self.walk(node, first))
         missed = max(0, last - max(tip.slot, first - 1))
-        missed += sum(min(link.empty, link.block.slot - first) for link in links)
+        missed += sum(max(0, min(one.slot, last + 1) - max(one.slot - empty, first)) for one, empty in links)
         return Period(
             max(0, last - first + 1), missed, [one.block for one in links if one.block.slot <= last]
         )

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from itertools import combinations
+from math import inf
 from typing import Any
 
 from faults.fields import Targets, has_selector
@@ -15,9 +16,14 @@ from runner.networks.description import Network
 from runner.observers.expression_checks import problems
 from runner.observers.facts import json_paths
 from runner.plan.model import Plan
+from runner.predicates.block_interval import INTERVALS
 from runner.predicates.bounds import GRAPH_FACTS
-from runner.scenario.model import All, Is, Named, Not, That
+from runner.predicates.layers import SLOT, Layers
+from runner.predicates.proposals import MissedSlots, Proposed
+from runner.scenario.layers import declarations
+from runner.scenario.model import All, Expectation, Is, Named, Not, That
 from runner.scenario.observe import facts_of, points_in, queries_of
+from runner.scenario.windows import HOLD_S
 
 HASH_PREDICATES = frozenset({"no_conflict", "prefix_intact"})
 """Predicates that compare hashes at heights."""
@@ -60,7 +66,7 @@ def unobserved_fact_warnings(plan: Plan) -> Iterator[str]:
     known = _group_facts(plan.scenario.network)
     for expectation in plan.scenario.expect:
         for that in _leaves(expectation.that):
-            if why := _unobserved_reason(that, known):
+            if why := _unobserved_reason(that, known) or _impossible_reason(that, expectation, plan):
                 yield f"{expectation.name}: '{_text(that)}' cannot be evaluated: {why}"
 
 
@@ -135,6 +141,40 @@ def _unobserved_reason(that: Is | Named, known: list[_GroupFacts]) -> str:
             whom = "no node is" if unreported else f"the nodes of {', '.join(mute)} are not"
             return f"{whom} queried for '{name}'"
     return ""
+
+
+def _impossible_reason(that: Is | Named, expectation: Expectation, plan: Plan) -> str:
+    """Return why the targets, validators or window of a condition leave it without a result."""
+    subject: Any = that if isinstance(that, Is) else that.predicate
+    network = plan.scenario.network
+    fact = that.bound.fact if isinstance(that, Is) else getattr(subject, "fact", None)
+    mute = {k.group for k in _group_facts(network) if isinstance(fact, str) and not k.reports(fact)}
+    if (named := getattr(subject, "of", None)) and mute.issuperset(named):
+        return f"the nodes of {', '.join(named)} are not queried for '{fact}'"
+    if isinstance(subject, Proposed) and subject.validators and plan.participants.declared:
+        beacons = Layers(plan.nodes, declarations(network)).providers("parent")
+        count = plan.participants.count(
+            node.name for node in plan.nodes if node.name in beacons and not node.helper
+        )
+        if count != len(subject.validators):
+            return f"'validators' has {len(subject.validators)} items for {count} participants"
+    if isinstance(subject, MissedSlots):
+        over_s, window_s = subject.over.seconds(network.units), _window_s(expectation, plan)
+        if window_s <= over_s:
+            return f"'over' is {over_s:g} s, but the window lasts only about {window_s:g} s"
+    return ""
+
+
+def _window_s(expectation: Expectation, plan: Plan) -> float:
+    """Return the usual length of a window on a chain with slots; infinite if it is not known."""
+    units = plan.scenario.network.units
+    if expectation.phase == "after" and expectation.within:
+        usual_hold_s = max(HOLD_S, INTERVALS * units.get(SLOT, 0.0))
+        return expectation.within.seconds(units) + (
+            expectation.hold.seconds(units) if expectation.hold else usual_hold_s
+        )
+    own = (one for one in plan.trials if expectation.phase == "during" and one.step == expectation.of)
+    return max((inf if one.end_s is None else one.end_s - one.start_s for one in own), default=inf)
 
 
 def _narrows(targets: Any) -> bool:

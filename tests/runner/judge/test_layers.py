@@ -200,6 +200,26 @@ def test_a_client_without_the_fact_is_unknown_only_if_no_partner_is_a_target():
     assert Devnet().result(**AFTER, that={"is": "synced", "of": "vc"}) == "unknown"
 
 
+@pytest.mark.parametrize(("of", "result"), [(["vc3", "el1"], "unknown"), (["vc3", "el3"], "held")])
+def test_a_named_client_is_left_out_only_for_a_named_partner(of, result):
+    assert Devnet().result(**AFTER, that={"progress": {"fact": "height", "of": of}}) == result
+
+
+@pytest.mark.parametrize(
+    ("that", "reason"),
+    [
+        ({"agree": {"fact": "head", "of": "vc"}}, "the nodes of vc are not queried for 'head'"),
+        ({"proposed": {"validators": [4, 4]}}, "2 items for 4 participants"),
+        ({"missed_slots": {"at_most": 0, "over": "3 epochs"}}, "lasts only about 20 s"),
+    ],
+)
+def test_check_warns_about_a_condition_that_cannot_have_a_result(that, reason):
+    devnet = Devnet(until=6.0)
+    devnet.judged({"during": "fault", "that": that})
+    (warning,) = unobserved_fact_warnings(make(devnet.scenario, devnet.nodes, 1))
+    assert reason in warning
+
+
 def halves(journal):
     sides = [[n for n in journal.world.nodes if (n[-1] in "12") == first] for first in (True, False)]
     journal.split(START, 70.0, sides, "fault")

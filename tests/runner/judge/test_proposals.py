@@ -121,6 +121,17 @@ def test_a_client_that_never_responds_after_its_restart_does_not_agree(node):
     assert devnet.result(**AFTER, that="layers_agree") == "violated"
 
 
+@pytest.mark.parametrize(("share", "result"), [(3, "held"), (4, "violated")])
+def test_a_share_of_layers_agree_counts_participants(share, result):
+    devnet = Devnet(head_at=halted(["el3"], START), final_at=halted(["el3"], START))
+    assert devnet.result(**AFTER, that={"layers_agree": {"share": share}}) == result
+
+
+def test_a_missed_slot_is_a_relapse_however_short_the_period():
+    devnet = Devnet(filled=lambda node, t, slot: slot < slot_at(54) or slot % 3 != 1)
+    assert devnet.result(after="fault", within="20s", that=missed(0, "1 slot")) == "violated"
+
+
 def test_layers_agree_needs_participants():
     assert Devnet(participants=False).result(**AFTER, that="layers_agree") == "unknown"
 
