@@ -5,9 +5,10 @@ network: network.yaml
 timeline:
   - {at: next epoch, for: 1 epoch, kill: {of: el, pick: 1, signal: term}, name: stop}
 define:
+  unslashed: {is: slashed == 0, of: cl}
   heads: [synced, {agree: head}, layers_agree]
-  healthy: [up, heads, connected, {progress: height}]
-  safe: [no_crash, {no_conflict: finalized}, {never_back: finalized}, {is: slashed == 0, of: cl}]
+  healthy: [up, heads, connected, {progress: height}, unslashed]
+  safe: [no_crash, {no_conflict: finalized}, {never_back: finalized}]
 expect:
   - {before: faults, within: 8 epochs, that: [healthy, {is: finalized >= 2, of: cl}]}
   - {during: stop, that: {progress: {fact: height, of: el, but: stop, gain: 2}}, name: blocks}
@@ -15,4 +16,6 @@ expect:
   - {after: stop, within: 5 epochs, that: fresh_final, name: finality}
   - {after: stop, within: 5 epochs, that: [healthy, proposed, prefix_intact], name: participation}
   - {always: safe, name: safety}
+  # A starting beacon node may fail this query. A slashing lasts, so a gap does not hide it.
+  - {always: unslashed, missing: 10%, name: slashing}
 # Intended blind spots: see README.md.

@@ -5,9 +5,10 @@ network: network.yaml
 timeline:
   - {at: next epoch + 2 slots, for: 4 epochs, kill: {pick: f}, name: crash}
 define:
+  unslashed: {is: slashed == 0, of: cl}
   heads: [synced, {agree: head}, layers_agree]
-  healthy: [up, heads, connected, {progress: height}]
-  safe: [no_crash, {no_conflict: finalized}, {never_back: finalized}, {is: slashed == 0, of: cl}]
+  healthy: [up, heads, connected, {progress: height}, unslashed]
+  safe: [no_crash, {no_conflict: finalized}, {never_back: finalized}]
 expect:
   - {before: faults, within: 8 epochs, that: [healthy, {is: finalized >= 2, of: cl}]}
   - {during: crash, that: {is: finality_age < 3 epochs, of: cl}, name: still-final}
@@ -17,4 +18,6 @@ expect:
   - {after: crash, within: 5 epochs, that: fresh_final, name: finality}
   - {after: crash, within: 5 epochs, that: [healthy, proposed, prefix_intact], name: participation}
   - {always: safe, name: safety}
+  # A starting beacon node may fail this query. A slashing lasts, so a gap does not hide it.
+  - {always: unslashed, missing: 10%, name: slashing}
 # Intended blind spots: see README.md.

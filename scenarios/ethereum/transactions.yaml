@@ -11,14 +11,17 @@ timeline:
   - {at: next epoch, for: 4 slots, kill: {of: el, pick: 1, signal: term}, name: stop}
   - {at: end of stop + 12 slots, for: 1 epoch, partition: halves, name: split}
 define:
+  unslashed: {is: slashed == 0, of: cl}
   heads: [synced, {agree: head}, layers_agree]
-  healthy: [up, heads, connected, {progress: height}]
-  safe: [no_crash, {no_conflict: finalized}, {never_back: finalized}, {is: slashed == 0, of: cl}]
+  healthy: [up, heads, connected, {progress: height}, unslashed]
+  safe: [no_crash, {no_conflict: finalized}, {never_back: finalized}]
 expect:
   - {before: faults, within: 8 epochs, that: [healthy, {is: finalized >= 2, of: cl}]}
   - {after: faults, within: 3 epochs, that: heads, name: heads}
   - {after: faults, within: 6 epochs, that: fresh_final, name: finality}
   - {after: faults, within: 6 epochs, that: [healthy, proposed, prefix_intact], name: participation}
   - {always: safe, name: safety}
+  # A starting beacon node may fail this query. A slashing lasts, so a gap does not hide it.
+  - {always: unslashed, missing: 10%, name: slashing}
   - {always: [nothing_lost, nothing_twice], name: transactions}
 # Intended blind spots: see README.md.

@@ -30,9 +30,10 @@ FIRST_FAULTS = {
     "transactions": [[1]],
 }
 """For each side of the first fault, or for its targets: the number of clients of each participant."""
-RECORDED = {"halves": {"heads": 59.8, "finality": 128.3}}
+RECORDED = {"halves": {"heads": 59.8, "finality": 128.3}, "full-restart": {"heads": 20.0, "finality": 108.0}}
 """Recovery times in seconds, as an independent poller measured them during the recorded runs."""
-TWO_SAMPLES_S = 1.0
+TWO_SAMPLES_S = 2.0
+"""The presets read the finalized block once a second."""
 
 
 @pytest.mark.parametrize("name", FIRST_FAULTS)
@@ -51,8 +52,10 @@ def test_plan(name):
 def test_a_recorded_run_holds_and_agrees_with_the_poller(name, tmp_path, capsys):
     with tarfile.open(Path(__file__).with_name("ethereum_runs.tar.xz")) as archive:
         archive.extractall(tmp_path, filter="data")
+    # The recording of 'halves' is shorter than the shipped deadline.
+    shipped = [] if name == "halves" else ["--scenario", str(EXAMPLE / f"{name}.yaml")]
     with pytest.raises(SystemExit) as ended:
-        main(["judge", str(tmp_path / name), "--json"])
+        main(["judge", str(tmp_path / name), "--json", *shipped])
     verdict = json.loads(capsys.readouterr().out)
     assert ended.value.code == 0, verdict["reasons"]
     assert not verdict.get("incidents")
