@@ -24,6 +24,7 @@ ROOMS_OF_LONG_TESTS = frozenset(
 LIVE_FOLDERS = frozenset(["browser", "emulated", "uml"])
 
 HERE = Path(__file__).parent
+RECURSION_LIMIT = sys.getrecursionlimit()
 
 WITNESSES = {"nft": "nftables", "ip": "iproute2", "tc": "iproute2", "nsenter": "util-linux"}
 """Programs that look at the kernel from outside → Debian's package. Only tests need them."""
@@ -51,6 +52,11 @@ def pytest_configure(config: pytest.Config) -> None:
     chosen = config.option.markexpr or config.option.keyword
     if not chosen and config.args_source is pytest.Config.ArgsSource.TESTPATHS:
         config.option.markexpr = "not long"
+
+
+def pytest_collection_finish() -> None:
+    """Restore the recursion limit. Importing ``eth_account`` raises it until deep input crashes Python."""
+    sys.setrecursionlimit(RECURSION_LIMIT)
 
 
 @pytest.hookimpl(tryfirst=True)

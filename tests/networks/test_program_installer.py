@@ -70,7 +70,9 @@ def test_without_go_it_says_so(place):
 
 @pytest.mark.quick
 def test_example_hints_install_the_tested_programs_without_the_checkout():
-    networks = [yaml.safe_load(file.read_text()) for file in bundled_examples.root().glob("*/network.yaml")]
+    files = bundled_examples.root().glob("*/network.yaml")
+    # CI installs no Ethereum clients: it replays their recordings.
+    networks = [yaml.safe_load(file.read_text()) for file in files if file.parent.name != "ethereum"]
     hints = {name: hint for network in networks for name, hint in network.get("needs", {}).items()}
     assert {"cometbft", "etcd"} <= set(hints)
     for name, hint in hints.items():
