@@ -6,7 +6,7 @@ network:
   nodes: {count: 8, use: devnet, layer: 500ms}
 timeline:
   - {at: 2s, for: 12s, cut: {between: [n3, n4]}, flap: {every: 4s, for: 2s}, name: wire}
-  - {at: 2s, for: 12s, isolate: n5, flap: 4s, name: node}
+  - {at: 2s, for: 12s, isolate: n5, flap: {every: 6s, for: 4s}, name: node}  # longer than the nodes' 3 s timeout
 expect:
   - {before: faults, that: [connected, {agree: head}]}
   - {after: faults, within: 12s, hold: 3s, that: [connected, degree_recovers, {agree: head}, {progress: finalized}]}
