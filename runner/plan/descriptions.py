@@ -222,10 +222,10 @@ def describe_modifiers(step: Step) -> list[str]:
 
 def format_sizes(members: Sequence[frozenset[str]], size_of: Callable[[frozenset[str]], int] = len) -> str:
     """Format component sizes, collapsing repeats: ``5, 4`` or ``96, 4×1`` (four single nodes)."""
-    told: list[list[int]] = []
+    counts: list[list[int]] = []
     for one in members:
-        if told and told[-1][0] == size_of(one):
-            told[-1][1] += 1
+        if counts and counts[-1][0] == size_of(one):
+            counts[-1][1] += 1
         else:
-            told.append([size_of(one), 1])
-    return ", ".join(f"{n}×{size}" if n > 2 else ", ".join([str(size)] * n) for size, n in told) or "none"
+            counts.append([size_of(one), 1])
+    return ", ".join(f"{n}×{size}" if n > 2 else ", ".join([str(size)] * n) for size, n in counts) or "none"

@@ -58,7 +58,7 @@ def _problem(
             except (ValueError, KeyError) as error:
                 reason = f"it has no numeric variable {error}" if isinstance(error, KeyError) else error
                 return f"cannot compute '{match[0]}' for {values['name']}: {reason}"
-        elif name in values or name in group.lists or name in pool.participants.nodes:
+        elif name in values or name in pool.participants.nodes:
             continue
         elif name in pool.participants.layers and not match["part"]:
             return f"'${name}' is a group: name a variable of the partner, such as ${name}.address"

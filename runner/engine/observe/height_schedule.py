@@ -108,7 +108,7 @@ class HeightSchedule:
             if chain.lookup is not chain.spare and control is None and (chain.spare or reread is None):
                 free.add(node)
         if free:
-            told = {node: self._records[node].hashes.get(fact, {}) for node in free}
-            chosen = common.choose(tips, told, busy=tips.keys() - free)
+            reported = {node: self._records[node].hashes.get(fact, {}) for node in free}
+            chosen = common.choose(tips, reported, busy=tips.keys() - free)
             for node in sorted(free):
                 yield chains[node].lookup, chosen.get(node, chains[node].idle_height())

@@ -273,8 +273,8 @@ def _merge_phases(found: Sequence[PlannedPhase], plan: Plan) -> Iterator[tuple[P
         yield last
 
 
-def _display_key(phase: PlannedPhase, unwell: list[str]) -> tuple[object, ...]:
-    return phase.active, phase.components, phase.votes, unwell
+def _display_key(phase: PlannedPhase, conditions: list[str]) -> tuple[object, ...]:
+    return phase.active, phase.components, phase.votes, conditions
 
 
 def _quorum(phase: PlannedPhase, plan: Plan) -> str:
