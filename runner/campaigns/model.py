@@ -11,6 +11,7 @@ from typing import Literal
 
 from runner.campaigns.trial_identity import Identity
 from runner.records.blind_spots import BlindSpot, Incident
+from runner.records.containers import ContainerFailure
 
 Outcome = Literal["held", "violated", "inconclusive"]
 
@@ -166,6 +167,8 @@ class Result:
     covered: tuple[str, ...] = field(default=(), compare=False)
     """The defects that the trial would have caught at any node and time."""
     incidents: tuple[Incident, ...] = field(default=(), compare=False)
+    containers: tuple[ContainerFailure, ...] = field(default=(), compare=False)
+    """The unexcused failures of the deployment's containers that are not nodes."""
 
     @property
     def counts(self) -> bool:

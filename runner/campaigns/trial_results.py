@@ -14,9 +14,11 @@ from typing import Any, get_args
 from runner.campaigns.gate.never_rule import examine, stored_scenario
 from runner.campaigns.model import GateTrial, Outcome, Recovery, Result
 from runner.input_files import read_bytes, read_json
+from runner.judge.containers import container_failures, unexcused
 from runner.judge.judge import judge
 from runner.records.blind_spots import covered
 from runner.records.compression import open_content
+from runner.records.containers import ContainerFailure
 from runner.records.earlier_wording import end_cause
 from runner.records.exit_codes import ABORTED
 from runner.records.journal import JournalError, Reader
@@ -24,6 +26,7 @@ from runner.records.run_directory import RunDirectory
 from runner.records.verdict import Verdict, VerdictError
 
 _MILESTONE = re.compile(rb'"event": ?"(steady|end)"')
+_CONTAINER_OR_STEADY = re.compile(rb'"event": ?"(container|steady)')
 
 
 def read_result(trial: GateTrial, folder: Path, *, never: Sequence[str] = (), message: str = "") -> Result:
@@ -34,7 +37,7 @@ def read_result(trial: GateTrial, folder: Path, *, never: Sequence[str] = (), me
         verdict = _verdict(directory)
     except (OSError, ValueError) as error:
         reasons = (message or f"the trial produced no verdict ({error})",)
-        lost = Result(trial, folder.name, "inconclusive", ABORTED, reasons)
+        lost = Result(trial, folder.name, "inconclusive", ABORTED, reasons, containers=_containers(directory))
         crashed = "no_crash" in never and directory.has_journal and _may_have_crashed(directory, cause)
         return replace(lost, unchecked=tuple(never), began=began, may_have_crashed=crashed)
     broken, unchecked = examine(directory, verdict, never, complete=ended in ("plan", "end"))
@@ -65,6 +68,7 @@ def read_result(trial: GateTrial, folder: Path, *, never: Sequence[str] = (), me
         blind_spots=verdict.blind_spots if verdict.blind_spot_analysis == "complete" else None,
         covered=covered(verdict.would_have_caught),
         incidents=verdict.incidents,
+        containers=unexcused(verdict.containers),
         failed_start=is_down and not began and verdict.verdict == "inconclusive",
         may_have_crashed=verdict.verdict == "inconclusive"
         and "no_crash" in unchecked
@@ -85,6 +89,19 @@ def _may_have_crashed(directory: RunDirectory, cause: str) -> bool:
             return any(e["event"] in ("exited", "crashed") and not e.get("expected") for e in events)
     except (OSError, ValueError, KeyError, TypeError, RecursionError):
         return True
+
+
+def _containers(directory: RunDirectory) -> tuple[ContainerFailure, ...]:
+    """Return the unexcused container failures in the journal of a run without a verdict."""
+    events, deploy, zero = [], None, None
+    with suppress(OSError, ValueError):
+        deploy = stored_scenario(read_bytes(directory.scenario)).network.deploy
+    with suppress(OSError, ValueError, KeyError, TypeError), open_content(directory.journal) as journal:
+        for line in journal:
+            if _CONTAINER_OR_STEADY.search(line, 0, 120):
+                events.append(json.loads(line))
+                zero = events[-1].get("zero", zero)
+    return unexcused(container_failures(events, deploy, zero))
 
 
 def _is_unhealthy(verdict: Verdict) -> bool:

@@ -203,6 +203,7 @@ class LiveRun:
             return
         finally:
             self._write_header()
+            self._journal_containers()
         self._plan = replace(
             self._plan, nodes=tuple(self.driver.nodes)
         )  # now with addresses, which facts may refer to
@@ -236,6 +237,10 @@ class LiveRun:
             header["led"] = True
         self.write("run", **header)
 
+    def _journal_containers(self, *, final: bool = False) -> None:
+        for event in self.deployment.container_events(final=final) if self.deployment else ():
+            self._write(event.pop("event"), t=self.clock.from_monotonic(event.pop("at")), **event)
+
     def announce(self, text: str) -> None:
         """Show progress that precedes the journal's header or follows its end."""
         if self._listener is not None:
@@ -266,6 +271,7 @@ class LiveRun:
         while not self._ended:
             self._process_events(TICK_S, at_least=1)
             self.activities.poll_probes()
+            self._journal_containers()
             now = self.clock.now()
             if self.stop.asked:
                 self.end("interrupt", self.stop.why)
@@ -472,6 +478,7 @@ class LiveRun:
         finally:
             self._over = self.clock.now()
         confirm_coverage(self, self.logs, self._over)
+        self._journal_containers(final=True)
         return left
 
     def tear_down(self) -> list[str]:

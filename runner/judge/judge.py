@@ -10,6 +10,7 @@ from itertools import islice
 from math import inf
 
 from runner.judge import recovery
+from runner.judge.containers import container_failures, excused_incidents, unexcused
 from runner.judge.deadline import late_recovery
 from runner.judge.expressions import (
     conjuncts,
@@ -124,7 +125,9 @@ def judge(
     done = [p for p in proofs.values() if not account.header.get("undisturbed")]
     faults = tuple(p.verdict(account.start) for p in done)
     untold = [c.why_unknown for c in waited_for]
-    verdict, code, reasons = conclude(account, expectations, faults, untold)
+    containers = container_failures(account.containers, scenario.network.deploy, account.zero)
+    evidence = account, expectations, faults, untold, unexcused(containers)
+    verdict, code, reasons = conclude(*evidence)
     header = account.header
     return Verdict(
         str(header.get("seatrial", "")),
@@ -144,9 +147,10 @@ def judge(
         plugins=tuple(header.get("plugins") or ()),
         reported_peers=peers.results(),
         propagation=propagation_stats(scenario, account, history, units),
-        remedies=remedies(account, expectations, faults, untold) if verdict == "inconclusive" else (),
-        gaps=gaps(account, expectations, faults, untold) if verdict == "inconclusive" else (),
-        incidents=incidents(account, history),
+        remedies=remedies(*evidence) if verdict == "inconclusive" else (),
+        gaps=gaps(*evidence) if verdict == "inconclusive" else (),
+        incidents=(*incidents(account, history), *excused_incidents(containers)),
+        containers=containers,
     )
 
 

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from runner.judge.containers import REMEDIES
 from runner.judge.state.index import JournalIndex
+from runner.records.containers import ContainerFailure
 from runner.records.exit_codes import ABORTED, HELD, INCONCLUSIVE, NOT_HEALED, VIOLATED
 from runner.records.verdict import ExpectationVerdict, FaultVerdict, Outcome
 
@@ -46,10 +48,11 @@ def conclude(
     expectations: Sequence[ExpectationVerdict],
     faults: Sequence[FaultVerdict],
     untold: Sequence[str] = (),
+    containers: Sequence[ContainerFailure] = (),
 ) -> tuple[Outcome, int, tuple[str, ...]]:
     """Return the verdict, the exit code and the reasons, the most important first.
 
-    ``untold`` lists further reasons that make the run inconclusive.
+    ``untold`` lists further reasons that make the run inconclusive, as do the failures in ``containers``.
     """
     untold = [text for text in untold if text]
     if not expectations and not account.header.get("led"):
@@ -65,7 +68,7 @@ def conclude(
     reasons += [f"'{f.name}' is not healed: {f.reason}" for f in stayed if f.reason not in left]
     reasons += [broken] if broken else []
     reasons += [f"{e.name}: {e.reason}" for e in sorted(violated, key=lambda e: e.phase != "always")]
-    reasons += lost
+    reasons += [one.text for one in containers] + lost
     reasons += [
         unproved_reason(f)
         for f in sorted(unproved, key=lambda f: f.effective is not False)
@@ -76,7 +79,7 @@ def conclude(
     verdict: Outcome = "held"
     if violated:
         verdict = "violated"
-    elif unknown or untold or unproved or stayed or left or broken or lost:
+    elif unknown or untold or unproved or stayed or left or broken or lost or containers:
         verdict = "inconclusive"
     code = {"held": HELD, "violated": VIOLATED, "inconclusive": INCONCLUSIVE}[verdict]
     if broken and not undecided(account):
@@ -98,12 +101,14 @@ def gaps(
     expectations: Sequence[ExpectationVerdict],
     faults: Sequence[FaultVerdict],
     conditions: Sequence[str],
+    containers: Sequence[ContainerFailure] = (),
 ) -> tuple[str, ...]:
     """Return the kinds of gap that make a run inconclusive. ``conditions`` describes unknown ones."""
     applies = {
         "heal": account.left_behind or any(f.healed is False for f in faults),
         "early_end": abnormal_end(account),
         "host": any(o.since < account.closed for o in account.outages),
+        "container": containers,
         "fault": any(map(_is_unverified, faults)),
         "expectation": not expectations or any(e.verdict == "unknown" for e in expectations),
         "stop_condition": any(conditions),
@@ -116,11 +121,13 @@ def remedies(
     expectations: Sequence[ExpectationVerdict],
     faults: Sequence[FaultVerdict],
     untold: Sequence[str],
+    containers: Sequence[ContainerFailure] = (),
 ) -> tuple[str, ...]:
     """Return the instructions for closing the gaps of an inconclusive run, the most fundamental first."""
     unhealed = account.left_behind or any(f.healed is False for f in faults)
     applies = {
         "run 'seatrial heal' on the run's folder": unhealed,
+        **{REMEDIES[one.cause]: True for one in containers},
         "remove the cause of the early end and repeat the run": abnormal_end(account) and account.zero,
         "restore the lost host and repeat the run": any(o.since < account.closed for o in account.outages),
         UNVERIFIED: not abnormal_end(account) and any(_is_unverified(f) and not f.remedy for f in faults),

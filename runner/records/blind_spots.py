@@ -42,9 +42,9 @@ class CaughtDefect:
 
 @dataclass(frozen=True)
 class Incident:
-    """A crash or a finality conflict that happened. ``at_s`` counts from the steady state."""
+    """A crash, a finality conflict or an excused container failure. ``at_s`` counts from the steady state."""
 
-    kind: Literal["crash", "conflict"]
+    kind: Literal["crash", "conflict", "container"]
     at_s: float
     nodes: tuple[str, ...]
     text: str

@@ -10,6 +10,7 @@ from typing import Any, Literal
 
 from runner.records.blind_spots import AnalysisStatus, BlindSpot, CaughtDefect, Incident
 from runner.records.cause import Cause
+from runner.records.containers import ContainerFailure
 from runner.records.peer_comparison import PeerComparison
 from runner.records.progress_limit import ProgressLimit
 from runner.records.propagation import Propagation
@@ -21,7 +22,12 @@ ExpectationResult = Literal["held", "violated", "unknown"]
 _WORKLOAD_KEYS = {"failure_reasons": "whys", "duplicated": "doubled", "anomalies": "astray"}
 """Documented key of a workload's results → its older name. Both are written."""
 
-_RECORDS = {"incidents": Incident, "blind_spots": BlindSpot, "would_have_caught": CaughtDefect}
+_RECORDS = {
+    "incidents": Incident,
+    "blind_spots": BlindSpot,
+    "would_have_caught": CaughtDefect,
+    "containers": ContainerFailure,
+}
 
 
 class VerdictError(ValueError):
@@ -233,6 +239,8 @@ class Verdict:
     would_have_caught: tuple[CaughtDefect, ...] = ()
     gaps: tuple[str, ...] = ()
     """The kinds of gap of an inconclusive run; only written for such a run."""
+    containers: tuple[ContainerFailure, ...] = ()
+    """The failures of a deployment's containers that are not nodes; only written if there are any."""
 
     def to_json(self) -> dict[str, Any]:
         """Return the verdict as plain data, with keys in the documented order."""
@@ -249,7 +257,7 @@ class Verdict:
         for optional in ("undisturbed", "workload", "remedies", "reported_peers", "propagation", "plugins"):
             if not plain[optional]:
                 del plain[optional]
-        for optional in ("gaps", "incidents", "blind_spot_analysis"):
+        for optional in ("gaps", "incidents", "containers", "blind_spot_analysis"):
             if not plain[optional]:
                 del plain[optional]
         if self.blind_spot_analysis != "complete":

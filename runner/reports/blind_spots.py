@@ -46,9 +46,11 @@ def incident_lines(verdict: Entry) -> list[str]:
         texts.append(clean(f"{incident['text']}: {line}" if is_new else incident["text"]))
         quoted.append(line)
     more = len(texts) - MAX_INCIDENTS
-    return texts[:MAX_INCIDENTS] + (
-        [f"{count(more, 'more node')} crashed (verdict.json)"] if more > 0 else []
-    )
+    if more <= 0:
+        return texts
+    only_crashes = all(one["kind"] == "crash" for one in verdict["incidents"][MAX_INCIDENTS:])
+    rest = f"{count(more, 'more node')} crashed" if only_crashes else count(more, "more incident")
+    return [*texts[:MAX_INCIDENTS], f"{rest} (verdict.json)"]
 
 
 def sections(verdict: Entry) -> list[Section]:

@@ -117,6 +117,16 @@ def inconclusive(gate: Gate, results: Sequence[Result]) -> Rule:
     return Rule("inconclusive", gaps=[f"{text}; {found[0].trial}: {'; '.join(found[0].reasons[:1])}"])
 
 
+def containers(results: Sequence[Result], interrupted: Sequence[Result]) -> Rule:
+    """Report the failed containers of all trials, which neither ``held`` nor ``inconclusive`` may excuse.
+
+    A task has not failed if the gate itself stopped the trial between two of its attempts.
+    """
+    found = [(r, one) for r in results for one in r.containers]
+    found += [(r, one) for r in interrupted for one in r.containers if not one.may_retry]
+    return Rule("containers", gaps=[f"{r.trial}: {one.text}" for r, one in found])
+
+
 def slower(limit: float, tallies: Sequence[Tally], baseline: Baseline | None) -> Rule:
     """Check every recovery time against the baseline; ``limit`` is the allowed increase as a fraction."""
     if baseline is None:

@@ -40,6 +40,8 @@ from runner.records.events.evidence import (
     UsageCheckEvent,
 )
 from runner.records.events.nodes import (
+    ContainerEvent,
+    ContainerGapEvent,
     LeaseEvent,
     LifeEvent,
     LinkEvent,
@@ -82,7 +84,7 @@ HANDLED = {
     *("usage_check", "dns_check", "reset", "reset_check", "activity", "probe", "workload"),
     *("load", "found", "read", "sought", "load_control", "place", "replace", "wiped", "storage"),
     *("lapsed", "link", "blind", "host_stall", "problem", "trigger", "lease", "heal"),
-    *("check", "ready", "healed", "end"),
+    *("check", "ready", "healed", "end", "container", "container_gap"),
 }
 MAX_NODES_SCANNED_PER_SAMPLE = 16
 """The largest network that gets a reachability scan with every sample.
@@ -165,6 +167,7 @@ class JournalIndex(Timeline):
     _between: dict[str, list[ProcessSample]] = field(default_factory=dict)
     ready_times: dict[str, list[float]] = field(default_factory=dict)
     """Node → the times at which its readiness check passed."""
+    containers: list[ContainerEvent | ContainerGapEvent] = field(default_factory=list)
 
     def process_samples(self, node: str) -> list[ProcessSample]:
         """Return a node's process samples in time order, including those between regular samples."""
@@ -400,6 +403,11 @@ class JournalIndex(Timeline):
     def _problem(self, event: ProblemEvent) -> None:
         self.problems.append(event)
         self.unfollowed.record(event)
+
+    def _container(self, event: ContainerEvent | ContainerGapEvent) -> None:
+        self.containers.append(event)
+
+    _container_gap = _container
 
     def _trigger(self, event: TriggerEvent) -> None:
         self.triggers.append(event)

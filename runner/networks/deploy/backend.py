@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any
 from faults.fault import NodeInfo
 from runner.networks.base import Meanwhile, NetworkError, Report, nothing
 from runner.networks.deploy.config import BACKENDS
+from runner.networks.deploy.ledger import ContainerLedger
 from runner.networks.deploy.tools import ToolResult, run_tool
 from runner.networks.deploy.variables import expand, with_name
 from runner.networks.description import Group, Network
@@ -44,6 +45,8 @@ class Backend(abc.ABC):
     def __init__(self, network: Network, *, name: str, folder: Path) -> None:
         assert network.deploy is not None
         self.network, self.deploy, self.name, self.folder = network, network.deploy, name, folder.absolute()
+        self.ledger = ContainerLedger()
+        """Receives the failures of the containers that are not nodes, from ``create`` to ``sync_ledger``."""
 
     def expand(self, text: str) -> str:
         """Expand ``$deployment`` and ``$$`` in a value of ``deploy``, or in a version's image."""
@@ -103,6 +106,13 @@ class Backend(abc.ABC):
     @abc.abstractmethod
     def remove(name: str, record: Mapping[str, Any]) -> None:
         """Remove the resources with this deployment's ``LABEL`` and wait until they are gone. Idempotent."""
+
+    def sync_ledger(self) -> None:
+        """Wait until ``ledger`` has every exit so far. A NetworkError is recorded as a gap.
+
+        It is called once, after the final heal and before the teardown, also if ``create`` failed.
+        """
+        return
 
     def failure_cause(self) -> str:
         """Describe a node that has crashed since ``create``, or return an empty string."""

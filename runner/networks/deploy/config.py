@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from fnmatch import fnmatchcase
 from typing import Annotated, NamedTuple
 
 from pydantic import BeforeValidator, Field, model_validator
@@ -104,6 +105,14 @@ class Deploy(Values):
     """Variables for the deployment's files and commands, such as an image tag."""
     within: DurationField = Duration(300)
     """Timeout for deploying the network, including image pulls, and for removing it."""
+    may_fail: Paths | None = None
+    """Containers other than nodes whose failure is only a warning. Each is a Compose service, or a Kubernetes
+    container, workload or ``workload/container``; ``*`` matches any text."""
+
+    def allows_failure(self, name: str, owner: str = "") -> bool:
+        """Check whether ``may_fail`` matches a container, or the workload ``owner`` that it belongs to."""
+        names = (name, owner, f"{owner}/{name}") if owner else (name,)
+        return any(fnmatchcase(one, pattern) for one in names for pattern in self.may_fail or ())
 
     @property
     def kind(self) -> str:

@@ -94,6 +94,15 @@ class DeployedDriver:
         except UnknownVariable as error:
             raise NetworkError(str(error)) from None
 
+    def container_events(self, *, final: bool = False) -> list[dict[str, Any]]:
+        """Return the new events about containers that are not nodes; ``final`` waits for the last ones."""
+        if final and self._record is not None:
+            try:
+                self._backend.sync_ledger()
+            except (NetworkError, OSError) as error:
+                self._backend.ledger.gap(str(error))
+        return self._backend.ledger.drain()
+
     def close(self) -> list[str]:
         """Heal, collect the logs, and remove the deployment."""
         self._backend.cancel_replacements()

@@ -3,6 +3,7 @@
 from collections.abc import Mapping, Sequence
 from typing import Literal, NotRequired
 
+from runner.records.containers import ContainerKind
 from runner.records.events.base import FromHost, Stamped
 
 
@@ -40,6 +41,27 @@ class CrashedEvent(FromHost):
     certain: bool
     in_deployment: NotRequired[bool]
     text: NotRequired[str]
+
+
+class ContainerEvent(Stamped):
+    """A deployment's container that is not a node failed, or a task succeeded after a failed attempt."""
+
+    event: NotRequired[Literal["container"]]
+    name: str
+    kind: ContainerKind
+    instance: str
+    owner: str
+    failed: bool
+    code: int | None
+    text: str
+    may_retry: NotRequired[bool]
+
+
+class ContainerGapEvent(Stamped):
+    """A failure of a deployment's container may have been missed."""
+
+    event: NotRequired[Literal["container_gap"]]
+    text: str
 
 
 class DownEvent(FromHost):

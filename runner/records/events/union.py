@@ -24,6 +24,8 @@ JournalEvent = (
     | nodes.StartedEvent
     | nodes.ExitedEvent
     | nodes.CrashedEvent
+    | nodes.ContainerEvent
+    | nodes.ContainerGapEvent
     | nodes.DownEvent
     | nodes.PausedEvent
     | nodes.ResumedEvent

@@ -1,0 +1,77 @@
+"""The rule for a deployment's containers that are not nodes, for all drivers.
+
+A failure, or a gap in watching for failures, prevents *held*. There are two excuses: a later attempt of the
+same task succeeded, or the scenario allows the container to fail. A restart alone is no excuse.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+
+from runner.networks.deploy.config import Deploy
+from runner.records.blind_spots import Incident
+from runner.records.containers import TASKS, ContainerFailure, Excuse
+from runner.records.events.nodes import ContainerEvent, ContainerGapEvent
+
+REMEDIES = {
+    "failed": "fix the failed container (see the run's logs folder), or list it in 'deploy.may_fail'",
+    "unwatched": "check the connection to the container runtime or the cluster, and repeat the run",
+}
+_LABELS = {
+    "init": "init container",
+    "job": "Job container",
+    "one_shot": "one-shot service",
+    "sidecar": "sidecar",
+    "service": "helper",
+}
+_EXCUSES = {"": "", "retried": "; a later attempt succeeded", "allowed": "; allowed by 'deploy.may_fail'"}
+
+
+def container_failures(
+    events: Iterable[ContainerEvent | ContainerGapEvent], deploy: Deploy | None, zero: float | None
+) -> tuple[ContainerFailure, ...]:
+    """Return one entry per container that failed, then the first gap. ``zero`` is the steady state's time."""
+    attempts: dict[tuple[str, str], list[ContainerEvent]] = {}
+    gaps: list[ContainerFailure] = []
+    for event in events:
+        if event["event"] == "container":
+            attempts.setdefault((event["instance"], event["name"]), []).append(event)
+        elif event["event"] == "container_gap":
+            text = f"a container's failure may have been missed {_when(event['t'], zero)}: {event['text']}"
+            gaps.append(ContainerFailure("unwatched", event["t"] - (zero or 0.0), text))
+    failures = [_failure(own, deploy, zero) for own in attempts.values() if any(e["failed"] for e in own)]
+    return (*failures, *gaps[:1])
+
+
+def unexcused(failures: Iterable[ContainerFailure]) -> tuple[ContainerFailure, ...]:
+    """Return the failures that prevent *held* and *launch*."""
+    return tuple(one for one in failures if not one.excuse)
+
+
+def excused_incidents(failures: Iterable[ContainerFailure]) -> Iterator[Incident]:
+    """Yield the other failures, which reports show as warnings."""
+    return (Incident("container", one.at_s, (), one.text) for one in failures if one.excuse)
+
+
+def _failure(events: Sequence[ContainerEvent], deploy: Deploy | None, zero: float | None) -> ContainerFailure:
+    first, *later = (event for event in events if event["failed"])
+    name, owner, kind, code = first["name"], first["owner"], first["kind"], first["code"]
+    excuse: Excuse = ""
+    if kind in TASKS and not events[-1]["failed"]:
+        excuse = "retried"
+    elif deploy and deploy.allows_failure(name, owner):
+        excuse = "allowed"
+    subject = f"{_LABELS.get(kind, 'container')} '{f'{owner}/{name}' if owner else name}'"
+    repeats = sum(event["code"] is not None for event in later)
+    count = f" {repeats + 1} times, first" if repeats else ""
+    cause = ": ".join(filter(None, ("" if code is None else f"exit code {code}", first["text"])))
+    text = f"{subject} failed{count} {_when(first['t'], zero)} ({cause or 'exit code unknown'})"
+    at_s = first["t"] - (zero or 0.0)
+    may_retry = bool(events[-1].get("may_retry"))
+    return ContainerFailure(
+        "failed", at_s, text + _EXCUSES[excuse], name, owner, kind, code, excuse, may_retry
+    )
+
+
+def _when(t: float, zero: float | None) -> str:
+    return "before the steady state" if zero is None or t < zero else f"at {t - zero:.1f} s"

@@ -1,0 +1,68 @@
+"""Collects what a back end learns about the containers that are not nodes, until the engine journals it."""
+
+from __future__ import annotations
+
+import threading
+import time
+from dataclasses import asdict, dataclass
+from typing import Any
+
+from runner.records.containers import ContainerKind
+from runner.redaction import redact
+
+MAX_TEXT = 300
+
+
+@dataclass(frozen=True)
+class Container:
+    """A container that is not a node. All attempts of one task have the same ``instance``."""
+
+    name: str
+    kind: ContainerKind
+    instance: str
+    owner: str = ""
+
+
+class ContainerLedger:
+    """A thread-safe queue of ``container`` and ``container_gap`` events; ``judge.containers`` has the rule.
+
+    Back ends record every exit that Seatrial did not cause.
+    """
+
+    def __init__(self) -> None:
+        self._lock = threading.Lock()
+        self._events: list[dict[str, Any]] = []
+        self._failing: set[Container] = set()
+
+    def failed(
+        self, container: Container, *, code: int | None, text: str = "", may_retry: bool = False
+    ) -> None:
+        """Record a failure. ``code`` is None if there is no exit code; ``text`` gives the cause.
+
+        ``may_retry`` marks an attempt of a task that has not been given up yet.
+        """
+        with self._lock:
+            self._failing.add(container)
+            self._add("container", text, **asdict(container), failed=True, code=code, may_retry=may_retry)
+
+    def succeeded(self, container: Container) -> None:
+        """Record that a task has completed, which matters only after a failed attempt."""
+        with self._lock:
+            if container in self._failing:
+                self._failing.remove(container)
+                self._add("container", "", **asdict(container), failed=False, code=0)
+
+    def gap(self, text: str) -> None:
+        """Record why a failure may have been missed."""
+        with self._lock:
+            self._add("container_gap", text)
+
+    def drain(self) -> list[dict[str, Any]]:
+        """Remove and return the events so far. Their ``at`` is on the monotonic clock."""
+        with self._lock:
+            events, self._events = self._events, []
+        return events
+
+    def _add(self, event: str, text: str, **fields: Any) -> None:
+        text = redact(" ".join(text.split()))[:MAX_TEXT]
+        self._events.append({"event": event, "at": time.monotonic(), **fields, "text": text})
