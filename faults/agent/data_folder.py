@@ -5,7 +5,8 @@ from __future__ import annotations
 import contextlib
 import errno
 import os
-from collections.abc import Mapping
+import stat
+from collections.abc import Collection, Mapping
 
 
 def write_files(data: str | None, files: Mapping[str, str]) -> None:
@@ -40,35 +41,57 @@ def wipe(data: str | None) -> None:
         os.close(folder)
 
 
-def copy(source: str, target: str) -> None:
-    """Copy a directory's contents, preserving ownership where permitted. Raises OSError.
+def copy(source: str, target: str, *, skip: Collection[str] = ()) -> None:
+    """Copy a directory's contents with their modes, and their owners where permitted. Raises OSError.
 
-    Existing files are kept. Special files, such as sockets and FIFOs, are skipped.
+    Existing files are kept. Special files, such as sockets and FIFOs, and the paths ``skip`` are left out.
     """
     import shutil  # imported lazily, to shorten the agent's start-up
 
+    visited: list[str] = []
+
     def one(path: str, to: str) -> str:
         if not os.path.lexists(to):
-            shutil.copy2(path, to, follow_symlinks=False)
-            _copy_owner(path, to)
+            with contextlib.suppress(FileNotFoundError):  # it was deleted in the meantime
+                shutil.copy2(path, to, follow_symlinks=False)
+                _copy_owner(path, to)
         return to
 
-    def special(folder: str, names: list[str]) -> list[str]:
+    def ignored(folder: str, names: list[str]) -> list[str]:
         paths = {name: os.path.join(folder, name) for name in names}
+        visited.extend([os.path.join(folder, "."), *filter(os.path.islink, paths.values())])
         return [
-            n for n, p in paths.items() if not (os.path.islink(p) or os.path.isfile(p) or os.path.isdir(p))
+            name
+            for name, p in paths.items()
+            if p in skip or not (os.path.islink(p) or os.path.isfile(p) or os.path.isdir(p))
         ]
 
     try:
-        shutil.copytree(source, target, symlinks=True, ignore=special, copy_function=one, dirs_exist_ok=True)
-        for folder, _, _ in os.walk(source):
-            _copy_owner(folder, os.path.join(target, os.path.relpath(folder, source)))
+        shutil.copytree(source, target, symlinks=True, ignore=ignored, copy_function=one, dirs_exist_ok=True)
+        for path in visited:
+            _copy_owner(path, os.path.join(target, os.path.relpath(path, source)))
     except shutil.Error as problems:
         raise OSError(errno.EIO, str(problems.args[0][0][-1])) from None
 
 
+def clone(source: str, target: str, *, skip: Collection[str] = ()) -> None:
+    """Copy a file, or a directory as ``copy`` does. A missing source gives a directory. Raises OSError."""
+    import shutil
+
+    os.makedirs(os.path.dirname(target), exist_ok=True)
+    if os.path.isfile(source):
+        shutil.copy2(source, target)
+        _copy_owner(source, target)
+    elif os.path.isdir(source):
+        copy(source, target, skip=skip)
+    else:
+        os.makedirs(target, exist_ok=True)
+
+
 def _copy_owner(path: str, to: str) -> None:
-    found = os.lstat(path)
-    if os.geteuid() == 0 and (found.st_uid, found.st_gid) != (0, 0):
-        with contextlib.suppress(OSError):  # the IDs may be unmapped in this user namespace
+    with contextlib.suppress(OSError):  # the IDs may be unmapped in this user namespace
+        found = os.lstat(path)
+        if os.geteuid() == 0 and (found.st_uid, found.st_gid) != (0, 0):
             os.chown(to, found.st_uid, found.st_gid, follow_symlinks=False)
+            if found.st_mode & (stat.S_ISUID | stat.S_ISGID):  # chown clears these bits
+                os.chmod(to, stat.S_IMODE(found.st_mode))

@@ -46,6 +46,8 @@ class QueuedCommand(NamedTuple):
     ended: Callable[[str | None], None]
     printed: Callable[[str], None] | None = None
     """Receives the last line of output first, if the command succeeded."""
+    delegate: Callable[[], None] | None = None
+    """Asks the runner to perform the command, instead of running ``argv``."""
 
 
 class PendingReplacement(NamedTuple):
@@ -111,6 +113,8 @@ class Spec(NamedTuple):
     """Whether the runner performs wipes and upgrades, by replacing the node's container."""
     state: Sequence[str] = ()
     """The host command that prints a container's status and exit code."""
+    runner_starts: str | None = None
+    """The starts that the runner performs instead of ``back``: each container's ``first``, or ``all``."""
 
     def program(self, version: str | None) -> Program:
         """Return the program of a version, or the initial program for None."""
@@ -128,10 +132,13 @@ class Node:
         "bare",
         "begun",
         "command",
+        "delegated",
         "down_told",
         "elsewhere",
         "ended_at",
         "expected",
+        "is_new",
+        "is_start_interrupted",
         "known",
         "logged",
         "orders",
@@ -214,6 +221,12 @@ class Node:
         self.wipe_due: float | None = None
         """When a replaceable node went down for a wipe, which its next replacement performs."""
         self.replacement: PendingReplacement | None = None
+        self.is_new = False
+        """Whether the container is a replacement whose first start has not been completed."""
+        self.delegated: Callable[[str | None], None] | None = None
+        """The callback for the result of the command that the runner is performing."""
+        self.is_start_interrupted = False
+        """Whether the node was terminated since the runner was last asked to start it."""
         self.bare = False
         """Whether the data directory was wiped and its set-up files are not restored yet."""
 
@@ -272,6 +285,7 @@ def read_spec(raw: Mapping[str, Any]) -> Spec:
         kept=string_field(raw, "kept"),
         ports=read_ports(name, raw.get("ports")),
         replaceable=bool(raw.get("replaceable")),
+        runner_starts=string_field(raw, "runner_starts"),
         intercept=bool(raw.get("intercept")),
     )
 

@@ -21,7 +21,7 @@ from faults.agent.discovery.attachment import AttachedNodes
 from faults.agent.discovery.location import host_addresses
 from faults.agent.discovery.lookup import read_description
 from faults.agent.discovery.remote_nodes import read_peers
-from faults.agent.discovery.replacement import finish_replacement
+from faults.agent.discovery.replacement import finish_replacement, finish_start
 from faults.agent.discovery.tracker import NodeTracker, describe
 from faults.agent.event_loop import Loop, now
 from faults.agent.host.channel import Channel
@@ -252,6 +252,11 @@ class Server:
         self._timeline.require_nodes([request["node"]])
         finish_replacement(self.emit, self._nodes[request["node"]], request["gone"], str(request["why"]))
         return {}
+
+    def _do_start_ended(self, request: Mapping[str, Any], reply: Reply) -> dict[str, Any]:
+        """Take the result of a start that the runner has performed."""
+        self._timeline.require_nodes([request["node"]])
+        return {"interrupted": finish_start(self._nodes[request["node"]], string_field(request, "error"))}
 
     def _do_describe(self, request: Mapping[str, Any], reply: Reply) -> dict[str, Any]:
         """Update node specifications once addresses are known, effective from the next start."""

@@ -11,6 +11,8 @@ from pathlib import Path
 from typing import Any, Literal
 
 from faults.agent.processes.executables import is_program
+from runner.networks.base import NetworkError
+from runner.networks.deploy.backend import PLACEHOLDER, backend_of
 from runner.networks.deploy.compose_inputs import inputs_of, variables_of
 from runner.networks.deploy.config import Deploy
 from runner.networks.deploy.kubernetes import kustomization
@@ -44,6 +46,7 @@ def references(scenario: Scenario) -> list[Reference]:
     mentions = list(_mentions(scenario.resolved, ()))
     if deploy := scenario.network.deploy:
         mentions += _deployment_mentions(deploy, scenario.folder)
+        mentions.append((("network", "deploy", "files"), _resolved_inputs(scenario)))
     python_path = [path for keys, paths in mentions if keys[-1] == "PYTHONPATH" for path in paths]
     for keys, written in mentions:
         release = keys[0] == "network" and "observe" not in keys
@@ -93,6 +96,14 @@ def _deployment_mentions(deploy: Deploy, folder: str) -> Iterator[tuple[tuple[st
         yield ("network", "deploy", "files"), inputs_of([_absolute(file, folder) for file in deploy.compose])
     for words in (deploy.up, deploy.down, deploy.logs):
         yield from _mentions(words, ("network", "deploy", "command"))
+
+
+def _resolved_inputs(scenario: Scenario) -> list[str]:
+    """Return the paths that only the deployment's own tool can resolve, such as ``${PWD}/build``."""
+    try:
+        return backend_of(scenario.network, name=PLACEHOLDER, folder=scenario.folder).resolved_inputs()
+    except NetworkError:
+        return []  # planning reports it
 
 
 def _of_folders(folders: Iterable[str], scenario: Scenario) -> Iterator[Reference]:

@@ -44,6 +44,15 @@ FULL_ONLY = (
     *variants("system/test_python_api.py::test_the_network_is_healed*", "run killed"),
     "system/test_deploy.py::test_the_shipped_gate",
     *variants("system/test_deploy.py::test_nothing_remains_after_a_signal", "fault-SIGINT deploying-SIGKILL"),
+    *variants(
+        "system/test_compose_failures.py::test_a_failure_prevents_the_launch",
+        "node-* helper-* init-* pre_start-* post_start-deployment post_start-fault one_shot-deployment "
+        "one_shot-upgrade sidecar-deployment sidecar-fault",
+    ),
+    "system/test_compose_failures.py::test_an_allowed",
+    "system/test_compose_starts.py::test_a_partition",
+    "system/test_compose_starts.py::test_a_replaced_node",
+    "system/test_compose_starts.py::test_hooks_run",
     "system/test_docker.py::test_the_shipped_scenario",
     "cluster/test_scenarios.py::test_they_hold",
     # Combinations of drivers, faults and signals that are each covered separately.

@@ -17,6 +17,10 @@ from pathlib import Path
 
 import pytest
 
+from runner.networks.program_lookup import path as program_path
+from tests.builders.etcd_image import load_into
+from tests.dockerd import engine
+
 ROOT = Path(__file__).resolve().parents[2]
 SCENARIOS = ROOT / "scenarios" / "devnet"
 COMMAND = [sys.executable, "-m", "runner.cli.main"]
@@ -285,6 +289,19 @@ def scenario(tmp_path: Path) -> Callable[..., Path]:
         return path
 
     return write
+
+
+@pytest.fixture
+def docker(tmp_path, monkeypatch):
+    """The client of the private Docker engine, which trials use too. Kept deployments are removed afterwards."""
+    monkeypatch.setenv("PATH", program_path())
+    own = engine()
+    load_into(own)
+    monkeypatch.setenv("DOCKER_HOST", own.host)
+    monkeypatch.setenv("SEATRIAL_STATE", str(tmp_path / "state"))
+    yield own.docker
+    if list(tmp_path.glob("state/*.deployment")):
+        seatrial("heal", within_s=400)
 
 
 @pytest.fixture

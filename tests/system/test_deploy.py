@@ -2,83 +2,23 @@
 
 from __future__ import annotations
 
-import json
 import re
 import shutil
 import signal
 import subprocess
-from pathlib import Path
 
 import pytest
 
 from faults.agent.discovery.container_engines import lifecycle_commands
-from runner.networks.program_lookup import path
-from tests.builders.etcd_image import FAULTY, GOOD, load_into
-from tests.dockerd import engine
-from tests.networks.conftest import needs
+from tests.builders.etcd_image import FAULTY, GOOD
+from tests.system.compose_trials import MARKS, NODES, SERVICE, WITHIN_S, deployments, leftovers, write
 from tests.system.conftest import SCENARIOS, seatrial, wait_for
 
-pytestmark = [
-    pytest.mark.system,
-    pytest.mark.root,
-    pytest.mark.timeout(900),
-    needs("etcd"),
-    needs("docker-compose"),
-]
+pytestmark = MARKS
 
 EXAMPLE = SCENARIOS.parent / "deploy"
-WITHIN_S = 400
-NODE = """\
-trap 'exit 0' TERM
-for disk in /named /anonymous /bound; do
-  [ -f $disk/used ] && kept="$kept $disk"; [ -d $disk ] && : > $disk/used
-done
-{ read line; read line; } < /usr/local/bin/etcd
-case $line in ETCD*) image=new;; *) image=old;; esac
-echo "$image$kept"
-sleep 3600 & wait
-"""
-"""A node that prints its image and the disks on which it finds data from an earlier start."""
-SERVICE = {"image": GOOD, "command": ["sh", "-c", NODE.replace("$", "$$")], "labels": {"role": "node"}}
-NODES = {"group": "main", "find": {"labels": {"role": "node"}}, "ready": {"log": "old"}}
 PRINT_MOUNTS = "while read mount; do echo $name $$mount >&2; done < /proc/self/mountinfo"
 LONG_PAUSE = [{"at": "0s", "for": "10m", "pause": {"pick": 1}}]
-
-
-@pytest.fixture
-def docker(tmp_path, monkeypatch):
-    monkeypatch.setenv("PATH", path())
-    own = engine()
-    load_into(own)
-    monkeypatch.setenv("DOCKER_HOST", own.host)
-    monkeypatch.setenv("SEATRIAL_STATE", str(tmp_path / "state"))
-    yield own.docker
-    if list(tmp_path.glob("state/*.deployment")):
-        seatrial("heal", within_s=WITHIN_S)
-
-
-def write(folder: Path, compose: dict, timeline: list, **network) -> Path:
-    (folder / "compose.yaml").write_text(json.dumps(compose))
-    network = {"driver": "docker", "deploy": {"compose": "compose.yaml"}, "nodes": NODES, **network}
-    scenario = {"seatrial": 1, "network": network, "timeline": timeline, "expect": [{"always": "no_crash"}]}
-    (folder / "test.yaml").write_text(json.dumps(scenario))
-    return folder / "test.yaml"
-
-
-def deployments(folder: Path) -> set[str]:
-    return {log.read_text().split()[1] for log in folder.rglob("deploy.log")}
-
-
-def leftovers(docker, folder: Path) -> list[str]:
-    """List the resources and records of this test's deployments, by name rather than by label."""
-    names = tuple(deployments(folder))
-    assert names
-    found = docker("ps", "--all", "--format", "{{.Names}}").split()
-    found += [
-        n for kind in ("network", "volume") for n in docker(kind, "ls", "--format", "{{.Name}}").split()
-    ]
-    found += [record.name for record in folder.glob("state/*.deployment")]
-    return [name for name in found if name.startswith(names)]
 
 
 def test_wipe_upgrade_late_start_and_setup(docker, trial, tmp_path):
@@ -125,7 +65,9 @@ def test_wipe_upgrade_late_start_and_setup(docker, trial, tmp_path):
 @pytest.mark.parametrize("how", ["SIGINT", "SIGKILL"])
 @pytest.mark.parametrize("phase", ["deploying", "fault"])
 def test_nothing_remains_after_a_signal(docker, trial, tmp_path, phase, how):
-    services = {"one": {**SERVICE, "volumes": ["named:/named"]}, "two": dict(SERVICE)}
+    (tmp_path / "bound").mkdir()
+    (tmp_path / "bound/node.key").touch()
+    services = {"one": {**SERVICE, "volumes": ["named:/named", "./bound:/bound"]}, "two": dict(SERVICE)}
     if phase == "deploying":  # never completes
         services["two"]["depends_on"] = {"one": {"condition": "service_completed_successfully"}}
     running = trial(write(tmp_path, {"services": services, "volumes": {"named": {}}}, LONG_PAUSE))
@@ -135,7 +77,9 @@ def test_nothing_remains_after_a_signal(docker, trial, tmp_path, phase, how):
     wait_for(lambda: docker("ps", "-q", "-f", f"name={record.stem}").split(), WITHIN_S, "a container")
     running.process.send_signal(signal.Signals[how])
     result = running.end(WITHIN_S)
+    assert list(running.directory.rglob("node.key")) == []
     if how == "SIGKILL":
+        assert list(tmp_path.glob("state/**/node.key"))
         assert leftovers(docker, tmp_path)
         healed = seatrial("heal", within_s=WITHIN_S)
         assert f"undone: deployment {record.stem}" in healed.out, healed

@@ -1,4 +1,4 @@
-"""Replacement of a deployed node's container, which the runner performs before its next start."""
+"""The work that the runner does for a deployed node: replacing its container, and starting that."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ import contextlib
 import os
 import signal
 from collections.abc import Callable, Iterable
+from functools import partial
 
 from faults.agent.event_loop import now
 from faults.agent.node_state import Emit, Node, PendingReplacement
@@ -39,6 +40,7 @@ def finish_replacement(emit: Emit, node: Node, gone: bool | None, why: str) -> N
     if pending is None:
         raise ValueError(f"{node.name} is not being replaced")
     node.version, node.absent = pending.version, False
+    node.is_new = True
     emit("replace", node=node.name, version=pending.version, wipe=pending.wiped_at is not None, done=True)
     if pending.wiped_at is not None:
         emit("wiped", node=node.name, gone=gone, why=why, at=pending.wiped_at)
@@ -46,3 +48,21 @@ def finish_replacement(emit: Emit, node: Node, gone: bool | None, why: str) -> N
     if not node.unwanted:
         node.expected = False
         pending.resume()
+
+
+def start_delegate(emit: Emit, node: Node) -> Callable[[], None] | None:
+    """Return the function that asks the runner for the node's next start, if the runner performs it."""
+    if node.spec.runner_starts == "all" or (node.spec.runner_starts and node.is_new):
+        return partial(emit, "start_due", node=node.name)
+    return None
+
+
+def finish_start(node: Node, error: str | None) -> bool:
+    """End a start by the runner; return whether a fault interrupted it. Raises ValueError if none is due."""
+    ended, node.delegated = node.delegated, None
+    if ended is None:
+        raise ValueError(f"{node.name} is not being started")
+    interrupted = node.is_start_interrupted
+    node.is_new = node.is_new and (interrupted or error is not None)
+    ended(error)
+    return interrupted

@@ -25,7 +25,12 @@ _POLICY_S = 5.0
 
 
 def run_restart_command(
-    loop: Loop, node: Node, awaited: Awaited, crashed: Callable[[int], None] | None = None
+    loop: Loop,
+    node: Node,
+    awaited: Awaited,
+    crashed: Callable[[int], None] | None = None,
+    *,
+    delegate: Callable[[], None] | None = None,
 ) -> None:
     """Restart a node by running its ``back`` command on the host.
 
@@ -48,7 +53,11 @@ def run_restart_command(
                 _poll_state(loop, node, awaited, partial(_report_exit, node, crashed), _POLL_S)
 
     def order() -> None:
-        _enqueue(loop, node, QueuedCommand(node.spec.back, lambda: node.awaited is awaited, ended))
+        _enqueue(
+            loop,
+            node,
+            QueuedCommand(node.spec.back, lambda: node.awaited is awaited, ended, delegate=delegate),
+        )
 
     last = now() + _SEEN_WITHIN_S
     node.awaited = awaited
@@ -150,6 +159,10 @@ def _run_next(loop: Loop, node: Node) -> None:
         node.orders.pop(0)
         _run_next(loop, node)
 
+    if order.delegate:  # the runner limits its time
+        node.delegated, node.is_start_interrupted = over, False
+        order.delegate()
+        return
     try:
         running = CommandRun(order.argv)
     except OSError as problem:

@@ -17,7 +17,7 @@ from typing import Optional
 from faults.agent.conditions.limits.volumes import Volumes
 from faults.agent.data_folder import write_files
 from faults.agent.discovery.location import NodeLocation
-from faults.agent.discovery.replacement import request_replacement
+from faults.agent.discovery.replacement import request_replacement, start_delegate
 from faults.agent.discovery.restart_commands import (
     await_supervisor,
     finish_wait,
@@ -130,7 +130,7 @@ class Nodes:
         elif node.spec.back:
             seen, crashed = (partial(then, why, tell, node) for then in (self._ready, self._exited_unseen))
             self._emit("awaited", node=name, why=why)  # first, because the command may fail at once
-            run_restart_command(self._loop, node, seen, crashed)
+            run_restart_command(self._loop, node, seen, crashed, delegate=start_delegate(self._emit, node))
         else:
             self._stop_timer(node)
             node.logged = size(node.spec.log) if node.spec.log else 0
@@ -462,6 +462,7 @@ class Nodes:
         node.task = task
         if isinstance(task, TerminateTask):
             finish_wait(node, None)
+            node.is_start_interrupted = True
             self._stop_timer(node)
             node.expected, node.released_at = True, now()
             if task.number == signal.SIGKILL:

@@ -114,6 +114,14 @@ class Backend(abc.ABC):
         """
         return
 
+    def exclusive_resources(self) -> tuple[str, ...]:
+        """Describe what two such deployments cannot use at the same time. It creates nothing."""
+        return ()
+
+    def resolved_inputs(self) -> list[str]:
+        """Return the absolute paths of inputs that only the deployment's tool can find."""
+        return []
+
     def failure_cause(self) -> str:
         """Describe a node that has crashed since ``create``, or return an empty string."""
         return ""
@@ -168,6 +176,18 @@ def backend_of(network: Network, *, name: str, folder: str) -> Backend:
     """Construct the back end of a network that has ``deploy``."""
     assert network.deploy is not None
     return backend_class(network.deploy.kind)(with_name(network, name), name=name, folder=Path(folder))
+
+
+def exclusive_resources(network: Network, *, folder: str) -> tuple[str, ...]:
+    """Describe what makes a network's trials run in turn, such as a fixed subnet."""
+    try:
+        return (
+            backend_of(network, name=PLACEHOLDER, folder=folder).exclusive_resources()
+            if network.deploy
+            else ()
+        )
+    except NetworkError:
+        return ()  # planning reports it
 
 
 def predict_nodes(network: Network, *, folder: str) -> Mapping[str, tuple[NodeInfo, ...]]:

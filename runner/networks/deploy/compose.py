@@ -3,29 +3,35 @@
 from __future__ import annotations
 
 import json
+import os
 import shutil
-import subprocess
 import time
-from collections.abc import Mapping, Sequence
-from contextlib import suppress
+from collections.abc import Callable, Mapping, Sequence
 from functools import cache
 from pathlib import Path
 from typing import Any
 
 from faults.fault import NodeInfo
-from runner.networks.base import Meanwhile, Missing, NetworkError, Report, nothing
-from runner.networks.deploy import compose_model
+from runner.networks.base import Meanwhile, Missing, NetworkError, Report
+from runner.networks.deploy import compose_inputs, compose_model, records
 from runner.networks.deploy.backend import LABEL, Backend, Replacement
+from runner.networks.deploy.compose_driver import ComposeDriver
 from runner.networks.deploy.compose_model import Model
-from runner.networks.deploy.compose_storage import ComposeStorage
+from runner.networks.deploy.compose_project import OWNS, ComposeProject
+from runner.networks.deploy.compose_storage import SUFFIX, ComposeStorage, MountCopies
 from runner.networks.deploy.tools import last_line, run_tool
 from runner.networks.description import Network
 from runner.networks.docker import discovery
-from runner.networks.docker.engine import COMMAND_TIMEOUT_S, SERVICE, Container, DockerEngine
+from runner.networks.docker.engine import COMMAND_TIMEOUT_S, HOOK, PROJECT, SERVICE, DockerEngine
+from runner.networks.existing_base import FoundDriver
 
 RETRY_S = 0.5
 REMOVAL_ATTEMPTS = 20
-_OWNS = "-owns-"
+_HINTS = {
+    "overlaps": "the subnet is in use: stop your own instance, or remove a kept trial with 'seatrial heal'",
+    f"{SUFFIX}/": "set SEATRIAL_STATE to a folder that the engine can mount from",
+}
+"""Remedies, by the text in an error of the engine."""
 
 
 class ComposeBackend(Backend):
@@ -34,79 +40,137 @@ class ComposeBackend(Backend):
     def __init__(self, network: Network, *, name: str, folder: Path) -> None:
         super().__init__(network, name=name, folder=folder)
         self._engine = DockerEngine(str(network.place.get("engine", "")))
-        self._digests: dict[str, str] = {}
-        """Image → its ID at deployment. Replacements use the ID, because a tag may move."""
+        self._project: ComposeProject
+        self._is_created = False
+        """Whether ``_project`` exists."""
+        self._driver: ComposeDriver | None = None
 
     @property
     def env(self) -> dict[str, str]:
         """The deployment's variables, and the network's ``engine``."""
         host = self._engine.host
-        return {**super().env, **({"DOCKER_HOST": host, "DOCKER_CONTEXT": ""} if host else {})}
+        # ``sudo`` removes PWD, which would turn a mount of ${PWD}/build into one of /build.
+        shell = {"PWD": os.environ.get("PWD") or os.getcwd()}
+        return {**shell, **super().env, **({"DOCKER_HOST": host, "DOCKER_CONTEXT": ""} if host else {})}
 
     def survey(self) -> Mapping[str, tuple[NodeInfo, ...]]:
         """Predict the containers from the Compose files, without contacting the engine."""
         return discovery.node_infos(self.network, self._groups(self._render()))
+
+    def exclusive_resources(self) -> tuple[str, ...]:
+        """Describe the fixed subnets and the resources of the host that the project uses."""
+        return tuple(compose_model.exclusive_resources(self._render()))
+
+    def resolved_inputs(self) -> list[str]:
+        """Return the files and folders that the project mounts or reads, with variables resolved."""
+        try:
+            model = self._config("--no-env-resolution")
+        except Missing:  # an older Compose
+            model = self._config()
+        return compose_inputs.resolved_inputs(model, os.path.abspath(self._project_directory()))
 
     def settings(self) -> Mapping[str, Any]:
         """Return the project."""
         return {"project": self.name}
 
     def undo_record(self) -> Mapping[str, Any]:
-        """Return the engine's endpoint, if the engine responds."""
+        """Return the engine's endpoint, if the engine responds, and the folder for copies."""
         self._engine.ask("version")
         return {
             "engine": self._engine.host or self._engine.endpoint(),
             "within_s": self.deploy.within.seconds(),
+            "copies": str(records.folder().resolve()),
+            "image": self._file_image(),
         }
+
+    def driver(self, network: Network, default: Callable[..., FoundDriver]) -> FoundDriver:
+        """Construct the Docker driver that leaves starts to Compose."""
+        self._driver = ComposeDriver(network, folder=str(self.folder), starter=self)
+        return self._driver
 
     def create(self, run: Path, report: Report, meanwhile: Meanwhile) -> None:
         """Create all containers, and start those that do not wait for a ``start`` step."""
-        self._logs, self._model = run / "logs", self._render()
-        groups = self._groups(self._model)
+        self._model = model = self._render()
+        groups = self._groups(model)
         self._nodes = {node: one for nodes in groups.values() for node, one in nodes.items()}
-        self._storage = ComposeStorage(self._engine, run)
-        self._storage.copy_bind_mounts(self._model)
-        late = {c.labels[SERVICE] for g in self.network.groups if g.waits for c in groups[g.name].values()}
+        copies = MountCopies(
+            self._engine, records.folder().resolve() / (self.name + SUFFIX), self._file_image()
+        )
+        storage = ComposeStorage(self._engine, run, copies=copies)
+        storage.copy_bind_mounts(model)
+        compose = [*compose_command(), "--project-directory", str(self._project_directory())]
+        names = frozenset(one.name for one in self._nodes.values())
+        self._project = ComposeProject(
+            self, self._engine, model, compose=compose, nodes=names, storage=storage, logs=run / "logs"
+        )
+        self._is_created = True
         self._require_images(report, meanwhile)
+        late = {c.labels[SERVICE] for g in self.network.groups if g.waits for c in groups[g.name].values()}
+        self._start_all_but(late | compose_model.sidecars(model, late), meanwhile)
+        if crash := self.crash():
+            raise crash
+
+    def _start_all_but(self, late: set[str], meanwhile: Meanwhile) -> None:
         try:
             if late:
-                self._up(self._model, "--no-start", meanwhile=meanwhile)
-            self._up(self._model, "--detach", *(self._model["services"].keys() - late), meanwhile=meanwhile)
+                self._project.up("--no-start", meanwhile=meanwhile)
+            if early := sorted(self._model["services"].keys() - late):
+                self._project.up("--detach", *early, meanwhile=meanwhile)
         except NetworkError as error:
-            hint = " (a fixed subnet allows only one trial at a time)" if "overlaps" in str(error) else ""
+            hint = "".join(f" ({remedy})" for text, remedy in _HINTS.items() if text in str(error))
             raise self.crash() or NetworkError(f"{error}{hint}") from None
-        for one in self._containers():
+        for one in self._project.containers():
             if one.labels[SERVICE] in late and one.state != "created":
                 raise NetworkError(
                     f"service '{one.labels[SERVICE]}' cannot wait: another service depends on it"
                 )
-            self._digests[one.image] = one.image_id
-        if crash := self.crash():
-            raise crash
+            self._project.digests[one.image] = one.image_id
 
     def failure_cause(self) -> str:
         """Describe the first container that has crashed, with its last line of output."""
-        for one in sorted(self._containers(), key=lambda container: container.name):
-            node = discovery.node_name(one.name, self.name)
-            has_exited = one.state == "exited" and (one.code or node in self._nodes)
-            if has_exited or one.state == "restarting":
-                how = f"exit code {one.code}" + ("" if has_exited else ", crash loop")
-                log = self.tool(self._engine.command("logs", "--tail", "1", one.id))
-                return (
-                    f"{node} ended before it was ready ({how}): {last_line(log.out + log.err) or 'no output'}"
+        for one in sorted(self._project.containers(), key=lambda container: container.name):
+            name, service = discovery.node_name(one.name, self.name), one.labels[SERVICE]
+            if name in self._nodes:
+                has_crashed = one.state in ("exited", "restarting")
+            else:  # the ledger decides about one that is being restarted
+                has_crashed = (
+                    one.state == "exited" and one.code != 0 and not self.deploy.allows_failure(service)
                 )
+                name = f"a hook of {service}" if HOOK in one.labels else name
+            if has_crashed:
+                how = f"exit code {one.code}" + ("" if one.state == "exited" else ", crash loop")
+                output = self._project.last_output(one.id) or "no output"
+                return f"{name} ended before it was ready ({how}): {output}"
         return ""
+
+    def sync_ledger(self) -> None:
+        """Wait for the starts in progress, and compare the recorded exits with the containers' states."""
+        if not self._is_created:
+            return
+        try:
+            if self._driver is not None:
+                self._driver.finish_starts()
+        finally:
+            self._project.exits.finish(self._project.containers())
+
+    def cancel_replacements(self) -> None:
+        """Stop the starts in progress, whose hooks may take long, and stop recording exits."""
+        if self._driver is not None:
+            self._driver.cancel_starts()
+        if self._is_created:
+            self._project.close()
 
     def version_digests(self) -> Mapping[str, str]:
         """Return the IDs of the images."""
-        return self._digests
+        return self._project.digests
 
     def helper_digests(self) -> Mapping[str, str]:
-        """Return the IDs of the images that only other services run."""
-        images = {service["image"] for service in self._model["services"].values()}
-        return {
-            image: self._digests[image] for image in sorted(images - {c.image for c in self._nodes.values()})
+        """Return the IDs of the images that only other services and hooks run."""
+        images = {
+            one for service in self._model["services"].values() for one in compose_model.images(service)
         }
+        helpers = sorted(images - {one.image for one in self._nodes.values()})
+        return {image: self._project.digests[image] for image in helpers}
 
     def execute(
         self, node: str, argv: Sequence[str], within_s: float, meanwhile: Meanwhile
@@ -116,108 +180,72 @@ class ComposeBackend(Backend):
         return run_tool(command, within_s=within_s, meanwhile=meanwhile)
 
     def replace(self, node: str, *, image: str | None, wipe: bool) -> Replacement:
-        """Recreate a node's container without starting it."""
-        planned = self._nodes[node]
-        digest = self._digests[image or planned.image]
-        # First preempt its restart policy, with SIGKILL: an exit on SIGTERM could look like a crash.
-        self.tool(self._engine.command("kill", planned.name))
-        self._retry("stop", "-t", "0", planned.name)
-        others = {one.name: one for one in self._containers()}
-        if (old := others.pop(planned.name, None)) is None:
-            raise NetworkError(f"another process removed the container {planned.name}")
-        if old.state == "created" and old.image_id == digest and not wipe:
-            return Replacement()
-        self._append_log(old, self._logs)
-        anonymous = self._adopt_anonymous_volumes(old)
-        self._retry("rm", "--force", old.id)
-        result = self._storage.wipe(old, others.values()) if wipe else Replacement()
-        kept = {} if wipe else anonymous
-        model = compose_model.single_container(self._model, planned.labels[SERVICE], old.name, digest, kept)
-        self._up(model, "--no-start")
-        return result
+        """Recreate a node's container and its sidecars without starting them."""
+        return self._project.replace(self._nodes[node].name, image=image, wipe=wipe)
+
+    def start(self, node: str, meanwhile: Meanwhile) -> None:
+        """Start a node's container with Compose."""
+        self._project.start(self._nodes[node].name, meanwhile)
+
+    def needs_every_start(self, node: str) -> bool:
+        """Return whether a node has hooks, and only Compose would restart it in production."""
+        service = self._model["services"][self._nodes[node].labels[SERVICE]]
+        has_hooks = bool(service.get("pre_start") or service.get("post_start"))
+        return (
+            has_hooks
+            and compose_model.restart_policy(service) == "no"
+            and compose_model.replicas(service) == 1
+        )
 
     def collect_logs(self, logs: Path) -> None:
         """Store the output of every container, after that of the containers that it replaced."""
-        for one in self._containers():
-            self._append_log(one, logs)
+        for one in self._project.containers() if self._is_created else ():
+            self._project.append_log(one)
         for log in logs.glob("*.collected"):
             log.replace(log.with_suffix(".log"))  # until now, a symlink to the engine's file
 
     @staticmethod
     def remove(name: str, record: Mapping[str, Any]) -> None:
-        """Remove the labelled containers, networks and volumes.
-
-        Repeat until none is left: the engine may still be serving requests of an interrupted Compose.
-        """
-        engine, failure = DockerEngine(record["engine"]), ""
+        """Remove the labelled containers, networks and volumes, and the copies of bind mounts."""
+        engine = DockerEngine(record["engine"])
         if engine.host.startswith("tcp:") and DockerEngine().endpoint() == engine.host:
             engine = DockerEngine()  # its context may hold TLS credentials
-        for _ in range(REMOVAL_ATTEMPTS):
-            if not (commands := _removal_commands(engine, name)):
-                return
-            try:
-                for words in commands:
-                    engine.ask(*words, within_s=max(record["within_s"], COMMAND_TIMEOUT_S))
-            except NetworkError as error:
-                failure = str(error)
-                time.sleep(RETRY_S)
-        raise NetworkError(failure or "its resources keep reappearing")
+        try:
+            _remove_resources(engine, name, max(record["within_s"], COMMAND_TIMEOUT_S))
+        finally:  # keys must not stay because the engine is gone
+            if "copies" in record:  # not in the records of earlier versions
+                MountCopies(engine, Path(record["copies"], name + SUFFIX), record["image"]).remove()
 
-    def _adopt_anonymous_volumes(self, container: Container) -> dict[str, str]:
-        """Mark a container's anonymous volumes for removal; return them by mount point.
+    def _file_image(self) -> str:
+        """Return the image that handles the copies of bind mounts, or "" if the runner can do that."""
+        return "" if os.geteuid() == 0 else str(self.network.place.get("agent", {}).get("image") or "")
 
-        They outlive a replacement and cannot be labelled, so each gets a labelled marker volume.
-        """
-        declared = {volume["name"] for volume in self._model.get("volumes", {}).values()}
-        found = {m.target: m.volume for m in container.mounts if m.volume and m.volume not in declared}
-        for volume in found.values():
-            self._engine.ask(
-                "volume", "create", "--label", f"{LABEL}={self.name}", self.name + _OWNS + volume
-            )
-        return found
+    def _project_directory(self) -> Path:
+        """Return the folder of ``.env``, from which Compose takes secrets when it starts a container."""
+        return (self.folder / self.expand((self.deploy.compose or ["."])[0])).parent
 
-    def _retry(self, *words: str) -> None:
-        """Run a ``docker`` command that fails if the container exits or restarts at the same time."""
-        for _ in range(REMOVAL_ATTEMPTS):
-            if not (result := self.tool(self._engine.command(*words))).code:
-                return
-            time.sleep(RETRY_S)
-        result.checked(f"'docker {words[0]}'")
-
-    def _render(self) -> Model:
+    def _config(self, *options: str) -> Model:
         """Merge and interpolate the files. The result may hold secrets, so it is never stored."""
         files = [word for file in self.deploy.compose or () for word in ("--file", self.expand(file))]
-        argv = [*compose_command(), *files, "config", "--format", "json"]
+        argv = [*compose_command(), *files, "config", "--format", "json", *options]
         result = run_tool(argv, within_s=COMMAND_TIMEOUT_S, folder=self.folder, env=self.env)
         if result.code:
             raise Missing(f"Compose rejects the deployment: {last_line(result.err)}", key="deploy")
-        return compose_model.isolate({"services": {}, **json.loads(result.out)}, self.name)
+        return {"services": {}, **json.loads(result.out)}
+
+    def _render(self) -> Model:
+        return compose_model.isolate(self._config(), self.name)
 
     def _groups(self, model: Model) -> discovery.Groups:
         return discovery.match_groups(list(compose_model.containers(model)), self.network, self.name)
-
-    def _containers(self) -> list[Container]:
-        return self._engine.containers([f"{LABEL}={self.name}"])
-
-    def _up(self, model: Model, *words: str, meanwhile: Meanwhile = nothing) -> None:
-        argv = [
-            *compose_command(),
-            "--project-name",
-            self.name,
-            "--file",
-            "-",
-            "up",
-            "--remove-orphans=false",
-            *words,
-        ]
-        result = self.tool(argv, stdin=json.dumps(model), log=self._logs / "deploy.log", meanwhile=meanwhile)
-        result.checked("'docker compose up'")
 
     def _require_images(self, report: Report, meanwhile: Meanwhile) -> None:
         """Pull missing images, including those of later upgrades, and record their IDs."""
         services = self._model["services"].values()
         local = {service["image"] for service in services if service.get("pull_policy") == "never"}
-        platforms = {service["image"]: service.get("platform", "") for service in services}
+        platforms = {
+            i: service.get("platform", "") for service in services for i in compose_model.images(service)
+        }
         later = [self.expand(image) for group in self.network.groups for image in group.images.values()]
         for image in dict.fromkeys([*platforms, *later]):
             inspect = self._engine.command("image", "inspect", "--format", "{{.Id}}", "--", image)
@@ -231,26 +259,35 @@ class ComposeBackend(Backend):
                 pull = self._engine.command("pull", *platform, "--", image)
                 self.tool(pull, meanwhile=meanwhile).checked(f"the image pull of {image}")
                 found = self.tool(inspect)
-            self._digests[image] = found.checked("'docker image inspect'").strip()
+            self._project.digests[image] = found.checked("'docker image inspect'").strip()
 
-    def _append_log(self, container: Container, logs: Path) -> None:
-        path = logs / f"{discovery.node_name(container.name, self.name)}.collected"
-        with path.open("ab") as file, suppress(subprocess.TimeoutExpired):
-            subprocess.run(
-                self._engine.command("logs", container.id),
-                stdin=subprocess.DEVNULL, stdout=file, stderr=file, timeout=COMMAND_TIMEOUT_S, check=False,
-            )  # fmt: skip
+
+def _remove_resources(engine: DockerEngine, name: str, within_s: float) -> None:
+    """Repeat the removal until nothing is left: the engine may still serve an interrupted Compose."""
+    failure = ""
+    for _ in range(REMOVAL_ATTEMPTS):
+        if not (commands := _removal_commands(engine, name)):
+            return
+        try:
+            for words in commands:
+                engine.ask(*words, within_s=within_s)
+        except NetworkError as error:
+            failure = str(error)
+            time.sleep(RETRY_S)
+    raise NetworkError(failure or "its resources keep reappearing")
 
 
 def _removal_commands(engine: DockerEngine, name: str) -> list[list[str]]:
     """Return the ``docker`` arguments that remove a deployment's remaining resources, in order."""
 
-    def labelled(*listing: str) -> list[str]:
-        return engine.ask(*listing, "--quiet", "--filter", f"label={LABEL}={name}").split()
+    def labelled(*listing: str, label: str = LABEL) -> list[str]:
+        return engine.ask(*listing, "--quiet", "--filter", f"label={label}={name}").split()
 
-    volumes, marker = labelled("volume", "ls"), name + _OWNS
+    volumes, marker = labelled("volume", "ls"), name + OWNS
+    # The containers of hooks have only Compose's label, whose value is just as unique.
+    containers = sorted({*labelled("ps", "--all"), *labelled("ps", "--all", label=PROJECT)})
     steps = (
-        (["rm", "--force", "--volumes"], labelled("ps", "--all")),
+        (["rm", "--force", "--volumes"], containers),
         (["network", "rm"], labelled("network", "ls")),
         (["volume", "rm", "--force"], [v.removeprefix(marker) for v in volumes if v.startswith(marker)]),
         (["volume", "rm"], volumes),

@@ -1,12 +1,13 @@
-"""Finds the local files and the variables that Compose files refer to, without running Compose."""
+"""Finds the local files and the variables that Compose files refer to."""
 
 from __future__ import annotations
 
 import os
 import re
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
+from typing import Any
 
 import yaml
 
@@ -16,6 +17,17 @@ from runner.limits import MAX_INVENTORY_BYTES
 _PATH_KEYS = frozenset({"env_file", "include", "file", "path"})
 _MOUNT_KEYS = frozenset({"volumes", "source"})
 _SKIPPED = frozenset({"secrets", "build", "develop", "environment", "labels"})
+_HOST_FOLDERS = (
+    "/dev",
+    "/proc",
+    "/sys",
+    "/run",
+    "/var/run",
+    "/var/lib/docker",
+    "/var/lib/containerd",
+    "/var/log",
+)
+"""Mounts from these folders observe the host, and change all the time."""
 _NAME = r"[A-Za-z_][A-Za-z0-9_]*"
 _INTERPOLATION = re.compile(rf"\$(?:\$|\{{?({_NAME}))")
 _WITHOUT_VALUE = re.compile(rf"^[ \t]*(?:export[ \t]+)?({_NAME})[ \t\r]*$", re.MULTILINE)
@@ -48,6 +60,25 @@ def inputs_of(files: Sequence[str]) -> list[str]:
                 seen.add(os.path.realpath(path))
                 pending.append((path, os.path.dirname(path)))
     return sorted(found)
+
+
+def resolved_inputs(model: Mapping[str, Any], project: str) -> list[str]:
+    """Return the mounts, configs and environment files in the output of ``docker compose config``.
+
+    Folders that contain ``project``, top-level folders and the host's state are left out.
+    """
+    written = [config.get("file") for config in model.get("configs", {}).values()]
+    for service in model["services"].values():
+        written += [mount["source"] for mount in service.get("volumes", ()) if mount["type"] == "bind"]
+        written += [file if isinstance(file, str) else file["path"] for file in service.get("env_file", ())]
+    paths = {Path(text.replace("$$", "$")) for text in written if text}
+    return sorted(
+        str(path)
+        for path in paths
+        if os.path.isfile(path) or (os.path.isdir(path) and len(path.parts) > 2)
+        if not Path(project).is_relative_to(path)
+        if path.is_relative_to(project) or not any(map(path.is_relative_to, _HOST_FOLDERS))
+    )
 
 
 def variables_of(files: Sequence[str]) -> set[str]:

@@ -7,7 +7,8 @@ and the user's own instance, would share.
 from __future__ import annotations
 
 import copy
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
+from pathlib import Path
 from typing import Any
 
 from runner.networks.base import Missing
@@ -15,6 +16,10 @@ from runner.networks.deploy.backend import LABEL
 from runner.networks.docker.engine import SERVICE, Container
 
 Model = dict[str, Any]
+ORIGIN = "seatrial.dev/service"
+"""The label with the service of a replica that was recreated as a service of its own."""
+_NAMESPACES = ("network_mode", "pid", "ipc")
+_SHARED_STATE = ("/run", "/var/run", "/dev/shm")
 
 
 def isolate(model: Model, name: str) -> Model:
@@ -31,6 +36,7 @@ def isolate(model: Model, name: str) -> Model:
     for key, service in out["services"].items():
         service["labels"] = {**service.get("labels", {}), LABEL: name}
         service.pop("ports", None)
+        service.pop("profiles", None)  # the model has only the active services
         if service.pop("build", None):  # a build per trial would give each trial another image
             service.update(image=service.get("image") or f"{model['name']}-{key}", pull_policy="never")
         if fixed := service.get("container_name"):
@@ -43,6 +49,8 @@ def isolate(model: Model, name: str) -> Model:
 
 def _shared_resources(model: Model) -> Iterator[str]:
     for key, service in model["services"].items():
+        if "provider" in service:
+            yield f"service '{key}' is managed by a provider"
         mode = service.get("network_mode", "")
         if mode == "host" or mode.startswith("container:"):
             yield f"service '{key}' has 'network_mode: {mode}'"
@@ -57,6 +65,28 @@ def _shared_resources(model: Model) -> Iterator[str]:
                 yield f"service '{key}' can write to the external or host-backed volume '{mount['source']}'"
 
 
+def exclusive_resources(model: Model) -> Iterator[str]:
+    """Describe what two projects from this model cannot use at the same time."""
+    for key, network in model.get("networks", {}).items():
+        for pool in (network.get("ipam") or {}).get("config") or ():
+            subnet = pool.get("subnet", "")
+            if subnet and not subnet.startswith(("0.0.0.0/", "::/")):  # these only set the prefix length
+                yield f"the fixed subnet {subnet} of network '{key}'"
+        for option in ("com.docker.network.bridge.name", "parent"):
+            if interface := network.get("driver_opts", {}).get(option):
+                yield f"the host interface {interface} of network '{key}'"
+    for key, service in model["services"].items():
+        if service.get("ipc") == "host":
+            yield f"the host's IPC namespace, which service '{key}' uses"
+        for source in map(host_path, writable_mounts(service, "bind")):
+            if any(map(source.is_relative_to, _SHARED_STATE)) and not _is_socket(source):
+                yield f"the host's {source}, to which service '{key}' can write"
+
+
+def _is_socket(source: Path) -> bool:
+    return source.suffix in (".sock", ".socket")  # by name, because the engine may be on another host
+
+
 def _add_aliases(service: Model, names: list[str]) -> None:
     for key, network in service.get("networks", {}).items():
         aliases = [*(network or {}).get("aliases", ()), *names]
@@ -66,6 +96,42 @@ def _add_aliases(service: Model, names: list[str]) -> None:
 def replicas(service: Model) -> int:
     """Return the number of a service's containers."""
     return int(service.get("scale", service.get("deploy", {}).get("replicas", 1)))
+
+
+def restart_policy(service: Model) -> str:
+    """Return ``no``, ``on-failure``, ``always`` or ``unless-stopped``."""
+    if (policy := service.get("deploy", {}).get("restart_policy")) is not None:
+        condition = policy.get("condition", "none")
+        return str({"none": "no", "any": "always"}.get(condition, condition))
+    return str(service.get("restart") or "no").partition(":")[0]
+
+
+def sidecars(model: Model, keys: Collection[str]) -> set[str]:
+    """Return the other services that run in a namespace of these services, directly or indirectly."""
+    found = set(keys)
+    while joined := {
+        key
+        for key, service in model["services"].items()
+        if key not in found
+        and any(service.get(ns) == f"service:{one}" for ns in _NAMESPACES for one in found)
+    }:
+        found |= joined
+    return found - set(keys)
+
+
+def images(service: Model) -> list[str]:
+    """Return the images of a service and of its ``pre_start`` hooks."""
+    return [service["image"], *(hook["image"] for hook in service.get("pre_start", ()) if "image" in hook)]
+
+
+def service_of(labels: Mapping[str, str]) -> str:
+    """Return the service of the Compose file that a container belongs to."""
+    return labels.get(ORIGIN) or labels.get(SERVICE, "")
+
+
+def host_path(mount: Model) -> Path:
+    """Return a bind mount's source. The model has ``$$`` for each dollar sign."""
+    return Path(mount["source"].replace("$$", "$"))
 
 
 def writable_mounts(service: Model, kind: str) -> list[Model]:
@@ -83,21 +149,40 @@ def containers(model: Model) -> Iterator[Container]:
             )
 
 
-def single_container(model: Model, key: str, container: str, image: str, volumes: Mapping[str, str]) -> Model:
-    """Return a model that recreates one container of the service ``key``, and none of its other replicas.
+def own_service(model: Model, key: str, container: str) -> str:
+    """Return the service that has only this container in the result of ``single_container``."""
+    return key if replicas(model["services"][key]) == 1 else container
 
-    ``volumes`` maps mount points to the anonymous volumes that the container keeps.
+
+def is_first_replica(model: Model, key: str, container: str) -> bool:
+    """Return whether ``service:KEY`` refers to this container of the service ``key``."""
+    return replicas(model["services"][key]) == 1 or container.endswith("-1")
+
+
+def single_container(model: Model, key: str, container: str, image: str, volumes: Mapping[str, str]) -> Model:
+    """Return a model in which one container of the service ``key`` has this image and a service to itself.
+
+    Compose cannot create or start a single replica. ``volumes`` maps mount points to the anonymous volumes
+    that the container keeps.
     """
-    service = copy.deepcopy(model["services"][key])
-    alone = replicas(service) == 1
-    for dropped in ("depends_on", "links", "scale"):
-        service.pop(dropped, None)
+    services, own = copy.deepcopy(model["services"]), own_service(model, key, container)
+    services[own] = service = copy.deepcopy(services[key])
+    service.pop("scale", None)
     service.get("deploy", {}).pop("replicas", None)
-    service.update(container_name=container, image=image, pull_policy="never")
+    for hook in service.get("pre_start", ()):
+        if hook.get("image") == service["image"]:
+            hook["image"] = image
+    labels = {**service.get("labels", {}), ORIGIN: key}
+    service.update(container_name=container, image=image, pull_policy="never", labels=labels)
     _add_aliases(service, [key])
     service["volumes"] = [
         *(mount for mount in service.get("volumes", ()) if mount["target"] not in volumes),
         *({"type": "volume", "source": name, "target": target} for target, name in volumes.items()),
     ]
+    if own != key and is_first_replica(model, key, container):
+        for other in services.values():
+            other.update({ns: f"service:{own}" for ns in _NAMESPACES if other.get(ns) == f"service:{key}"})
+            if key in other.get("depends_on", {}):
+                other["depends_on"][own] = other["depends_on"].pop(key)
     declared = {**model.get("volumes", {}), **{name: {"external": True} for name in volumes.values()}}
-    return {**model, "services": {key if alone else container: service}, "volumes": declared}
+    return {**model, "services": services, "volumes": declared}

@@ -2,38 +2,94 @@
 
 from __future__ import annotations
 
-import shutil
-from collections.abc import Iterable
+import inspect
+import json
+import os
+from collections.abc import Iterable, Sequence
 from pathlib import Path
+from typing import Any
 
 from faults.agent import data_folder
 from runner.networks.base import NetworkError
-from runner.networks.deploy.backend import Replacement
-from runner.networks.deploy.compose_model import Model, writable_mounts
+from runner.networks.deploy.backend import LABEL, Replacement
+from runner.networks.deploy.compose_model import Model, host_path, writable_mounts
 from runner.networks.docker.engine import Container, DockerEngine, Mount
 
 SYSTEM_FOLDERS = ("/dev", "/proc", "/sys", "/run", "/var/run", "/var/lib/docker", "/etc", "/lib")
 """Bind mounts from these folders give access to the host. They hold no node data and are not copied."""
+SUFFIX = ".mounts"
+COPY_WITHIN_S = 3600.0
+_CALL = "import json, sys\nname, paths, options = json.loads(sys.argv[1])\nglobals()[name](*paths, **options)"
+
+
+class MountCopies:
+    """The folder of a deployment's copies. They may hold keys, so only the runner's user can enter it.
+
+    With ``image``, which needs python3, a container handles the files: an unprivileged runner can neither
+    keep their owners nor delete what a node wrote. Methods raise OSError or NetworkError.
+    """
+
+    def __init__(self, engine: DockerEngine, folder: Path, image: str = "") -> None:
+        self._engine, self.folder, self._image = engine, folder, image
+
+    def of(self, source: Path) -> Path:
+        """Return the path of a file's or folder's copy."""
+        return self.folder / source.relative_to("/")
+
+    def copy(self, source: Path, skip: Sequence[Path]) -> None:
+        """Copy a file or folder without the folders ``skip``. A missing source becomes an empty folder."""
+        self.folder.mkdir(mode=0o700, parents=True, exist_ok=True)
+        mounted = [source] if source.exists() else []
+        self._call("clone", [source, self.of(source)], mounted, skip=list(map(str, skip)))
+
+    def clear(self, copy: Path) -> None:
+        """Delete the content of a folder."""
+        self._call("wipe", [copy], [])
+
+    def remove(self) -> None:
+        """Delete all copies. Idempotent."""
+        if self.folder.is_dir():
+            self.clear(self.folder)
+            self.folder.rmdir()
+
+    def _call(self, function: str, paths: Sequence[Path], sources: Sequence[Path], **options: Any) -> None:
+        if not self._image:
+            getattr(data_folder, function)(*map(str, paths), **options)
+            return
+        mounts = [*(f"{source}:{source}:ro" for source in sources), f"{self.folder}:{self.folder}"]
+        self._engine.ask(
+            *("run", "--rm", "--network=none", "--userns=host", "--user=0", "--security-opt=label=disable"),
+            *(f"--label={LABEL}={self.folder.stem}", *(f"--volume={mount}" for mount in mounts)),
+            *("--entrypoint=python3", self._image, "-c", inspect.getsource(data_folder) + _CALL),
+            json.dumps([function, list(map(str, paths)), options]),
+            within_s=COPY_WITHIN_S,
+        )
 
 
 class ComposeStorage:
-    """The writable storage of one project. Copies of bind mounts are in the run directory."""
+    """The writable storage of one project. Copies of bind mounts are in ``copies``, or else in ``run``."""
 
-    def __init__(self, engine: DockerEngine, run: Path) -> None:
-        self._engine, self._copies = engine, run / "data"
+    def __init__(self, engine: DockerEngine, run: Path, *, copies: MountCopies | None = None) -> None:
+        self._engine, self._copies = engine, copies or MountCopies(engine, run / "data")
+        self._skipped = (run, self._copies.folder.parent)
+        """Seatrial's own output, which a mount of the whole project may contain."""
 
     def copy_bind_mounts(self, model: Model) -> None:
         """Point writable bind mounts at copies, so that trials share no data. Raises OSError."""
         services = model["services"].values()
-        written = {Path(m["source"]) for service in services for m in writable_mounts(service, "bind")}
-        copied = sorted(filter(_holds_data, written))
-        for source in copied:
-            if self._copies.is_relative_to(source.resolve()):
-                raise NetworkError(f"the bind mount {source} contains the run directory: add ':ro' to it")
-            _copy(source, self._copies / source.relative_to("/"))
+        written = [m for service in services for m in writable_mounts(service, "bind")]
+        # Resolved, because the copy of a symbolic link would lead back to the original.
+        copied = sorted({host_path(m).resolve() for m in written if holds_data(host_path(m))})
+        outermost = [path for path in copied if not any(parent in copied for parent in path.parents)]
+        for source in outermost:
+            self._copies.copy(source, self._skipped)
         for mount in (m for service in services for m in service.get("volumes", ()) if m["type"] == "bind"):
-            if any(map(Path(mount["source"]).is_relative_to, copied)):
-                mount["source"] = f"{self._copies}{mount['source']}"
+            source = host_path(mount).resolve()
+            if any(map(source.is_relative_to, outermost)):
+                mount["source"] = str(self._copies.of(source)).replace("$", "$$")
+            if source in outermost and not mount.get("bind", {}).get("selinux"):
+                # An engine that cannot see the copy must fail, instead of mounting an empty folder.
+                mount["bind"] = {**mount.get("bind", {}), "create_host_path": False}
 
     def wipe(self, removed: Container, others: Iterable[Container]) -> Replacement:
         """Reset the storage of a removed container, unless other containers mount it. Raises OSError."""
@@ -41,7 +97,7 @@ class ComposeStorage:
         wiped, shared = ["its container"], []
         for mount in removed.mounts:
             source = Path(mount.source)
-            owned = bool(mount.volume) or source.is_relative_to(self._copies)
+            owned = bool(mount.volume) or source.is_relative_to(self._copies.folder)
             if not mount.writable or not (owned or source.is_dir()):
                 continue
             if not owned or any(
@@ -62,22 +118,16 @@ class ComposeStorage:
         if mount.volume:
             self._engine.ask("volume", "rm", "--force", mount.volume)
             return
-        target = Path(mount.source)
-        if target.is_dir():
-            data_folder.wipe(mount.source)
-        _copy("/" / target.relative_to(self._copies), target)
+        copy = Path(mount.source)
+        if not copy.resolve().is_relative_to(self._copies.folder.resolve()):
+            raise NetworkError(f"{mount.target} was replaced by a link that leads out of the deployment")
+        original = "/" / copy.relative_to(self._copies.folder)
+        if os.path.isdir(copy):
+            self._copies.clear(copy)
+        self._copies.copy(original, self._skipped)
 
 
-def _holds_data(source: Path) -> bool:
-    special = source.exists() and not (source.is_dir() or source.is_file())
+def holds_data(source: Path) -> bool:
+    """Return whether a bind mount's source is an ordinary file or folder, or does not exist yet."""
+    special = os.path.exists(source) and not (os.path.isdir(source) or os.path.isfile(source))
     return not special and not any(map(source.is_relative_to, SYSTEM_FOLDERS))
-
-
-def _copy(source: Path, target: Path) -> None:
-    target.parent.mkdir(parents=True, exist_ok=True)
-    if source.is_file():
-        shutil.copy2(source, target)
-    elif source.is_dir():
-        data_folder.copy(str(source), str(target))
-    else:
-        target.mkdir(exist_ok=True)

@@ -14,7 +14,7 @@ from runner.networks.base import Held, Missing
 from runner.networks.description import Group, Network
 from runner.networks.discovery import discovered_node, natural_sort_key
 from runner.networks.docker import kurtosis
-from runner.networks.docker.engine import ONE_OFF, PROJECT, SERVICE, Container, DockerEngine
+from runner.networks.docker.engine import HOOK, ONE_OFF, PROJECT, SERVICE, Container, DockerEngine
 
 _REMEDIES = {
     "paused": "docker unpause {}",
@@ -88,8 +88,8 @@ def node_name(container: str, project: str | None) -> str:
 
 def matches(container: Container, find: Mapping[str, object]) -> bool:
     """Return whether a container matches a group's selector."""
-    if container.labels.get(ONE_OFF) == "True":  # a one-off container from 'docker compose run'
-        return False
+    if container.labels.get(ONE_OFF) == "True" or HOOK in container.labels:
+        return False  # from 'docker compose run', or for a hook
     labels, name = find.get("labels"), find.get("name")
     if "service" in find:
         return container.labels.get(SERVICE) == find["service"]

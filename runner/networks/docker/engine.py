@@ -15,6 +15,8 @@ from runner.networks.base import NetworkError
 COMMAND_TIMEOUT_S = 30.0
 PROJECT, SERVICE, ONE_OFF = (f"com.docker.compose.{key}" for key in ("project", "service", "oneoff"))
 """The labels that Compose sets on its containers."""
+HOOK = "com.docker.compose.hook"
+"""The label of a container that runs a service's ``pre_start`` hook."""
 _UNREACHABLE = re.compile(
     r"cannot connect|is the docker daemon running|no such host|connection refused|dial ", re.I
 )

@@ -4,7 +4,7 @@ import os
 
 import pytest
 
-from runner.networks.deploy.compose_inputs import inputs_of, variables_of
+from runner.networks.deploy.compose_inputs import inputs_of, resolved_inputs, variables_of
 
 
 @pytest.mark.parametrize(
@@ -53,3 +53,27 @@ def test_variables(tmp_path, text, expected):
         (tmp_path / name).write_text(content)
     found = variables_of([str(tmp_path / "compose.yaml")])
     assert sorted(name for name in found if not name.startswith("COMPOSE_")) == expected.split()
+
+
+def test_resolved_inputs_leave_out_the_project_and_the_host(tmp_path):
+    for name in ("project/build", "keys$"):
+        (tmp_path / name).mkdir(parents=True)
+    for name in ("node.env", "node.toml", "secret"):
+        (tmp_path / name).touch()
+    sources = ["project/build", "keys$$", "project", ".", "missing", "/proc/self", "/var/log", "/tmp"]
+    service = {
+        "volumes": [{"type": "bind", "source": str(tmp_path / one)} for one in sources],
+        "env_file": [{"path": str(tmp_path / "node.env")}],
+    }
+    model = {
+        "services": {"node": service},
+        "configs": {"file": {"file": str(tmp_path / "node.toml")}, "inline": {"content": "a"}},
+        "secrets": {"key": {"file": str(tmp_path / "secret")}},
+    }
+    found = resolved_inputs(model, str(tmp_path / "project"))
+    assert [os.path.relpath(one, tmp_path) for one in found] == [
+        "keys$",
+        "node.env",
+        "node.toml",
+        "project/build",
+    ]

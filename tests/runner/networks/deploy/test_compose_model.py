@@ -1,10 +1,20 @@
 """Isolation of Compose projects, and wipes of storage that containers share."""
 
+import os
+from operator import attrgetter
+
 import pytest
 
-from runner.networks.base import Missing, NetworkError
-from runner.networks.deploy.compose_model import isolate
-from runner.networks.deploy.compose_storage import ComposeStorage
+from runner.networks.base import Missing
+from runner.networks.deploy.compose_model import (
+    exclusive_resources,
+    host_path,
+    images,
+    isolate,
+    sidecars,
+    single_container,
+)
+from runner.networks.deploy.compose_storage import ComposeStorage, MountCopies
 from runner.networks.docker.engine import Container, DockerEngine, Mount
 
 
@@ -18,6 +28,7 @@ def model(**service):
     "service",
     [
         {"network_mode": "host"},
+        {"provider": {"type": "cloud"}},
         {"networks": {"live": None}},
         {"volumes_from": ["container:live"]},
         {"volumes": [{"type": "volume", "source": "live"}]},
@@ -60,7 +71,67 @@ def test_a_mount_that_was_not_copied_leaves_a_wipe_unverified(tmp_path):
     assert ComposeStorage(DockerEngine(), tmp_path / "run").wipe(node, []).wiped is None
 
 
-def test_the_run_directory_is_not_copied_into_itself(tmp_path):
-    storage = ComposeStorage(DockerEngine(), tmp_path / "run")
-    with pytest.raises(NetworkError, match="contains the run directory"):
-        storage.copy_bind_mounts(model(volumes=[{"type": "bind", "source": str(tmp_path)}]))
+def test_a_copy_of_the_whole_project_leaves_out_the_run_and_the_copies(tmp_path):
+    for folder in ("runs/this", "state", "config"):
+        (tmp_path / folder).mkdir(parents=True)
+    copies = MountCopies(DockerEngine(), tmp_path / "state/trial.mounts")
+    storage = ComposeStorage(DockerEngine(), tmp_path / "runs/this", copies=copies)
+    storage.copy_bind_mounts(model(volumes=[{"type": "bind", "source": str(tmp_path)}]))
+    assert sorted(one.name for one in copies.of(tmp_path).rglob("*")) == ["config", "runs"]
+    assert copies.folder.stat().st_mode & 0o077 == 0
+    copies.remove()
+    assert list((tmp_path / "state").iterdir()) == []
+
+
+def test_a_mount_through_a_link_does_not_lead_back_to_the_original(tmp_path):
+    for folder in ("home", "chain$"):
+        (tmp_path / folder).mkdir()
+    (tmp_path / "home/db").symlink_to(tmp_path / "chain$")
+    mounts = [{"type": "bind", "source": str(tmp_path / one)} for one in ("home", "home/db", "chain$$")]
+    ComposeStorage(DockerEngine(), tmp_path / "run").copy_bind_mounts(model(volumes=mounts))
+    assert mounts[1]["source"] == mounts[2]["source"]
+    assert all(host_path(one).resolve(strict=True).is_relative_to(tmp_path / "run") for one in mounts)
+
+
+@pytest.mark.root
+@pytest.mark.skipif(os.geteuid() != 0, reason="needs root")
+@pytest.mark.parametrize("mounted", ["home", "home/tool"])
+def test_copies_keep_owners_and_modes(tmp_path, mounted):
+    (tmp_path / "home").mkdir(0o710)
+    (tmp_path / "home/tool").touch()
+    (tmp_path / "home/link").symlink_to("tool")
+    for name in ("home", "home/tool", "home/link"):
+        os.chown(tmp_path / name, 1234, 4321, follow_symlinks=False)
+    (tmp_path / "home/tool").chmod(0o4750)
+    copies, source = MountCopies(DockerEngine(), tmp_path / "trial.mounts"), tmp_path / mounted
+    copies.copy(source, [])
+    metadata = attrgetter("st_uid", "st_gid", "st_mode")
+    for original in (source, *source.glob("*")):
+        assert metadata(copies.of(original).lstat()) == metadata(original.lstat())
+
+
+@pytest.mark.parametrize(
+    ("network", "service", "count"),
+    [
+        ({"ipam": {"config": [{"subnet": "10.9.0.0/24"}]}}, {}, 1),
+        ({"driver_opts": {"com.docker.network.bridge.name": "chain0"}}, {}, 1),
+        ({"driver": "macvlan", "driver_opts": {"parent": "eth0"}}, {}, 1),
+        ({}, {"ipc": "host"}, 1),
+        ({}, {"volumes": [{"type": "bind", "source": "/dev/shm/chain"}]}, 1),
+        ({"ipam": {}}, {"volumes": [{"type": "bind", "source": "/etc/localtime"}]}, 0),
+        ({}, {"volumes": [{"type": "bind", "source": "/var/run/docker.sock"}]}, 0),
+    ],
+)
+def test_exclusive_resources(network, service, count):
+    assert len(list(exclusive_resources({**model(**service), "networks": {"default": network}}))) == count
+
+
+def test_a_sidecar_follows_the_first_replica_into_its_own_service():
+    written = model(image="old", deploy={"replicas": 2}, pre_start=[{"image": "old"}, {"image": "tools"}])
+    written["services"]["proxy"] = {"network_mode": "service:a", "depends_on": {"a": {}}}
+    written["services"]["tap"] = {"pid": "service:proxy"}
+    assert sidecars(written, {"a"}) == {"proxy", "tap"}
+    first, second = (single_container(written, "a", f"p-a-{n}", "new", {})["services"] for n in (1, 2))
+    assert first["proxy"] == {"network_mode": "service:p-a-1", "depends_on": {"p-a-1": {}}}
+    assert second["proxy"] == written["services"]["proxy"]
+    assert images(second["p-a-2"]) == ["new", "new", "tools"]

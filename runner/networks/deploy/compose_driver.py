@@ -1,0 +1,130 @@
+"""The Docker driver for a Compose deployment: it lets Compose perform the starts that the agent asks for."""
+
+from __future__ import annotations
+
+import threading
+import time
+from collections.abc import Callable, Mapping
+from functools import partial
+from pathlib import Path
+from typing import Any, Protocol
+
+from faults.fault import NodeInfo
+from runner.networks.agents.link import LinkError, OnEvent
+from runner.networks.base import Meanwhile, NetworkError
+from runner.networks.deploy import ledger
+from runner.networks.deploy.compose_model import service_of
+from runner.networks.description import Network
+from runner.networks.docker.driver import DockerDriver
+from runner.networks.docker.engine import COMMAND_TIMEOUT_S, Container
+
+SETTLE_S = 2.0
+"""How long the containers of the last start are watched at least, so that a failure at start-up is seen."""
+
+
+class Starter(Protocol):
+    """What the driver needs of the back end."""
+
+    ledger: ledger.ContainerLedger
+
+    def start(self, node: str, meanwhile: Meanwhile) -> None:
+        """Start a node's container with Compose. Raises NetworkError."""
+
+    def needs_every_start(self, node: str) -> bool:
+        """Return whether Compose must also perform the node's starts after the first."""
+
+
+class ComposeDriver(DockerDriver):
+    """Containers that Compose starts; see ``Driver`` for the contract."""
+
+    def __init__(self, network: Network, *, folder: str, starter: Starter) -> None:
+        super().__init__(network, folder=folder)
+        self._starter = starter
+        self._progress = threading.Condition()
+        self._starts, self._last_start = 0, float("-inf")
+        """The number of starts in progress, and when the last one ended."""
+        self._is_closing = False
+
+    def open(self, folder: Path, *, run: str, lease_s: float, on_event: OnEvent) -> None:
+        """Attach to the containers, and answer the agent's ``start_due`` events."""
+        super().open(folder, run=run, lease_s=lease_s, on_event=partial(self._hear, on_event))
+
+    def finish_starts(self) -> None:
+        """Wait for the result of every start. Raises NetworkError if a hook still runs."""
+        with self._progress:
+            if not self._progress.wait_for(lambda: not self._starts, COMMAND_TIMEOUT_S):
+                raise NetworkError("Compose was still starting a node or running its hooks")
+        time.sleep(max(0.0, self._last_start + SETTLE_S - time.monotonic()))
+
+    def cancel_starts(self) -> None:
+        """Stop Compose, and start nothing more: the agent's undo log restarts the nodes that are down."""
+        with self._progress:
+            self._is_closing = True
+            self._progress.notify_all()
+            self._progress.wait_for(lambda: not self._starts)
+
+    def _described(self, node: NodeInfo) -> dict[str, Any]:
+        starts = "all" if self._starter.needs_every_start(node.name) else "first"
+        return {**super()._described(node), "runner_starts": starts}
+
+    def _replaced(self, name: str, by: str) -> None:
+        with self._progress:
+            super()._replaced(name, by)
+            self._progress.notify_all()
+
+    def _hear(self, forward: Callable[[Mapping[str, Any]], None], event: Mapping[str, Any]) -> None:
+        """Forward an agent's event, or begin a start. This runs in a link's thread, which must not block."""
+        if event["event"] != "start_due":
+            forward(event)
+            return
+        with self._progress:
+            if not self._is_closing:
+                self._starts += 1
+                threading.Thread(target=self._answer, args=(event["node"],), name="start").start()
+
+    def _answer(self, node: str) -> None:
+        try:
+            self._start(node)
+        except Exception as error:  # the agent would wait forever
+            cause = error if isinstance(error, NetworkError | LinkError | OSError) else repr(error)
+            if not self._is_closing:
+                self._on_event({"event": "driver_error", "text": f"{node} could not be started: {cause}"})
+        finally:
+            with self._progress:
+                self._starts, self._last_start = self._starts - 1, time.monotonic()
+                self._progress.notify_all()
+
+    def _start(self, node: str) -> None:
+        """Start a node, and record a failure of Compose unless a fault stopped the node in the meantime."""
+        before, failure = self._await_tracking(node), ""
+        try:
+            self._starter.start(node, self._check_open)
+        except NetworkError as error:
+            self._check_open()
+            failure = str(error)
+        has_run = not failure or any(
+            one.started_ns > before.started_ns for one in self._engine.inspect([before.id])
+        )
+        reply = self.link.request("start_ended", node=node, error=None if has_run else failure)
+        if failure and not reply["interrupted"]:
+            start = ledger.Container(service_of(before.labels), "init", f"{before.name} start")
+            self._starter.ledger.failed(start, code=None, text=failure)
+
+    def _await_tracking(self, node: str) -> Container:
+        """Return a node's container once the agent tracks it, so that faults follow it from its start."""
+        name = self._containers[node].name
+        (container,) = self._engine.inspect([name]) or [None]
+        if container is None:
+            raise NetworkError(f"another process removed the container {name}")
+        with self._progress:
+            is_tracked = self._progress.wait_for(
+                lambda: self._is_closing or self._containers[node].id == container.id, COMMAND_TIMEOUT_S
+            )
+        self._check_open()
+        if not is_tracked:
+            raise NetworkError(f"the agent did not find the new container {name}")
+        return container
+
+    def _check_open(self) -> None:
+        if self._is_closing:
+            raise NetworkError("the run has ended")

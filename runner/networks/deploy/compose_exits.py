@@ -1,0 +1,187 @@
+"""Feeds the container ledger with the exits of a Compose project's containers that are not nodes."""
+
+from __future__ import annotations
+
+import json
+import subprocess
+import threading
+from collections import Counter
+from collections.abc import Callable, Collection, Mapping, Sequence
+from contextlib import suppress
+from typing import NamedTuple
+
+from runner.networks.deploy import ledger
+from runner.networks.deploy.compose_model import Model, restart_policy, service_of
+from runner.networks.docker.engine import HOOK, PROJECT, Container, DockerEngine
+from runner.records.containers import ContainerKind
+
+EVENT_WITHIN_S = 10.0
+"""How long the event of an exit that ``docker inspect`` shows is awaited."""
+RECONNECT_S = 0.5
+_SIGKILL = 137
+_TOGETHER_NS = 5 * 10**9
+"""The longest time between the exit of a PID namespace's owner and the exits that it causes."""
+
+
+class _Exit(NamedTuple):
+    container: str
+    labels: Mapping[str, str]
+    name: str
+    code: int | None
+    at_ns: int
+
+
+class ExitRecorder:
+    """Records exits from ``docker events``, and checks with ``docker inspect`` that none is missing.
+
+    ``nodes`` are container names. ``output`` returns a container's last line of output, given its ID.
+    """
+
+    def __init__(
+        self, model: Model, nodes: Collection[str], book: ledger.ContainerLedger, output: Callable[[str], str]
+    ) -> None:
+        self._services, self._nodes, self._ledger, self._output = model["services"], nodes, book, output
+        self._changed = threading.Condition()
+        self._seen: set[tuple[str, str, int]] = set()
+        self._exits: Counter[str] = Counter()
+        self._stopped: set[str] = set()
+        """The containers whose last event is an exit."""
+        self._retired: set[str] = set()
+        self._causes: dict[str, str] = {}
+        self._node_exits: list[tuple[str, int]] = []
+        self._killed: list[_Exit] = []
+        """Exits by SIGKILL in a node's PID namespace. The kernel sends it when the node exits."""
+
+    def read(self, line: bytes) -> None:
+        """Handle one event in JSON. Ignore replays and any other output."""
+        try:
+            event = json.loads(line)
+            labels = event["Actor"]["Attributes"]
+            container, action, at_ns = key = event["Actor"]["ID"], event["Action"], event["timeNano"]
+        except (ValueError, LookupError, TypeError):
+            return
+        with self._changed:
+            if key in self._seen or container in self._retired:
+                return
+            self._seen.add(key)
+            if action == "start":
+                self._stopped.discard(container)
+            elif action == "die":
+                code = str(labels.get("exitCode", ""))
+                name = labels.get("name", "")
+                self._record(_Exit(container, labels, name, int(code) if code.isdecimal() else None, at_ns))
+            self._changed.notify_all()
+
+    def audit(self, containers: Sequence[Container], *, within_s: float = EVENT_WITHIN_S) -> None:
+        """Wait for the events that these inspected containers imply, and record what is still missing."""
+        with self._changed:
+            others = [c for c in containers if c.name not in self._nodes and c.id not in self._retired]
+            self._changed.wait_for(lambda: not any(map(self._is_behind, others)), within_s)
+            for one in others:
+                if one.state == "created" and one.code:
+                    self._ledger.failed(self._entry(one.labels, one.name), code=None, text="it cannot start")
+                elif self._is_behind(one) and one.state != "running":
+                    self._record(_Exit(one.id, one.labels, one.name, one.code, 0))
+                if self._is_behind(one):
+                    self._ledger.gap(f"Docker restarted {one.name}, but did not report why")
+
+    def retire(self, containers: Sequence[Container]) -> None:
+        """Account for containers that Seatrial is about to remove, and ignore their later exits."""
+        self.audit(containers)
+        with self._changed:
+            self._retired.update(one.id for one in containers)
+
+    def finish(self, containers: Sequence[Container], *, within_s: float = EVENT_WITHIN_S) -> None:
+        """Audit all containers, and record the kills that no node's exit explains."""
+        self.audit(containers, within_s=within_s)
+        with self._changed:
+            self._changed.wait_for(lambda: all(map(self._died_with_node, self._killed)), within_s)
+            for ended in self._killed:
+                if not self._died_with_node(ended):
+                    self._report(ended)
+
+    def _is_behind(self, container: Container) -> bool:
+        has_exited = container.state in ("exited", "dead") and container.id not in self._stopped
+        return has_exited or self._exits[container.id] < container.restarts
+
+    def _record(self, ended: _Exit) -> None:
+        self._exits[ended.container] += 1
+        self._stopped.add(ended.container)
+        if ended.name in self._nodes:
+            self._node_exits.append((service_of(ended.labels), ended.at_ns))
+        elif ended.code == _SIGKILL and self._pid_owner(ended):
+            self._killed.append(ended)
+        else:
+            self._report(ended)
+
+    def _pid_owner(self, ended: _Exit) -> str:
+        return str(self._services.get(service_of(ended.labels), {}).get("pid", "").partition("service:")[2])
+
+    def _died_with_node(self, ended: _Exit) -> bool:
+        owner = self._pid_owner(ended)
+        return any(key == owner and abs(at - ended.at_ns) < _TOGETHER_NS for key, at in self._node_exits)
+
+    def _report(self, ended: _Exit) -> None:
+        entry = self._entry(ended.labels, ended.name)
+        if ended.code == 0:
+            self._ledger.succeeded(entry)
+            return
+        if ended.container not in self._causes:  # once, so that a crash loop costs no further requests
+            self._causes[ended.container] = self._output(ended.container)
+        may_retry = entry.kind == "one_shot" and restart_policy(self._services.get(entry.name, {})) != "no"
+        self._ledger.failed(entry, code=ended.code, text=self._causes[ended.container], may_retry=may_retry)
+
+    def _entry(self, labels: Mapping[str, str], name: str) -> ledger.Container:
+        key = service_of(labels)
+        service = self._services.get(key, {})
+        kind: ContainerKind = "one_shot"
+        if HOOK in labels:
+            kind = "init"
+        elif restart_policy(service) in ("always", "unless-stopped"):
+            kind = "service"
+        if kind != "init" and service.get("network_mode", "").startswith("service:"):
+            # A replacement repeats a sidecar, which is no retry: only its own policy can excuse a failure.
+            kind = kind if restart_policy(service) == "on-failure" else "sidecar"
+        return ledger.Container(key, kind, name)
+
+
+class ProjectEvents:
+    """A thread that passes each start and exit in a project to ``read``, some of them more than once."""
+
+    def __init__(self, engine: DockerEngine, project: str, read: Callable[[bytes], None]) -> None:
+        filters = ("type=container", f"label={PROJECT}={project}", "event=start", "event=die")
+        # The project is new, so its whole history is replayed. That covers the time to connect.
+        options = ["--since", "1", "--format", "{{json .}}", *(f"--filter={one}" for one in filters)]
+        self._argv, self._read = engine.command("events", *options), read
+        self._lock, self._ended = threading.Lock(), threading.Event()
+        self._client: subprocess.Popen[bytes] | None = None
+        self._thread = threading.Thread(target=self._run, name="project events", daemon=True)
+        self._thread.start()
+
+    def end(self) -> None:
+        """Stop the client and join the thread. Idempotent."""
+        with self._lock:
+            self._ended.set()
+            if self._client is not None and self._client.stdin is not None:
+                self._client.stdin.close()
+        self._thread.join()
+
+    def _run(self) -> None:
+        while True:
+            with self._lock, suppress(OSError):  # the audit finds the exits that were missed
+                if self._ended.is_set():
+                    return
+                self._client = None
+                self._client = subprocess.Popen(
+                    [*_UNTIL_EOF, *self._argv],
+                    stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, process_group=0,
+                )  # fmt: skip
+            if self._client is not None:
+                with self._client as client:
+                    for line in client.stdout or ():
+                        self._read(line)
+            self._ended.wait(RECONNECT_S)
+
+
+_UNTIL_EOF = ("/bin/sh", "-c", '{ "$@"; kill -KILL 0; } </dev/null & read ended; kill -KILL 0', "sh")
+"""Runs a command until it exits or stdin is closed, so that it does not outlive a killed runner."""

@@ -1,0 +1,99 @@
+"""From Docker's events and container states to the container ledger."""
+
+import json
+
+import pytest
+
+from runner.networks.deploy.compose_exits import ExitRecorder
+from runner.networks.deploy.compose_model import ORIGIN
+from runner.networks.deploy.ledger import ContainerLedger
+from runner.networks.docker.engine import HOOK, SERVICE, Container
+
+SERVICES = {
+    "node": {},
+    "seed": {"restart": "on-failure:3"},
+    "migrate": {},
+    "db": {"deploy": {"restart_policy": {"condition": "any"}}},
+    "exporter": {"network_mode": "service:node"},
+    "tracer": {"pid": "service:node"},
+}
+
+
+class Project:
+    def __init__(self):
+        self.ledger = ContainerLedger()
+        self.recorder = ExitRecorder({"services": SERVICES}, {"node"}, self.ledger, lambda _: "last line")
+
+    def die(self, name, code, at_s=1, **labels):
+        attributes = {"name": name, SERVICE: name, "exitCode": str(code), **labels}
+        event = {"Action": "die", "timeNano": at_s * 10**9, "Actor": {"ID": name, "Attributes": attributes}}
+        self.recorder.read(json.dumps(event).encode())
+
+    def finish(self, *containers):
+        self.recorder.finish(containers, within_s=0)
+        return [(e.get("name", "gap"), e.get("kind"), e.get("code")) for e in self.ledger.drain()]
+
+
+@pytest.fixture
+def project():
+    return Project()
+
+
+def container(name, state, **fields):
+    return Container(name, name, {SERVICE: name}, state, **fields)
+
+
+@pytest.mark.parametrize(
+    ("name", "kind"),
+    [("migrate", "one_shot"), ("seed", "one_shot"), ("db", "service"), ("exporter", "sidecar")],
+)
+def test_an_exit_is_recorded_once(project, name, kind):
+    for _ in range(2):  # the second is a replay
+        project.die(name, 3)
+    assert project.finish(container(name, "exited", code=3)) == [(name, kind, 3)]
+
+
+def test_nodes_successes_and_other_output_are_not_recorded(project):
+    project.die("node", 2)
+    project.die("migrate", 0)
+    project.recorder.read(b"unexpected EOF")
+    assert project.finish(container("node", "exited", code=2), container("migrate", "exited")) == []
+
+
+def test_a_retry_is_recorded(project):
+    project.die("seed", 1)
+    project.die("seed", 0, at_s=2)
+    failure, success = project.ledger.drain()
+    assert (failure["may_retry"], failure["text"], success["failed"]) == (True, "last line", False)
+
+
+def test_hooks_and_recreated_replicas_are_named_after_their_service(project):
+    project.die("random_name", 1, **{HOOK: "pre_start", SERVICE: "node"})
+    project.die("trial-db-2", 1, **{ORIGIN: "db"})
+    assert project.finish() == [("node", "init", 1), ("db", "service", 1)]
+
+
+@pytest.mark.parametrize(
+    ("found", "expected"),
+    [
+        (container("migrate", "exited", code=4), ("migrate", "one_shot", 4)),
+        (container("migrate", "created", code=127), ("migrate", "one_shot", None)),
+        (container("db", "running", restarts=1), ("gap", None, None)),
+    ],
+)
+def test_a_lost_event_is_noticed(project, found, expected):
+    assert project.finish(found) == [expected]
+
+
+def test_only_exits_after_its_retirement_are_excused_for_a_replaced_sidecar(project):
+    project.die("exporter", 1)
+    project.recorder.retire([container("exporter", "running", restarts=1)])
+    project.die("exporter", 137, at_s=2)
+    assert project.finish() == [("exporter", "sidecar", 1)]
+
+
+@pytest.mark.parametrize(("code", "node_at_s", "count"), [(137, 2, 0), (137, 60, 1), (1, 2, 1)])
+def test_the_kernel_kills_a_container_with_the_owner_of_its_pid_namespace(project, code, node_at_s, count):
+    project.die("tracer", code)
+    project.die("node", 137, at_s=node_at_s)
+    assert len(project.finish()) == count

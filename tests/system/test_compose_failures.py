@@ -1,0 +1,131 @@
+"""Conformance: each container of a Compose deployment fails in turn, and no gate launches.
+
+The containers share a volume, in which the nodes announce each phase. The victim fails once, so that a restart
+policy hides the failure from anything that only inspects the containers.
+"""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+
+import pytest
+
+from tests.builders.etcd_image import FAULTY, GOOD
+from tests.system.compose_trials import MARKS, WITHIN_S, leftovers
+from tests.system.conftest import seatrial
+
+pytestmark = MARKS
+
+CODE = 7
+PHASES = ("deployment", "fault", "upgrade")
+IDLE = "sleep 3600 & wait"
+ANNOUNCE = """\
+: > /phase/deployment
+{ read line; read line; } < /usr/local/bin/etcd
+case $line in ETCD*) : > /phase/upgrade;; esac
+"""
+VICTIMS = {
+    # victim: its entry in the verdict's ``containers``, or None for a node
+    "node": None,
+    "sidecar": ("sidecar", "sidecar"),
+    "helper": ("helper", "service"),
+    "one_shot": ("one_shot", "one_shot"),
+    "init": ("init", "one_shot"),
+    "pre_start": ("node", "init"),
+    "post_start": ("node", "init"),
+}
+CASES = [(v, phase) for v in VICTIMS for phase in PHASES if v != "init" or phase == "deployment"]
+
+
+def services(victim: str, phase: str) -> dict:
+    """Return a deployment in which ``victim`` exits with ``CODE`` in ``phase``."""
+    fail = f"[ -f /phase/failed ] || {{ : > /phase/failed; echo broken; exit {CODE}; }}"
+    is_due = f"[ -f /phase/{phase} ]" if phase != "deployment" else "true"
+
+    def command(name: str, before: str, after: str) -> list[str]:
+        failure = f"until {is_due}; do sleep 0.2; done; {fail}" if name == victim else ":"
+        return ["sh", "-c", f"{before}\n{failure}\n{after}".replace("$", "$$")]
+
+    def service(name: str, before: str = "", after: str = IDLE, **keys) -> dict:
+        return {"image": GOOD, "command": command(name, before, after), "volumes": ["phase:/phase"], **keys}
+
+    def hook(name: str) -> list[dict]:
+        script = f"{ANNOUNCE}if {is_due}; then {fail}; fi" if name == victim else ":"
+        return [{"command": ["sh", "-c", script.replace("$", "$$")]}]
+
+    node = service("node", f"trap 'exit 0' TERM\n{ANNOUNCE}echo ready", labels={"role": "node"})
+    node["depends_on"] = {"init": {"condition": "service_completed_successfully"}}
+    hooks = {name: hook(name) for name in ("pre_start", "post_start")}
+    announce_fault = "trap ': > /phase/fault; exit 0' TERM; echo ready"
+    return {
+        "node": {**node, **hooks, "restart": "always"},
+        # Without a restart policy, Compose starts it at the end of the fault and runs its hooks.
+        "peer": service(
+            "peer", announce_fault, labels={"role": "node"}, **(hooks if phase == "fault" else {})
+        ),
+        "sidecar": service("sidecar", network_mode="service:node", restart="always"),
+        "helper": service("helper", restart="unless-stopped"),
+        "one_shot": service("one_shot", after=":"),
+        "init": service("init", after=":"),
+    }
+
+
+def gate(folder: Path, victim: str, phase: str, **deploy):
+    """Run a gate of one trial; return its result and the trial's verdict."""
+    nodes = {
+        "find": {"labels": {"role": "node"}},
+        "ready": {"log": "ready"},
+        "versions": {"v2": {"image": FAULTY}},
+    }
+    files = {
+        "compose": {"services": services(victim, phase), "volumes": {"phase": {}}},
+        "release": {
+            "seatrial": 1,
+            "network": {"driver": "docker", "deploy": {"compose": "compose.yaml", **deploy}, "nodes": nodes},
+            "timeline": [
+                {"at": "1s", "for": "3s", "kill": {"of": "peer-1", "signal": "term"}},
+                {"at": "5s", "upgrade": {"of": "node-1", "to": "v2"}},
+            ],
+            "expect": [{"always": "no_crash"}],
+            "limits": {"hit": "100%", "lose_quorum": True},
+        },
+        "gate": {"seatrial": 1, "gate": "release", "scenarios": [{"file": "release.yaml", "times": 1}]},
+    }
+    for name, content in files.items():
+        (folder / f"{name}.yaml").write_text(json.dumps(content))
+    result = seatrial("gate", str(folder / "gate.yaml"), "--out", str(folder / "runs"), within_s=WITHIN_S)
+    (verdict,) = folder.glob("runs/**/verdict.json")
+    return result, json.loads(verdict.read_text()), verdict.with_name("journal.jsonl")
+
+
+def test_the_control_launches(docker, tmp_path):
+    result, verdict, _ = gate(tmp_path, "", "fault")
+    assert result.code == 0, result
+    assert not verdict.get("containers")
+    assert leftovers(docker, tmp_path) == []
+
+
+@pytest.mark.parametrize(("victim", "phase"), CASES)
+def test_a_failure_prevents_the_launch(docker, tmp_path, victim, phase):
+    result, verdict, journal = gate(tmp_path, victim, phase)
+    assert result.code in (1, 3), result
+    if expected := VICTIMS[victim]:
+        is_peer = victim.endswith("_start") and phase == "fault"
+        found = {(one["name"], one["kind"]) for one in verdict["containers"] if not one["excuse"]}
+        assert (("peer", "init") if is_peer else expected) in found, result
+    else:
+        events = map(json.loads, journal.read_text().splitlines())
+        assert any(
+            (e["event"] in ("exited", "crashed") and not e.get("expected")) or e.get("cause") == "node_exited"
+            for e in events
+        )
+    assert leftovers(docker, tmp_path) == []
+
+
+def test_an_allowed_failure_is_a_warning(docker, tmp_path):
+    result, verdict, _ = gate(tmp_path, "one_shot", "deployment", may_fail="one_*")
+    assert result.code == 0, result
+    assert [(one["name"], one["code"], one["excuse"]) for one in verdict["containers"]] == [
+        ("one_shot", CODE, "allowed")
+    ]
