@@ -53,7 +53,9 @@ def main() -> None:
             argv = seatrial("gate", f"{folder}/gate.yaml", "--jobs", str(jobs), "--out", f"{folder}/{jobs}")
             subprocess.run(argv, env=env, check=True, stdout=subprocess.DEVNULL)
             took[jobs] = time.monotonic() - began
-    print(f"1 job {took[1]:.0f} s, 3 jobs {took[3]:.0f} s, {took[1] / took[3]:.1f} times as fast")
+    print(
+        f"1 job {took[1]:.0f} s, 3 jobs {took[3]:.0f} s, {took[1] / took[3]:.1f} times as fast (target: 2.5)"
+    )
 
 
 if __name__ == "__main__":
