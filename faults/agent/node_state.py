@@ -112,7 +112,7 @@ class Spec(NamedTuple):
     replaceable: bool = False
     """Whether the runner performs wipes and upgrades, by replacing the node's container."""
     state: Sequence[str] = ()
-    """The host command that prints a container's status and exit code."""
+    """The host command that prints the node's ``SupervisorState``."""
     runner_starts: str | None = None
     """The starts that the runner performs instead of ``back``: each container's ``first``, or ``all``."""
 
@@ -136,6 +136,7 @@ class Node:
         "down_told",
         "elsewhere",
         "ended_at",
+        "exit_count",
         "expected",
         "is_new",
         "is_start_interrupted",
@@ -149,6 +150,7 @@ class Node:
         "reach",
         "released_at",
         "replacement",
+        "restart_offset",
         "revival",
         "settled_at",
         "silent",
@@ -182,6 +184,10 @@ class Node:
         """The supervisor's most recent restart delay, or None if it has never restarted the node."""
         self.ended_at: float | None = None
         """The exit time of the main process. Cleared when a new process is reported as started."""
+        self.exit_count = 0
+        """How many exits of its main process the agent has seen."""
+        self.restart_offset: int | None = None
+        """The supervisor's restart counter minus ``exit_count``; None without such a counter."""
         self.orders: list[QueuedCommand] = []
         """The queue of host commands. The first is in progress."""
         self.want = DesiredState()

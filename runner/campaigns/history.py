@@ -112,14 +112,15 @@ def read_entry(campaign: Path, attempt: Attempt, never: Sequence[str]) -> Entry:
     problem = ""
     if ending:
         problem = _mismatch(attempt, ending, result)
-        # A trial that exited with a verdict had a journal, which may have shown a crash.
-        is_deleted = ending.exit_code == INCONCLUSIVE and not result.ended and "no_crash" in result.unchecked
+        # A trial that exited with a verdict had a journal, which may have shown a violation.
+        is_deleted = ending.exit_code == INCONCLUSIVE and not result.ended
         result = replace(
             result,
             outcome="violated" if ending.outcome == "violated" else result.outcome,
             exit_code=ending.exit_code,
             failed_start=result.failed_start or ending.nodes_missing,
-            may_have_crashed=result.may_have_crashed or is_deleted,
+            may_have_crashed=result.may_have_crashed or (is_deleted and "no_crash" in result.unchecked),
+            is_unreadable=result.is_unreadable or is_deleted,
             broken=tuple(sorted({*result.broken, *ending.broken})),
         )
     return Entry(attempt, _on_its_network(attempt, result), problem)

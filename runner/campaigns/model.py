@@ -169,6 +169,8 @@ class Result:
     incidents: tuple[Incident, ...] = field(default=(), compare=False)
     containers: tuple[ContainerFailure, ...] = field(default=(), compare=False)
     """The unexcused failures of the deployment's containers that are not nodes."""
+    is_unreadable: bool = field(default=False, compare=False)
+    """Whether an inconclusive trial's journal is damaged or was lost, so that it may hide a violation."""
 
     @property
     def counts(self) -> bool:

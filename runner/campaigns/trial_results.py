@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import os
 import re
+from collections import deque
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
@@ -15,7 +16,7 @@ from runner.campaigns.gate.never_rule import examine, stored_scenario
 from runner.campaigns.model import GateTrial, Outcome, Recovery, Result
 from runner.input_files import read_bytes, read_json
 from runner.judge.containers import container_failures, unexcused
-from runner.judge.judge import judge
+from runner.judge.judge import index_of, judge
 from runner.records.blind_spots import covered
 from runner.records.compression import open_content
 from runner.records.containers import ContainerFailure
@@ -39,6 +40,7 @@ def read_result(trial: GateTrial, folder: Path, *, never: Sequence[str] = (), me
         reasons = (message or f"the trial produced no verdict ({error})",)
         lost = Result(trial, folder.name, "inconclusive", ABORTED, reasons, containers=_containers(directory))
         crashed = "no_crash" in never and directory.has_journal and _may_have_crashed(directory, cause)
+        lost = replace(lost, is_unreadable=_has_events(directory) and _is_damaged(directory))
         return replace(lost, unchecked=tuple(never), began=began, may_have_crashed=crashed)
     broken, unchecked = examine(directory, verdict, never, complete=ended in ("plan", "end"))
     if ended:
@@ -69,11 +71,32 @@ def read_result(trial: GateTrial, folder: Path, *, never: Sequence[str] = (), me
         covered=covered(verdict.would_have_caught),
         incidents=verdict.incidents,
         containers=unexcused(verdict.containers),
+        is_unreadable=verdict.verdict == "inconclusive" and (is_truncated or _is_damaged(directory)),
         failed_start=is_down and not began and verdict.verdict == "inconclusive",
         may_have_crashed=verdict.verdict == "inconclusive"
         and "no_crash" in unchecked
         and (is_truncated or _may_have_crashed(directory, cause)),
     )
+
+
+def _has_events(directory: RunDirectory) -> bool:
+    """Return whether the journal may have a complete line. A runner can be killed before it writes one."""
+    try:
+        with open_content(directory.journal) as journal:
+            return journal.readline().endswith(b"\n")
+    except OSError:
+        return directory.has_journal
+
+
+def _is_damaged(directory: RunDirectory) -> bool:
+    """Return whether the judge cannot read the journal. An incomplete last line is no damage."""
+    try:
+        index_of(Reader(directory.journal))
+        with open_content(directory.journal) as journal:  # the reader skips any unreadable last line
+            (last,) = deque(filter(bytes.strip, journal), 1)
+        return last.endswith(b"\n") and "event" not in json.loads(last)
+    except (OSError, ValueError, TypeError, RecursionError, JournalError):
+        return True
 
 
 def _may_have_crashed(directory: RunDirectory, cause: str) -> bool:

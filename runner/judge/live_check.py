@@ -52,8 +52,9 @@ def check_status(scenario: Scenario, journal: Iterable[Event]) -> CheckStatus:
 
 
 def evidence_gaps(index: JournalIndex) -> dict[str, str]:
-    """Describe by name the lost hosts, and the faults whose start or end has passed but is not verified."""
+    """Describe by name lost hosts, failed commands, and faults whose past start or end is not verified."""
     gaps = {f"host {outage.host}": outage.text(index.start) for outage in index.outages}
+    gaps |= {text: text for text in index.command_failures}
     for proof in prove(index).values():
         fault, trial = proof.verdict(index.start), proof.trial
         has_ended = trial.end is not None and trial.end <= index.last_t and not fault.permanent

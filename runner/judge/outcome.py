@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from runner.judge.containers import REMEDIES
+from runner.judge.state import failed_commands
 from runner.judge.state.index import JournalIndex
 from runner.records.containers import ContainerFailure
 from runner.records.exit_codes import ABORTED, HELD, INCONCLUSIVE, NOT_HEALED, VIOLATED
@@ -64,6 +65,7 @@ def conclude(
     unproved = [f for f in faults if _is_unverified(f)]
     broken = abnormal_end(account)
     lost = [o.text(account.start) for o in account.outages if o.since < account.closed]
+    lost += account.command_failures
     reasons = [f"could not be healed: {text}" for text in left]
     reasons += [f"'{f.name}' is not healed: {f.reason}" for f in stayed if f.reason not in left]
     reasons += [broken] if broken else []
@@ -108,6 +110,7 @@ def gaps(
         "heal": account.left_behind or any(f.healed is False for f in faults),
         "early_end": abnormal_end(account),
         "host": any(o.since < account.closed for o in account.outages),
+        "command": account.command_failures,
         "container": containers,
         "fault": any(map(_is_unverified, faults)),
         "expectation": not expectations or any(e.verdict == "unknown" for e in expectations),
@@ -130,6 +133,7 @@ def remedies(
         **{REMEDIES[one.cause]: True for one in containers},
         "remove the cause of the early end and repeat the run": abnormal_end(account) and account.zero,
         "restore the lost host and repeat the run": any(o.since < account.closed for o in account.outages),
+        failed_commands.REMEDY: account.command_failures,
         UNVERIFIED: not abnormal_end(account) and any(_is_unverified(f) and not f.remedy for f in faults),
         **{f.remedy: f.remedy for f in faults},
         **{e.remedy: e.remedy for e in expectations},

@@ -45,20 +45,11 @@ class AttachDriver(FoundDriver):
         return HOST
 
     def _described(self, node: NodeInfo) -> dict[str, Any]:
-        """Describe a node for its agent, including how to stop and start it.
-
-        A systemd unit is stopped and started with systemctl, which overrides its ``Restart=``. A container
-        needs no commands, because the agent finds the container engine itself.
-        """
+        """Describe a node for its agent, which stops and starts units and containers without ``run``."""
         described = super()._described(node)
-        unit, container = (described["find"].get(way) for way in ("unit", "container"))
-        if unit is None and container is None:
+        if described["find"].keys().isdisjoint(("unit", "container")):
             return described
-        described = {k: v for k, v in described.items() if k not in ("run", "env", "cwd")}
-        if unit is None:
-            return described
-        down, back = (["systemctl", do, "--", unit] for do in ("stop", "start"))
-        return {**described, "down": down, "back": back}
+        return {k: v for k, v in described.items() if k not in ("run", "env", "cwd")}
 
     def _find(self, node: NodeInfo) -> Mapping[str, str]:
         return {w: self._put(text, node.name) for w, text in group_of(self.network, node.name).find.items()}

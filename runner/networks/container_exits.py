@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import threading
 import time
-from collections import defaultdict, deque
+from collections import Counter, defaultdict, deque
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
 from typing import Any, Literal, NamedTuple
@@ -27,6 +27,8 @@ class ContainerExit(NamedTuple):
     code: int | None
     is_requested: bool = False
     """Whether the runtime was asked to stop the container."""
+    is_oom: bool = False
+    """Whether the kernel killed it for lack of memory."""
 
 
 OnExit = Callable[[str, ContainerExit], None]
@@ -47,29 +49,49 @@ class ExitAudit:
         """The nodes that a fault has stopped, and that have not been started since."""
         self._fault_codes: dict[str, int | None] = {}
         """Node → its exit code in response to the last fault's signal."""
+        self._held: set[str] = set()
+        """The nodes whose new instances the agent kills, because a fault or a replacement keeps them down."""
+        self._early: Counter[str] = Counter()
+        """Node → the signalled exits that the runtime reported while the node's agent was unreachable."""
+        self._failed_stops: set[str] = set()
 
     def forward(self, event: Mapping[str, Any]) -> None:
         """Record an agent's event and pass it on. This runs in a link's thread."""
-        if event["event"] == "exited" and event["pid"] is not None:
-            with self._lock:
-                self._record_exit(event["node"], is_expected=bool(event.get("expected")))
-        elif event["event"] == "started" and event["pid"] is not None:
-            self._running_since[event["node"]] = event["at"]
-            self._stopped.discard(event["node"])
+        with self._lock:
+            self._record(event, event.get("node", ""))
         self._on_event(event)
+
+    def _record(self, event: Mapping[str, Any], node: str) -> None:
+        kind = event["event"]
+        if kind == "exited" and event["pid"] is not None:
+            self._record_exit(node, is_expected=bool(event.get("expected")))
+        elif kind == "replace":
+            self._held.add(node)
+        elif kind in ("awaited", "started"):
+            self._held.discard(node)
+        elif kind == "problem" and event.get("command") == "stop":
+            self._failed_stops.add(node)
+        if kind == "started" and event["pid"] is not None:
+            self._running_since[node] = event["at"]
+            self._stopped.discard(node)
 
     def _record_exit(self, node: str, *, is_expected: bool) -> None:
         self._running_since.pop(node, None)
+        report: _Report = "crash"
         if is_expected:
-            self._unmatched[node].append("repeat" if node in self._stopped else "fault")
+            report = "repeat" if node in self._stopped else "fault"
             self._stopped.add(node)
+            self._held.add(node)
+        if self._early[node]:
+            self._early[node] -= 1
         else:
-            self._unmatched[node].append("crash")
+            self._unmatched[node].append(report)
 
     def forget(self, node: str) -> None:
         """Stop expecting the exits of a node's previous container, whose record is gone."""
         with self._lock:
             self._unmatched.pop(node, None)
+            self._early.pop(node, None)
 
     def report_deployment_exits(self, nodes: Iterable[str]) -> None:
         """Report the nodes of a new deployment that exited before the agents attached."""
@@ -84,9 +106,21 @@ class ExitAudit:
             report = self._match(node)
         if report == "fault":
             self._fault_codes[node] = ended.code
-        if report in ("crash", "fault") or ended.code in _SIGNALLED:
+        if report == "crash" and node in self._failed_stops:
+            # The agent has no exit code, without which the judge ascribes the exit to the stop command.
+            if ended.is_oom or ended.code not in (None, 0, *_SIGNALLED):
+                self._report(node, ended.code, certain=True)
+        elif report in ("crash", "fault"):
             return
-        if report is None and not ended.is_requested:
+        elif ended.is_oom:
+            self._report(node, ended.code, certain=True)
+        elif ended.code in _SIGNALLED:
+            if report is None and not is_current:
+                with self._lock:
+                    self._early[node] += 1
+            elif report is None and not ended.is_requested and node not in self._held:
+                self._report(node, ended.code, certain=False)  # or the record of a fault's kill came late
+        elif report is None and not ended.is_requested:
             # A program may exit with code 0 when the kubelet stops it, and with any code after a fault's
             # signal that an unreachable agent has yet to report.
             self._report(node, ended.code, certain=is_current and bool(ended.code))

@@ -13,6 +13,7 @@ if TYPE_CHECKING:
     from runner.predicates.view import View
 
 _OLD_JOURNAL = "this journal records only main processes, so a crash under a wrapper script would not show"
+_UNDER_WRAPPER = "start the node's program with 'exec', and have long-running helpers exit with code 0"
 
 
 class NoCrash(NodePredicate, name="no_crash"):
@@ -40,7 +41,7 @@ class NoCrash(NodePredicate, name="no_crash"):
             if view.since <= suspect.t <= view.until and suspect.node in nodes:
                 gaps[suspect.node] = Gap(
                     f"may have crashed at {view.at(suspect.t)} ({suspect.how})",
-                    "start the node's program with 'exec', and have long-running helpers exit with code 0",
+                    _UNDER_WRAPPER if suspect.program else "check the node's log for a failed start",
                 )
         nodes |= {node: (Observed.GAP, gap.text) for node, gap in gaps.items()}
         crashes = [c for c in index.crashes if view.since <= c.t <= view.until and c.node in nodes]

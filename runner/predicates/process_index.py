@@ -11,6 +11,8 @@ from runner.records.events.union import JournalEvent
 
 PROCESS_EVENTS = frozenset(["run", "started", "place", "exited", "crashed", "watched", "link", "lost", "end"])
 _SAME_CRASH_S = 0.5
+_STOP_CODES = (None, 0, 137, 143, -9, -15)
+"""The exit codes of a process that a stop command ends."""
 
 
 class Crash(NamedTuple):
@@ -108,6 +110,13 @@ class ProcessIndex:
             # A wrapper that exits because its program did is not a second crash.
             if crash.program or not (before and before.program and t - before.t < _SAME_CRASH_S):
                 self.crashes.append(crash)
+
+    def doubt_next_kill(self, node: str, since: float) -> None:
+        """Make a node's next exit a suspect if a failed stop command may have caused it."""
+        crash = next((c for c in self.crashes if c.node == node and c.t >= since), None)
+        if crash and crash.code in _STOP_CODES and not (crash.text or crash.program):
+            self.crashes.remove(crash)
+            self.suspects.append(crash)
 
     def watched_until(self, node: str) -> float:
         """Return the time up to which the node's agent is known to have reported every exit."""

@@ -199,13 +199,13 @@ def _slow_polls(view: View, facts: Sequence[str]) -> tuple[str, ...]:
 
 
 def _despite_lost_host(found: Finding, view: View, needs: Needs) -> Finding:
-    """Make a result unknown if the loss of a host would produce it even on a correct network."""
+    """Make a result unknown if a lost host or failed command would produce it even on a correct network."""
     idle = {"fails": Answer.VIOLATED, "holds": Answer.HELD}.get(needs.when_idle)
     if found.answer is not idle and found.silent_since is None:
         return found
     return found._replace(
         answer=Answer.UNKNOWN,
         reason=f"{found.reason}, but {view.now.lost}",
-        remedy="restore the host and repeat the run",
+        remedy=view.now.lost_remedy,
         silent_since=None,
     )

@@ -17,6 +17,12 @@ _END_CAUSES = {
     "node_exited": "ended before it was ready|ended by itself|container '.*' exited with code",
     "node_not_ready": "not ready within",
 }
+_COMMANDS = {
+    "stop": r"^\S+ might be restarted by its supervisor, because its stop command failed: ",
+    # ``systemctl start`` also fails if the node crashes, and then refers to ``systemctl status``.
+    "start": r"^\S+ was not restarted: (?!none of its processes appeared|.*systemctl status)"
+    r"|^the pod of \S+ was not replaced: ",
+}
 _REQUEST_CAUSES = {
     "client_failed": r"^(the program (has ended|was not ready)|too many programs|(\S+ )?cannot be run)",
     "error_response": r"^(status 50[0-3]|error(?!.*(time|deadline)))",
@@ -43,6 +49,11 @@ def end_cause(end: Mapping[str, Any]) -> str:
     if "cause" in end:
         return str(end["cause"])
     return _first(_END_CAUSES, str(end.get("detail", ""))) if end["why"] == "error" else ""
+
+
+def failed_command(problem: Mapping[str, Any]) -> str:
+    """Return the ``command`` of a ``problem`` event: ``stop``, ``start``, or an empty string."""
+    return str(problem.get("command") or _first(_COMMANDS, problem["text"])) if "node" in problem else ""
 
 
 def request_causes(outcomes: Mapping[str, Any]) -> Mapping[str, str]:

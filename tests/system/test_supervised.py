@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import os
+import re
 import signal
 import subprocess
 import sys
+import time
 from pathlib import Path
 
 import pytest
@@ -57,3 +59,35 @@ def test_it_is_kept_down_and_then_left_to_its_supervisor(network, fault, run, tm
     assert (crash["effective"], crash["healed"]) == (True, True)
     (left,) = network.snapshot()["processes"]["n1"]
     assert Path(f"/proc/{left['pid']}/comm").read_text() == "sleep\n", "its supervisor's, not ours"
+
+
+STARTS = {
+    "crashes once": ("if test -e $0; then mv $0 $0.used; exit 3; fi", {"violated", "inconclusive"}),
+    "starts": ("date >/dev/null", {"held"}),
+}
+
+
+@pytest.mark.parametrize(("start", "verdicts"), STARTS.values(), ids=STARTS)
+@pytest.mark.parametrize("fault", ["for: 2s, kill: n1", "restart: n1"], ids=["kill", "restart"])
+def test_a_start_that_fails_between_two_polls(start, verdicts, fault, run, tmp_path, monkeypatch):
+    """A crash is only a gap if the host is too busy to read the command line in time."""
+    monkeypatch.setenv("SEATRIAL_STATE", str(tmp_path / "state"))
+    marker, path = tmp_path / "crash", tmp_path / "supervised.yaml"
+    with ExternalNetwork(3) as network:
+        network.end("n1")
+        script = f"{start}; exec nsenter --net=/run/netns/{network.netns['n1']} sleep 999"
+        supervisor = ["sh", "-c", 'while :; do sh -c "$@"; sleep 0.2; done', "loop", script, str(marker)]
+        loop = subprocess.Popen(supervisor, start_new_session=True, stderr=subprocess.DEVNULL)
+        try:
+            text = SCENARIO.format(mark=network.mark, python=sys.executable, fault="FAULT")
+            text = text.replace("for: 4s, FAULT", fault) + "- {always: no_crash}\n"
+            path.write_text(text if "kill" in fault else re.sub(r"    run: .*\n", "", text))
+            while not network.snapshot()["processes"]["n1"]:
+                time.sleep(0.05)
+            marker.touch()
+            ended = run(path)
+        finally:
+            os.killpg(loop.pid, signal.SIGKILL)
+            loop.wait()
+    assert ended.verdict["verdict"] in verdicts, ended
+    assert (ended.verdict["expectations"][-1]["verdict"] == "held") == (verdicts == {"held"})

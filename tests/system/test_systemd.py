@@ -114,3 +114,37 @@ def test_a_unit_is_kept_down_and_started_by_systemd(systemd, fault, tmp_path):
     for i in (1, 2, 3):
         asked = [*systemd, "systemctl", "is-active", f"chain@{i}.service"]
         assert subprocess.run(asked, capture_output=True, text=True, check=False).stdout == "active\n"
+
+
+CRASHES = {
+    "once": ("Restart=always", "kill: n1, for: 2s", "once", "violated"),
+    "once after a restart": ("Restart=always", "restart: n1", "once", "violated"),
+    "never": ("Restart=always", "restart: n1", "never", "held"),
+    "and fails the start command": (
+        "Type=exec\nExecStartPost=/bin/sleep 0.3",
+        "kill: n1, for: 2s",
+        "always",
+        "violated",
+    ),
+}
+
+
+@pytest.mark.parametrize(("settings", "fault", "when", "verdict"), CRASHES.values(), ids=CRASHES)
+def test_a_unit_that_crashes_at_its_start(systemd, tmp_path, settings, fault, when, verdict):
+    unit, marker = f"{tmp_path.name}.service", tmp_path / "crash"
+    crash = {"once": f"rm {marker}; exit 3", "always": "exit 3", "never": "true"}[when]
+    start = f"/bin/sh -c 'if test -e {marker}; then {crash}; fi; exec sleep 999'"
+    text = f"[Unit]\nDefaultDependencies=no\n[Service]\nExecStart={start}\n{settings}\n"
+    install = f"cat > /run/units/{unit}; systemctl daemon-reload; systemctl start {unit}; sleep 0.5"
+    subprocess.run([*systemd, "sh", "-ec", install], input=text, text=True, check=True)
+    marker.touch()
+    scenario = SCENARIO.replace("FAULT", fault).replace("chain@$index.service", unit)
+    scenario = scenario.replace("count: 3", "count: 1").replace(
+        "12s, that: up}", "6s, that: up}, {always: no_crash}"
+    )
+    path = tmp_path / "unit.yaml"
+    path.write_text(scenario + "limits: {hit: 100%, lose_quorum: true}\n")
+    words = [*COMMAND, "run", str(path), "--json", "--fail-early", "--out", str(tmp_path / "runs")]
+    env = {**os.environ, "SEATRIAL_STATE": str(tmp_path / "state")}
+    ended = subprocess.run([*systemd, *words], cwd=ROOT, env=env, capture_output=True, text=True, check=False)
+    assert json.loads(ended.stdout)["verdict"] == verdict, ended.stdout + ended.stderr

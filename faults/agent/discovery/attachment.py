@@ -13,6 +13,7 @@ from faults.agent.discovery.container_engines import is_name, look_up, stop_star
 from faults.agent.discovery.location import NodeLocation, pack_address
 from faults.agent.discovery.lookup import FoundProcesses, NotFound, find, read_description
 from faults.agent.discovery.restart_records import RestartRecord
+from faults.agent.discovery.supervisor_state import unit_commands
 from faults.agent.node_state import Node, read_spec
 from faults.agent.processes.members import ExcludedProcesses
 from faults.agent.processes.reconciler import Nodes
@@ -122,7 +123,14 @@ class AttachedNodes:
         unknown = bool(raw.get("absent")) and "find" not in raw  # until a ``refind`` request
         raw = {**raw, "find": {CONTAINER: "0" * 64}} if unknown else raw
         spec = read_spec(
-            {**raw, **_container_settings(raw), "restarts": "never", "spawner": None, "files": {}}
+            {
+                **raw,
+                **_container_settings(raw),
+                **_unit_settings(raw),
+                "restarts": "never",
+                "spawner": None,
+                "files": {},
+            }
         )
         if spec.name in known:
             raise ValueError(f"there are two nodes named {spec.name!r}")
@@ -210,6 +218,14 @@ def _container_settings(raw: Mapping[str, Any]) -> Mapping[str, Any]:
         why = f"the container {name} is removed when it exits, so it cannot be restarted"
         raise ValueError(f"{raw['name']}: {why}: start it without --rm")
     return {**stop_start_commands(found, name), "log": raw.get("log") or found.log}
+
+
+def _unit_settings(raw: Mapping[str, Any]) -> Mapping[str, Any]:
+    """Return a systemd unit's commands; only ``state`` if the node has another way to be started."""
+    if not isinstance(unit := raw["find"].get("unit"), str):
+        return {}
+    commands = unit_commands(unit)
+    return {"state": commands["state"]} if any(map(raw.get, ("run", "back", "supervised"))) else commands
 
 
 def _location(node: Node) -> NodeLocation:

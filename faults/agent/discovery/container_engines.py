@@ -16,7 +16,7 @@ from typing import Any, NamedTuple
 ENGINES = ("docker", "podman")
 _ID = re.compile(r"[0-9a-f]{64}")
 _WITHIN_S = 5.0
-_STATE = "{{.State.Status}} {{.State.ExitCode}}"
+_STATE = "{{.State.Status}} {{.State.ExitCode}} {{.RestartCount}} {{.State.StartedAt}}"
 
 
 class ContainerInfo(NamedTuple):

@@ -11,17 +11,24 @@ from collections.abc import Callable
 from functools import partial
 
 from faults.agent.discovery.host_command import CommandRun
+from faults.agent.discovery.supervisor_state import SupervisorState, parse_state
 from faults.agent.event_loop import Loop, now
 from faults.agent.node_state import DOWN, Awaited, Node, QueuedCommand
 
 _DONE_WITHIN_S, _SEEN_WITHIN_S = 30.0, 20.0
 """Timeouts for a command, and for the node's process to appear after a restart command."""
-_LATER = ("systemctl",)
-"""Commands that are retried on failure: systemd's start rate limit lasts a few seconds."""
 _SUPERVISOR_S, _ONCE_MORE_S = 1.0, 1.0
 _POLL_S = 0.1
 _POLICY_S = 5.0
 """The time for a container's restart policy to start it, before ``back`` does."""
+_OVERDUE_S = 8.0
+"""The delay from which commands that hold up a start are reported. It is shorter than the start-up grace."""
+
+
+class CommandFailure(str):
+    """The error of a start command that failed, as opposed to that of a node which did not start."""
+
+    __slots__ = ()
 
 
 def run_restart_command(
@@ -31,76 +38,95 @@ def run_restart_command(
     crashed: Callable[[int], None] | None = None,
     *,
     delegate: Callable[[], None] | None = None,
+    overdue: Callable[[], None] | None = None,
 ) -> None:
     """Restart a node by running its ``back`` command on the host.
 
     If the node exits before any of its processes is seen, ``crashed`` receives the exit code instead.
+    ``overdue`` is called if the commands still hold up the start after several seconds.
     """
+    before, patience = SupervisorState(), now() + _POLICY_S
 
-    def over(why: str) -> None:
+    def over(why: str, kind: type[str] = str) -> None:
         if node.awaited is awaited:
             node.awaited = None
-            awaited(None, f"{node.name} was not restarted: {why}")
+            awaited(None, kind(f"{node.name} was not restarted: {why}"))
 
-    def ended(why: str | None) -> None:
-        if why and node.spec.back[0] in _LATER and now() < last:
-            loop.after(_ONCE_MORE_S, order)
-        elif why:
-            over(why)
+    def await_process() -> None:
+        timer.cancel()
+        loop.after(_SEEN_WITHIN_S, partial(over, "none of its processes appeared"))
+        if node.spec.state and crashed:
+            _poll_state(loop, node, awaited, partial(_report_exit, node, crashed), _POLL_S)
+
+    def after_failure(why: str, state: SupervisorState) -> bool:
+        """Blame the command only if the node did not run: ``systemctl start`` also fails if it crashes."""
+        if before.status and state.instance not in ("", before.instance):
+            await_process()
         else:
-            loop.after(_SEEN_WITHIN_S, partial(over, "none of its processes appeared"))
-            if node.spec.state and crashed:
-                _poll_state(loop, node, awaited, partial(_report_exit, node, crashed), _POLL_S)
-
-    def order() -> None:
-        _enqueue(
-            loop,
-            node,
-            QueuedCommand(node.spec.back, lambda: node.awaited is awaited, ended, delegate=delegate),
-        )
-
-    last = now() + _SEEN_WITHIN_S
-    node.awaited = awaited
-    if not node.spec.state:
-        order()
-        return
-    patience = now() + _POLICY_S
-
-    def start_if_stopped(status: str, code: int) -> bool:
-        """Leave the container to its restart policy, if any: ``back`` would kill the policy's instance."""
-        if status in ("running", "restarting") and now() < patience:
-            return False
-        order()
+            over(why, CommandFailure)
         return True
 
-    _poll_state(loop, node, awaited, start_if_stopped, 0.0)
+    def ended(why: str | None) -> None:
+        if not why:
+            await_process()
+        elif node.spec.state:
+            _poll_state(loop, node, awaited, partial(after_failure, why), 0.0)
+        else:
+            over(why, CommandFailure)
+
+    def start_if_stopped(state: SupervisorState) -> bool:
+        """Leave the node to its restart policy, if any: ``back`` would kill the policy's instance."""
+        nonlocal before
+        if state.status in ("running", "restarting") and now() < patience:
+            return False
+        before = state
+        if node.restart_offset is not None:  # ``back`` resets the counter; a pending restart may follow
+            node.restart_offset = int(state.status != "exited") - node.exit_count
+        _enqueue(loop, node, back)
+        return True
+
+    back = QueuedCommand(node.spec.back, lambda: node.awaited is awaited, ended, delegate=delegate)
+    node.awaited = awaited
+    timer = loop.after(_OVERDUE_S, lambda: overdue() if overdue and node.awaited is awaited else None)
+    if node.spec.state:
+        _poll_state(loop, node, awaited, start_if_stopped, 0.0)
+    else:
+        _enqueue(loop, node, back)
 
 
-def _report_exit(node: Node, crashed: Callable[[int], None], status: str, code: int) -> bool:
-    """End the wait for a started container if it has exited unseen; return whether it has."""
-    if status not in ("exited", "restarting") or node.pid is not None or node.unwanted:
+def _report_exit(node: Node, crashed: Callable[[int], None], state: SupervisorState) -> bool:
+    """End the wait for a started node if it has exited unseen; return whether it has."""
+    if state.status not in ("exited", "restarting") or node.pid is not None or node.unwanted:
         return False
     node.awaited = None
-    crashed(code)
+    crashed(state.code)
     return True
 
 
 def _poll_state(
-    loop: Loop, node: Node, awaited: Awaited, handle: Callable[[str, int], bool], delay_s: float
+    loop: Loop, node: Node, awaited: Awaited, handle: Callable[[SupervisorState], bool], delay_s: float
 ) -> None:
-    """Run the node's ``state`` command with backoff, until ``handle`` returns True or the wait ends.
+    """Run the node's ``state`` command with backoff, until ``handle`` returns True or the wait ends."""
 
-    ``handle`` receives the status and the exit code. The status is empty if the command failed.
-    """
-    output = [""]
-
-    def ended(why: str | None) -> None:
-        status, _, code = output[-1].partition(" ")
-        if node.awaited is awaited and not handle(status, int(code) if code.isdecimal() else 0):
+    def received(state: SupervisorState) -> None:
+        if node.awaited is awaited and not handle(state):
             _poll_state(loop, node, awaited, handle, min(max(2 * delay_s, _POLL_S), _ONCE_MORE_S))
 
-    command = QueuedCommand(node.spec.state, lambda: node.awaited is awaited, ended, output.append)
-    loop.after(delay_s, partial(_enqueue, loop, node, command))
+    loop.after(delay_s, partial(read_state, loop, node, received, lambda: node.awaited is awaited))
+
+
+def read_state(
+    loop: Loop,
+    node: Node,
+    received: Callable[[SupervisorState], None],
+    wanted: Callable[[], bool] = lambda: True,
+) -> None:
+    """Queue the node's ``state`` command, and pass its result to ``received``."""
+    output = [""]
+    command = QueuedCommand(
+        node.spec.state, wanted, lambda _: received(parse_state(output[-1])), output.append
+    )
+    _enqueue(loop, node, command)
 
 
 def run_stop_command(loop: Loop, node: Node, complain: Callable[[str], None]) -> None:
@@ -150,6 +176,8 @@ def _run_next(loop: Loop, node: Node) -> None:
         loop.forget(running.pidfd)
         late.cancel()
         why = running.failure()
+        if why and now() >= deadline:
+            why = f"{' '.join(order.argv)}: it timed out after {_DONE_WITHIN_S:g} s"
         if why is None and order.printed:
             order.printed(running.last_line)
         over(why)
@@ -168,7 +196,8 @@ def _run_next(loop: Loop, node: Node) -> None:
     except OSError as problem:
         over(str(problem.strerror))
         return
-    late = loop.after(_DONE_WITHIN_S, running.end)
+    deadline = now() + _DONE_WITHIN_S
+    late = loop.at(deadline, running.end)
     loop.when_readable(running.pidfd, ended)
 
 

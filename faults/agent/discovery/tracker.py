@@ -74,6 +74,7 @@ class NodeTracker:
         node.known = {m.pid: m.started for m in members}
         self._looked_at[node.name] = now()
         self._update_main(node, place.main or _first(members))
+        self._nodes.audit.attached(node)
 
     def rediscover(self, wanted: Mapping[str, Description | None]) -> None:
         """Give nodes new discovery descriptions (None: no replacement yet).

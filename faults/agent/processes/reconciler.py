@@ -19,6 +19,7 @@ from faults.agent.data_folder import write_files
 from faults.agent.discovery.location import NodeLocation
 from faults.agent.discovery.replacement import request_replacement, start_delegate
 from faults.agent.discovery.restart_commands import (
+    CommandFailure,
     await_supervisor,
     finish_wait,
     is_stopping,
@@ -33,6 +34,7 @@ from faults.agent.node_state import DOWN, PAUSED, DesiredState, Emit, Location, 
 from faults.agent.processes.members import ExcludedProcesses, Member, all_processes, is_alive, members, read
 from faults.agent.processes.pause_records import PausedProcesses
 from faults.agent.processes.signal_tasks import PauseTask, ResumeTask, Task, TerminateTask
+from faults.agent.processes.start_audit import StartAudit
 from faults.agent.processes.start_queue import ForkServer, ProcessHolder, Starter
 from faults.agent.storage.operations import DiskOperations
 from faults.agent.undo import UndoLog
@@ -69,6 +71,7 @@ class Nodes:
         self._look: Timer | None = None
         self._pause = _FIRST_LOOK_S
         self.all: dict[str, Node] = {}
+        self.audit = StartAudit(loop, emit, self.all)
         self.peers: dict[str, NodeLocation] = {}
         """Nodes on other hosts. Only their addresses and ports are known."""
         self.suspended: set[str] = set()
@@ -130,7 +133,8 @@ class Nodes:
         elif node.spec.back:
             seen, crashed = (partial(then, why, tell, node) for then in (self._ready, self._exited_unseen))
             self._emit("awaited", node=name, why=why)  # first, because the command may fail at once
-            run_restart_command(self._loop, node, seen, crashed, delegate=start_delegate(self._emit, node))
+            delegate, overdue = start_delegate(self._emit, node), partial(self._start_overdue, node)
+            run_restart_command(self._loop, node, seen, crashed, delegate=delegate, overdue=overdue)
         else:
             self._stop_timer(node)
             node.logged = size(node.spec.log) if node.spec.log else 0
@@ -157,10 +161,15 @@ class Nodes:
             if node.revival:
                 node.revival.done()
         elif error is not None and (why != "first" or node.spec.replaceable):
-            self._emit("problem", text=error, node=node.name)
+            command = {"command": "start"} if isinstance(error, CommandFailure) else {}
+            self._emit("problem", text=error, node=node.name, **command)
             if node.spec.back:
                 self._emit("awaited", node=node.name, why=why, failed=True)
         done(node.name, pid, error)
+
+    def _start_overdue(self, node: Node) -> None:
+        text = f"{node.name} is still waiting for the commands that stop and start it"
+        self._emit("problem", text=text, node=node.name, command="start", pending=True)
 
     def _exited_unseen(self, why: str, done: Started, node: Node, code: int) -> None:
         """Report the start and the crash of a node that exited before any of its processes was seen."""
@@ -232,6 +241,8 @@ class Nodes:
             os.close(node.pidfd)
         node.pid = node.pidfd = None
         node.ended_at = now()
+        node.exit_count += 1
+        self.audit.explain(pid)
         if not node.silent:
             logged = {"logged": size(node.spec.log)} if node.spec.log else {}
             self._emit("exited", node=name, pid=pid, code=code, expected=node.expected, **logged)
@@ -337,7 +348,8 @@ class Nodes:
         if node.want.status != DOWN:
             self._bring_up(node, "heal")
         else:
-            run_stop_command(self._loop, node, lambda text: self._emit("problem", text=text, node=node.name))
+            complain = partial(self._emit, "problem", node=node.name, command="stop")
+            run_stop_command(self._loop, node, lambda text: complain(text=text))
 
     def _bring_up(self, node: Node, why: str) -> None:
         """Restart a node that the agent terminated, or wait for its supervisor to do so."""
@@ -463,6 +475,7 @@ class Nodes:
         if isinstance(task, TerminateTask):
             finish_wait(node, None)
             node.is_start_interrupted = True
+            self.audit.stopping(node)
             self._stop_timer(node)
             node.expected, node.released_at = True, now()
             if task.number == signal.SIGKILL:
@@ -502,6 +515,7 @@ class Nodes:
             node.settled_at = instant
             if not isinstance(task, PauseTask):
                 self._stops.resume(node.name)
+            self.audit.explain(*task.pids)
             task.done(task)
             if node.task is None and node.want.status == DOWN and not node.down_told:
                 self._begin(node, self._going_down(node, task.since))

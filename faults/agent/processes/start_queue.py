@@ -15,6 +15,7 @@ from functools import partial
 from typing import Optional, Protocol
 
 from faults.agent.data_folder import copy
+from faults.agent.discovery.restart_commands import CommandFailure
 from faults.agent.event_loop import Loop
 from faults.agent.kernel import syscalls
 from faults.agent.node_state import PAUSED, Emit, Node, Spec
@@ -107,7 +108,7 @@ class Starter:
                 intercept=self.interceptor.installer(spec.name) if spec.intercept else None,
             )
         except OSError as problem:
-            ready(node, None, f"{spec.name} cannot be started: {problem.strerror}")
+            ready(node, None, CommandFailure(f"{spec.name} cannot be started: {problem.strerror}"))
             return
         self._born(node, child.pid, child.pidfd)
         if paused:  # it reaches exec only after it is resumed
@@ -125,7 +126,7 @@ class Starter:
         node.reach = None
         if error:
             node.silent = True
-            ready(node, None, error)
+            ready(node, None, CommandFailure(error))
             return
         node.bare = node.bare and not is_alive(child.pid)  # a dead child may not have finished the copy
         if node.unwanted:
@@ -139,7 +140,7 @@ class Starter:
 
     def _late(self, node: Node, pid: int | None, error: str | None) -> None:
         if error:
-            self._emit("problem", text=error, node=node.name)
+            self._emit("problem", text=error, node=node.name, command="start")
 
     # --- through a spawner
 

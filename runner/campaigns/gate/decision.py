@@ -49,9 +49,9 @@ def decide(
     for result in results:
         own[result.trial.series].append(result)
     tallies = tuple(tally(gate, series, own[series.name], baseline) for series in gate.series)
-    containers = rules.containers(results, interrupted)
+    inexcusable = (rules.containers(results, interrupted), rules.journals([*results, *interrupted]))
     found = (
-        *([containers] if containers.gaps else []),
+        *(rule for rule in inexcusable if rule.gaps),
         rules.inconclusive(gate, results),
         *(rules.never(name, tallies, [*results, *interrupted]) for name in gate.rules.never),
         *(coverage.covers(defect, tallies, results) for defect in gate.rules.covers),

@@ -127,6 +127,12 @@ def containers(results: Sequence[Result], interrupted: Sequence[Result]) -> Rule
     return Rule("containers", gaps=[f"{r.trial}: {one.text}" for r, one in found])
 
 
+def journals(results: Sequence[Result]) -> Rule:
+    """Report the inconclusive trials whose journal cannot be read, which no allowance may excuse."""
+    text = "its journal is damaged or missing, and may have shown a violation"
+    return Rule("journals", gaps=[f"{r.trial}: {text}" for r in results if r.is_unreadable and not r.counts])
+
+
 def slower(limit: float, tallies: Sequence[Tally], baseline: Baseline | None) -> Rule:
     """Check every recovery time against the baseline; ``limit`` is the allowed increase as a fraction."""
     if baseline is None:

@@ -12,6 +12,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from math import inf
 
+from runner.judge.state import failed_commands
 from runner.judge.state.desired_state import model_of
 from runner.judge.state.graph_baselines import GraphBaselines
 from runner.judge.state.host_outages import UnlocatedNodes
@@ -264,6 +265,8 @@ class History(Timeline):
         lost = self._account.outages.excuses(seen.t)
         if lost is not None:
             seen = replace(seen, lost=lost.text(zero))
+        elif failed := next((c for c in self._account.commands if c.since <= seen.t <= c.until), None):
+            seen = replace(seen, lost=failed.text, lost_remedy=failed_commands.REMEDY)
         hidden = {
             n.name: o.text(zero)
             for n in (self.roster.nodes if any(self._account.outages) else ())

@@ -9,6 +9,7 @@ from typing import Any, cast
 from faults.fault import NodeInfo
 from runner.judge.state import workload_reads, workload_writes
 from runner.judge.state.desired_state import ModelTimeline, model_of
+from runner.judge.state.failed_commands import FailedCommand, failed_commands
 from runner.judge.state.host_outages import Outages, UnlocatedNodes
 from runner.judge.state.occurrences import Event
 from runner.judge.state.process_samples import ProcessSample, ProcessSamples
@@ -168,6 +169,7 @@ class JournalIndex(Timeline):
     ready_times: dict[str, list[float]] = field(default_factory=dict)
     """Node → the times at which its readiness check passed."""
     containers: list[ContainerEvent | ContainerGapEvent] = field(default_factory=list)
+    commands: list[FailedCommand] = field(default_factory=list)
 
     def process_samples(self, node: str) -> list[ProcessSample]:
         """Return a node's process samples in time order, including those between regular samples."""
@@ -195,6 +197,8 @@ class JournalIndex(Timeline):
             if since is not None:
                 beats[:] = [*(beat for beat in beats if beat[0] < since), (since, None)]
 
+        problems = (e for e in self.problems if self.end is None or e["t"] <= self.end["t"])
+        self.commands = list(failed_commands(problems, self.life, self.line, self.processes))
         for replies in self.replies.values():
             replies.until = self.closed
         workload_writes.finalize(self.loads, self.trials.values(), self.begun, self.closed)
@@ -423,6 +427,11 @@ class JournalIndex(Timeline):
 
     def _end(self, event: EndEvent) -> None:
         self.end = event
+
+    @property
+    def command_failures(self) -> list[str]:
+        """The descriptions of the stop and start commands that failed or timed out."""
+        return [one.text for one in self.commands if not one.is_pending]
 
     @property
     def left_behind(self) -> list[str]:

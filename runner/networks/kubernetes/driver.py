@@ -273,7 +273,11 @@ class KubernetesDriver(FoundDriver):
             try:
                 self._cluster.renew(follower.pod_of(name).name, self._namespace)
             except NetworkError as error:
-                told = {"text": f"the pod of {name} was not replaced: {error}", "node": name}
+                told = {
+                    "text": f"the pod of {name} was not replaced: {error}",
+                    "node": name,
+                    "command": "start",
+                }
                 self._on_event({"event": "problem", "at": time.monotonic(), **told})
 
     def _hasten(self, name: str) -> None:

@@ -193,6 +193,8 @@ class ProblemEvent(FromHost):
     node: NotRequired[str]
     pid: NotRequired[int]
     unseen: NotRequired[bool]
+    command: NotRequired[Literal["stop", "start"]]
+    pending: NotRequired[bool]
 
 
 LifeEvent = StartedEvent | ExitedEvent | DownEvent | PausedEvent | ResumedEvent

@@ -134,7 +134,7 @@ def _store(run, scenario, hashes, program, why, verdict):
     events = [
         {"event": "run", "schema": 0},
         {"event": "programs", "programs": [{"group": "nodes", "program": "/opt/node", "sha256": program}]},
-        *([] if why == "abort" else [{"event": "steady"}]),
+        *([] if why == "abort" else [{"event": "steady", "zero": 1}]),
         {"event": "end", "why": why},
     ]
     run.write(run.scenario, json.dumps(scenario.resolved))

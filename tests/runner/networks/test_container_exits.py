@@ -36,7 +36,9 @@ class Audited:
         (ContainerExit(7), [(7, True)]),
         (ContainerExit(0), [(0, False)]),
         (ContainerExit(None), [(None, False)]),
-        (ContainerExit(137), []),
+        (ContainerExit(137), [(137, False)]),
+        (ContainerExit(137, is_oom=True), [(137, True)]),
+        (ContainerExit(137, is_requested=True), []),
         (ContainerExit(0, is_requested=True), []),
         (ContainerExit(2, is_requested=True), [(2, False)]),
     ],
@@ -75,6 +77,34 @@ def test_an_unreachable_agent_may_have_seen_the_exit():
     run.audit.check("n", ContainerExit(137))
     run.audit.check("n", ContainerExit(2))
     assert run.crashes() == [(2, False)]
+
+
+@pytest.mark.parametrize(("later", "crashes"), [("down", []), ("awaited", [(137, False)])])
+def test_an_unreported_kill_is_excused_only_while_a_fault_keeps_the_node_down(later, crashes):
+    run = Audited()
+    run.audit.forward({**EXITED, "expected": True})
+    run.audit.check("n", ContainerExit(137))
+    run.audit.forward({"event": later, "node": "n"})
+    run.audit.check("n", ContainerExit(137))
+    assert run.crashes() == crashes
+
+
+def test_a_late_report_of_an_unreachable_agent_excuses_no_second_exit():
+    run = Audited(reachable=False)
+    run.audit.check("n", ContainerExit(137))
+    run.reachable = True
+    run.audit.forward({**EXITED, "expected": True})
+    run.audit.check("n", ContainerExit(2))
+    assert run.crashes() == [(2, True)]
+
+
+@pytest.mark.parametrize(("code", "crashes"), [(137, []), (2, [(2, True)])])
+def test_the_exit_code_tells_a_crash_from_a_late_stop_command(code, crashes):
+    run = Audited()
+    run.audit.forward({"event": "problem", "node": "n", "command": "stop"})
+    run.audit.forward(EXITED)
+    run.audit.check("n", ContainerExit(code))
+    assert run.crashes() == crashes
 
 
 def test_docker_events_are_read_once_and_only_for_nodes():

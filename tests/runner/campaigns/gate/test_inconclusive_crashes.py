@@ -1,13 +1,15 @@
-"""The allowance for inconclusive trials does not excuse a possible crash under ``never: [no_crash]``."""
+"""The allowance for inconclusive trials does not excuse an unreadable journal, or a possible crash."""
 
 import json
 
 import pytest
 
+from runner.campaigns.gate.decision import decide
 from runner.campaigns.gate.rules import never
 from runner.campaigns.model import GateTrial
 from runner.campaigns.trial_results import read_result
 from tests.builders.simulated_engine import simulated_run
+from tests.runner.campaigns.builders import gate, results
 
 END = {"event": "end", "why": "plan"}
 FAILED = {"event": "end", "why": "error"}
@@ -55,6 +57,36 @@ def test_an_unreadable_journal_is_a_gap(tmp_path, damage):
     store(tmp_path, [END])
     damage(tmp_path / "journal.jsonl")
     assert gaps_of(tmp_path) == 1
+
+
+RUN = {"event": "run", "schema": 0}
+BEYOND_REPAIR = DAMAGES | {
+    "truncated": lambda file: file.write_text(file.read_text().splitlines(keepends=True)[0]),
+    "last line": lambda file: file.write_text(file.read_text() + "garbage\n"),
+    "event without a field": lambda file: file.write_text(file.read_text() + '{"t": 2, "event": "exited"}\n'),
+}
+
+
+def answer_with(folder):
+    lost = read_result(GateTrial("s", 1), folder)
+    return decide(gate("s", inconclusive=1), [lost, *results("s", "+", first=2)]).answer
+
+
+@pytest.mark.parametrize("damage", BEYOND_REPAIR.values(), ids=BEYOND_REPAIR)
+def test_no_allowance_excuses_an_unreadable_journal(tmp_path, damage):
+    store(tmp_path, [RUN, END])
+    assert answer_with(tmp_path) == "launch"
+    damage(tmp_path / "journal.jsonl")
+    assert answer_with(tmp_path) == "cannot tell"
+
+
+@pytest.mark.parametrize(
+    ("journal", "answer"),
+    [("", "launch"), ('{"t"', "launch"), ('RUN{"t": 1, "ev', "launch"), ("RUN\0\nRUN", "cannot tell")],
+)
+def test_the_journal_of_a_killed_runner_must_be_readable_up_to_its_last_line(tmp_path, journal, answer):
+    (tmp_path / "journal.jsonl").write_text(journal.replace("RUN", json.dumps({"t": 0, **RUN}) + "\n"))
+    assert answer_with(tmp_path) == answer
 
 
 def test_a_killed_runner_without_a_crash_is_excused(tmp_path):

@@ -1,0 +1,209 @@
+"""Starts that fail between two polls, when a supervisor restarts an attached node after a fault.
+
+A systemd unit or a named container has a restart counter, which is compared with the exits that the agent
+saw. For any other supervisor, the kernel's process events show which of its children failed.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import signal
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from functools import partial
+
+from faults.agent.discovery.location import NodeLocation, in_namespace
+from faults.agent.discovery.lookup import command_line
+from faults.agent.discovery.restart_commands import is_stopping, read_state
+from faults.agent.discovery.supervisor_state import SupervisorState
+from faults.agent.event_loop import Loop
+from faults.agent.kernel.process_events import EXEC, FORK, ProcessEvent, ProcessEvents
+from faults.agent.node_state import DOWN, Emit, Node
+from faults.agent.processes.crash_rules import UTILITIES
+
+_POLL_S = 0.05
+_EVENTS_PER_TURN, _EVENTS_AT_END = 200, 100_000
+_INIT = 1
+_SIGNALLED = {code for n in (signal.SIGKILL, signal.SIGTERM) for code in (-n, 128 + n)}
+_HELPERS = (UTILITIES | {"pgrep", "pidof", "pkill", "rm", "test"}) - {
+    *("sh", "ash", "bash", "dash", "ksh", "zsh", "busybox", "su", "sudo", "timeout", "flock")
+}
+"""Programs whose failure is routine in a supervising script, and that do not start other programs."""
+_UNOBSERVED = (
+    "{} was restarted by a supervisor whose failed starts cannot be observed: find the node by 'unit' or by "
+    "its container's name, or run the agent in the host's PID namespace"
+)
+
+
+@dataclass
+class _Child:
+    """A process that one of the node's ancestors forked."""
+
+    parent: int
+    commands: list[str] = field(default_factory=list)
+    code: int | None = None
+
+
+@dataclass
+class _Restart:
+    """The time from a fault's signal until the node runs again."""
+
+    node: Node
+    lineage: list[int]
+    """The stopped main process and its ancestors."""
+    command: str
+    overflows: int
+    children: dict[int, _Child] = field(default_factory=dict)
+    was_down: bool = False
+
+
+class StartAudit:
+    """Emits ``crashed`` for starts of an attached node that failed before any poll saw them."""
+
+    def __init__(self, loop: Loop, emit: Emit, nodes: Mapping[str, Node]) -> None:
+        self._loop, self._emit, self._nodes = loop, emit, nodes
+        self._restarts: dict[str, _Restart] = {}
+        self._events: ProcessEvents | None = None
+        self._explained: set[int] = set()
+        """Processes whose exit the agent has caused or reported."""
+
+    def attached(self, node: Node) -> None:
+        """Read the initial value of a node's restart counter, if it has one."""
+        place = node.place
+        if isinstance(place, NodeLocation) and node.spec.state and (place.named or place.what.way == "unit"):
+            read_state(self._loop, node, partial(_rebase, node, node.pid))
+
+    def stopping(self, node: Node) -> None:
+        """Begin to watch for a node's restart. Call this before its processes are signalled."""
+        is_audited_by_runner = node.spec.supervised or (node.spec.state and _is_container_id(node))
+        if not node.place.found or is_audited_by_runner or node.name in self._restarts:
+            return
+        if node.restart_offset is None and self._events is None:
+            self._subscribe()
+        overflows = self._events.overflows if self._events else 0
+        restart = _Restart(node, _lineage(node.pid), command_line(node.pid or 0), overflows)
+        self._restarts[node.name] = restart
+        self._poll(restart)
+
+    def explain(self, *pids: int) -> None:
+        """Record processes that the agent signalled, or whose exit it has reported."""
+        if self._restarts:
+            self._explained.update(pids)
+
+    def _poll(self, restart: _Restart) -> None:
+        node = restart.node
+        restart.was_down |= node.want.status == DOWN
+        is_attached = node.begun and self._nodes.get(node.name) is node
+        is_back = node.pid not in (None, *restart.lineage[:1]) and not (node.unwanted or is_stopping(node))
+        if is_attached and not is_back:
+            self._loop.after(_POLL_S, partial(self._poll, restart))
+            return
+        if is_attached and node.restart_offset is not None:
+            read_state(self._loop, node, partial(self._compare_counter, restart, node.pid))
+        elif is_attached:
+            self._read(_EVENTS_AT_END)
+            self._check_children(restart)
+        del self._restarts[node.name]
+        if not self._restarts:
+            self._unsubscribe()
+
+    def _report(self, node: Node, code: int | None, *, certain: bool) -> None:
+        self._emit("crashed", node=node.name, pid=None, code=code, program="", certain=certain)
+
+    # --- restart counters
+
+    def _compare_counter(self, restart: _Restart, pid: int | None, state: SupervisorState) -> None:
+        node = restart.node
+        if state.restarts is None or node.restart_offset is None:
+            self._report(node, None, certain=False)
+        elif state.restarts > node.restart_offset + node.exit_count:
+            # Without ``back``, the counter also has any instance that the agent killed before it saw it.
+            self._report(node, None, certain=bool(node.spec.back) or not restart.was_down)
+        _rebase(node, pid, state)
+
+    # --- process events
+
+    def _subscribe(self) -> None:
+        with contextlib.suppress(OSError), open(f"/proc/{_INIT}/ns/net") as host, in_namespace(host.fileno()):
+            self._events = ProcessEvents()
+            self._loop.when_readable(self._events.socket.fileno(), partial(self._read, _EVENTS_PER_TURN))
+
+    def _unsubscribe(self) -> None:
+        events, self._events = self._events, None
+        self._explained.clear()
+        if events:
+            self._loop.forget(events.socket.fileno())
+            with contextlib.suppress(OSError):
+                events.close()
+
+    def _read(self, limit: int) -> None:
+        for event in self._events.read(limit) if self._events else ():
+            for restart in self._restarts.values():
+                self._record(restart, event)
+
+    def _record(self, restart: _Restart, event: ProcessEvent) -> None:
+        child = restart.children.get(event.pid)
+        if event.kind == FORK:
+            if event.value in restart.lineage[1:] and event.value != os.getpid():
+                restart.children[event.pid] = _Child(event.value)
+        elif child and event.kind == EXEC:
+            child.commands += filter(None, [command_line(event.pid)])
+        elif child:
+            child.code = event.value
+            by_fault = event.value in _SIGNALLED and any(n.unwanted for n in self._nodes.values())
+            if by_fault or not (event.value or restart.command in child.commands):
+                del restart.children[event.pid]
+
+    def _check_children(self, restart: _Restart) -> None:
+        """Report a failed child of the supervisor: the nearest ancestor of the old and new main process."""
+        node, lineage = restart.node, _lineage(restart.node.pid)
+        is_supervised = not (node.spec.back or os.getpid() in lineage or node.started_at > node.released_at)
+        supervisor = next((pid for pid in lineage[1:] if pid in restart.lineage), None)
+        started = restart.children.get(lineage[lineage.index(supervisor) - 1]) if supervisor else None
+        commands = {restart.command, *(started.commands if started else ())}
+        doubts: list[int | None] = []
+        for pid, child in restart.children.items():
+            if child.code is None or pid in self._explained or (is_supervised and child.parent != supervisor):
+                continue
+            # Without a supervisor, the former parent may have started the same command as another node.
+            if is_supervised and commands.intersection(child.commands):
+                self._report(node, child.code, certain=True)
+                return
+            if restart.command in child.commands or (is_supervised and _may_be_node(child)):
+                doubts.append(child.code)
+        is_complete = self._events is not None and self._events.overflows == restart.overflows
+        if is_supervised and lineage and restart.lineage and not (started and is_complete):
+            self._emit("problem", text=_UNOBSERVED.format(node.name), node=node.name)
+            doubts.append(None)
+        if doubts:
+            self._report(node, doubts[0], certain=False)
+
+
+def _lineage(pid: int | None) -> list[int]:
+    """Return a process and its ancestors; nothing if it has ended."""
+    found: list[int] = []
+    with contextlib.suppress(OSError, IndexError):
+        while pid and pid not in found:
+            with open(f"/proc/{pid}/stat", "rb") as file:
+                parent = int(file.read().rpartition(b")")[2].split()[1])
+            found.append(pid)
+            pid = parent
+    return found
+
+
+def _may_be_node(child: _Child) -> bool:
+    """Return whether a failed child may have been the node, although its command line is not the node's."""
+    if not child.commands:
+        return True  # it ended before it could be read
+    return child.parent != _INIT and os.path.basename(child.commands[-1].split()[0]) not in _HELPERS
+
+
+def _is_container_id(node: Node) -> bool:
+    return isinstance(node.place, NodeLocation) and node.place.contained and not node.place.named
+
+
+def _rebase(node: Node, pid: int | None, state: SupervisorState) -> None:
+    """Align the node's exit count with its restart counter, unless the node has exited since the query."""
+    if state.restarts is not None and (node.restart_offset is None or node.pid == pid):
+        node.restart_offset = state.restarts - node.exit_count

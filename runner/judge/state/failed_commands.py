@@ -1,0 +1,57 @@
+"""Commands that failed to stop or start a node, or that held up its start. The network is not to blame."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass
+from math import inf
+
+from runner.judge.state.desired_state import ModelTimeline
+from runner.predicates.process_index import ProcessIndex
+from runner.predicates.visibility import STARTUP_GRACE_S
+from runner.records.earlier_wording import failed_command
+from runner.records.events.nodes import LifeEvent, ProblemEvent
+
+REMEDY = "repair the node's stop or start command, or run fewer trials at once, and repeat the run"
+
+
+@dataclass(frozen=True)
+class FailedCommand:
+    """A command's problem, and the time (run clock) in which it may explain liveness failures.
+
+    A command that ``is_pending`` was only slow when it was reported, so it does not prevent *held*.
+    """
+
+    text: str
+    since: float
+    until: float
+    is_pending: bool
+
+
+def failed_commands(
+    problems: Iterable[ProblemEvent], life: Sequence[LifeEvent], line: ModelTimeline, processes: ProcessIndex
+) -> Iterator[FailedCommand]:
+    """Yield the commands that failed or were overdue. A node's own crash leaves them nothing to explain."""
+    for event in problems:
+        if not (command := failed_command(event)):
+            continue
+        node, t, is_pending = event["node"], float(event["t"]), bool(event.get("pending"))
+        own = [(e["event"], float(e["t"])) for e in life if e.get("node") == node]
+        stopped = max((at for kind, at in own if kind == "down" and at <= t), default=-inf)
+        if command == "start":  # a restart has no ``down`` event
+            stopped = max([stopped, *(at for kind, at in own if kind == "exited" and at <= t)])
+        since = _due(line, node, t if stopped == -inf else stopped)
+        if command == "stop":
+            processes.doubt_next_kill(node, since)
+        until = inf
+        if is_pending:
+            until = min((at for kind, at in own if kind == "started" and at >= t), default=inf)
+        if any(crash.node == node and crash.t >= since for crash in processes.crashes):
+            since = inf
+        yield FailedCommand(event["text"], since, until + STARTUP_GRACE_S, is_pending)
+
+
+def _due(line: ModelTimeline, node: str, stopped: float) -> float:
+    """Return the first time from ``stopped`` on at which no fault keeps the node down."""
+    times = (stopped, *(change.at for change in line.changes if change.at > stopped))
+    return next((t for t in times if line.status(t, node) != "down"), inf)
