@@ -3,7 +3,7 @@ name: ethereum-clock-skew
 about: Set the clocks of one participant 8 s ahead for three epochs. The others must keep building blocks, and no validator may be slashed.
 network: network.yaml
 timeline:
-  - {at: next epoch, for: 3 epochs, clock: {pick: f, offset: +8s}, name: skew}
+  - {at: next epoch + 2s, for: 3 epochs, clock: {pick: f, offset: +8s}, name: skew}
 define:
   unslashed: {is: slashed == 0, of: cl}
   heads: [synced, {agree: head}, layers_agree]

@@ -3,7 +3,7 @@ name: ethereum-execution-restart
 about: Stop only the execution client of one participant for an epoch. The others must keep building blocks, and the participant must catch up.
 network: network.yaml
 timeline:
-  - {at: next epoch, for: 1 epoch, kill: {of: el, pick: 1, signal: term}, name: stop}
+  - {at: next epoch + 2s, for: 1 epoch, kill: {of: el, pick: 1, signal: term}, name: stop}
 define:
   unslashed: {is: slashed == 0, of: cl}
   heads: [synced, {agree: head}, layers_agree]

@@ -3,7 +3,7 @@ name: ethereum-halves
 about: Partition the participants 50/50 for three epochs. Both sides must build blocks without finalizing, then converge and finalize.
 network: network.yaml
 timeline:
-  - {at: next epoch, for: 3 epochs, partition: halves, name: split}
+  - {at: next epoch + 2s, for: 3 epochs, partition: halves, name: split}
 define:
   unslashed: {is: slashed == 0, of: cl}
   heads: [synced, {agree: head}, layers_agree]

@@ -10,12 +10,12 @@ nodes:
     # Only transactions.yaml reads this folder: the keystore of a funded account, and its password.
     data: accounts/$participant
     ready: {port: 8545, within: 3m}
-    observe: {use: geth, timeout: 3s}
+    observe: {use: geth, every: 1s, timeout: 3s}
   - group: cl
     find: {labels: {ethereum-package.client-type: beacon}}
     ready: {http: "http://$address:$port_http/eth/v1/beacon/genesis", within: 3m}
     observe:
-      - {use: beacon, timeout: 3s}
+      - {use: beacon, every: 1s, timeout: 3s}
       - {use: beacon-validators, timeout: 3s}
       - {http: /eth/v1/beacon/genesis, ports: {http: 4000}, every: 10s, timeout: 3s, facts: {genesis_time: data.genesis_time}}
   - group: vc

@@ -22,7 +22,7 @@ nodes:
     run: [geth, --config, $data/geth.toml, --datadir, $data, --nodekey, $data/node.key, --authrpc.jwtsecret, $run/jwt,
       --nat, none, --cache, 64, --ipcdisable]
     ready: {port: 8545}
-    observe: {use: geth, timeout: 3s}
+    observe: {use: geth, every: 1s, timeout: 3s}
   - group: cl
     names: cl
     count: 4
@@ -31,7 +31,7 @@ nodes:
       --execution-endpoint, http://$el.address:8551, --jwt-secret, $run/jwt, --rpc-host, $address,
       --p2p-priv-key, $data/node.key, --p2p-local-ip, $address, --peer, $peers, --bootstrap-node=]
     ready: {port: 5052, within: 3m}
-    observe: [{use: beacon, timeout: 3s}, {use: beacon-validators, timeout: 3s}]
+    observe: [{use: beacon, every: 1s, timeout: 3s}, {use: beacon-validators, timeout: 3s}]
   - group: vc
     names: vc
     count: 4

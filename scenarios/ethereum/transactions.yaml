@@ -8,7 +8,7 @@ workload:
   to: el
   rate: 1/s
 timeline:
-  - {at: next epoch, for: 4 slots, kill: {of: el, pick: 1, signal: term}, name: stop}
+  - {at: next epoch + 2s, for: 4 slots, kill: {of: el, pick: 1, signal: term}, name: stop}
   - {at: end of stop + 12 slots, for: 1 epoch, partition: halves, name: split}
 define:
   unslashed: {is: slashed == 0, of: cl}
