@@ -25,6 +25,7 @@ SMALL = {
     "judged_load": "--minutes 1",
     "lab": "4",
     "matrix": "10",
+    "observation": "scenarios/etcd/network.yaml --warm-up 10 --seconds 5",
     "page": "--nodes 20",
     "partition": "4",
     "pods": "40",
@@ -40,6 +41,7 @@ MARKS = {
     "cluster": [pytest.mark.root, pytest.mark.cluster],
     "deploy": [pytest.mark.root, needs("etcd"), needs("docker-compose")],
     "fault_rate": [pytest.mark.root, needs("etcd")],
+    "observation": [pytest.mark.root, needs("etcd")],
     "pods": [pytest.mark.root, pytest.mark.cluster, needs("kwok")],
 }
 
