@@ -40,6 +40,7 @@ def examine(place: Mapping[str, Any]) -> Iterator[Capability]:
         version, _ = cluster.about()
         lacks = list(rbac.missing(cluster, namespace, agent_namespace(place), mechanism))
         lacks += rbac.missing_to_deploy(cluster, agent_namespace(place), mechanism) if deploys else []
+        for_helm = list(rbac.missing_for_helm(cluster)) if deploys else []
     except NetworkError as error:
         yield Capability("cluster", False, True, str(error))
         return
@@ -51,3 +52,6 @@ def examine(place: Mapping[str, Any]) -> Iterator[Capability]:
     yield Capability(
         "rights", not lacks, True, "; ".join(lacks) or "all required RBAC permissions are granted", remedy
     )
+    if deploys:
+        detail = "; ".join(for_helm[:3]) or "the RBAC permissions for 'deploy.helm' are granted"
+        yield Capability("Helm permissions", not for_helm, False, detail, remedy)

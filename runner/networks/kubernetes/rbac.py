@@ -27,6 +27,7 @@ from runner.networks.kubernetes.api_client import (
 from runner.networks.kubernetes.chaos_mesh import NETWORK_CHAOS
 
 ACCOUNT = "seatrial"
+_RBAC = "rbac.authorization.k8s.io"
 
 
 @dataclass(frozen=True)
@@ -76,7 +77,7 @@ TO_DEPLOY = (
     _OWN_NAMESPACES,
     *(Permission(kind, ("create",), f"create the deployment's {kind.plural}") for kind in _DEPLOYED_KINDS),
     Permission(SERVICE_ACCOUNTS, ("get",), "wait until a new namespace accepts pods"),
-    Permission(JOBS, ("get",), "wait for Helm hooks"),
+    Permission(JOBS, ("get", "list", "watch"), "follow the deployment's Jobs"),
     Permission(PODS, ("get", "patch"), "start late nodes and upgrade nodes"),
     Permission(CLAIMS, ("delete", "get"), "wipe nodes"),
     Permission(Kind("pods/exec"), ("get", "create"), "run set-up steps"),
@@ -84,6 +85,17 @@ TO_DEPLOY = (
     Permission(EVENTS, ("list",), "explain a failed deployment"),
 )
 """Permissions for ``deploy``. They are cluster-wide, because RBAC cannot select future namespaces."""
+_HELM_VERBS = ("create", "delete", "get", "list", "patch", "watch")
+_CHART_KINDS = (
+    *_DEPLOYED_KINDS, Kind("cronjobs", "batch"), Kind("horizontalpodautoscalers", "autoscaling"),
+    Kind("ingresses", "networking.k8s.io"), Kind("roles", _RBAC), Kind("rolebindings", _RBAC),
+)  # fmt: skip
+_RELEASE_RECORDS = Permission(SECRETS, ("delete", "list", "update"), "store Helm's release record")
+FOR_HELM = (
+    _RELEASE_RECORDS,
+    *(Permission(kind, _HELM_VERBS, f"let Helm manage the chart's {kind.plural}") for kind in _CHART_KINDS),
+)
+"""Additional cluster-wide permissions for ``deploy.helm``. Helm watches hooks of every kind."""
 TO_DEPLOY_FOR_AGENTS = (_OWN_JOBS, Permission(SECRETS, ("get",), "read the Secrets in 'deploy.copy_secrets'"))
 """Permissions for ``deploy`` in the agents' namespace."""
 
@@ -108,6 +120,19 @@ def require_for_deployment(cluster: Cluster, agents: str) -> None:
     """Raise NetworkError unless the user can create a deployment's namespace, and remove it again."""
     for lack in (*_lacking(cluster, [_OWN_NAMESPACES], ""), *_lacking(cluster, [_OWN_JOBS], agents)):
         raise NetworkError(f"{lack}: 'seatrial kube plan-rights --deploy' prints the required RBAC rules")
+
+
+def missing_for_helm(cluster: Cluster) -> Iterator[str]:
+    """Describe each additional permission that the user lacks for a network with ``deploy.helm``."""
+    return _lacking(cluster, FOR_HELM, "")
+
+
+def require_for_helm(cluster: Cluster) -> None:
+    """Raise NetworkError unless Helm can keep a release record. Other kinds depend on the chart."""
+    for lack in _lacking(cluster, [_RELEASE_RECORDS], ""):
+        raise NetworkError(
+            f"{lack}, which Helm needs: 'seatrial kube plan-rights --deploy' prints the required RBAC rules"
+        )
 
 
 def _lacking(cluster: Cluster, rights: Sequence[Permission], namespace: str) -> Iterator[str]:
@@ -137,7 +162,7 @@ def as_yaml(
     """Render ``manifests`` as YAML, with a comment giving each rule's purpose."""
     import yaml
 
-    rights = (*IN_NETWORK, *BY_MESH, *FOR_AGENTS, *IN_CLUSTER, *TO_DEPLOY, *TO_DEPLOY_FOR_AGENTS)
+    rights = (*IN_NETWORK, *BY_MESH, *FOR_AGENTS, *IN_CLUSTER, *TO_DEPLOY, *FOR_HELM, *TO_DEPLOY_FOR_AGENTS)
     whys = {(r.kind.plural, *r.verbs): r.why for r in rights}
     parts = []
     for made in manifests(namespaces, agents, mechanism, deploy=deploy):
@@ -168,7 +193,8 @@ def manifests(
     if deploy:  # separate roles, so that applying the basic ones later does not revoke them
         name = f"{agents}-deploy"
         out += _role_and_binding("Role", TO_DEPLOY_FOR_AGENTS, agents, agents, name=name)
-        out += _role_and_binding("ClusterRole", (*TO_DEPLOY, *_in_network(mechanism)), agents, name=name)
+        everywhere = (*TO_DEPLOY, *FOR_HELM, *_in_network(mechanism))
+        out += _role_and_binding("ClusterRole", everywhere, agents, name=name)
     return out + _role_and_binding("ClusterRole", IN_CLUSTER, agents)
 
 
@@ -176,7 +202,7 @@ def _role_and_binding(
     kind: str, rights: Sequence[Permission], agents: str, namespace: str = "", *, name: str = ACCOUNT
 ) -> list[dict[str, Any]]:
     """Return a role with these rules and its binding to the service account."""
-    group = "rbac.authorization.k8s.io"
+    group = _RBAC
     rules = []
     for right in rights:
         rule = {"apiGroups": [right.kind.group], "resources": [right.kind.plural], "verbs": [*right.verbs]}

@@ -1,11 +1,14 @@
-"""The ``manifests`` and ``helm`` back ends: render, check, and create exactly the checked objects."""
+"""The ``manifests`` and ``helm`` back ends: they create only objects that were checked."""
 
 from __future__ import annotations
 
 import abc
+import copy
 import json
 import os
-from collections.abc import Callable, Iterator, Mapping, Sequence
+import secrets
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from functools import cached_property
 from pathlib import Path
 from typing import Any
@@ -13,21 +16,22 @@ from typing import Any
 from faults.fault import NodeInfo
 from runner import input_files
 from runner.limits import MAX_INVENTORY_BYTES
-from runner.networks.base import Meanwhile, Missing, Report, group_of, nothing
+from runner.networks.base import Meanwhile, Missing, NetworkError, Report, group_of, nothing
 from runner.networks.deploy.backend import LABEL, Backend, Replacement
-from runner.networks.deploy.kubernetes import kustomization, objects, removal, workloads
+from runner.networks.deploy.kubernetes import helm, kustomization, objects, removal, workloads
+from runner.networks.deploy.kubernetes.chart import Chart
 from runner.networks.deploy.kubernetes.driver import DeployedPods, Installation
 from runner.networks.deploy.kubernetes.namespace import Namespace
 from runner.networks.deploy.kubernetes.rollout import Rollout
+from runner.networks.deploy.kubernetes.tool_errors import ToolErrors
 from runner.networks.deploy.tools import run_tool
 from runner.networks.description import Network
 from runner.networks.existing_base import FoundDriver
 from runner.networks.kubernetes import rbac
 from runner.networks.kubernetes.agent_pods import agent_namespace
-from runner.networks.kubernetes.api_client import PODS, Cluster, Json
+from runner.networks.kubernetes.api_client import JOBS, PODS, Cluster, Json
 from runner.networks.kubernetes.pod_template import merged
 from runner.networks.kubernetes.pods import HELD
-from runner.redaction import redact
 
 SUFFIXES = (".yaml", ".yml", ".json")
 
@@ -46,7 +50,9 @@ class NamespaceBackend(Backend):
 
     def survey(self) -> Mapping[str, tuple[NodeInfo, ...]]:
         """Predict the nodes from the rendered StatefulSets, Deployments and Pods."""
-        return workloads.predict(self.network.groups, workloads.workloads_of(self._objects({}, nothing)))
+        return workloads.predict(
+            self.network.groups, workloads.workloads_of(self._confined(self.render({}, nothing)))
+        )
 
     def settings(self) -> Mapping[str, Any]:
         """Select the trial's namespace."""
@@ -64,26 +70,17 @@ class NamespaceBackend(Backend):
         return removal.undo_record(cluster, agents, self.deploy.within.seconds())
 
     def create(self, run: Path, report: Report, meanwhile: Meanwhile) -> None:
-        """Create the namespace and the objects, and wait for the nodes and for Helm's hooks."""
+        """Check the objects, create the namespace, install the objects, and wait for the nodes."""
         resources = self._api_resources(meanwhile)
-        rendered = self._objects(resources, meanwhile)
-        own = [one for one in rendered if one["kind"] != "Namespace"]
-        objects.require_namespaced(
-            own, {objects.group_and_kind(*key): is_namespaced for key, is_namespaced in resources.items()}
-        )
-        workloads.hold(self.network.groups, workloads.workloads_of(own))
+        rendered = list(self.render(resources, meanwhile))
+        own = self._checked(rendered, resources)
         self._namespace.create(
-            next((o["metadata"] for o in rendered if o["kind"] == "Namespace"), {}), meanwhile
+            next((o["metadata"] for o in self._confined(rendered) if o["kind"] == "Namespace"), {}), meanwhile
         )
         for secret in self.deploy.copy_secrets or ():
             self._namespace.copy_secret(secret, agent_namespace(self.network.place))
         rollout = Rollout(self._namespace, self.network.groups, report, meanwhile)
-        for stage in filter(None, objects.stages(own)):
-            listed = json.dumps({"apiVersion": "v1", "kind": "List", "items": stage}, default=str)
-            argv = self._kubectl("create", "--filename=-", "--output=name")
-            created = self._output(argv, meanwhile, stdin=listed, log=run / "logs" / "deploy.log")
-            if objects.hooks_of(stage[0]) and stage[0]["kind"] in ("Job", "Pod"):
-                rollout.wait_for_completion(stage[0]["kind"], created.strip().rpartition("/")[2])
+        own = self._install(own, resources, rollout, run / "logs", meanwhile)
         # A readiness probe may need the set-up steps or the late nodes.
         rollout.wait_for_nodes(ready=not self.network.setup and not any(g.waits for g in self.network.groups))
         self._driver.installation = Installation(self._namespace, own, self._pull(own, rollout), run / "logs")
@@ -120,6 +117,26 @@ class NamespaceBackend(Backend):
         """Stop waiting for pods."""
         self._driver.is_ending = True
 
+    def _install(
+        self, own: list[Json], resources: ApiResources, rollout: Rollout, logs: Path, meanwhile: Meanwhile
+    ) -> list[Json]:
+        """Create the checked objects in the namespace, and return the objects that were created."""
+        self._errors.hide_secrets(own)
+        for stage in filter(None, objects.stages(own)):
+            kind = stage[0]["kind"]
+            is_awaited = objects.hooks_of(stage[0]) and kind in ("Job", "Pod")
+            since = self._namespace.resource_version(JOBS if kind == "Job" else PODS) if is_awaited else ""
+            listed = json.dumps({"apiVersion": "v1", "kind": "List", "items": stage}, default=str)
+            argv = self._kubectl("create", "--filename=-", "--output=name")
+            created = self._output(argv, meanwhile, stdin=listed, log=logs / "deploy.log")
+            if is_awaited:
+                rollout.wait_for_completion(kind, created.strip().rpartition("/")[2], since=since)
+        return own
+
+    @cached_property
+    def _errors(self) -> ToolErrors:
+        return ToolErrors()
+
     @cached_property
     def _namespace(self) -> Namespace:
         cluster = Cluster(str(self.network.place.get("context", "")))
@@ -138,16 +155,9 @@ class NamespaceBackend(Backend):
     def _output(
         self, argv: Sequence[str], meanwhile: Meanwhile, *, stdin: str = "", log: Path | None = None
     ) -> str:
-        """Run kubectl or Helm, without ``deploy.env``, which could select another cluster. Raises Missing."""
-        code, out, err = run_tool(
-            argv, within_s=self.deploy.within.seconds(), stdin=stdin, log=log, meanwhile=meanwhile
-        )
-        if code:
-            lines = [
-                line.strip() for line in err.splitlines() if not line.startswith(("Warning", "Use --debug"))
-            ]
-            raise Missing(f"{' '.join(argv[:2])} failed: {redact(' '.join(filter(None, lines)))[:500]}")
-        return out
+        """Run kubectl, without ``deploy.env``, which could select another cluster. Raises Missing."""
+        result = run_tool(argv, within_s=self.deploy.within.seconds(), stdin=stdin, meanwhile=meanwhile)
+        return self._errors.checked(" ".join(argv[:2]), result, log)
 
     def _api_resources(self, meanwhile: Meanwhile) -> ApiResources:
         argv = self._kubectl("api-resources", "--no-headers")
@@ -156,20 +166,33 @@ class NamespaceBackend(Backend):
         rows = [line.split()[-3:] for line in table.splitlines()]
         return {(row[0], row[2]): row[1] == "true" for row in rows if len(row) == 3}
 
-    def _objects(self, resources: ApiResources, meanwhile: Meanwhile) -> list[Json]:
-        """Return the labelled objects that an installation creates. Raises Missing."""
+    def _confined(self, rendered: Iterable[Json], *, delete_hooks: bool = False) -> list[Json]:
+        """Return labelled copies of the installed objects, or of the delete hooks. Raises Missing."""
         skipped, old = set(self.deploy.skip or ()), self.deploy.replace_namespace
+        is_selected = objects.is_delete_hook if delete_hooks else objects.is_installed
         own = [
             merged(
                 objects.with_namespace(one, old, self.name) if old else one,
                 {"metadata": {"labels": {LABEL: self.name}}},
             )
-            for one in self.render(resources, meanwhile)
-            if skipped.isdisjoint((one["kind"], objects.title(one))) and objects.is_installed(one)
+            for one in copy.deepcopy(list(rendered))
+            if skipped.isdisjoint((one["kind"], objects.title(one))) and is_selected(one)
         ]
         objects.require_confined(own, self.name)
         for one in own:
             objects.free_node_ports(one)
+        return own
+
+    def _checked(
+        self, rendered: Sequence[Json], resources: ApiResources, *, delete_hooks: bool = False
+    ) -> list[Json]:
+        """Return the objects as they may be created in this cluster. Raises Missing."""
+        own = [o for o in self._confined(rendered, delete_hooks=delete_hooks) if o["kind"] != "Namespace"]
+        objects.require_namespaced(
+            own, {objects.group_and_kind(*key): is_namespaced for key, is_namespaced in resources.items()}
+        )
+        if not delete_hooks:
+            workloads.hold(self.network.groups, workloads.workloads_of(own))
         return own
 
     def _pull(self, own: Sequence[Json], rollout: Rollout) -> dict[str, str]:
@@ -206,23 +229,70 @@ class ManifestsBackend(NamespaceBackend):
 
 
 class HelmBackend(NamespaceBackend):
-    """A chart, rendered with ``helm template``. ``helm install`` would create objects unchecked."""
+    """A chart. Helm installs and uninstalls it, and runs its hooks."""
 
     def render(self, resources: ApiResources, meanwhile: Meanwhile) -> Iterator[Json]:
-        """Render the chart for the trial's namespace and the cluster's capabilities."""
-        deploy, chart = self.deploy, self.expand(str(self.deploy.helm))
-        argv = ["helm", "template", f"--namespace={self.name}"]
-        argv += [f"--version={deploy.chart_version}"] if deploy.chart_version else []
-        argv += [f"--values={self.folder / self.expand(file)}" for file in deploy.values or ()]
-        argv += [f"--set={key}={_escape(self.expand(value))}" for key, value in deploy.set.items()]
-        if resources:
-            argv.append(f"--kube-version={self._namespace.cluster.about()[0]}")
-            argv += [f"--api-versions={version},{version}/{kind}" for version, kind in resources]
-        is_local = chart.startswith(".") or os.path.exists(self.folder / chart)
-        argv += ["--", deploy.release, str(self.folder / chart) if is_local else chart]
-        yield from objects.parse(self._output(argv, meanwhile), f"the output of chart '{chart}'")
+        """Render the chart for the trial's namespace, before that exists."""
+        capabilities = [f"--api-versions={version},{version}/{kind}" for version, kind in resources]
+        capabilities += [f"--kube-version={self._namespace.cluster.about()[0]}"] if resources else []
+        try:
+            self._rendered = self._chart.template(self.name, capabilities, meanwhile)
+        except Missing:
+            # The chart may need the result of a lookup. The agents' namespace has the Secrets to be copied.
+            agents, found = agent_namespace(self.network.place), []
+            with suppress(NetworkError):
+                self._namespace.cluster.about()  # without a context, Helm would use the current one
+                found = self._chart.dry_run(agents, meanwhile)
+            if not found:
+                raise
+            self._rendered = [objects.with_namespace(one, agents, self.name) for one in found]
+        yield from self._rendered
 
+    def undo_record(self) -> Mapping[str, Any]:
+        """Add the release and the folder of temporary files, after checking Helm's permissions."""
+        record = super().undo_record()
+        rbac.require_for_helm(self._namespace.cluster)
+        return {**record, "release": self.deploy.release, "workspace": str(helm.workspace_of(self.name))}
 
-def _escape(value: str) -> str:
-    """Escape the characters with which ``--set`` would split a value or read it as a list."""
-    return "".join(f"\\{character}" if character in "\\,{" else character for character in value)
+    def create(self, run: Path, report: Report, meanwhile: Meanwhile) -> None:
+        """Download the chart if it is in a repository, and install it."""
+        self._report = report
+        with helm.private_folder(helm.workspace_of(self.name)) as folder:
+            self._chart.download(folder, meanwhile)
+            for name, digest in self._chart.digests.items():
+                with (run / "logs" / "deploy.log").open("a", encoding="utf-8") as file:
+                    file.write(f"chart {name} {digest}\n")
+            super().create(run, report, meanwhile)
+
+    def helper_digests(self) -> Mapping[str, str]:
+        """Return the digest of a downloaded chart. A local one is hashed with the other input files."""
+        return self._chart.digests
+
+    @cached_property
+    def _chart(self) -> Chart:
+        return Chart(self)
+
+    def _install(
+        self, own: list[Json], resources: ApiResources, rollout: Rollout, logs: Path, meanwhile: Meanwhile
+    ) -> list[Json]:
+        with rollout.installing(logs) as tick:
+            release = self._chart.install(
+                self.name,
+                self._rendered,
+                lambda rendered: self._release_objects(rendered, resources),
+                folder=helm.workspace_of(self.name),
+                log=logs / "deploy.log",
+                meanwhile=tick,
+            )
+        return list(filter(objects.is_installed, release))
+
+    def _release_objects(self, rendered: Sequence[Json], resources: ApiResources) -> list[Json]:
+        """Return the objects that Helm may create. Test, upgrade and rollback hooks never run."""
+        own = self._checked(rendered, resources)
+        try:
+            own += self._checked(rendered, resources, delete_hooks=True)
+        except Missing as error:  # the deletion of the namespace does not need them
+            self._report(f"the chart's delete hooks will not run: {error}")
+        for metadata in (one["metadata"] for one in own if "name" not in one["metadata"]):
+            metadata["name"] = metadata["generateName"][:58] + secrets.token_hex(3)[:5]  # Helm needs a name
+        return own

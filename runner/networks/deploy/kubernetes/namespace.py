@@ -20,6 +20,7 @@ from runner.networks.kubernetes.api_client import (
     ApiError,
     Cluster,
     Json,
+    Kind,
 )
 from runner.networks.kubernetes.discovery import ALLOW
 from runner.networks.kubernetes.job import JOB_VARIABLE
@@ -65,6 +66,26 @@ class Namespace:
     def pods(self) -> list[Json]:
         """List the namespace's pods."""
         return self.cluster.list(PODS, self.name)[0]
+
+    def resource_version(self, kind: Kind) -> str:
+        """Return the present position in the change history of a kind, for ``changed_since``."""
+        with suppress(ApiError):  # the permissions of earlier releases do not include listing Jobs
+            return self.cluster.list(kind, self.name)[1]
+        return ""
+
+    def changed_since(self, kind: Kind, version: str) -> list[Json]:
+        """Return the last state of each object that has changed, also if it was deleted. Takes a second."""
+        states: dict[str, Json] = {}
+        with suppress(ApiError):  # the history has expired, which callers treat as an unknown state
+            for change in self.cluster.watch(kind, self.name, "", version, 1):
+                if change["type"] != "BOOKMARK":
+                    states[change["object"]["metadata"]["uid"]] = change["object"]
+        return list(states.values())
+
+    def is_active(self) -> bool:
+        """Return whether the namespace exists, has its deployment's label, and is not being deleted."""
+        metadata = (self.cluster.find(NAMESPACES, self.name) or {}).get("metadata", {})
+        return metadata.get("labels", {}).get(LABEL) == self.name and "deletionTimestamp" not in metadata
 
     def events(self, *, warnings_only: bool = False) -> list[str]:
         """Describe the namespace's events, oldest first."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import sys
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Any
 
@@ -22,6 +23,7 @@ CLUSTER_SCOPED = frozenset(
 """Common kinds, for an early error. Before anything is created, the cluster's own list decides."""
 HOOK, HOOK_WEIGHT = "helm.sh/hook", "helm.sh/hook-weight"
 _RUN_PODS = ("Pod", "Job", "StatefulSet", "Deployment", "DaemonSet", "ReplicaSet")
+_NUMBER = "!number"
 
 
 class _Loader(yaml.SafeLoader):
@@ -35,6 +37,24 @@ def _integer(loader: _Loader, node: Any) -> Any:
 _Loader.add_constructor("tag:yaml.org,2002:int", _integer)
 for _tag in ("timestamp", "value", "binary"):
     _Loader.add_constructor(f"tag:yaml.org,2002:{_tag}", lambda loader, node: node.value)
+
+
+class _Unquoted(str):
+    """A scalar that is a number for Helm, but text for PyYAML. Templates print a million as ``1e+06``."""
+
+
+class _Dumper(yaml.SafeDumper):
+    """Quotes all text, because Helm resolves unquoted scalars by other rules than PyYAML."""
+
+    def ignore_aliases(self, data: Any) -> bool:
+        return True
+
+
+for _side in (_Loader, _Dumper):
+    _side.add_implicit_resolver(_NUMBER, re.compile(r"(0o[0-7]+|-?[0-9.]+e[-+][0-9]+)$"), list("-0123456789"))
+_Loader.add_constructor(_NUMBER, lambda loader, node: _Unquoted(node.value))
+_Dumper.add_representer(_Unquoted, lambda dumper, text: dumper.represent_scalar(_NUMBER, str(text)))
+_Dumper.add_representer(str, lambda dumper, text: dumper.represent_scalar("tag:yaml.org,2002:str", text, '"'))
 
 
 def substitute(text: str, variables: Mapping[str, str]) -> str:
@@ -57,6 +77,11 @@ def parse(text: str, source: str) -> list[Json]:
         for number, document in enumerate(documents, 1)
         for one in _flatten(_without_nulls(document), f"{source}: document {number}")
     ]
+
+
+def as_yaml(objects: Sequence[Json]) -> str:
+    """Return a YAML stream of these objects, for Helm."""
+    return yaml.dump_all(objects, Dumper=_Dumper, sort_keys=False, width=sys.maxsize)
 
 
 def _without_nulls(value: Any) -> Any:
@@ -99,7 +124,8 @@ def with_namespace(one: Json, old: str, new: str) -> Json:
             return [rewrite(inner) for inner in value]
         if (key, value) == ("namespace", old):
             return new
-        return value.replace(f".{old}.svc", f".{new}.svc") if isinstance(value, str) else value
+        has_name = isinstance(value, str) and f".{old}.svc" in value
+        return value.replace(f".{old}.svc", f".{new}.svc") if has_name else value
 
     moved: Json = rewrite(one)
     if title(one) == f"Namespace/{old}":
@@ -151,7 +177,8 @@ def _cluster_scoped(one: Json) -> Missing:
 def hooks_of(one: Json) -> Collection[str]:
     """Return the Helm events at which an object is created; none for an ordinary object."""
     annotations = one["metadata"].get("annotations")
-    return str(annotations.get(HOOK, "")).replace(",", " ").split() if isinstance(annotations, dict) else ()
+    events = annotations.get(HOOK, "") if isinstance(annotations, dict) else ""
+    return str(events).lower().replace(",", " ").split()
 
 
 def is_installed(one: Json) -> bool:
@@ -159,8 +186,13 @@ def is_installed(one: Json) -> bool:
     return not hooks_of(one) or any(event.endswith("-install") for event in hooks_of(one))
 
 
+def is_delete_hook(one: Json) -> bool:
+    """Return whether Helm creates the object only when it uninstalls the release."""
+    return not is_installed(one) and any(event.endswith("-delete") for event in hooks_of(one))
+
+
 def stages(objects: Sequence[Json]) -> list[list[Json]]:
-    """Group objects in creation order: each pre-install hook, ordinary objects, each post-install hook."""
+    """Group plain manifests in creation order. Those that came from a chart may have hook annotations."""
 
     def hooks(event: str) -> list[list[Json]]:
         return [[one] for one in sorted((o for o in objects if event in hooks_of(o)), key=_hook_order)]

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import shutil
 from collections.abc import Mapping
 from typing import Any
 
 from runner.networks.base import NetworkError
+from runner.networks.deploy.kubernetes import helm
 from runner.networks.deploy.kubernetes.namespace import JOB_LABEL, Namespace
 from runner.networks.kubernetes import job, kubeconfig
 from runner.networks.kubernetes.api_client import NAMESPACES, PODS, Cluster, Json
@@ -18,6 +20,8 @@ def undo_record(cluster: Cluster, agents: str, within_s: float, *, is_job: bool 
 
 def remove(name: str, record: Mapping[str, Any]) -> None:
     """Remove the namespace or the Job ``name``. Raises NetworkError."""
+    if "workspace" in record:
+        shutil.rmtree(record["workspace"], ignore_errors=True)
     with kubeconfig.preferring(record["kubeconfig"]):
         cluster = Cluster(record["context"])
     if cluster.server != record["server"]:  # finding nothing there would prove nothing
@@ -26,8 +30,11 @@ def remove(name: str, record: Mapping[str, Any]) -> None:
         )
     if record["job"]:
         remove_job(cluster, record["agents"], name, record["within_s"])
-    else:
-        Namespace(cluster, name, record["within_s"]).remove(record["agents"])
+        return
+    namespace = Namespace(cluster, name, record["within_s"])
+    if "release" in record:
+        helm.uninstall(namespace, record["release"], record["within_s"])
+    namespace.remove(record["agents"])
 
 
 def remove_job(cluster: Cluster, agents: str, name: str, within_s: float) -> None:

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
-from contextlib import suppress
+import time
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager, suppress
+from pathlib import Path
 
-from runner.networks.base import Meanwhile, NetworkError, Report
-from runner.networks.deploy.kubernetes.namespace import Namespace
+from runner.networks.base import Meanwhile, Missing, NetworkError, Report
+from runner.networks.deploy.kubernetes.namespace import POLL_S, Namespace
 from runner.networks.deploy.tools import last_line
 from runner.networks.description import Group
 from runner.networks.kubernetes import pods
@@ -25,6 +27,40 @@ class Rollout:
         self._namespace, self._groups = namespace, groups
         self._report, self._meanwhile = report, meanwhile
         self._reported: set[str] = set()
+        self._pods: list[Json] = []
+        """The pods at the last poll."""
+
+    @contextmanager
+    def installing(self, logs: Path) -> Iterator[Meanwhile]:
+        """Yield a function to call often while Helm runs, and add the pods' state to Helm's error.
+
+        The function releases held pods, for which a hook may wait, and saves the output of finished pods
+        before a deletion policy removes them.
+        """
+        namespace, due = self._namespace, 0.0
+        since = namespace.resource_version(PODS)
+        failures: dict[str, str] = {}
+
+        def tick() -> None:
+            nonlocal due
+            self._meanwhile()
+            if time.monotonic() < due:
+                return
+            self._report_first(self._poll())
+            for item in (item for item in self._pods if _phase(item) in pods.TERMINAL_PHASES):
+                namespace.save_logs(item, logs / f"{item['metadata']['name']}.log")
+                if _phase(item) == "Failed" and item["metadata"]["uid"] not in failures:
+                    failures[item["metadata"]["uid"]] = explain(namespace, item)
+            due = time.monotonic() + POLL_S
+
+        with self._typed_cause():
+            try:
+                yield tick
+            except Missing as error:
+                self._pods = namespace.changed_since(PODS, since)
+                blocked = [item for item in self._pods if _phase(item) != "Succeeded" and obstacle(item)]
+                causes = [failures.get(p["metadata"]["uid"]) or explain(namespace, p) for p in blocked[-1:]]
+                raise NetworkError("; ".join([str(error), *(causes or self._warnings()[-1:])])) from None
 
     def wait_for_nodes(self, *, ready: bool) -> None:
         """Wait until all nodes run, or until they pass their readiness probes if ``ready``."""
@@ -43,14 +79,15 @@ class Rollout:
 
         self._wait(pending)
 
-    def wait_for_completion(self, kind: str, name: str) -> None:
-        """Wait until a Job or a Pod has succeeded."""
-        namespace = self._namespace
+    def wait_for_completion(self, kind: str, name: str, *, since: str = "") -> None:
+        """Wait until a Job or a Pod has succeeded. ``since`` is a resource version that predates it."""
+        namespace, resource = self._namespace, JOBS if kind == "Job" else PODS
 
         def pending(items: list[Json]) -> str:
-            found = namespace.cluster.find(JOBS if kind == "Job" else PODS, name, namespace.name)
-            if found is None:
-                return ""  # ttlSecondsAfterFinished has expired
+            present = namespace.cluster.find(resource, name, namespace.name)
+            # ttlSecondsAfterFinished deletes failed Jobs too.
+            past = namespace.changed_since(resource, since) if since and not present else []
+            found = present or next((one for one in past if one["metadata"]["name"] == name), {})
             status = found.get("status", {})
             states = {
                 status.get("phase"),
@@ -61,7 +98,11 @@ class Rollout:
                 raise NetworkError(
                     ": ".join([f"{kind}/{name} failed", *(explain(namespace, p) for p in own[:1])])
                 )
-            return "" if states & {"Complete", "Succeeded"} else f"{kind}/{name} has not completed"
+            if states & {"Complete", "Succeeded"}:
+                return ""
+            if not present:
+                raise NetworkError(f"{kind}/{name} was deleted before it was seen to complete")
+            return f"{kind}/{name} has not completed"
 
         self._wait(pending)
 
@@ -85,22 +126,32 @@ class Rollout:
         return pods.read(pod).images["pull"][1]
 
     def _wait(self, pending: Callable[[list[Json]], str]) -> None:
-        items: list[Json] = []
-
         def poll() -> str:
-            items[:] = self._namespace.pods()
-            causes = list(filter(None, map(self._tend, items)))
-            if not (waiting := pending(items)):
+            causes = self._poll()
+            if not (waiting := pending(self._pods)):
                 return ""
-            if causes and causes[0] not in self._reported:
-                self._reported.add(causes[0])
-                self._report(f"waiting for {causes[0]}")
+            self._report_first(causes)
             return causes[0] if causes else "; last warning: ".join([waiting, *self._warnings()[-1:]])
 
-        try:
+        with self._typed_cause():
             self._namespace.wait(poll, self._meanwhile)
+
+    def _poll(self) -> list[str]:
+        """Read and tend the pods; return their temporary obstacles."""
+        self._pods = self._namespace.pods()
+        return list(filter(None, map(self._tend, self._pods)))
+
+    def _report_first(self, causes: Sequence[str]) -> None:
+        if causes and causes[0] not in self._reported:
+            self._reported.add(causes[0])
+            self._report(f"waiting for {causes[0]}")
+
+    @contextmanager
+    def _typed_cause(self) -> Iterator[None]:
+        try:
+            yield
         except NetworkError as error:
-            if any(found.crashed for found in filter(None, map(obstacle, items))):
+            if any(found.crashed for found in filter(None, map(obstacle, self._pods))):
                 error.caused_by("node_exited")
             raise
 
@@ -115,9 +166,13 @@ class Rollout:
         if pod.is_held and not any(g.waits and pods.matching([pod], g.find) for g in self._groups):
             set_images(self._namespace, item)
         is_job = pod.workload[0] == "Job"  # a Job retries failed pods
-        if item["status"].get("phase") == "Succeeded" or (is_job and pod.leaving):
+        if _phase(item) == "Succeeded" or (is_job and pod.leaving):
             return ""
-        return check(self._namespace, item)
+        return check(self._namespace, item, allow_crashes=is_job)
+
+
+def _phase(item: Json) -> str:
+    return str(item["status"].get("phase", ""))
 
 
 def _has_started(item: Json, group: Group, *, ready: bool) -> bool:

@@ -1,0 +1,61 @@
+"""Reports the errors of Helm and kubectl without the secrets that they may quote."""
+
+from __future__ import annotations
+
+import base64
+import binascii
+from collections.abc import Iterable, Iterator
+from contextlib import suppress
+from pathlib import Path
+from typing import Any
+
+from runner.networks.base import Missing
+from runner.networks.deploy.tools import ToolResult
+from runner.networks.kubernetes.api_client import Json
+from runner.redaction import MASK, redact
+
+MIN_LENGTH = 8
+"""Shorter values are mostly names and switches, which an error needs."""
+
+
+class ToolErrors:
+    """The values to mask. They are not registered for the whole run, because most are not credentials."""
+
+    def __init__(self) -> None:
+        self._values: set[str] = set()
+
+    def hide(self, value: Any) -> None:
+        """Mask the strings in nested mappings and lists, line by line."""
+        lines = (line.strip() for text in _strings(value) for line in text.splitlines())
+        self._values.update(line for line in lines if len(line) >= MIN_LENGTH)
+
+    def hide_secrets(self, objects: Iterable[Json]) -> None:
+        """Mask the contents of the Secrets among these objects."""
+        for secret in (one for one in objects if one["kind"] == "Secret"):
+            self.hide([secret.get("data"), secret.get("stringData")])
+            for encoded in _strings(secret.get("data")):
+                with suppress(binascii.Error, ValueError):
+                    self.hide(base64.b64decode(encoded).decode())
+
+    def checked(self, what: str, result: ToolResult, log: Path | None = None) -> str:
+        """Append a tool's stderr to ``log``, and return its stdout. Raises Missing if the tool failed."""
+        errors = result.err
+        for value in sorted(self._values, key=len, reverse=True):
+            errors = errors.replace(value, MASK)
+        errors = redact(errors)
+        if log is not None:
+            with suppress(OSError), log.open("a", encoding="utf-8") as file:
+                file.write(errors)
+        if result.code:
+            noise = ("Warning", "Use --debug", "level=")
+            lines = [line.strip() for line in errors.splitlines() if not line.startswith(noise)]
+            raise Missing(f"{what} failed: {' '.join(filter(None, lines))[:500]}")
+        return result.out
+
+
+def _strings(value: Any) -> Iterator[str]:
+    if isinstance(value, str):
+        yield value
+    elif isinstance(value, dict | list):
+        for inner in value.values() if isinstance(value, dict) else value:
+            yield from _strings(inner)

@@ -1,0 +1,1 @@
+# A template that renders only a comment.

@@ -1,0 +1,112 @@
+"""Helm's life cycle in a trial, under a service account that has only the printed permissions."""
+
+from __future__ import annotations
+
+import base64
+import json
+import signal
+import tempfile
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from runner.networks.kubernetes import api_client as api
+from tests.cluster.deployments import GOOD, NETWORK, Project, wait_until
+from tests.cluster.test_deploy import RUN, etcd_images, project  # noqa: F401 - fixtures
+from tests.cluster.test_deploy import pytestmark as deploy_marks
+from tests.networks.conftest import needs
+
+pytestmark = [*deploy_marks, needs("helm")]
+CHART = Path(__file__).with_name("hooks_chart")
+CANARY = "Zq7vCanary4pX91kLm"
+
+
+@pytest.fixture
+def chart(project: Project) -> Project:  # noqa: F811
+    """The project, with a scenario that installs ``CHART``."""
+    copied = {"metadata": {"name": "copied"}, "stringData": {"chain": "testnet"}}
+    project.admin.create(api.SECRETS, copied, project.agents)
+    (project.folder / "values.yaml").write_text(f"password: {CANARY}")
+    deploy = {"helm": str(CHART), "values": "values.yaml", "set": {"image": "$image"}}
+    nodes = {"find": {"statefulset": "peer"}}
+    project.edit(NETWORK, deploy={**deploy, "copy_secrets": ["copied"]}, nodes=nodes, observe=None)
+    project.edit(
+        "leader.yaml",
+        timeline=[{"at": "1s", "for": "2s", "pause": "nodes"}],
+        expect=[{"always": "no_crash"}],
+        limits={"hit": "100%", "lose_quorum": True},
+        workload=None,
+    )
+    return project
+
+
+def values(**given: str) -> list[str]:
+    return [word for key, value in given.items() for word in ("--set", f"network.deploy.set.{key}={value}")]
+
+
+def log_of(chart: Project, pattern: str) -> str:
+    return "".join(file.read_text() for file in chart.folder.glob(f"runs/**/logs/{pattern}"))
+
+
+def hook_pods(chart: Project, event: str) -> list[dict[str, Any]]:
+    return chart.admin.list(api.PODS, labels=f"job-name={event}")[0]
+
+
+def test_a_gate_installs_and_uninstalls_with_all_hooks(chart: Project) -> None:
+    _, before = chart.admin.list(api.JOBS)
+    chart.call(*chart.gate(GOOD, 1))
+    changes = [change["object"] for change in chart.admin.watch(api.JOBS, "", "", before, 1)]
+    succeeded = {job["metadata"].get("name") for job in changes if job["status"].get("succeeded")}
+    assert succeeded >= {"pre-install", "post-install", "pre-delete"}
+    assert "chart 1.0.0 on testnet" in log_of(chart, "peer-0.log")
+    assert "pre-install ran" in log_of(chart, "pre-install-*.log")
+    definitions = api.Kind("customresourcedefinitions", "apiextensions.k8s.io")
+    assert chart.admin.find(definitions, "ledgers.hooks.example.org") is None
+    stored = b"".join(f.read_bytes() for f in (chart.folder / "runs").rglob("*") if f.is_file())
+    assert not any(form in stored for form in (CANARY.encode(), base64.b64encode(CANARY.encode())))
+
+
+@pytest.mark.parametrize("event", ["pre-install", "post-install"])
+def test_a_failed_hook_fails_the_deployment_although_its_job_is_deleted(chart: Project, event: str) -> None:
+    assert "exited with code 3" in chart.call(*RUN, *values(failing=event), code=4)
+
+
+def test_a_failed_delete_hook_leaves_nothing(chart: Project) -> None:
+    chart.call(*RUN, *values(failing="pre-delete"))
+
+
+def test_a_hook_that_only_the_installation_renders_is_checked(chart: Project) -> None:
+    assert "fixed namespace" in chart.call(*RUN, *values(stray=chart.agents), code=4)
+    assert chart.admin.find(api.Kind("configmaps"), "stray", chart.agents) is None
+
+
+@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGKILL], ids=["SIGINT", "SIGKILL"])
+def test_nothing_remains_after_a_signal_during_the_installation(chart: Project, number: int) -> None:
+    run = chart.start(*RUN, *values(hanging="post-install"))
+    wait_until(lambda: hook_pods(chart, "post-install"), run)
+    name = hook_pods(chart, "post-install")[0]["metadata"]["namespace"]
+    assert chart.admin.list(api.SECRETS, name, "owner=helm")[0]
+    run.send_signal(number)
+    output, _ = run.communicate()
+    if number == signal.SIGKILL:
+        assert name in chart.call("heal")
+    else:
+        assert run.returncode == 4, output
+    assert not list(Path(tempfile.gettempdir()).glob(f"{name}*"))
+
+
+@pytest.mark.parametrize(("code", "exit_code"), [(0, 0), (3, 4)])
+def test_a_deleted_job_in_manifests_counts_as_it_ended(chart: Project, code: int, exit_code: int) -> None:
+    def pod(script: str, **more: str) -> dict[str, Any]:
+        return {"containers": [{"name": "c", "image": GOOD, "command": ["sh", "-c", script]}], **more}
+
+    job = {"apiVersion": "batch/v1", "kind": "Job"}
+    metadata = {"name": "genesis", "annotations": {"helm.sh/hook": "pre-install"}}
+    template = {"spec": pod(f"exit {code}", restartPolicy="Never")}
+    spec = {"backoffLimit": 0, "ttlSecondsAfterFinished": 0, "template": template}
+    node = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "peer"}, "spec": pod("sleep 3600")}
+    items = [{**job, "metadata": metadata, "spec": spec}, node]
+    (chart.folder / "all.json").write_text(json.dumps({"items": items}))
+    chart.edit(NETWORK, deploy={"manifests": "all.json"}, nodes={"find": {"pod": "peer"}})
+    chart.call(*RUN, code=exit_code)
