@@ -129,6 +129,7 @@ def gate(
     Progress goes to standard error, and the decision (with --json, gate.json) to standard output.
     """
     from runner.campaigns import resume
+    from runner.campaigns.chart_pins import ChartPins
     from runner.campaigns.gate.folder import GateFolder
     from runner.campaigns.gate.preparation import choose_baseline, load_resumed, resumed_network
     from runner.campaigns.scheduler import CampaignScheduler, TrialProcesses
@@ -141,7 +142,8 @@ def gate(
         own, stored = load_resumed(file)
         if stored:
             network = resumed_network(stored.gate, network)
-        read = inputs.load_gate(Path(stored.gate.file) if stored else file, network, allow_exec=allow_exec)
+        pins, source = ChartPins(own), Path(stored.gate.file) if stored else file
+        read = inputs.load_gate(source, network, allow_exec=allow_exec, survey=pins.survey)
         assert read.gate is not None
         if stored and stored.gate.sha256 != read.gate.sha256:
             console.fail(f"{stored.gate.file} has changed since the gate started; start a new gate")
@@ -153,6 +155,7 @@ def gate(
             )
             asked = replace(asked, image=image)
         folder = GateFolder(own) if own else _create_folder(out, asked)
+        asked = pins.apply(asked, folder.path, read.scenarios)
         listed = stored.cache.results if stored and stored.cache else ()
         if not quiet:
             console.note(f"{clean(asked.name)}: {asked.trials()} trials; {folder.path}")

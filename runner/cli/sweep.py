@@ -115,6 +115,7 @@ def sweep(
     The sweep's folder also gets table.csv and plot.svg. Progress goes to standard error, the
     summary to standard output.
     """
+    from runner.campaigns.chart_pins import ChartPins
     from runner.campaigns.scheduler import CampaignScheduler, TrialProcesses
     from runner.campaigns.sweep import SweepFolder
     from runner.campaigns.sweep_setup import load_resumed, require_same_inputs
@@ -143,6 +144,7 @@ def sweep(
         console.note(clean(f"{_describe_size(asked, len(gate.series))}; {path}"))
     words = ["--allow-exec"] * allow_exec + ["--keep-failed"] * keep_failed
     with open_exports(export) as exports, inputs.exit_on_setup_error():
+        gate = ChartPins(path).apply(gate, path)
         course = CampaignScheduler(
             gate,
             folder,

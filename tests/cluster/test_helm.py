@@ -12,6 +12,7 @@ from typing import Any
 import pytest
 
 from runner.networks.kubernetes import api_client as api
+from tests.builders import chart_repository
 from tests.cluster.deployments import GOOD, NETWORK, Project, wait_until
 from tests.cluster.test_deploy import RUN, etcd_images, project  # noqa: F401 - fixtures
 from tests.cluster.test_deploy import pytestmark as deploy_marks
@@ -94,6 +95,26 @@ def test_nothing_remains_after_a_signal_during_the_installation(chart: Project, 
     else:
         assert run.returncode == 4, output
     assert not list(Path(tempfile.gettempdir()).glob(f"{name}*"))
+
+
+def test_a_resumed_gate_installs_the_pinned_chart(
+    chart: Project, tmp_path_factory: pytest.TempPathFactory, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    deploy = {"helm": "test/hooks", "set": {"image": "$image"}, "copy_secrets": ["copied"]}
+    chart.edit(NETWORK, deploy=deploy)
+    with chart_repository.serving(tmp_path_factory.mktemp("repository"), monkeypatch) as publish:
+        publish(CHART, "1.4.0")
+        gate = chart.start(*chart.gate(GOOD, 1))
+        wait_until(lambda: hook_pods(chart, "pre-install"), gate)
+        gate.send_signal(signal.SIGINT)
+        gate.communicate()
+        publish(CHART, "1.5.0")
+        (folder,) = (chart.folder / "runs").iterdir()
+        chart.call("gate", str(folder))
+    assert "chart 1.4.0 on" in log_of(chart, "peer-0.log")
+    programs = json.loads((folder / "evidence.json").read_text())["programs"]
+    assert [len(one["sha256"]) for one in programs if one["name"] == "hooks-1.4.0.tgz"] == [64]
+    chart.call("verify", str(folder))
 
 
 @pytest.mark.parametrize(("code", "exit_code"), [(0, 0), (3, 4)])

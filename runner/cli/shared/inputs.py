@@ -217,7 +217,9 @@ def stored_scenario(folder: Path, *, allow_exec: bool | None = None) -> Scenario
     return load([RunDirectory(folder).scenario], allow_exec=allow_exec)[0]
 
 
-def load_gate(file: Path, network: Path | None, *, allow_exec: bool) -> LoadedGate:
+def load_gate(
+    file: Path, network: Path | None, *, allow_exec: bool, survey: Discovery | None = None
+) -> LoadedGate:
     """Load and validate a gate file; exit if it has problems."""
     from runner.campaigns.gate.gate_file import read_gate
     from runner.engine.exec_policy import exec_problems
@@ -225,7 +227,7 @@ def load_gate(file: Path, network: Path | None, *, allow_exec: bool) -> LoadedGa
     from runner.networks.base import NetworkError
 
     try:
-        read = read_gate(file, network=network, survey=drivers.survey, allow_exec=allow_exec)
+        read = read_gate(file, network=network, survey=survey or drivers.survey, allow_exec=allow_exec)
     except NetworkError as error:
         console.fail(clean(str(error)), exit_codes.ABORTED)
     print_notes(read.told)

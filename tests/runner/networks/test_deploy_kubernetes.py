@@ -1,6 +1,7 @@
 """Rendering, confinement and diagnosis of Kubernetes deployments; tests/cluster covers a real cluster."""
 
 import shutil
+from contextlib import nullcontext
 from types import SimpleNamespace
 
 import pytest
@@ -200,3 +201,17 @@ def test_a_failed_rollout_has_a_typed_cause(status, cause):
     with pytest.raises(NetworkError) as raised:
         Rollout(namespace, [], print, nothing).wait_for_completion("Pod", "a-0")
     assert raised.value.cause == cause
+
+
+@pytest.mark.parametrize(("last", "completed"), [("Complete", True), ("Failed", False), (None, False)])
+def test_a_deleted_job_has_completed_only_if_its_history_says_so(last, completed):
+    job = {**one("Job"), "status": {"conditions": [{"type": last, "status": "True"}]}}
+    namespace = SimpleNamespace(
+        name="n",
+        cluster=SimpleNamespace(find=lambda *_: None),
+        pods=list,
+        changed_since=lambda kind, version: [job] if last else [],
+        wait=lambda pending, meanwhile: pending(),
+    )
+    with nullcontext() if completed else pytest.raises(NetworkError):
+        Rollout(namespace, [], print, nothing).wait_for_completion("Job", "x", since="1")
