@@ -80,6 +80,11 @@ FULL_ONLY = (
         f"cluster/test_deploy.py::test_{name}_"
         for name in ("gate", "signal", "failure", "helm", "in_cluster")
     ),
+    *(
+        f"cluster/test_helm.py::test_{name}_"
+        for name in ("a_failed_delete", "a_resumed", "a_deleted", "nothing")
+    ),
+    "cluster/test_helm.py::*[post-install]",
     "cluster/test_incluster.py::test_a_gate_runs_in_many_pods",
     "cluster/test_kubernetes_gate.py::test_a_pod_that_keeps_its_data",
     "cluster/test_kubernetes_gate.py::test_a_rollout_resets",

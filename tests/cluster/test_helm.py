@@ -73,8 +73,9 @@ def test_a_failed_hook_fails_the_deployment_although_its_job_is_deleted(chart: P
     assert "exited with code 3" in chart.call(*RUN, *values(failing=event), code=4)
 
 
-def test_a_failed_delete_hook_leaves_nothing(chart: Project) -> None:
+def test_a_failed_delete_hook_is_logged_and_leaves_nothing(chart: Project) -> None:
     chart.call(*RUN, *values(failing="pre-delete"))
+    assert "helm uninstall failed" in log_of(chart, "deploy.log")
 
 
 def test_a_hook_that_only_the_installation_renders_is_checked(chart: Project) -> None:

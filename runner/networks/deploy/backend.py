@@ -122,6 +122,10 @@ class Backend(abc.ABC):
         """Return the absolute paths of inputs that only the deployment's tool can find."""
         return []
 
+    def uninstall(self, logs: Path) -> None:
+        """Run the tool's own teardown before ``remove``, and log a failure. ``heal`` calls only ``remove``."""
+        return
+
     def failure_cause(self) -> str:
         """Describe a node that has crashed since ``create``, or return an empty string."""
         return ""

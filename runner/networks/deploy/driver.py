@@ -46,7 +46,7 @@ class DeployedDriver:
 
     def deploy(self, folder: Path, report: Report, meanwhile: Meanwhile) -> None:
         """Write the undo record, then create the network. Raises NetworkError; call ``close`` even then."""
-        backend, began = self._backend, time.monotonic()
+        backend, began, self._run = self._backend, time.monotonic(), folder.resolve()
         self._record = DeploymentRecord(
             self.name, backend.deploy.kind, backend.undo_record(), run=folder.name
         )
@@ -120,7 +120,11 @@ class DeployedDriver:
     def remove(self) -> list[str]:
         """Remove the deployment, and describe any leftovers."""
         record, self._record = self._record, None
-        return record.remove_deployment() if record else []
+        if record is None:
+            return []
+        with suppress(NetworkError, OSError):
+            self._backend.uninstall(self._run / "logs")
+        return record.remove_deployment()
 
     def keep(self) -> str:
         """Leave the deployment running; return a message for the user, or "" if nothing was deployed."""

@@ -79,7 +79,9 @@ class NamespaceBackend(Backend):
         )
         for secret in self.deploy.copy_secrets or ():
             self._namespace.copy_secret(secret, agent_namespace(self.network.place))
-        rollout = Rollout(self._namespace, self.network.groups, report, meanwhile)
+        rollout = Rollout(
+            self._namespace, self.network.groups, report, meanwhile, may_fail=self.deploy.allows_failure
+        )
         own = self._install(own, resources, rollout, run / "logs", meanwhile)
         # A readiness probe may need the set-up steps or the late nodes.
         rollout.wait_for_nodes(ready=not self.network.setup and not any(g.waits for g in self.network.groups))
@@ -263,6 +265,12 @@ class HelmBackend(NamespaceBackend):
                 with (run / "logs" / "deploy.log").open("a", encoding="utf-8") as file:
                     file.write(f"chart {name} {digest}\n")
             super().create(run, report, meanwhile)
+
+    def uninstall(self, logs: Path) -> None:
+        """Run ``helm uninstall``, with the chart's delete hooks."""
+        if failure := helm.uninstall(self._namespace, self.deploy.release, self.deploy.within.seconds()):
+            with (logs / "deploy.log").open("a", encoding="utf-8") as file:
+                file.write(f"seatrial: {failure}\n")
 
     def helper_digests(self) -> Mapping[str, str]:
         """Return the digest of a downloaded chart. A local one is hashed with the other input files."""

@@ -22,10 +22,17 @@ class Rollout:
     """The start of a deployment. Methods raise NetworkError with the cause of a failure."""
 
     def __init__(
-        self, namespace: Namespace, groups: Sequence[Group], report: Report, meanwhile: Meanwhile
+        self,
+        namespace: Namespace,
+        groups: Sequence[Group],
+        report: Report,
+        meanwhile: Meanwhile,
+        *,
+        may_fail: Callable[[str, str], bool] = lambda container, workload: False,
     ) -> None:
         self._namespace, self._groups = namespace, groups
         self._report, self._meanwhile = report, meanwhile
+        self._may_fail = may_fail
         self._reported: set[str] = set()
         self._pods: list[Json] = []
         """The pods at the last poll."""
@@ -73,7 +80,7 @@ class Rollout:
                 for node in group.members:
                     if node not in found:
                         return f"the pod of {node} was not created"
-                    if not _has_started(by_name[found[node].name], group, ready=ready):
+                    if not self._has_started(by_name[found[node].name], group, ready=ready):
                         return f"pod {found[node].name} is not {'ready' if ready else 'running'}"
             return ""
 
@@ -168,18 +175,23 @@ class Rollout:
         is_job = pod.workload[0] == "Job"  # a Job retries failed pods
         if _phase(item) == "Succeeded" or (is_job and pod.leaving):
             return ""
-        return check(self._namespace, item, allow_crashes=is_job)
+        cause = obstacle(item)
+        is_allowed = bool(cause and self._may_fail(cause.crashed, pod.workload[1] or pod.name))
+        return check(self._namespace, item, allow_crashes=is_job or is_allowed)
+
+    def _has_started(self, item: Json, group: Group, *, ready: bool) -> bool:
+        pod = pods.read(item)
+        if group.waits:
+            return bool(pod.addresses)
+        everyone = item["status"].get("containerStatuses", ())
+        needed = [
+            c for c in everyone if not self._may_fail(c["name"], pod.workload[1] or pod.name)
+        ] or everyone
+        return bool(needed) and all("running" in c["state"] and (c["ready"] or not ready) for c in needed)
 
 
 def _phase(item: Json) -> str:
     return str(item["status"].get("phase", ""))
-
-
-def _has_started(item: Json, group: Group, *, ready: bool) -> bool:
-    if group.waits:
-        return bool(pods.read(item).addresses)
-    containers = item["status"].get("containerStatuses", ())
-    return bool(containers) and all("running" in c["state"] and (c["ready"] or not ready) for c in containers)
 
 
 def set_images(namespace: Namespace, pod: Json, old: str = "", new: str = "") -> None:
