@@ -123,7 +123,7 @@ class Backend(abc.ABC):
         return []
 
     def uninstall(self, logs: Path) -> None:
-        """Run the tool's own teardown before ``remove``, and log a failure. ``heal`` calls only ``remove``."""
+        """Run the tool's teardown before ``remove``, and log a failure. ``heal`` calls only ``remove``."""
         return
 
     def failure_cause(self) -> str:
