@@ -17,7 +17,7 @@ from runner.networks.deploy import compose_inputs, compose_model, records
 from runner.networks.deploy.backend import LABEL, Backend, Replacement
 from runner.networks.deploy.compose_driver import ComposeDriver
 from runner.networks.deploy.compose_model import Model
-from runner.networks.deploy.compose_project import OWNS, ComposeProject
+from runner.networks.deploy.compose_project import OWNS, ComposeFailure, ComposeProject
 from runner.networks.deploy.compose_storage import SUFFIX, ComposeStorage, MountCopies
 from runner.networks.deploy.tools import last_line, run_tool
 from runner.networks.description import Network
@@ -117,8 +117,12 @@ class ComposeBackend(Backend):
             if early := sorted(self._model["services"].keys() - late):
                 self._project.up("--detach", *early, meanwhile=meanwhile)
         except NetworkError as error:
+            if crash := self.crash():
+                raise crash from None
             hint = "".join(f" ({remedy})" for text, remedy in _HINTS.items() if text in str(error))
-            raise self.crash() or NetworkError(f"{error}{hint}") from None
+            if isinstance(error, ComposeFailure):
+                self._project.exits.record_failed_start(self._project.containers(), str(error))
+            raise NetworkError(f"{error}{hint}") from None
         for one in self._project.containers():
             if one.labels[SERVICE] in late and one.state != "created":
                 raise NetworkError(

@@ -13,7 +13,7 @@ from faults.fault import NodeInfo
 from runner.networks.agents.link import LinkError, OnEvent
 from runner.networks.base import Meanwhile, NetworkError
 from runner.networks.deploy import ledger
-from runner.networks.deploy.compose_model import service_of
+from runner.networks.deploy.compose_exits import start_of
 from runner.networks.description import Network
 from runner.networks.docker.driver import DockerDriver
 from runner.networks.docker.engine import COMMAND_TIMEOUT_S, Container
@@ -107,8 +107,7 @@ class ComposeDriver(DockerDriver):
         )
         reply = self.link.request("start_ended", node=node, error=None if has_run else failure)
         if failure and not reply["interrupted"]:
-            start = ledger.Container(service_of(before.labels), "init", f"{before.name} start")
-            self._starter.ledger.failed(start, code=None, text=failure)
+            self._starter.ledger.failed(start_of(before), code=None, text=failure)
 
     def _await_tracking(self, node: str) -> Container:
         """Return a node's container once the agent tracks it, so that faults follow it from its start."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import subprocess
 import threading
 from collections import Counter
@@ -29,6 +30,11 @@ class _Exit(NamedTuple):
     name: str
     code: int | None
     at_ns: int
+
+
+def start_of(container: Container) -> ledger.Container:
+    """Return the ledger's entry for Compose's start of a container, which includes its hooks."""
+    return ledger.Container(service_of(container.labels), "init", f"{container.name} start")
 
 
 class ExitRecorder:
@@ -90,6 +96,16 @@ class ExitRecorder:
         self.audit(containers)
         with self._changed:
             self._retired.update(one.id for one in containers)
+
+    def record_failed_start(self, containers: Sequence[Container], error: str) -> None:
+        """Record an error of Compose that no exit explains, such as a failed hook or health check.
+
+        It counts only if it names a running container or its service: other errors are the engine's.
+        """
+        words = set(re.findall(r"[\w.-]+", error))
+        for one in containers:
+            if one.state == "running" and {one.name, service_of(one.labels)} & words:
+                self._ledger.failed(start_of(one), code=None, text=error)
 
     def finish(self, containers: Sequence[Container], *, within_s: float = EVENT_WITHIN_S) -> None:
         """Audit all containers, and record the kills that no node's exit explains."""

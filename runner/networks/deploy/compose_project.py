@@ -27,6 +27,10 @@ OWNS = "-owns-"
 """Joins a deployment's name and an anonymous volume's in the name of a marker volume."""
 
 
+class ComposeFailure(NetworkError):
+    """Compose reported an error, as opposed to timing out."""
+
+
 class ComposeProject:
     """The containers of an isolated ``model``, whose exits it records until ``close``.
 
@@ -76,7 +80,10 @@ class ComposeProject:
         argv = [*self._compose, "--project-name", self._name, "--file", "-", "up", "--remove-orphans=false"]
         stdin, log = json.dumps(model or self._model), self._logs / "deploy.log"
         result = self._backend.tool([*argv, *words], stdin=stdin, log=log, meanwhile=meanwhile)
-        result.checked("'docker compose up'")
+        try:
+            result.checked("'docker compose up'")
+        except NetworkError as error:
+            raise ComposeFailure(str(error)) from None
 
     def replace(self, name: str, *, image: str | None, wipe: bool) -> Replacement:
         """Recreate a node's container and its sidecars, which must join its new namespaces. Start none."""

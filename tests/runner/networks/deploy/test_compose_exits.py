@@ -97,3 +97,15 @@ def test_the_kernel_kills_a_container_with_the_owner_of_its_pid_namespace(projec
     project.die("tracer", code)
     project.die("node", 137, at_s=node_at_s)
     assert len(project.finish()) == count
+
+
+@pytest.mark.parametrize(
+    ("error", "expected"),
+    [
+        ("dependency failed to start: container db is unhealthy", [("db", "init", None)]),
+        ("no space left", []),
+    ],
+)
+def test_an_error_of_compose_counts_if_it_names_a_container(project, error, expected):
+    project.recorder.record_failed_start([container("node", "running"), container("db", "running")], error)
+    assert project.finish() == expected
