@@ -2,15 +2,17 @@
 
 A fact's selector is a metric name with enough labels to identify one series (``bytes_total{dir="out"}``), or
 ``name.label`` for a label's value (``build_info.version``). A name with other characters is quoted inside
-the braces (``{"p2p.bytes", dir="out"}``). ``absent(SELECTOR)`` is true if no series matches.
+the braces (``{"p2p.bytes", dir="out"}``). ``absent(SELECTOR)`` is true if no series matches, and unknown if
+one nearly does.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 
 from runner.observers.facts import read as read_facts
+from runner.observers.misspelling import FAMILY_SUFFIXES, family_of, labels_resemble, resembling_name
 from runner.observers.observer import InvalidResponse, Observer, Reading
 
 _NAME, _QUOTED = r"[a-zA-Z_:][a-zA-Z0-9_:]*", r'"(?:[^"\\]|\\.)*"'
@@ -19,7 +21,6 @@ _ABSENT = re.compile(r"\s*absent\s*\((.*)\)\s*", re.DOTALL)
 _LINE = re.compile(rf'\s*({_NAME})?(?:\s*\{{((?:[^"}}]|{_QUOTED})*)\}}\s*|\s+)([^\s{{]\S*)')
 _LABEL = re.compile(rf"\s*([a-zA-Z_][a-zA-Z0-9_]*|{_QUOTED})\s*(?:=\s*({_QUOTED})\s*)?(?:,|\Z)")
 _TYPE = re.compile(rf"^# TYPE ({_NAME}|{_QUOTED}) \w+", re.MULTILINE)
-_FAMILY_SUFFIXES = ("_total", "_count", "_sum", "_bucket", "_info")
 _ESCAPED = {"\\n": "\n", '\\"': '"', "\\\\": "\\"}
 _NUMBER = re.compile(r"[+-]?(?:[0-9.]+(?:[eE][+-]?[0-9]+)?|Inf|NaN)")
 NOT_METRICS = (
@@ -92,11 +93,31 @@ class _Scrape:
 
     def lacks(self, name: str, chosen: Labels) -> bool | None:
         """Determine whether no series matches; None if the response is no evidence of that."""
-        suffixes = _FAMILY_SUFFIXES if _legacy(name) in self._families else ()
-        if any(self.matches(name + suffix, chosen) for suffix in ("", *suffixes)):
+        if self._family_matches(name, chosen):
             return False
         has_samples = any(_NUMBER.fullmatch(value) for of in self._series.values() for _, value in of)
         return True if (self._families or has_samples) and not self._is_malformed else None
+
+    def near_miss(self, name: str, chosen: Labels, selectors: Collection[tuple[str, Labels]]) -> str:
+        """Return a series that an unmatched selector may have been meant to match, or an empty string.
+
+        A series that one of the query's ``selectors`` spells out is known to their author, so it is excluded.
+        """
+        if series := self._family_matches(name, {}):
+            specific = (selector for selector in selectors if selector[1].keys() >= chosen.keys())
+            known = [one for selector in specific for one in self._family_matches(*selector)]
+            near = (one for one in series if one not in known and labels_resemble(chosen, one[0]))
+            return next((name + _format_labels([one]) for one in near), "")
+        name, family = _legacy(name), family_of(_legacy(name))
+        if name in self._families or (family in self._families and not self._family_matches(family, {})):
+            return ""
+        names = {_legacy(other) for other, _ in selectors}
+        names |= {family_of(other) for other in names if other in self._series}
+        return resembling_name(name, frozenset({*self._families, *self._series} - names))
+
+    def _family_matches(self, name: str, chosen: Labels) -> list[tuple[Labels, str]]:
+        suffixes = FAMILY_SUFFIXES if _legacy(name) in self._families else ()
+        return [one for suffix in ("", *suffixes) for one in self.matches(name + suffix, chosen)]
 
 
 def _label(labels: Labels, name: str) -> str:
@@ -107,6 +128,7 @@ def prometheus(path: str, port: int, facts: Mapping[str, str]) -> Observer:
     """Create an observer that scrapes ``path``. Only the selected metrics leave the node's host."""
     wanted = {fact: parse_selector(place) for fact, place in facts.items()}
     names = sorted({name for name, _, _ in wanted.values()})
+    selectors = [(name, chosen) for name, chosen, _ in wanted.values()]
     absences = {fact for fact, place in facts.items() if _ABSENT.fullmatch(place)}
 
     def read(body: str) -> Reading:
@@ -118,6 +140,11 @@ def prometheus(path: str, port: int, facts: Mapping[str, str]) -> Observer:
             if fact in absences:
                 if (lacks := scrape.lacks(name, chosen)) is None:
                     why = why or NOT_METRICS
+                elif lacks and (near := scrape.near_miss(name, chosen, selectors)):
+                    why = why or (
+                        f"'{facts[fact]}' may be a misspelling of {near}: correct it, "
+                        "or select that series in another fact of this query"
+                    )
                 else:
                     document[fact] = lacks
             elif len(fits) > 1 and (label is None or len(values) > 1):
@@ -135,7 +162,7 @@ def prometheus(path: str, port: int, facts: Mapping[str, str]) -> Observer:
 
     keep = {_legacy(name) for name in names}
     if absences:  # every line that could hide the series, and the evidence that these are metrics
-        keep |= {"{", " ", "\t", "# TYPE "}
+        keep |= {"{", " ", "\t", "# TYPE ", *(family_of(_legacy(wanted[fact][0])) for fact in absences)}
     elif any(place.lstrip().startswith("{") for place in facts.values()):
         keep.add("{")
     return Observer(path, port, path, read, tuple(facts), request={"keep": sorted(keep)})

@@ -8,8 +8,8 @@ from runner.observers.prometheus import InvalidSelector, parse_selector, prometh
 OTHERS = "# HELP up Whether it runs.\n# TYPE up gauge\nup 1\n"
 
 
-def fact(selector, response):
-    observer = prometheus("/metrics", 80, {"it": selector})
+def fact(selector, response, **others):
+    observer = prometheus("/metrics", 80, {"it": selector, **others})
     kept = Entry({"node": "n1", "port": 80, **observer.request}).filter_lines(response.encode())
     return observer.reading(kept.decode()).facts.get("it")
 
@@ -19,7 +19,7 @@ def fact(selector, response):
     [
         ("errors", "", True),
         ("errors", "# TYPE errors counter", True),
-        ("errors", "errors_seen 1\nerrors_total 1", True),
+        ("errors", "errors_seen 1", True),
         ('errors{kind="a"}', 'errors{kind="b"} 1', True),
         ("errors", "errors 0", False),
         ("errors", "errors NaN", False),
@@ -41,6 +41,70 @@ def fact(selector, response):
 )
 def test_a_metric_is_absent_only_if_no_series_matches(selector, lines, expected):
     assert fact(f"absent({selector})", f"{OTHERS}{lines}\n") is expected
+
+
+REJECTS = '# TYPE p2p_rejects_total counter\np2p_rejects_total{kind="block",code="40001"} 1\n'
+
+
+@pytest.mark.parametrize(
+    "selector",
+    [
+        "p2p_rejcts_total",
+        "p2p_rejetcs_total",
+        "p2p_rejects_totl",
+        "p2p_reject",
+        "pp_rejects_total",
+        "p2p_rejects",
+        "p2p_rejects_count",
+        "P2P_Rejects_total",
+        "rejects_total",
+        "rejects_p2p_total",
+        'p2p_rejects_total{kind="blocks"}',
+        'p2p_rejects_total{kind="Block"}',
+        'p2p_rejects_total{knd="block"}',
+        'p2p_rejects_total{type="block",code="40001"}',
+    ],
+)
+def test_a_misspelt_selector_is_unknown_once_the_intended_series_exists(selector):
+    assert fact(f"absent({selector})", OTHERS + REJECTS) is None
+    assert fact(f"absent({selector})", OTHERS) is True
+
+
+def test_a_suffix_that_the_counter_lacks_is_a_misspelling():
+    assert fact("absent(rejects_total)", "# TYPE rejects counter\nrejects 1\n") is None
+
+
+@pytest.mark.parametrize(
+    ("selector", "lines"),
+    [
+        ("p2p_accepts_total", ""),
+        ("p2p_rejects_v2_total", ""),
+        ('p2p_rejects_total{kind="vote"}', ""),
+        ('p2p_rejects_total{code="40002"}', ""),
+        ('p2p_rejects_total{error="timeout"}', ""),
+        ('p2p_rejects_total{kind="blocks",code="500"}', ""),
+        ('proofs{result="invalid"}', 'proofs{result="valid"} 4'),
+        ('calls{method="SET"}', 'calls{method="GET"} 4'),
+        ("p2p_reject_total", "# TYPE p2p_reject_total counter"),
+        ("p2p_reject_total", "# TYPE p2p_reject counter"),
+    ],
+)
+def test_a_different_or_declared_series_is_no_misspelling(selector, lines):
+    assert fact(f"absent({selector})", f"{REJECTS}{lines}\n") is True
+
+
+@pytest.mark.parametrize(
+    ("selector", "other", "expected"),
+    [
+        ("p2p_ejects_total", "p2p_rejects_total", True),
+        ("p2p_ejects_total", "absent(p2p_rejects_total)", True),
+        ('p2p_rejects_total{kind="clock"}', 'p2p_rejects_total{kind="block"}', True),
+        ('p2p_rejects_total{kind="clock"}', 'p2p_rejects_total{code="40001"}', None),
+        ("p2p_ejects_total", "up", None),
+    ],
+)
+def test_a_series_that_another_fact_spells_out_is_no_misspelling(selector, other, expected):
+    assert fact(f"absent({selector})", OTHERS + REJECTS, other=other) is expected
 
 
 @pytest.mark.parametrize(

@@ -1,0 +1,64 @@
+"""Whether a selector that matches no series is a misspelling of one that the node exposes.
+
+Client libraries omit a labelled metric until its first use, so a name cannot be validated in advance. A
+misspelling gives a wrong result only while the intended series exists, and then that series is in the scrape.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from functools import lru_cache
+from itertools import zip_longest
+
+FAMILY_SUFFIXES = ("_total", "_count", "_sum", "_bucket", "_info")
+_MIN_EDITED_LENGTH = 5
+"""Shorter words often differ in one letter by design: ``rx`` and ``tx``, ``GET`` and ``SET``."""
+
+
+def family_of(name: str) -> str:
+    """Return a metric name without the suffix that its type adds."""
+    return name.removesuffix(next((suffix for suffix in FAMILY_SUFFIXES if name.endswith(suffix)), ""))
+
+
+@lru_cache(maxsize=1024)
+def resembling_name(wanted: str, exposed: frozenset[str]) -> str:
+    """Return an exposed metric name of which ``wanted`` may be a misspelling, or an empty string."""
+    return next((name for name in sorted(exposed) if _names_resemble(wanted, name)), "")
+
+
+def labels_resemble(wanted: Mapping[str, str], labels: Mapping[str, str]) -> bool:
+    """Return whether a series has each wanted label, apart from a typing error or a wrong label name."""
+    return all(
+        _is_typo(value, labels.get(key, ""))
+        or (key not in labels and any(_is_typo(value, other) for other in labels.values()))
+        for key, value in wanted.items()
+    )
+
+
+def _names_resemble(wanted: str, name: str) -> bool:
+    """Allow one typing error, another suffix, a missing namespace, or another order of the words."""
+    ours, theirs = family_of(wanted).lower(), family_of(name).lower()
+    return (
+        _is_typo(ours, theirs)
+        or any(_is_typo(wanted, theirs + suffix) for suffix in FAMILY_SUFFIXES)
+        or ("_" in wanted and theirs.endswith(f"_{ours}"))
+        or sorted(ours.split("_")) == sorted(theirs.split("_"))
+    )
+
+
+def _is_typo(first: str, second: str) -> bool:
+    """Return whether two strings are equal apart from case and one edit or transposition.
+
+    Different numbers, such as status codes and versions, are no typing error.
+    """
+    first, second = first.lower(), second.lower()
+    if first == second:
+        return True
+    if max(len(first), len(second)) < _MIN_EDITED_LENGTH or abs(len(first) - len(second)) > 1:
+        return False
+    if re.sub(r"\d+", "0", first) == re.sub(r"\d+", "0", second):
+        return False
+    same = next(at for at, (x, y) in enumerate(zip_longest(first, second)) if x != y)
+    a, b = first[same:], second[same:]
+    return a[1:] in (b, b[1:]) or a == b[1:] or (a[:2] == b[1::-1] and a[2:] == b[2:])
