@@ -22,6 +22,7 @@ from runner.predicates.layers import SLOT, Layers
 from runner.predicates.proposals import MissedSlots, Proposed
 from runner.scenario.layers import declarations
 from runner.scenario.model import All, Expectation, Is, Named, Not, That
+from runner.scenario.name_resolution import COUNT_FACTS
 from runner.scenario.observe import facts_of, points_in, queries_of
 from runner.scenario.windows import HOLD_S
 
@@ -68,6 +69,12 @@ def unobserved_fact_warnings(plan: Plan) -> Iterator[str]:
         for that in _leaves(expectation.that):
             if why := _unobserved_reason(that, known) or _impossible_reason(that, expectation, plan):
                 yield f"{expectation.name}: '{_text(that)}' cannot be evaluated: {why}"
+            elif isinstance(that, Is) and that.bound.value in COUNT_FACTS:
+                yield (
+                    f"{expectation.name}: '{that.bound}' compares with the text '{that.bound.value}', not "
+                    f"with that fact: to compare two facts, add {{facts: {{NAME: {that.bound}}}}} to "
+                    "'observe' and expect NAME"
+                )
 
 
 def _valueless_facts(network: Network) -> Iterator[str]:
