@@ -18,10 +18,10 @@ LIVE = ROOT / "scenarios" / "spacemesh" / "live"
 LAYER_S, STEADY_AT_S = 12, 150
 HELPERS = ("poet1", "beacon1")
 EXPECTED = {
-    "partition-30-70": ([3, 7], 14, 5),
-    "partition-50-50": ([5, 5], 14, 5),
-    "time-skew": ([2], 13, 2),
-    "failed-nodes": ([6], 15, 8),
+    "partition-30-70": ([1, 3], 14, 5),
+    "partition-50-50": ([2, 2], 14, 5),
+    "time-skew": ([1], 13, 2),
+    "failed-nodes": ([2], 15, 8),
 }
 """The sizes of the sides or targets, the first layer, and the number of layers."""
 

@@ -1,7 +1,7 @@
 seatrial: 1
 name: spacemesh-failed-nodes
 about: Kill 60% of the smeshers for eight layers. The others must agree meanwhile, and all must converge afterwards.
-parameters: {smeshers: 10}
+parameters: {smeshers: 4}
 network: network.yaml
 limits: {lose_quorum: true}
 timeline:
@@ -10,7 +10,6 @@ expect:
   - {before: faults, within: 6 epochs, that: [synced, height >= 11, {agree: head}]}
   # All empty layers have the same state hash, so 'state' alone would miss a fork.
   - {during: failure, that: [{agree: {fact: head, but: failure}}, {agree: {fact: state, but: failure}}]}
-  - {after: failure, within: 6 epochs, hold: 2 layers, that: [synced, {agree: head}, {agree: state}, {progress: {fact: height, interval: 1 layer}}]}
+  - {after: failure, within: 3 epochs, hold: 2 layers, that: [connected, synced, {agree: head}, {agree: state}, {progress: {fact: height, interval: 1 layer}}]}
   - {always: no_crash}
-# Intended blind spots: a rollback, because the protocol may revert applied layers; lost connections, because the test is
-# about convergence; and a lost write, because there is no workload.
+# Intended blind spots: a rollback, because the protocol may revert applied layers; and a lost write, because there is no workload.

@@ -2,10 +2,10 @@ seatrial: 1
 gate: spacemesh
 about: Clock skew, partitions and crashes, twice each, on four smeshers. The deadlines were measured at that size.
 scenarios:
-  - {file: time-skew.yaml, times: 2, set: {smeshers: 4}}
-  - {file: partition-30-70.yaml, times: 2, set: {smeshers: 4}}
-  - {file: partition-50-50.yaml, times: 2, set: {smeshers: 4}}
-  - {file: failed-nodes.yaml, times: 2, set: {smeshers: 4}}
+  - {file: time-skew.yaml, times: 2}
+  - {file: partition-30-70.yaml, times: 2}
+  - {file: partition-50-50.yaml, times: 2}
+  - {file: failed-nodes.yaml, times: 2}
 pass: {held: 2 of 2, never: [no_crash]}
 # One trial at a time: on a busy host, the smeshers miss their first PoET round.
 limits: {time: 3h, parallel: 1}

@@ -26,6 +26,6 @@ nodes:
     count: $smeshers
     files: {node.json: node.json}
     lists: {boot: {of: smeshers, each: /ip4/$address/tcp/7513/p2p/$id}}
-    run: [go-spacemesh, -c, $data/node.json, -d, $data, --listen, /ip4/$address/tcp/7513, --bootnodes, $boot]
+    run: [go-spacemesh, -c, $data/node.json, -d, $data, --listen, /ip4/$address/tcp/7513, --bootnodes, $boot, --min-peers, $(smeshers-1)]
     ports: {p2p: 7513}
     ready: {port: 9094, within: 90s}
