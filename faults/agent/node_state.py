@@ -115,6 +115,8 @@ class Spec(NamedTuple):
     """The host command that prints the node's ``SupervisorState``."""
     runner_starts: str | None = None
     """The starts that the runner performs instead of ``back``: each container's ``first``, or ``all``."""
+    container: str | None = None
+    """The container of a pod whose exits are the node's. Faults still apply to the whole pod."""
 
     def program(self, version: str | None) -> Program:
         """Return the program of a version, or the initial program for None."""
@@ -286,6 +288,7 @@ def read_spec(raw: Mapping[str, Any]) -> Spec:
         back=tuple(map(str, raw.get("back") or ())),
         down=tuple(map(str, raw.get("down") or ())),
         state=tuple(map(str, raw.get("state") or ())),
+        container=string_field(raw, "container"),
         supervised=bool(raw.get("supervised")),
         disk=read_disk(raw.get("disk")),
         kept=string_field(raw, "kept"),

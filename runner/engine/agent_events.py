@@ -20,6 +20,7 @@ UNEXPECTED = "the agent ended unexpectedly; see logs/agent.log in the run direct
 JOURNALLED_EVENTS = (
     *("started", "exited", "crashed", "down", "paused", "resumed", "place", "reset", "wiped", "storage"),
     *("clock", "clocks", "lapsed", "blind", "lease", "problem", "port_beat", "programs", "replace"),
+    "ambiguous",
     "dns_dropped",
     "host_stall",
 )

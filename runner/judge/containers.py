@@ -22,7 +22,7 @@ _LABELS = {
     "job": "Job container",
     "one_shot": "one-shot service",
     "sidecar": "sidecar",
-    "service": "helper",
+    "service": "long-running container",
 }
 _EXCUSES = {"": "", "retried": "; a later attempt succeeded", "allowed": "; allowed by 'deploy.may_fail'"}
 
@@ -54,7 +54,8 @@ def excused_incidents(failures: Iterable[ContainerFailure]) -> Iterator[Incident
 
 
 def _failure(events: Sequence[ContainerEvent], deploy: Deploy | None, zero: float | None) -> ContainerFailure:
-    first, *later = (event for event in events if event["failed"])
+    failed = [event for event in events if event["failed"]]
+    first, *later = [event for event in failed if event["code"] is not None] or failed[:1]
     name, owner, kind, code = first["name"], first["owner"], first["kind"], first["code"]
     excuse: Excuse = ""
     if kind in TASKS and not events[-1]["failed"]:
@@ -62,8 +63,7 @@ def _failure(events: Sequence[ContainerEvent], deploy: Deploy | None, zero: floa
     elif deploy and deploy.allows_failure(name, owner):
         excuse = "allowed"
     subject = f"{_LABELS.get(kind, 'container')} '{f'{owner}/{name}' if owner else name}'"
-    repeats = sum(event["code"] is not None for event in later)
-    count = f" {repeats + 1} times, first" if repeats else ""
+    count = f" {len(later) + 1} times, first" if later else ""
     cause = ": ".join(filter(None, ("" if code is None else f"exit code {code}", first["text"])))
     text = f"{subject} failed{count} {_when(first['t'], zero)} ({cause or 'exit code unknown'})"
     at_s = first["t"] - (zero or 0.0)

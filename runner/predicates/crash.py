@@ -37,7 +37,7 @@ class NoCrash(NodePredicate, name="no_crash"):
         index, targets = view.memory.processes, view.targets(self)
         nodes: dict[str, NodeEvidence] = dict.fromkeys(targets, (Observed.MATCH, "did not crash"))
         gaps = {node: gap for node in targets if (gap := _gap(view, node))}
-        for suspect in index.suspects:
+        for suspect in (one for one in index.suspects if one.node not in index.ambiguous):
             if view.since <= suspect.t <= view.until and suspect.node in nodes:
                 gaps[suspect.node] = Gap(
                     f"may have crashed at {view.at(suspect.t)} ({suspect.how})",
@@ -67,6 +67,9 @@ class NoCrash(NodePredicate, name="no_crash"):
 def _gap(view: View, node: str) -> Gap | None:
     """Return the reason why a crash could have been missed."""
     index, until = view.memory.processes, view.now.t if view.until == inf else view.until
+    if node in index.ambiguous:
+        text = f"is one of the containers of its pod ({index.ambiguous[node]}), but 'find' has no 'container'"
+        return Gap(text, "name the node's container in 'find.container'")
     if node in view.memory.unfollowed:
         text = f"its processes cannot be observed ({view.memory.unfollowed[node]})"
         return Gap(text, "make sure that an agent can start on the node's new host")

@@ -9,7 +9,9 @@ from typing import Any, NamedTuple
 from runner.records.events.nodes import CrashedEvent, ExitedEvent
 from runner.records.events.union import JournalEvent
 
-PROCESS_EVENTS = frozenset(["run", "started", "place", "exited", "crashed", "watched", "link", "lost", "end"])
+PROCESS_EVENTS = frozenset(
+    ["run", "started", "place", "exited", "crashed", "watched", "link", "lost", "end", "ambiguous"]
+)
 _SAME_CRASH_S = 0.5
 _STOP_CODES = (None, 0, 137, 143, -9, -15)
 """The exit codes of a process that a stop command ends."""
@@ -55,6 +57,8 @@ class ProcessIndex:
         """Exits of child processes that may have been the node's program or a helper."""
         self.deployment_exits: set[str] = set()
         """The nodes that exited during their deployment, and were restarted."""
+        self.ambiguous: dict[str, str] = {}
+        """Node → the containers of its pod, if it is unknown which of them is the node."""
         self.records_coverage = False
         """False for an old journal, in which only main processes were watched."""
         self.missing_since: dict[str, float] = {}
@@ -83,6 +87,8 @@ class ProcessIndex:
         elif event["event"] == "watched":
             self._confirmed.update(event["nodes"])
             self.missing_since = {node: t - float(age) for node, age in event["missing"].items()}
+        elif event["event"] == "ambiguous":
+            self.ambiguous[event["node"]] = ", ".join(event["containers"])
         elif event["event"] == "link":
             self._link_lost[event["host"]] = float(event["lost"])
         elif event["event"] == "lost":
@@ -103,7 +109,7 @@ class ProcessIndex:
                     self._not_restarted[crash.node] = t
         if event.get("in_deployment"):
             self.deployment_exits.add(crash.node)
-        elif not event.get("certain", True):
+        elif not event.get("certain", True) or (crash.node in self.ambiguous and not event.get("expected")):
             self.suspects.append(crash)
         elif not event.get("expected"):
             before, self._latest[crash.node] = self._latest.get(crash.node), crash

@@ -85,6 +85,14 @@ FULL_ONLY = (
         for name in ("a_failed_delete", "a_resumed", "a_deleted", "nothing")
     ),
     "cluster/test_helm.py::*[post-install]",
+    *variants(
+        "cluster/test_container_failures.py::*",
+        "restart "
+        "deployment-validator deployment-exporter deployment-proxy deployment-indexer deployment-schema "
+        "fault-validator fault-exporter fault-proxy fault-indexer fault-schema fault-seed "
+        "upgrade-exporter upgrade-proxy upgrade-indexer upgrade-schema upgrade-seed",
+    ),
+    "cluster/test_container_failures.py::test_an_",
     "cluster/test_incluster.py::test_a_gate_runs_in_many_pods",
     "cluster/test_kubernetes_gate.py::test_a_pod_that_keeps_its_data",
     "cluster/test_kubernetes_gate.py::test_a_rollout_resets",

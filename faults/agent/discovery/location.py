@@ -16,7 +16,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from time import monotonic
 from types import MappingProxyType
 
-from faults.agent.discovery.container_cgroups import CONTAINER
+from faults.agent.discovery.container_cgroups import CONTAINER, POD
 from faults.agent.discovery.container_cgroups import container_processes as inside_of
 from faults.agent.discovery.container_engines import is_name
 from faults.agent.discovery.lookup import (
@@ -27,6 +27,7 @@ from faults.agent.discovery.lookup import (
     find,
     find_in,
 )
+from faults.agent.discovery.pod_containers import PodContainers
 from faults.agent.kernel.netlink import DUMP, Netlink, each
 from faults.agent.kernel.syscalls import net_namespace, setns
 from faults.agent.monitor.cgroup_pids import pids_in
@@ -88,6 +89,7 @@ class NodeLocation:
         self.group: str | None = None
         self.sandbox: Member | None = None
         """A pod's pause process, which holds its namespaces open."""
+        self.containers = PodContainers()
         self._kin: dict[int, int] = {}
         self.doubts = 0
         """Number of consecutive polls that unexpectedly found the node in the host's namespace."""
@@ -238,7 +240,10 @@ class NodeLocation:
         descendants, taken from the process table ``everybody``.
         """
         if self.contained:
-            return inside_of(self.what.way, self.group, foreign).members if self.group else []
+            inside = inside_of(self.what.way, self.group, foreign).members if self.group else []
+            if self.what.way == POD:
+                self.containers.record(inside)
+            return inside
         if self.group is not None:
             return [member for pid in pids_in(self.group) if (member := read(pid, foreign))]
         known = everybody()
@@ -250,6 +255,10 @@ class NodeLocation:
             grown = bool(new)
         self._kin = kin
         return [known[pid] for pid in kin]
+
+    def is_sidecar(self, pid: int, container: str | None) -> bool:
+        """Check whether a listed process of a pod is outside the node's ``container``, if that is known."""
+        return self.what.way == POD and container is not None and not self.containers.is_in(pid, container)
 
     def is_bind_mounted(self) -> bool:
         """Return whether the namespace is bind-mounted, and so persists without processes."""

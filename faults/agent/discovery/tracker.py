@@ -69,11 +69,10 @@ class NodeTracker:
 
     def register(self, node: Node) -> None:
         """Record the initial processes of a newly attached node."""
-        place = _location(node)
         members = self._nodes.members([node])[node.name]
         node.known = {m.pid: m.started for m in members}
         self._looked_at[node.name] = now()
-        self._update_main(node, place.main or _first(members))
+        self._update_main(node, _main(node, members, _location(node).main or _first(members)))
         self._nodes.audit.attached(node)
 
     def rediscover(self, wanted: Mapping[str, Description | None]) -> None:
@@ -223,7 +222,7 @@ class NodeTracker:
         first = not node.known
         node.known = {m.pid: m.started for m in members}
         self._detect_supervisor(node, strangers, members)
-        self._update_main(node, _location(node).main if why else _first(members))
+        self._update_main(node, _main(node, members, _location(node).main if why else _first(members)))
         if not why and not strangers:
             return
         if node.forked and node.pid is not None and not strangers and not moved:
@@ -328,6 +327,14 @@ def _ignore_move() -> None:
 def _location(node: Node) -> NodeLocation:
     assert isinstance(node.place, NodeLocation)
     return node.place
+
+
+def _main(node: Node, members: list[Member], candidate: Member | None) -> Member | None:
+    """Return the node's main process: ``candidate``, unless that is in another container of the pod."""
+    place, container = _location(node), node.spec.container
+    if candidate and place.is_sidecar(candidate.pid, container):
+        return _first([m for m in members if not place.is_sidecar(m.pid, container)])
+    return candidate
 
 
 def _first(members: list[Member]) -> Member | None:

@@ -13,6 +13,7 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Any
 
+from faults.agent.discovery.location import NodeLocation
 from faults.agent.discovery.lookup import command_line
 from faults.agent.event_loop import Loop, now
 from faults.agent.kernel import syscalls
@@ -153,8 +154,9 @@ class CrashWatch:
         """Yield the known processes of attached nodes, and the new processes of local nodes."""
         local = {}
         for node in self._nodes.values():
-            if node.place.found:
-                yield from ((node, pid) for pid in node.known)
+            place, container = node.place, node.spec.container
+            if isinstance(place, NodeLocation):
+                yield from ((node, pid) for pid in node.known if not place.is_sidecar(pid, container))
             else:
                 local[node.place.inode] = node
         before, self._listed = self._listed, set(os.listdir("/proc") if local else ())

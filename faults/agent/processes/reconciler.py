@@ -506,7 +506,12 @@ class Nodes:
         instant = now()
         for node in busy:
             task = node.task
-            if task is None or not task.step(found[node.name], instant):
+            if task is None:
+                continue
+            is_done = task.step(found[node.name], instant)
+            if isinstance(task, TerminateTask) and isinstance(node.place, NodeLocation):
+                self._report_containers(node.name, node.place, task)
+            if not is_done:
                 continue
             own = isinstance(task, TerminateTask) and task.latest is None
             if own and (node.pid is not None or node.starting):
@@ -522,6 +527,11 @@ class Nodes:
         if self._look is None and any(n.task for n in self.all.values()):
             self._look = self._loop.after(self._pause, self._step)
             self._pause = min(self._pause * 1.5, _LAST_LOOK_S)
+
+    def _report_containers(self, name: str, place: NodeLocation, task: Task) -> None:
+        """Report the containers of a pod that a fault is stopping, so that their exits are no failures."""
+        for one in sorted(place.containers.take_unreported(task.pids)):
+            self._emit("signalled", node=name, pod=place.what.value, container=one.name, id=one.id)
 
 
 def _shared_location(node: Node) -> NodeLocation | None:

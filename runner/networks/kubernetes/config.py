@@ -39,7 +39,8 @@ class PodFind(Values):
     pod: Text | None = None
     """Pod name. A trailing ``*`` matches a prefix: ``chain-*``."""
     container: Text | None = None
-    """Container that is the node, in a pod with several containers. Default: the whole pod."""
+    """Container that is the node, in a pod with several containers. Faults then spare the others. By default,
+    faults apply to the whole pod, and Seatrial infers the container whose exits are crashes."""
 
 
 class Pods(DiscoveredGroup):

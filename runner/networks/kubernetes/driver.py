@@ -23,7 +23,7 @@ from runner.networks.capability import Capability
 from runner.networks.container_exits import ExitAudit
 from runner.networks.description import Network
 from runner.networks.existing_base import FoundDriver
-from runner.networks.kubernetes import discovery, doctor_checks, healing, rbac
+from runner.networks.kubernetes import discovery, doctor_checks, healing, node_container, rbac
 from runner.networks.kubernetes.agent_pods import AgentPods, agent_namespace, image_of, state_of
 from runner.networks.kubernetes.api_client import Cluster
 from runner.networks.kubernetes.chaos_mesh import ChaosMesh, MeshFleet
@@ -69,6 +69,8 @@ class KubernetesDriver(FoundDriver):
         super().__init__(network, folder=folder)
         self._namespace = str(network.place["namespace"])
         self._pods: dict[str, Pod] = {}
+        self._containers: dict[str, str | None] = {}
+        """Node → the name of its container, or None if its pod is ambiguous."""
         self._cluster: Cluster
         self._agents: AgentPods | None = None
         self._hold: NamespaceLock | None = None
@@ -117,10 +119,10 @@ class KubernetesDriver(FoundDriver):
         self._lease_s, self._on_event = lease_s, on_event
         audit = ExitAudit(self._heard, lambda: self.link)
         super().open(folder, run=run, lease_s=lease_s, on_event=audit.forward)
-        containers = {
-            node.name: group_of(self.network, node.name).find.get("container") for node in self.nodes
-        }
-        exits = PodExits(audit, self._found.pods, containers)
+        for name in (name for name, container in self._containers.items() if container is None):
+            names = list(self._found.pods[name].declared_images)
+            on_event({"event": "ambiguous", "at": time.monotonic(), "node": name, "containers": names})
+        exits = PodExits(audit, self._found.pods, self._containers)
         if "deployment" in self.network.place:
             audit.report_deployment_exits(exits.exited_nodes)
         self._follower = PodWatcher(self._cluster, self._namespace, self._found, self._changed, exits.update)
@@ -182,6 +184,8 @@ class KubernetesDriver(FoundDriver):
         self._pods = dict(self._found.pods)
         if others := sorted(self._pods.keys() ^ {n.name for n in self.nodes}):
             raise NetworkError(f"the pods have changed since the run was planned: {join_names(others)}")
+        for name, pod in self._pods.items():
+            self._containers[name] = node_container.identify(group_of(self.network, name), pod)
         alone = [name for name, pod in self._pods.items() if not pod.is_replaceable]
         if alone and self.network.place.get("restart") == "pod":
             raise NetworkError(
@@ -251,7 +255,12 @@ class KubernetesDriver(FoundDriver):
         """Mark the node as restarted by the cluster, and pin a hostNetwork pod to its pod IPs."""
         pod = self._pods[node.name]
         own = {"addresses": [*pod.addresses]} if pod.host_network else {}
-        return {**super()._described(node), **own, "supervised": True}
+        return {
+            **super()._described(node),
+            **own,
+            "supervised": True,
+            "container": self._containers[node.name],
+        }
 
     # -- pod replacement
 

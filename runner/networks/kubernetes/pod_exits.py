@@ -9,10 +9,9 @@ from runner.networks.kubernetes.pods import Pod
 
 
 class PodExits:
-    """Reports each new exit to an audit. ``containers`` has each node's ``find.container``, if any.
+    """Reports each new exit to an audit. ``containers`` has the name of each node's container.
 
-    A node that is a whole pod of several containers is left out: its agent reports only the main process, so
-    the other exits could not be told from those that a fault causes.
+    None stands for a pod's only container. A pod with several is then left out, because it is ambiguous.
     """
 
     def __init__(
@@ -36,8 +35,12 @@ class PodExits:
         count, code = self._exits(node, pod)
         self._counted[node] = pod.uid, max(counted, count)
         for number in range(counted + 1, count + 1):  # a status has only the last exit code
-            self._audit.check(node, ContainerExit(code if number == count else None, pod.leaving))
+            is_last = number == count
+            is_oom = is_last and self._container(node, pod) in pod.oom_killed
+            self._audit.check(node, ContainerExit(code if is_last else None, pod.leaving, is_oom))
 
     def _exits(self, node: str, pod: Pod) -> tuple[int, int | None]:
-        only = next(iter(pod.exits)) if len(pod.exits) == 1 else ""
-        return pod.exits.get(self._containers[node] or only, (0, None))
+        return pod.exits.get(self._container(node, pod), (0, None))
+
+    def _container(self, node: str, pod: Pod) -> str:
+        return self._containers[node] or (next(iter(pod.exits)) if len(pod.exits) == 1 else "")

@@ -58,6 +58,10 @@ class Pod:
     """Container name → (the number of its exits, the last exit code if it is known)."""
     init_images: tuple[tuple[str, str], ...] = ()
     """The (image, digest) of each init container that has started."""
+    declared_images: Mapping[str, str] = field(default_factory=dict)
+    """Container name → the image in the pod's specification; without init containers."""
+    oom_killed: frozenset[str] = frozenset()
+    """The containers whose last exit was an OOM kill."""
 
     @property
     def is_in_backoff(self) -> bool:
@@ -108,7 +112,9 @@ def read(item: Mapping[str, Any]) -> Pod:
         host_uid=meta.get("annotations", {}).get(STATIC, meta["uid"]),
         was_killed=all(map(_was_killed, containers)),
         is_held=any(c.get("image", "").endswith(HELD) for c in containers_of(item)),
-        exits={c["name"]: _exits(c) for c in containers},
+        exits={c["name"]: exits_of(c) for c in containers},
+        declared_images={c["name"]: c.get("image", "") for c in spec.get("containers", ())},
+        oom_killed=frozenset(c["name"] for c in containers if _last_exit(c).get("reason") == "OOMKilled"),
         init_images=tuple(
             (c.get("image", ""), c["imageID"])
             for c in status.get("initContainerStatuses", ())
@@ -128,15 +134,19 @@ def containers_of(pod: Mapping[str, Any]) -> list[dict[str, Any]]:
     return [*pod["spec"].get("initContainers", ()), *pod["spec"].get("containers", ())]
 
 
-def _exits(container: Mapping[str, Any]) -> tuple[int, int | None]:
+def exits_of(container: Mapping[str, Any]) -> tuple[int, int | None]:
     """Return the number of a container's exits and its last exit code.
 
     ``restartCount`` is the number of the latest instance, also while the next one waits to start.
     """
-    state = container.get("state", {})
-    last = state.get("terminated") or container.get("lastState", {}).get("terminated")
-    has_exited = bool(last) and "running" not in state
-    return container.get("restartCount", 0) + has_exited, (last or {}).get("exitCode")
+    last = _last_exit(container)
+    has_exited = bool(last) and "running" not in container.get("state", {})
+    return container.get("restartCount", 0) + has_exited, last.get("exitCode")
+
+
+def _last_exit(container: Mapping[str, Any]) -> Mapping[str, Any]:
+    records = (container.get(key, {}).get("terminated") for key in ("state", "lastState"))
+    return next(filter(None, records), {})
 
 
 def _was_killed(container: Mapping[str, Any]) -> bool:

@@ -43,6 +43,14 @@ class CrashedEvent(FromHost):
     text: NotRequired[str]
 
 
+class AmbiguousEvent(Stamped):
+    """It is unknown which of these containers of a pod is the node."""
+
+    event: NotRequired[Literal["ambiguous"]]
+    node: str
+    containers: Sequence[str]
+
+
 class ContainerEvent(Stamped):
     """A deployment's container that is not a node failed, or a task succeeded after a failed attempt."""
 

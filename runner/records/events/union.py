@@ -24,6 +24,7 @@ JournalEvent = (
     | nodes.StartedEvent
     | nodes.ExitedEvent
     | nodes.CrashedEvent
+    | nodes.AmbiguousEvent
     | nodes.ContainerEvent
     | nodes.ContainerGapEvent
     | nodes.DownEvent

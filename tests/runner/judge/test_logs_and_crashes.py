@@ -85,3 +85,11 @@ def test_verdict(that, events, verdict, reason):
     found = during_split(that, *events)
     assert found.verdict == verdict
     assert reason in found.reason
+
+
+@pytest.mark.parametrize("exits", [[], [crashed(12)]], ids=["quiet", "exit"])
+def test_an_ambiguous_pod_makes_no_crash_unknown(exits):
+    ambiguous = {"event": "ambiguous", "t": 0, "node": "n1", "containers": ["a", "b"]}
+    result = during_split("no_crash", ambiguous, *exits, watched())
+    assert result.verdict == "unknown"
+    assert "find.container" in result.remedy

@@ -77,6 +77,7 @@ class NamespaceBackend(Backend):
         self._namespace.create(
             next((o["metadata"] for o in self._confined(rendered) if o["kind"] == "Namespace"), {}), meanwhile
         )
+        self._driver.watch_containers(self._namespace, self.ledger)
         for secret in self.deploy.copy_secrets or ():
             self._namespace.copy_secret(secret, agent_namespace(self.network.place))
         rollout = Rollout(
@@ -86,6 +87,10 @@ class NamespaceBackend(Backend):
         # A readiness probe may need the set-up steps or the late nodes.
         rollout.wait_for_nodes(ready=not self.network.setup and not any(g.waits for g in self.network.groups))
         self._driver.installation = Installation(self._namespace, own, self._pull(own, rollout), run / "logs")
+
+    def sync_ledger(self) -> None:
+        """Wait for the last changes of the namespace's pods and Jobs."""
+        self._driver.finish_watch()
 
     def version_digests(self) -> Mapping[str, str]:
         """Return the digests that ``create`` obtained by pulling the images."""

@@ -4,22 +4,27 @@ from __future__ import annotations
 
 import threading
 from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
 from faults.fault import NodeInfo
 from runner.networks import fingerprints
-from runner.networks.agents.link import Event
+from runner.networks.agents.link import Event, LinkError
 from runner.networks.base import NetworkError, group_of
 from runner.networks.deploy.backend import Replacement
 from runner.networks.deploy.kubernetes import rollout, storage, workloads
+from runner.networks.deploy.kubernetes.container_watch import ContainerWatch
 from runner.networks.deploy.kubernetes.namespace import Namespace
 from runner.networks.deploy.kubernetes.objects import title
+from runner.networks.deploy.ledger import ContainerLedger
 from runner.networks.description import Network
 from runner.networks.kubernetes import pods
 from runner.networks.kubernetes.api_client import CLAIMS, PODS, Json, Kind
 from runner.networks.kubernetes.driver import KubernetesDriver
+
+FLUSH_WITHIN_S = 10.0
 
 
 @dataclass(frozen=True)
@@ -48,6 +53,22 @@ class DeployedPods(KubernetesDriver):
         self._replacing: set[str] = set()
         """Nodes whose agent awaits a replacement's result, and which must not change hosts before that."""
         self._changing = threading.Lock()
+        self._container_watch: ContainerWatch | None = None
+
+    def watch_containers(self, namespace: Namespace, ledger: ContainerLedger) -> None:
+        """Record the failures of all other containers in a new namespace. Raises NetworkError."""
+        self._container_watch = ContainerWatch(namespace, self.network.groups, ledger, self._flush_agents)
+
+    def finish_watch(self) -> None:
+        """Wait until the ledger has every failure so far, and stop watching."""
+        if self._container_watch:
+            self._container_watch.finish(is_deployed=self._follower is not None)
+
+    def _flush_agents(self) -> None:
+        """Wait for the events that the agents have yet to send."""
+        if self._follower is not None:
+            with suppress(LinkError):
+                self.link.request("watched", within_s=FLUSH_WITHIN_S)
 
     def pod_names(self) -> dict[str, str]:
         """Return node → the name of its current pod; empty before ``open``."""
@@ -56,6 +77,8 @@ class DeployedPods(KubernetesDriver):
     def close(self) -> list[str]:
         """Remember the final pods, whose logs are collected next, and disconnect."""
         self._pods = {node: self._pod_of(node) for node in self._pods}
+        if self._container_watch:
+            self._container_watch.stop()
         return super().close()
 
     def replace(self, node: str, image: str | None, *, wipe: bool) -> Replacement:
@@ -162,7 +185,9 @@ class DeployedPods(KubernetesDriver):
 
     def _heard(self, event: Event) -> None:
         node = event.get("node", "")
-        if event["event"] == "replace":
+        if event["event"] == "signalled" and self._container_watch:
+            self._container_watch.failures.signalled(event["pod"], event["container"], event["id"])
+        elif event["event"] == "replace":
             self._versions[node] = event["version"]
             if event["wipe"]:
                 self._replacing.add(node)

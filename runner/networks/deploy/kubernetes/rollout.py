@@ -13,6 +13,7 @@ from runner.networks.deploy.tools import last_line
 from runner.networks.description import Group
 from runner.networks.kubernetes import pods
 from runner.networks.kubernetes.api_client import JOBS, PODS, ApiError, Json
+from runner.networks.kubernetes.container_failures import PULL_POD_PREFIX
 from runner.networks.kubernetes.pod_status import obstacle
 
 _PULL_SETTINGS = ("imagePullSecrets", "serviceAccountName", "nodeSelector", "tolerations", "securityContext")
@@ -122,7 +123,7 @@ class Rollout:
         probe |= {"name": "pull", "image": image, "command": ["/seatrial-only-pulls-this-image"]}
         spec = {key: template["spec"][key] for key in _PULL_SETTINGS if key in template["spec"]}
         spec |= {"restartPolicy": "Never", "containers": [probe]}
-        pod = cluster.create(PODS, {"metadata": {"generateName": "seatrial-pull-"}, "spec": spec}, namespace)
+        pod = cluster.create(PODS, {"metadata": {"generateName": PULL_POD_PREFIX}, "spec": spec}, namespace)
 
         def pending() -> str:
             pod.update(cluster.get(PODS, pod["metadata"]["name"], namespace))

@@ -14,6 +14,7 @@ from runner.networks.discovery import discovered_node, natural_sort_key
 from runner.networks.kubernetes import pods
 from runner.networks.kubernetes.api_client import Json
 from runner.networks.kubernetes.formatting import join_names
+from runner.networks.kubernetes.node_container import identify
 
 
 class Workload(NamedTuple):
@@ -31,6 +32,11 @@ def workloads_of(objects: Sequence[Json]) -> list[Workload]:
         if one["kind"] in ("StatefulSet", "Deployment", "Pod") and not hooks_of(one):
             try:
                 template = one if one["kind"] == "Pod" else one["spec"]["template"]
+                if one["kind"] != "Pod":  # ``node_container`` needs the workload's name
+                    template = {
+                        **template,
+                        "metadata": {**template.get("metadata", {}), "name": one["metadata"]["name"]},
+                    }
                 found.append(Workload(one, template, list(_pods(one, template))))
                 unresolved = [c["image"] for c in pods.containers_of(template) if "$" in c["image"]]
             except (KeyError, TypeError, AttributeError) as error:
@@ -105,10 +111,10 @@ def hold(groups: Sequence[Group], workloads: Sequence[Workload]) -> None:
 
 
 def node_container(group: Group, pod: Json) -> Json:
-    """Return a node's container: ``find.container``, or else kubectl's default. Raises Missing."""
+    """Return a node's container: the identified one, or else the first. Raises Missing."""
     containers: dict[str, Json] = {c["name"]: c for c in pod["spec"]["containers"]}
-    default = pod.get("metadata", {}).get("annotations", {}).get("kubectl.kubernetes.io/default-container")
-    name = group.find.get("container") or default or next(iter(containers))
+    metadata = {"name": "", "uid": "", "creationTimestamp": "", **pod.get("metadata", {})}
+    name = identify(group, pods.read({**pod, "metadata": metadata})) or next(iter(containers))
     if name not in containers:
         raise Missing(f"there is no container '{name}', only {', '.join(containers)}", group=group.name)
     return containers[name]

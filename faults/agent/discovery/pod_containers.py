@@ -1,0 +1,71 @@
+"""Attribution of a pod's processes to its containers, without the Kubernetes API."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Sequence
+from typing import NamedTuple
+
+from faults.agent.processes.members import Member
+
+_ID = re.compile(r"pod[0-9a-f_-]{32,36}.*?([0-9a-f]{64})")
+_TERMINATION_LOG = re.compile(r"/containers/([a-z0-9-]+)/[0-9a-f]{8} ")
+"""The kubelet mounts this file into every container, and its path on the host has the container's name."""
+_MAX_EXITED = 256
+"""The number of exited processes to remember: a fault reports a container after it has killed the process."""
+
+
+class PodContainer(NamedTuple):
+    """A container's name and runtime ID. Each is empty if the host does not reveal it."""
+
+    name: str
+    id: str
+
+
+class PodContainers:
+    """The container of each process that was seen in a pod."""
+
+    def __init__(self) -> None:
+        self._processes: dict[int, tuple[int, PodContainer]] = {}
+        """PID → the process's start time and its container."""
+        self._names: dict[str, str] = {}
+        self._reported: set[PodContainer] = set()
+
+    def record(self, members: Sequence[Member]) -> None:
+        """Identify the containers of new processes."""
+        if len(self._processes) > len(members) + _MAX_EXITED:
+            alive = {member.pid for member in members}
+            for pid in [pid for pid in self._processes if pid not in alive][: _MAX_EXITED // 2]:
+                del self._processes[pid]
+        for member in members:
+            if self._processes.get(member.pid, (None,))[0] != member.started:
+                self._processes.pop(member.pid, None)
+                if found := self._identify(member.pid):
+                    self._processes[member.pid] = member.started, found
+
+    def is_in(self, pid: int, name: str) -> bool:
+        """Check whether a process is in this container, or in one whose name is unknown."""
+        return pid in self._processes and self._processes[pid][1].name in (name, "")
+
+    def take_unreported(self, pids: Iterable[int]) -> set[PodContainer]:
+        """Return the containers of these processes, each container only once."""
+        found = {self._processes[pid][1] for pid in pids if pid in self._processes} - self._reported
+        self._reported |= found
+        return found
+
+    def _identify(self, pid: int) -> PodContainer | None:
+        """Return a process's container, or None if the process is exiting."""
+        try:
+            identity = _first_match(_ID, f"/proc/{pid}/cgroup")
+            name = self._names.get(identity) or _first_match(_TERMINATION_LOG, f"/proc/{pid}/mountinfo")
+        except OSError:
+            return None
+        if identity:
+            self._names[identity] = name
+        return PodContainer(name, identity)
+
+
+def _first_match(pattern: re.Pattern[str], path: str) -> str:
+    with open(path, encoding="utf-8", errors="replace") as file:
+        found = pattern.search(file.read())
+    return found[1] if found else ""

@@ -1,0 +1,252 @@
+"""Derives the failures of the containers that are not nodes from successive pod and Job statuses."""
+
+from __future__ import annotations
+
+import re
+from collections import defaultdict
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass, field
+from datetime import datetime, timedelta
+
+from runner.networks.deploy.ledger import Container, ContainerLedger
+from runner.networks.description import Group
+from runner.networks.kubernetes import node_container, pods
+from runner.networks.kubernetes.api_client import Json
+from runner.networks.kubernetes.pod_status import obstacle
+from runner.records.containers import TASKS, ContainerKind
+
+PULL_POD_PREFIX = "seatrial-pull-"
+"""Seatrial's own pods, which pull an image and then fail by design."""
+_SIGNALLED = (137, 143)
+_SCHEDULE_SUFFIX = re.compile(r"-\d{8,}$")
+"""What a CronJob appends to its name for each Job."""
+
+
+@dataclass
+class _History:
+    """What is known about one container of one pod."""
+
+    image: str
+    exits: int = 0
+    seen: set[str] = field(default_factory=set)
+    """The IDs of the instances whose exits have been examined."""
+    stopped: set[str] = field(default_factory=set)
+    """The IDs of the instances that the kubelet stops because an upgrade changed their image."""
+    expects_stop: bool = False
+    """Whether the kubelet may also stop an instance that no status had shown before the upgrade."""
+
+
+class ContainerFailures:
+    """Records failures in a ledger. It is not thread-safe, except for ``signalled``.
+
+    ``flush`` waits for the agents' pending events. ``output(pod, container, is_previous)`` returns a
+    container's last line.
+    """
+
+    def __init__(
+        self,
+        ledger: ContainerLedger,
+        groups: Sequence[Group],
+        *,
+        flush: Callable[[], None],
+        output: Callable[[str, str, bool], str],
+    ) -> None:
+        self._ledger, self._groups, self._flush, self._output = ledger, groups, flush, output
+        self.sees_jobs = True
+        """False without the permission to watch Jobs; their results are then inferred from their pods."""
+        self._pods: dict[str, Json] = {}
+        self._histories: dict[tuple[str, str], _History] = {}
+        self._signalled: defaultdict[tuple[str, str], frozenset[str]] = defaultdict(frozenset)
+        """(Pod UID, container) → the IDs of the instances that a fault has signalled."""
+        self._disrupted: set[str] = set()
+        self._failed: defaultdict[str, set[Container]] = defaultdict(set)
+        """Instance → its containers that have failed."""
+        self._finished_jobs: dict[str, bool] = {}
+        """A Job's UID → whether it completed."""
+
+    def signalled(self, pod_uid: str, container: str, identity: str) -> None:
+        """Record that a fault has stopped an instance of a container, whose exit is thus no failure."""
+        self._signalled[pod_uid, container] |= {identity}
+
+    def update_pod(self, item: Json, is_deleted: bool) -> None:
+        """Examine a new version of a pod."""
+        pod = pods.read(item)
+        if pod.name.startswith(PULL_POD_PREFIX):
+            return
+        self._pods[pod.uid] = item
+        others = list(self._containers(item))
+        for container, spec, status in others:
+            history = self._histories.setdefault((pod.uid, container.name), _History(spec["image"]))
+            self._examine_exits(item, container, status, history)
+            self._examine_image(pod, spec, status, history)
+        if (cause := self._disruption(item)) and pod.uid not in self._disrupted:
+            self._disrupted.add(pod.uid)
+            for container in [
+                c for c, _, status in others if c.kind != "init" and not _has_succeeded(status)
+            ]:
+                self._fail(container, None, cause)
+        job = _job_uid(item)
+        if job and not self.sees_jobs and item.get("status", {}).get("phase") == "Succeeded":
+            self._complete(job)
+        if is_deleted:
+            del self._pods[pod.uid]
+
+    def update_job(self, item: Json, is_deleted: bool) -> None:
+        """Examine a new version of a Job. Its result may arrive before the statuses of its pods."""
+        uid = item["metadata"]["uid"]
+        conditions = {
+            c["type"]: c for c in item.get("status", {}).get("conditions", ()) if c["status"] == "True"
+        }
+        failure = conditions.get("Failed") or conditions.get("FailureTarget")
+        if uid in self._finished_jobs:
+            return
+        if failure:
+            self._finished_jobs[uid] = False
+            name = item["spec"]["template"]["spec"]["containers"][0]["name"]
+            whole = Container(name, "job", uid, _SCHEDULE_SUFFIX.sub("", item["metadata"]["name"]))
+            for container in [c for c in self._failed[uid] if c.kind == "job"] or [whole]:
+                self._fail(container, None, failure.get("message") or failure.get("reason", ""))
+        elif conditions.keys() & {"Complete", "SuccessCriteriaMet"}:
+            self._finished_jobs[uid] = True
+            self._complete(uid)
+
+    def record_stuck_containers(self) -> None:
+        """Record the containers that cannot start, such as those without an image. Call this at the end."""
+        for item in self._pods.values():
+            if pods.read(item).leaving:
+                continue
+            is_node = self._group_of(pods.read(item)) is not None
+            for container, _, status in self._containers(item):
+                conditions = () if is_node else item.get("status", {}).get("conditions", ())
+                own = {"conditions": conditions, "containerStatuses": [status] if status else []}
+                if (found := obstacle({"status": own})) and not found.crashed:
+                    self._fail(container, None, found.text)
+
+    def _group_of(self, pod: pods.Pod) -> Group | None:
+        return next((group for group in self._groups if pods.matching([pod], group.find)), None)
+
+    def _containers(self, item: Json) -> Iterator[tuple[Container, Json, Json]]:
+        """Yield each container that is not known to be a node, with its specification and its status."""
+        pod, job, status = pods.read(item), _job_uid(item), item.get("status", {})
+        group = self._group_of(pod)
+        node = node_container.identify(group, pod) if group else None
+        owner = _SCHEDULE_SUFFIX.sub("", pod.workload[1]) if job else pod.workload[1] or pod.name
+        statuses = {
+            one["name"]: one
+            for key in ("initContainerStatuses", "containerStatuses")
+            for one in status.get(key, ())
+        }
+        for spec in pods.containers_of(item):
+            name = spec["name"]
+            kind: ContainerKind = "sidecar" if node else "service"
+            if name not in pod.declared_images:
+                kind = "sidecar" if spec.get("restartPolicy") == "Always" else "init"
+            elif not pod.comes_back and group is None:
+                kind = "job" if job else "one_shot"
+            if name != node:
+                yield Container(name, kind, job or pod.name, owner), spec, statuses.get(name, {})
+
+    def _examine_exits(self, item: Json, container: Container, status: Json, history: _History) -> None:
+        current = status.get("state", {}).get("terminated")
+        records = [r for r in (status.get("lastState", {}).get("terminated"), current) if r]
+        # The kubelet invents a record without an ID for a container that it no longer finds.
+        fresh = [r for r in records if r.get("containerID") and _id(r) not in history.seen]
+        fresh = list({_id(record): record for record in fresh}.values())
+        history.seen |= set(map(_id, fresh))
+        count = pods.exits_of(status)[0] if fresh else history.exits
+        skipped, history.exits = count - history.exits - len(fresh), max(count, history.exits)
+        failures = [
+            r for r in fresh if r["exitCode"] and not _was_shut_down(item, container, r, r is current)
+        ]
+        key = item["metadata"]["uid"], container.name
+        if (failures or skipped > 0) and self._group_of(pods.read(item)):
+            self._flush()
+        stopped = self._signalled[key] | history.stopped
+        if skipped > len(stopped - history.seen - {_id(status)}):
+            self._fail(container, None, "it was restarted, and Kubernetes no longer has its exit code")
+        for record in failures:
+            if _id(record) in stopped:
+                continue
+            if (
+                history.expects_stop
+                and record["exitCode"] in _SIGNALLED
+                and record.get("reason") != "OOMKilled"
+            ):
+                history.expects_stop = False
+            else:
+                self._fail(
+                    container, record["exitCode"], self._cause(item, container, record, record is current)
+                )
+        if "running" in status.get("state", {}) and status.get("image", "").endswith(history.image):
+            history.expects_stop = False
+        if fresh and not fresh[-1]["exitCode"] and container.kind in ("init", "one_shot"):
+            self._ledger.succeeded(container)
+
+    def _examine_image(self, pod: pods.Pod, spec: Json, status: Json, history: _History) -> None:
+        before, history.image = history.image, spec["image"]
+        if before != spec["image"] and not before.endswith(pods.HELD):
+            history.stopped.add(_id(status))
+            is_gone = _id(status) in history.seen | self._signalled[pod.uid, spec["name"]]
+            history.expects_stop = is_gone
+
+    def _cause(self, item: Json, container: Container, record: Json, is_current: bool) -> str:
+        if record.get("reason") == "OOMKilled" or container in self._failed[container.instance]:
+            return str(record.get("reason", ""))
+        return record.get("message") or self._output(item["metadata"]["name"], container.name, not is_current)
+
+    def _disruption(self, item: Json) -> str:
+        """Describe why the cluster evicted, preempted, rejected or timed out a pod, if it did."""
+        status = item.get("status", {})
+        for condition in status.get("conditions", ()):
+            if (condition["type"], condition["status"]) == ("DisruptionTarget", "True"):
+                return f"its pod was evicted: {condition.get('message') or condition.get('reason')}"
+        if status.get("phase") == "Failed" and status.get("reason"):
+            return f"its pod failed: {status.get('message') or status['reason']}"
+        is_aborted = (
+            "deletionTimestamp" in item["metadata"] and status.get("phase") not in pods.TERMINAL_PHASES
+        )
+        if is_aborted and _job_uid(item) and not self.sees_jobs:
+            return "its pod was deleted before it had finished"
+        return ""
+
+    def _fail(self, container: Container, code: int | None, text: str) -> None:
+        self._failed[container.instance].add(container)
+        has_completed = self._finished_jobs.get(container.instance)
+        may_retry = container.kind in TASKS and has_completed is None
+        self._ledger.failed(container, code=code, text=text, may_retry=may_retry)
+        if has_completed:
+            self._complete(container.instance)
+
+    def _complete(self, job: str) -> None:
+        for container in self._failed[job]:
+            self._ledger.succeeded(container)
+
+
+def _id(record: Json) -> str:
+    return str(record.get("containerID", "")).rpartition("//")[2]
+
+
+def _job_uid(item: Json) -> str:
+    owners = item["metadata"].get("ownerReferences", ())
+    return next((str(owner["uid"]) for owner in owners if owner["kind"] == "Job"), "")
+
+
+def _has_succeeded(status: Json) -> bool:
+    return bool(status.get("state", {}).get("terminated", {}).get("exitCode") == 0)
+
+
+def _was_shut_down(item: Json, container: Container, record: Json, is_current: bool) -> bool:
+    """Check whether the kubelet stopped a container because its pod was deleted or had finished."""
+    metadata, finished = item["metadata"], record.get("finishedAt")
+    if record.get("reason") == "OOMKilled":
+        return False
+    if "deletionTimestamp" in metadata:
+        grace = timedelta(seconds=metadata.get("deletionGracePeriodSeconds", 0))
+        requested = datetime.fromisoformat(metadata["deletionTimestamp"]) - grace
+        if not finished or datetime.fromisoformat(finished) >= requested:
+            return True
+    pod, status = pods.read(item), item.get("status", {})
+    is_native_sidecar = container.kind == "sidecar" and container.name not in pod.declared_images
+    has_exited = {"terminated" in one["state"] for one in status.get("containerStatuses", ())} == {True}
+    has_finished = status.get("phase") in pods.TERMINAL_PHASES or (has_exited and not pod.comes_back)
+    return is_native_sidecar and is_current and has_finished

@@ -1,0 +1,237 @@
+"""Failures of the containers that are not nodes, from synthetic pod statuses, Jobs and watches."""
+
+import queue
+from types import SimpleNamespace
+
+import pytest
+
+from runner.judge.containers import container_failures
+from runner.networks.deploy.kubernetes.container_watch import ContainerWatch
+from runner.networks.deploy.ledger import ContainerLedger
+from runner.networks.description import Group
+from runner.networks.kubernetes.api_client import JOBS, ApiError, Unreachable
+from runner.networks.kubernetes.container_failures import ContainerFailures
+from runner.networks.kubernetes.node_container import DEFAULT_CONTAINER, identify
+from runner.networks.kubernetes.pods import read
+
+GROUP = Group("nodes", (), find={"statefulset": "chain"})
+DELETED = {"deletionTimestamp": "2025-01-01T00:01:30Z", "deletionGracePeriodSeconds": 30}
+EVICTED = [{"type": "DisruptionTarget", "status": "True", "reason": "PreemptionByScheduler"}]
+
+
+def ended(number, code, second=70, **fields):
+    finished = f"2025-01-01T00:{second // 60:02}:{second % 60:02}Z"
+    return {
+        "terminated": {"containerID": f"cri://id{number}", "exitCode": code, "finishedAt": finished, **fields}
+    }
+
+
+def exited(code, number=0, **fields):
+    return {
+        "restartCount": number,
+        "containerID": f"cri://id{number}",
+        "state": ended(number, code, **fields),
+    }
+
+
+def running(number=0, last=None):
+    previous = {} if last is None else {"lastState": ended(number - 1, last)}
+    return {"restartCount": number, "containerID": f"cri://id{number}", "state": {"running": {}}, **previous}
+
+
+def waiting(reason):
+    return {"state": {"waiting": {"reason": reason}}}
+
+
+def pod(owner, status, *, name="p", where="", image="a:1", main=None, meta=None, **pod_status):
+    """Return a pod in which container ``c`` has this status. ``where`` is ``init`` or ``native``."""
+    kind, _, workload = owner.partition("/")
+    spec = {"containers": [], "initContainers": [], "restartPolicy": "Never" if kind == "Job" else "Always"}
+    statuses = {"containerStatuses": [], "initContainerStatuses": []}
+    if workload == "chain" or where:
+        spec["containers"].append({"name": "chain", "image": "node:1"})
+        statuses["containerStatuses"].append({"name": "chain", **(main or running())})
+    native = {"restartPolicy": "Always"} if where == "native" else {}
+    spec["initContainers" if where else "containers"].append({"name": "c", "image": image, **native})
+    statuses["initContainerStatuses" if where else "containerStatuses"].append(
+        {"name": "c", "image": image, **status}
+    )
+    owners = [{"kind": kind, "name": workload, "uid": workload, "controller": True}]
+    metadata = {"name": name, "uid": name, "creationTimestamp": "", "ownerReferences": owners, **(meta or {})}
+    return {
+        "metadata": {**metadata, "resourceVersion": "7"},
+        "spec": spec,
+        "status": {**statuses, **pod_status},
+    }
+
+
+def node(status, **fields):
+    return pod("StatefulSet/chain", status, **fields)
+
+
+def attempt(status, **fields):
+    return pod("Job/seed", status, **fields)
+
+
+def job(condition):
+    return {
+        "metadata": {"name": "seed", "uid": "seed"},
+        "spec": {"template": {"spec": {"containers": [{"name": "c"}]}}},
+        "status": {"conditions": [{"type": condition, "status": "True"}]},
+    }
+
+
+def judged(ledger):
+    return container_failures([{**event, "t": 0.0} for event in ledger.drain()], None, None)
+
+
+HISTORIES = {
+    "sidecar": ([node(exited(2)), node(running(1, last=2))], [("sidecar", 2, "")]),
+    "native sidecar": ([node(running(1, last=137), where="native")], [("sidecar", 137, "")]),
+    "clean exit": ([node(running(1, last=0))], []),
+    "the node's own exit": ([node(running(), main=exited(2))], []),
+    "killed by a fault": (["id0", node(exited(1)), node(running(1, last=1))], []),
+    "fails after a fault": (
+        ["id0", node(running(1, last=137)), node(exited(137, 1))],
+        [("sidecar", 137, "")],
+    ),
+    "skipped status": ([node(running(2, last=0))], [("sidecar", None, "")]),
+    "skipped status of a fault": (["id0", "id1", node(running(2, last=137))], []),
+    "follows an upgrade": ([node(running()), node(running(), image="a:2"), node(exited(1), image="a:2")], []),
+    "fails after an upgrade": (
+        [node(running()), node(running(), image="a:2"), node(running(2, last=137), image="a:2")],
+        [("sidecar", 137, "")],
+    ),
+    "restarted just before an upgrade": (
+        ["id0", node(exited(137)), node(exited(137), image="a:2"), node(running(2, last=143), image="a:2")],
+        [],
+    ),
+    "deleted pod": ([node(exited(1), meta=DELETED)], []),
+    "fails before the deletion": ([node(exited(1, second=59), meta=DELETED)], [("sidecar", 1, "")]),
+    "replaced pod": ([node(exited(1), meta=DELETED), node(exited(4), name="q")], [("sidecar", 4, "")]),
+    "evicted": (
+        [pod("Deployment/db", exited(143), meta=DELETED, conditions=EVICTED)],
+        [("service", None, "")],
+    ),
+    "init": ([node(exited(1), where="init")], [("init", 1, "")]),
+    "init retried": (
+        [node(exited(1), where="init"), node(exited(0, 1), where="init")],
+        [("init", 1, "retried")],
+    ),
+    "job": ([attempt(exited(1)), job("Failed")], [("job", 1, "")]),
+    "job's result first": ([job("Failed"), attempt(exited(1))], [("job", 1, "")]),
+    "job retried": ([attempt(exited(1)), job("Complete")], [("job", 1, "retried")]),
+    "job's success first": ([job("Complete"), attempt(exited(1))], [("job", 1, "retried")]),
+    "one of a job's pods succeeds": ([attempt(exited(1)), attempt(exited(0), name="q")], [("job", 1, "")]),
+    "job's deadline": ([attempt(exited(137), meta=DELETED), job("FailureTarget")], [("job", None, "")]),
+    "finished job's sidecar": ([attempt(exited(143), where="native", main=exited(0))], []),
+    "running job's sidecar": ([attempt(exited(143), where="native")], [("sidecar", 143, "")]),
+    "no image": ([attempt(waiting("ImagePullBackOff"))], [("job", None, "")]),
+    "image arrives": ([attempt(waiting("ErrImagePull")), attempt(running())], []),
+    "starting": ([attempt(waiting("ContainerCreating"))], []),
+    "image probe": ([attempt(exited(128), name="seatrial-pull-x")], []),
+}
+
+
+@pytest.mark.parametrize(("history", "expected"), HISTORIES.values(), ids=HISTORIES)
+def test_status_histories(history, expected):
+    ledger, late = ContainerLedger(), []
+
+    def flush():  # a fault's report arrives only now
+        for identity in late:
+            failures.signalled("p", "c", identity)
+
+    failures = ContainerFailures(ledger, [GROUP], flush=flush, output=lambda *_: "")
+    for step in history:
+        if isinstance(step, str):
+            late.append(step)
+        else:
+            (failures.update_job if "template" in step["spec"] else failures.update_pod)(step, False)
+    failures.record_stuck_containers()
+    assert [(one.kind, one.code, one.excuse) for one in judged(ledger)] == expected
+
+
+def test_each_job_of_a_cron_job_counts():
+    ledger = ContainerLedger()
+    failures = ContainerFailures(ledger, [GROUP], flush=list, output=lambda *_: "")
+    failures.update_pod(pod("Job/backup-29000001", exited(1)), False)
+    failures.update_job({**job("Complete"), "metadata": {"name": "backup-29000002", "uid": "next"}}, False)
+    assert [(one.owner, one.excuse) for one in judged(ledger)] == [("backup", "")]
+
+
+class ScriptedCluster:
+    """Pod watches in the background get ``early`` once and then hang; the final watch gets ``late``."""
+
+    def __init__(self, early, late, *, sees_jobs=True):
+        self.early, self.late, self.sees_jobs = list(early), late, sees_jobs
+        self.idle, self.released = queue.SimpleQueue(), queue.SimpleQueue()
+
+    def list(self, kind, namespace):
+        if kind == JOBS and not self.sees_jobs:
+            raise ApiError("forbidden", 403)
+        return [], "1"
+
+    def log(self, *_, **__):
+        raise ApiError("the pod is gone", 404)
+
+    def watch(self, kind, namespace, labels, version, within_s):
+        is_final = within_s <= 1
+        for step in () if kind == JOBS else self.late if is_final else iter(self._next_early, None):
+            if isinstance(step, Exception):
+                raise step
+            yield {"type": "DELETED", "object": step}
+        if not is_final:
+            if kind != JOBS:
+                self.idle.put(version)
+            self.released.get()
+
+    def _next_early(self):
+        return self.early.pop(0) if self.early else None
+
+
+WATCHES = {
+    "quiet": ([], [], []),
+    "resumed": ([Unreachable("reset"), attempt(exited(1))], [], ["failed"]),
+    "expired": ([ApiError("too old", 410)], [], ["unwatched"]),
+    "hanging": ([], [attempt(exited(1))], ["failed"]),
+    "unreachable at the end": ([], [Unreachable("refused")], ["unwatched"]),
+}
+
+
+def watched(cluster):
+    ledger = ContainerLedger()
+    watch = ContainerWatch(SimpleNamespace(cluster=cluster, name="trial"), [GROUP], ledger, list)
+    cluster.idle.get(timeout=60)
+    watch.finish(is_deployed=True)
+    for _ in range(2):
+        cluster.released.put(None)
+    return judged(ledger)
+
+
+@pytest.mark.parametrize(("early", "late", "causes"), WATCHES.values(), ids=WATCHES)
+def test_a_broken_watch_loses_nothing_or_is_a_gap(early, late, causes):
+    assert [one.cause for one in watched(ScriptedCluster(early, late))] == causes
+
+
+def test_without_the_permission_for_jobs_their_pods_decide():
+    pods = [attempt(exited(1)), attempt(exited(0), name="q", phase="Succeeded")]
+    assert [one.excuse for one in watched(ScriptedCluster(pods, [], sees_jobs=False))] == ["retried"]
+
+
+@pytest.mark.parametrize(
+    ("owner", "metadata", "fields", "expected"),
+    [
+        ("net", {}, {}, None),
+        ("net", {}, {"find": {"container": "metrics"}}, "metrics"),
+        ("net-metrics", {"annotations": {DEFAULT_CONTAINER: "geth"}}, {}, "geth"),
+        ("net", {}, {"images": {"v2": "registry:5000/geth@sha256:ab"}}, "geth"),
+        ("my-geth", {}, {}, "geth"),
+        ("net", {"labels": {"app.kubernetes.io/name": "geth"}}, {}, "geth"),
+        ("net", {"labels": {"app.kubernetes.io/name": "geth", "app": "metrics"}}, {}, None),
+    ],
+)
+def test_the_container_of_a_node(owner, metadata, fields, expected):
+    item = pod(f"StatefulSet/{owner}", running(), meta=metadata)
+    images = {"metrics": "registry:5000/metrics", "geth": "registry:5000/geth:1"}
+    item["spec"]["containers"] = [{"name": name, "image": image} for name, image in images.items()]
+    assert identify(Group("nodes", (), **fields), read(item)) == expected
